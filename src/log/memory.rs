@@ -285,6 +285,8 @@ impl MemoryLog {
             ..Default::default()
         };
         self.acknowledged = self.id_of_end(self.end());
+        // The damaged log may have other records in the place of committed ones.
+        (self.committed_end, self.noted_committed_end) = (Offset(0), Offset(0));
     }
 
     fn new_directory_id(&self) -> Option<Uuid> {
