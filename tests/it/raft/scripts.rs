@@ -57,6 +57,9 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
         "elect" => world.elect(node(command)?)?,
         // advance 500: this many milliseconds pass.
         "advance" => world.advance(command.word()?),
+        // await-leader 5000: time passes until a node is elected, but at most this many milliseconds. The links of this node
+        // are held from its election on, so no other node learns of it.
+        "await-leader" => world.await_leader(command.word()?),
         // set-back 60000: all wall clocks are set back by this many milliseconds.
         "set-back" => world.set_back_ms += command.word::<i64>()?,
         // stand-still 1 500: the process is suspended for this many milliseconds.
@@ -169,6 +172,11 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
             let links = links(world, command)?;
             world.held.extend(links);
         }
+        // hold-only 1->2 3: these links are held, and messages flow again on all others.
+        "hold-only" => {
+            let links = links(world, command)?;
+            world.hold_only(&links);
+        }
         "deliver" => {
             let links = links(world, command)?;
             world.deliver(&links);
@@ -236,13 +244,17 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
         }
         // rot-last 2: the last batch on the disk of a node that is down becomes corrupt.
         "rot-last" => world.rot_last(node(command)?),
-        // Until the next start, the disk syncs appends and installs snapshots only when told to `sync`.
+        // Until `resume` or the next start, the disk syncs appends and installs snapshots only when told to `sync`.
         "stall" => nodes(command.words()?)
             .into_iter()
             .for_each(|id| world.stall(id)),
         "sync" => nodes(command.words()?)
             .into_iter()
             .for_each(|id| world.sync(id)),
+        // resume 1 2: these disks no longer stall.
+        "resume" => nodes(command.words()?)
+            .into_iter()
+            .for_each(|id| world.resume(id)),
 
         // Prints the records of each log by epoch. L is a LeaderChange.
         "logs" => return Ok(world.logs()),

@@ -88,8 +88,19 @@ impl World {
     }
 
     pub fn free(&mut self) {
-        self.held.clear();
-        self.deliver(&self.links());
+        self.hold_only(&[]);
+    }
+
+    pub fn hold_only(&mut self, links: &[(NodeId, NodeId)]) {
+        self.held = links.iter().copied().collect();
+        self.deliver(&self.open_links());
+    }
+
+    /// Returns the links whose messages are not held.
+    pub fn open_links(&self) -> Vec<(NodeId, NodeId)> {
+        let mut links = self.links();
+        links.retain(|link| !self.held.contains(link));
+        links
     }
 
     /// Sends a request of an administrator.

@@ -1,5 +1,6 @@
 //! Random histories of quorums: crashes, power cuts, lost and late messages, damaged and replaced disks, and changes of
 //! voters. The voters are static or in the log, or an administrator moves them there.
+//! Other histories change the voters all the time while the network is cut ([`partitions`]).
 //!
 //! The [`invariants`] are checked after every command. At the end there are no faults any more, and every node must recover.
 //!
@@ -8,6 +9,7 @@
 mod history;
 mod invariants;
 mod lost_disks;
+mod partitions;
 mod voter_changes;
 
 use kraftd::{protocol::NodeId, raft::Raft};
@@ -39,14 +41,18 @@ const QUORUMS: [&str; 12] = [
 #[test]
 fn random_faults_and_changes_of_voters_lose_nothing() {
     for seed in seeds::to_run(HISTORIES) {
-        let mut history = History::new(seed);
-        history.begin();
-        for _ in 0..STEPS {
-            history.step();
-        }
-        history.end_faults();
-        history.check_recovery();
+        play_history(seed);
     }
+}
+
+fn play_history(seed: u64) {
+    let mut history = History::new("random_faults_and_changes_of_voters", seed);
+    history.begin();
+    for _ in 0..STEPS {
+        history.step();
+    }
+    history.end_faults();
+    history.check_recovery();
 }
 
 fn runs(world: &World, id: NodeId) -> bool {
@@ -185,16 +191,19 @@ impl History {
         }
     }
 
-    /// Without faults, something is committed, and no node has stopped or must not vote.
+    /// Without faults, something is committed, every voter has it, and no node has stopped or must not vote.
     fn check_recovery(&mut self) {
         let before = self.invariants.committed_end();
-        let leader = self.newest_leader().expect("a leader");
+        let leader = self
+            .newest_leader()
+            .expect("no leader is elected without faults");
         self.play(&format!("propose {leader} last"));
         self.play("advance 1000");
         assert!(
             self.invariants.committed_end() > before,
             "nothing is committed"
         );
+        let voters = self.voters(leader);
         for (id, node) in &self.world.nodes {
             let raft = node.raft.as_ref();
             let raft = raft.unwrap_or_else(|| panic!("{id} has stopped again"));
@@ -202,6 +211,10 @@ impl History {
             let is_cut_off = node.joins && raft.leader().is_none();
             let amnesia = raft.amnesia().filter(|_| !is_cut_off);
             assert_eq!(amnesia, None, "{id} has not recovered");
+            if voters.contains(&self.world.replica_of(*id)) {
+                let has_all = raft.durable_end() >= self.invariants.committed_end();
+                assert!(has_all, "voter {id} does not catch up");
+            }
         }
     }
 }

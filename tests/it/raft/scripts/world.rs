@@ -31,7 +31,7 @@ use super::{
 };
 
 const ELECTION_TIMEOUT_MS: u64 = 1000;
-const FETCH_TIMEOUT_MS: u64 = 2000;
+pub(super) const FETCH_TIMEOUT_MS: u64 = 2000;
 pub(super) const REQUEST_TIMEOUT_MS: u64 = 2000;
 /// If this many timers of a voter fire without changing its role, the script has a mistake.
 const PATIENCE: usize = 20;
@@ -64,6 +64,8 @@ pub struct World {
     pub(super) next: VecDeque<Step>,
     /// Links whose messages are held.
     pub held: BTreeSet<(NodeId, NodeId)>,
+    /// Whether the links of the next node that is elected will be held.
+    awaits_leader: bool,
     pub(super) waiting: Vec<Message>,
     pub(super) late: Vec<Message>,
     /// Wrong names: the node that uses the name and the one that it means, with the one that it reaches.
@@ -131,6 +133,7 @@ impl Default for World {
             is_dynamic: false,
             next: VecDeque::new(),
             held: BTreeSet::new(),
+            awaits_leader: false,
             waiting: Vec::new(),
             late: Vec::new(),
             wrong: BTreeMap::new(),
@@ -266,7 +269,14 @@ impl World {
         let dispatch = self.dispatch.clone();
         let node = self.nodes.get_mut(&id).expect("a voter of the script");
         if let Some(raft) = &mut node.raft {
+            let was_leader = raft.is_leader();
             tracing::dispatcher::with_default(&dispatch, || input(raft, now));
+            if self.awaits_leader && !was_leader && raft.is_leader() {
+                self.awaits_leader = false;
+                let links = self.links().into_iter();
+                self.held
+                    .extend(links.filter(|(from, to)| *from == id || *to == id));
+            }
             self.perform(id);
         }
     }
@@ -426,6 +436,11 @@ impl World {
         self.node(id).stalls = true;
     }
 
+    pub fn resume(&mut self, id: NodeId) {
+        self.node(id).stalls = false;
+        self.sync(id);
+    }
+
     pub fn sync(&mut self, id: NodeId) {
         let node = self.node(id);
         let (disk, fine) = (&mut node.disk, "a disk in memory");
@@ -550,6 +565,17 @@ impl World {
             }
         }
         self.time = end;
+    }
+
+    /// Lets time pass until a node is elected, and holds its links before it sends anything as the leader.
+    pub fn await_leader(&mut self, most_ms: u64) {
+        const STEP_MS: u64 = 50;
+        let end = self.time.plus_ms(most_ms);
+        self.awaits_leader = true;
+        while self.awaits_leader && self.time < end {
+            self.advance(STEP_MS);
+        }
+        self.awaits_leader = false;
     }
 
     fn expire(&mut self) {

@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use kraftd::{protocol::NodeId, raft::Raft};
+use kraftd::{protocol::NodeId, raft::Raft, time::Time};
 use rand::{Rng, SeedableRng, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use testing::seeds;
@@ -14,25 +14,31 @@ use super::{
 use crate::script::Command;
 
 pub struct History {
+    /// A filter for `cargo test` that selects the test of this history.
+    test: &'static str,
     seed: u64,
     pub rng: ChaCha8Rng,
     pub world: World,
     pub invariants: Invariants,
     /// Whether an administrator may move static voters into the log.
     pub may_upgrade: bool,
+    /// When a disk was last replaced or damaged.
+    pub last_loss: Time,
     /// All commands so far, with their outcomes if they are shown.
     script: Vec<String>,
 }
 
 impl History {
-    pub fn new(seed: u64) -> History {
+    pub fn new(test: &'static str, seed: u64) -> History {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut history = History {
+            test,
             seed,
             may_upgrade: rng.random(),
             rng,
             world: World::default(),
             invariants: Invariants::default(),
+            last_loss: Time(0),
             script: Vec::new(),
         };
         history.play(match seeds::is_single() {
@@ -76,9 +82,10 @@ impl Drop for History {
         if thread::panicking() {
             println!(
                 "{}\n\nThis repeats it, and shows what the nodes do:\n\
-                 KRAFTD_SEED={} cargo test --test it changes_of_voters",
+                 KRAFTD_SEED={} cargo test --test it {}",
                 self.script.join("\n"),
-                self.seed
+                self.seed,
+                self.test
             );
         }
     }

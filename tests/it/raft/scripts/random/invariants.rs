@@ -1,6 +1,6 @@
 //! What must hold at any time, whatever happens to the nodes.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, mem};
 
 use kraftd::{
     log::{Recovered, memory::MemoryLog},
@@ -13,18 +13,30 @@ use kraftd::{
     raft::{Raft, majority},
 };
 
-use super::super::world::{World, without_unsynced};
+use super::super::world::{Node, World, without_unsynced};
 
 #[derive(Default)]
 pub struct Invariants {
     leaders: BTreeMap<Epoch, NodeId>,
     /// All batches that a node has known to be committed, by their first offsets.
     committed: BTreeMap<Offset, RecordBatch>,
+    /// The voters in these batches, by the offsets of the batches.
+    committed_voters: BTreeMap<Offset, Vec<ReplicaKey>>,
+    /// The highest end that the log of each replica has had on disk. The replica may be gone.
+    durable_ends: BTreeMap<ReplicaKey, OffsetAndEpoch>,
+    /// The leaders with voters in the log after the previous command, by their epochs.
+    leaderships: BTreeMap<Epoch, Leadership>,
 }
 
-/// What a node would find on its disk if all hosts lost power now.
-struct Survivor {
-    id: NodeId,
+struct Leadership {
+    voters: Vec<ReplicaKey>,
+    high_watermark: Option<Offset>,
+}
+
+/// What decides how a node takes part in an election.
+struct Participant {
+    replica: ReplicaKey,
+    epoch: Epoch,
     end: OffsetAndEpoch,
     /// Whether it has the last committed record.
     has_all: bool,
@@ -41,7 +53,9 @@ impl Invariants {
                 self.check_committed(*id, raft, &node.disk.log);
             }
         }
-        self.check_electable(world);
+        let survivors = self.survivors(world);
+        self.check_electable(world, &survivors);
+        self.check_leaderships(world, &survivors);
     }
 
     /// Returns the offset below which all records are committed.
@@ -58,8 +72,7 @@ impl Invariants {
 
     /// Returns whether the log keeps the voters, for good.
     pub fn has_voters_in_log(&self) -> bool {
-        let mut batches = self.committed.values();
-        batches.any(|batch| batch.voter_records().is_ok_and(|found| !found.is_empty()))
+        !self.committed_voters.is_empty()
     }
 
     /// An epoch has one leader.
@@ -75,7 +88,13 @@ impl Invariants {
         let is_committed = |batch: &&RecordBatch| Some(batch.end_offset()) <= raft.high_watermark();
         for batch in log.batches().iter().take_while(is_committed) {
             let base = batch.base_offset();
-            let first = self.committed.entry(base).or_insert_with(|| batch.clone());
+            let first = self.committed.entry(base).or_insert_with(|| {
+                let voters = newest_voters(&batch.voter_records().expect("readable records"));
+                if !voters.is_empty() {
+                    self.committed_voters.insert(base, voters);
+                }
+                batch.clone()
+            });
             assert!(
                 first.bytes() == batch.bytes(),
                 "{id} has another record than was committed at {base}"
@@ -83,64 +102,180 @@ impl Invariants {
         }
     }
 
-    /// Even after a power cut of all hosts, no node could be elected that lacks a committed record.
-    fn check_electable(&self, world: &World) {
-        let ids = world.nodes.keys();
-        let survivors: Vec<Survivor> = ids.map(|id| self.survivor(world, *id)).collect();
-        let candidates = survivors
-            .iter()
-            .filter(|node| node.may_vote && !node.has_all);
-        for candidate in candidates {
-            let (electors, voters) = electors(world, &survivors, candidate);
+    /// The snapshot before a log has the voters that were committed at its end.
+    fn check_snapshot(&self, id: NodeId, found: &Recovered) {
+        let end = found.start.offset;
+        if let Some((_, committed)) = self.committed_voters.range(..end).next_back() {
+            let in_snapshot = found.voters.partition_point(|(offset, _)| *offset < end);
             assert!(
-                electors.len() < majority(voters),
-                "{} lacks a committed record, and {electors:?} would elect it",
-                candidate.id
+                newest_voters(&found.voters[..in_snapshot]) == *committed,
+                "the snapshot of {id} has other voters than were committed below {end}"
             );
         }
     }
 
-    fn survivor(&self, world: &World, id: NodeId) -> Survivor {
-        let mut log = without_unsynced(&world.nodes[&id].disk.log);
-        let found = log.recover();
-        let epoch = found.epochs.last().map_or(found.start.epoch, |last| last.0);
-        let has = |last: &RecordBatch| {
-            let is_it = |batch: &RecordBatch| batch.bytes() == last.bytes();
-            found.start.offset >= last.end_offset() || log.batches().iter().any(is_it)
-        };
-        let last = self.committed.last_key_value();
-        Survivor {
-            id,
-            end: OffsetAndEpoch {
-                offset: found.end,
-                epoch,
-            },
-            has_all: last.is_none_or(|(_, last)| has(last)),
-            may_vote: found.quorum_state.standing == Standing::Sound,
-            voters: voters_in_log(&found),
+    /// Even after a power cut of all hosts, or of all others, no node could be elected that lacks a committed record.
+    fn check_electable(&self, world: &World, survivors: &[Participant]) {
+        let running = self.running(world);
+        let candidates = survivors.iter().chain(&running);
+        for candidate in candidates.filter(|node| node.may_vote && !node.has_all) {
+            let (electors, voters) = electors(world, survivors, candidate);
+            assert!(
+                electors.len() < majority(voters),
+                "{} lacks a committed record, and {electors:?} would elect it",
+                candidate.replica.id
+            );
         }
+    }
+
+    /// Returns a voter that could be elected now, with the nodes that would vote for it. These run, and their links to it are
+    /// open. The logs on the disks decide, and not what the nodes have concluded from them.
+    pub fn electable(&self, world: &World) -> Option<(NodeId, Vec<NodeId>)> {
+        let mut nodes = self.survivors(world);
+        nodes.retain(|node| node.may_vote && world.raft(node.replica.id).is_some());
+        let is_voter = |node: &&Participant| node.voters.contains(&node.replica);
+        nodes.iter().filter(is_voter).find_map(|candidate| {
+            let id = candidate.replica.id;
+            let (mut electors, voters) = electors(world, &nodes, candidate);
+            let is_held = |from, to| world.held.contains(&(from, to));
+            electors.retain(|other| !is_held(id, *other) && !is_held(*other, id));
+            (electors.len() >= majority(voters)).then_some((id, electors))
+        })
+    }
+
+    /// Compares each leader whose voters are in the log with what it was after the previous command.
+    fn check_leaderships(&mut self, world: &World, survivors: &[Participant]) {
+        for node in survivors {
+            let end = self.durable_ends.entry(node.replica).or_insert(node.end);
+            *end = node.end.max(*end);
+        }
+        let earlier = mem::take(&mut self.leaderships);
+        let running = world.nodes.values().filter_map(|node| node.raft.as_ref());
+        for leader in running.filter(|raft| raft.is_leader() && raft.kraft_version() > 0) {
+            let epoch = leader.epoch();
+            let now = Leadership {
+                voters: leader.voters().keys().collect(),
+                high_watermark: leader.high_watermark(),
+            };
+            if let Some(before) = earlier.get(&epoch) {
+                self.check_commit(epoch, before, &now);
+                check_addition(epoch, before, &now, survivors);
+            }
+            self.leaderships.insert(epoch, now);
+        }
+    }
+
+    /// A leader commits only what a majority of its voters has had on disk. A node with another disk is not the voter.
+    fn check_commit(&self, epoch: Epoch, before: &Leadership, now: &Leadership) {
+        let has_risen = now.voters == before.voters && now.high_watermark > before.high_watermark;
+        let Some(offset) = now.high_watermark.filter(|_| has_risen) else {
+            return;
+        };
+        let committed = OffsetAndEpoch { offset, epoch };
+        let has_it = |voter: &&ReplicaKey| {
+            let mut ends = self.durable_ends.iter();
+            ends.any(|(replica, end)| voter.matches(*replica) && *end >= committed)
+        };
+        let (holders, voters) = (now.voters.iter().filter(has_it).count(), now.voters.len());
+        assert!(
+            holders >= majority(voters),
+            "the log up to {offset} is called committed, but only {holders} of {voters} voters have it"
+        );
+    }
+
+    /// Returns the nodes as they would start if all hosts lost power now.
+    fn survivors(&self, world: &World) -> Vec<Participant> {
+        let survivor = |(id, node): (&NodeId, &Node)| {
+            let mut log = without_unsynced(&node.disk.log);
+            let found = log.recover();
+            self.check_snapshot(*id, &found);
+            Participant {
+                replica: ReplicaKey {
+                    id: *id,
+                    directory_id: found.directory_id.unwrap_or(node.directory_id),
+                },
+                epoch: found.quorum_state.epoch,
+                end: OffsetAndEpoch {
+                    offset: found.end,
+                    epoch: found.epochs.last().map_or(found.start.epoch, |last| last.0),
+                },
+                has_all: self.has_all(found.start.offset, &log),
+                may_vote: found.quorum_state.standing == Standing::Sound,
+                voters: voters_in_log(&found),
+            }
+        };
+        world.nodes.iter().map(survivor).collect()
+    }
+
+    /// Returns the nodes that run, with the voters that they have in memory. Omits those that install a snapshot, which do not
+    /// stand for election.
+    fn running(&self, world: &World) -> Vec<Participant> {
+        let participant = |(id, node): (&NodeId, &Node)| {
+            let raft = node.raft.as_ref().filter(|_| node.installing.is_none())?;
+            let voters = raft.voters().keys();
+            Some(Participant {
+                replica: world.replica_of(*id),
+                epoch: raft.epoch(),
+                end: raft.log().end_id(),
+                has_all: self.has_all(raft.log().start.offset, &node.disk.log),
+                may_vote: raft.quorum_state().standing == Standing::Sound,
+                voters: voters.filter(|_| raft.kraft_version() > 0).collect(),
+            })
+        };
+        world.nodes.iter().filter_map(participant).collect()
+    }
+
+    /// Returns whether a log that begins at `start`, or the snapshot before it, has the last committed record.
+    fn has_all(&self, start: Offset, log: &MemoryLog) -> bool {
+        self.committed.last_key_value().is_none_or(|(_, last)| {
+            let is_it = |batch: &RecordBatch| batch.bytes() == last.bytes();
+            start >= last.end_offset() || log.batches().iter().any(is_it)
+        })
+    }
+}
+
+/// A leader adds a voter only if this has copied the log into the leader's epoch. Commits may have to wait for it.
+fn check_addition(epoch: Epoch, before: &Leadership, now: &Leadership, nodes: &[Participant]) {
+    let is_added = |node: &&Participant| {
+        now.voters.contains(&node.replica) && !before.voters.contains(&node.replica)
+    };
+    // Damage, or the leader of a later epoch, may have cut its log since the leader looked at it.
+    let is_uncut = |node: &&Participant| node.may_vote && node.epoch <= epoch;
+    for node in nodes.iter().filter(is_added).filter(is_uncut) {
+        assert!(
+            node.end.epoch == epoch,
+            "{} becomes a voter before it has caught up with the leader of epoch {epoch}",
+            node.replica.id
+        );
     }
 }
 
 /// Returns the nodes that would vote for a candidate, and the number of its voters.
-fn electors(world: &World, nodes: &[Survivor], candidate: &Survivor) -> (Vec<NodeId>, usize) {
-    let knows_static_voters = |id: NodeId| !world.nodes[&id].joins;
-    let is_asked = |node: &&Survivor| match candidate.voters.is_empty() {
-        true => knows_static_voters(candidate.id) && knows_static_voters(node.id),
-        false => candidate.voters.contains(&world.replica_of(node.id)),
+fn electors(world: &World, nodes: &[Participant], candidate: &Participant) -> (Vec<NodeId>, usize) {
+    let knows_static_voters = |node: &Participant| !world.nodes[&node.replica.id].joins;
+    let is_asked = |node: &&Participant| match candidate.voters.is_empty() {
+        true => knows_static_voters(candidate) && knows_static_voters(node),
+        false => candidate
+            .voters
+            .iter()
+            .any(|voter| voter.matches(node.replica)),
     };
     let electors = nodes.iter().filter(is_asked);
     let electors = electors.filter(|node| node.may_vote && node.end <= candidate.end);
     let voters = match candidate.voters.len() {
-        0 => nodes.len(),
+        0 => world.nodes.len(),
         voters => voters,
     };
-    (electors.map(|node| node.id).collect(), voters)
+    (electors.map(|node| node.replica.id).collect(), voters)
 }
 
 /// Returns the newest voters in a log, or none if they are static.
 pub fn voters_in_log(found: &Recovered) -> Vec<ReplicaKey> {
-    let records = found.voters.iter().rev();
+    newest_voters(&found.voters)
+}
+
+fn newest_voters(records: &[(Offset, ControlRecord)]) -> Vec<ReplicaKey> {
+    let records = records.iter().rev();
     let newest = records
         .map(|(_, record)| record)
         .find_map(|record| match record {

@@ -6,7 +6,12 @@ use kraftd::{
 };
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{super::world::World, history::History, invariants::voters_in_log, is_down};
+use super::{
+    super::world::{World, without_unsynced},
+    history::History,
+    invariants::voters_in_log,
+    is_down,
+};
 
 const DAMAGES: [&str; 6] = [
     "rot",
@@ -34,6 +39,7 @@ impl History {
             true => self.damage_disk(id),
             false => self.replace_disk(id),
         };
+        self.last_loss = self.world.time;
         self.play(&line);
     }
 
@@ -73,12 +79,14 @@ fn must_survive_loss(world: &World, victim: NodeId, first_end: Offset) -> bool {
         return false;
     }
     // A voter in the log that loses its disk is another replica from then on, and the old one counts as down. So each log
-    // must still name a majority of voters that have their disks.
+    // must still name a majority of voters that have their disks, also after a power cut.
     let is_there = |key: &&ReplicaKey| {
         key.id != victim && **key == world.replica_of(key.id) && has_records(key.id)
     };
-    world.nodes.values().all(|node| {
-        let voters = voters_in_log(&node.disk.log.clone().recover());
+    let logs = world.nodes.values().map(|node| &node.disk.log);
+    let mut logs = logs.flat_map(|log| [log.clone(), without_unsynced(log)]);
+    logs.all(|mut log| {
+        let voters = voters_in_log(&log.recover());
         voters.is_empty() || voters.iter().filter(is_there).count() >= majority(voters.len())
     })
 }

@@ -1,12 +1,16 @@
 //! What an administrator does with the voters, in the order that docs/OPERATIONS.md asks for.
 
 use kraftd::{
-    protocol::{NodeId, ReplicaKey},
+    protocol::{NodeId, ReplicaKey, quorum_state::Standing},
     raft::{Raft, majority},
 };
 use rand::Rng;
 
-use super::{super::world::World, history::History, runs};
+use super::{
+    super::world::{FETCH_TIMEOUT_MS, World},
+    history::History,
+    runs,
+};
 
 /// No node joins beyond this number.
 const MOST_NODES: usize = 6;
@@ -58,7 +62,7 @@ impl History {
         }
     }
 
-    fn join(&mut self, leader: NodeId) {
+    pub fn join(&mut self, leader: NodeId) {
         let nodes = self.world.nodes.len();
         if nodes < MOST_NODES && !self.are_voters_listed() {
             self.play(&format!("join {} via={leader}", nodes + 1));
@@ -66,7 +70,7 @@ impl History {
     }
 
     /// Adds a node that runs and is no voter. It may have been one before it lost its disk.
-    fn add_voter(&mut self, leader: NodeId) {
+    pub fn add_voter(&mut self, leader: NodeId) {
         let voters = self.voters(leader);
         let is_new =
             |world: &World, id| runs(world, id) && voters.iter().all(|voter| voter.id != id);
@@ -76,19 +80,24 @@ impl History {
     }
 
     /// Removes a voter that has lost its disk, or else any voter.
-    fn remove_voter(&mut self, leader: NodeId) {
+    pub fn remove_voter(&mut self, leader: NodeId) {
         let voters = self.voters(leader);
         let is_lost = |world: &World, id| {
             let voter = voters.iter().find(|voter| voter.id == id);
             voter.is_some_and(|voter| *voter != world.replica_of(id))
         };
+        // The leader refuses a removal that depends on a voter with lost records, but it needs a fetch timeout to notice the loss.
+        let is_noticed = self.world.time.ms_since(self.last_loss) >= FETCH_TIMEOUT_MS;
+        let is_there = |world: &World, voter: ReplicaKey| {
+            let found = world.nodes[&voter.id].disk.log.clone().recover();
+            let is_sound = found.quorum_state.standing == Standing::Sound;
+            voter == world.replica_of(voter.id) && (is_sound || is_noticed)
+        };
         // Those that stay must be able to commit.
         let can_leave = |world: &World, id| {
             let rest = voters.iter().filter(|voter| voter.id != id);
             let rest: Vec<&ReplicaKey> = rest.collect();
-            let there = rest
-                .iter()
-                .filter(|voter| ***voter == world.replica_of(voter.id));
+            let there = rest.iter().filter(|voter| is_there(world, ***voter));
             (1..voters.len()).contains(&rest.len()) && there.count() >= majority(rest.len())
         };
         let lost = self.any(is_lost);
@@ -103,11 +112,11 @@ impl History {
 
     /// Returns whether a configuration still lists the voters. Such a node would not follow a new voter, so none is added before
     /// all have been replaced.
-    fn are_voters_listed(&self) -> bool {
+    pub fn are_voters_listed(&self) -> bool {
         self.world.nodes.values().any(|node| !node.joins)
     }
 
-    fn voters(&self, leader: NodeId) -> Vec<ReplicaKey> {
+    pub fn voters(&self, leader: NodeId) -> Vec<ReplicaKey> {
         let raft = self.world.raft(leader);
         raft.map_or(Vec::new(), |raft| raft.voters().keys().collect())
     }
