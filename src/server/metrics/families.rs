@@ -1,42 +1,40 @@
-//! Names metrics as the common exporters name Java's MBeans, and encodes them for Prometheus.
+//! Names metrics as the common exporters name Java's MBeans.
 //!
 //! Dashboards depend on the rules of the JMX exporter with which they were made. The rules differ in names, in labels,
 //! and in how they show histograms ([`Dialect`]).
 
-use std::collections::BTreeMap;
-
-use prometheus::{
-    TextEncoder,
-    proto::{Bucket, LabelPair, Metric, MetricFamily, MetricType},
+use super::{
+    load::QUANTILES,
+    text::{Labels, Text, Value},
 };
-
-use super::load::QUANTILES;
 use crate::{config::Dialect, meters::Histogram};
 
 /// The domain and the type of an MBean, such as `kafka.controller` and `KafkaController`.
 pub type Kind = (&'static str, &'static str);
 
-/// Metrics by name.
+/// The type of the MBean with Raft's own metrics.
+pub const RAFT: &str = "raft-metrics";
+
+/// The metrics of one scrape. All values of a metric must be added in a row.
 pub struct Families {
     dialect: Dialect,
-    by_name: BTreeMap<String, MetricFamily>,
+    text: Text,
+    /// The buffer in which names are built.
+    name: String,
 }
 
 impl Families {
     pub fn new(dialect: Dialect) -> Families {
         Families {
             dialect,
-            by_name: BTreeMap::new(),
+            text: Text::new(),
+            name: String::new(),
         }
     }
 
     /// Returns all metrics in the text format of Prometheus.
     pub fn text(self) -> String {
-        let families: Vec<MetricFamily> = self.by_name.into_values().collect();
-        // It fails only for a family without metrics, and each is created together with its first one.
-        TextEncoder::new()
-            .encode_to_string(&families)
-            .unwrap_or_default()
+        self.text.finish()
     }
 
     /// Adds a gauge of the broker-wide registry.
@@ -44,21 +42,26 @@ impl Families {
         self.labelled_gauge(kind, name, &[], value);
     }
 
-    pub fn labelled_gauge(&mut self, kind: Kind, name: &str, labels: &[(&str, &str)], value: f64) {
-        let full = bean_name(kind, name);
-        self.add(full, &bean(kind, name), labels, Value::Gauge(value));
+    pub fn labelled_gauge(&mut self, kind: Kind, name: &str, labels: Labels, value: f64) {
+        self.add_bean(kind, name, [name, ""], labels, Value::Gauge(value));
+    }
+
+    /// Adds the level of a feature.
+    pub fn feature_gauge(&mut self, kind: Kind, name: &str, feature: &str, level: f64) {
+        let label = match self.dialect {
+            Dialect::Strimzi | Dialect::JmxExporter => "featureName",
+            Dialect::Confluent => "featurename",
+        };
+        self.labelled_gauge(kind, name, &[(label, feature)], level);
     }
 
     /// Adds the count of a meter, whose name ends with `PerSec`.
     pub fn meter(&mut self, kind: Kind, name: &str, count: u64) {
-        let value = Value::Counter(count as f64);
-        let full = match (self.dialect, name.strip_suffix("PerSec")) {
-            (Dialect::Strimzi | Dialect::JmxExporter, Some(base)) => {
-                bean_name(kind, base) + "_total"
-            }
-            (_, _) => bean_name(kind, name),
+        let ending = match (self.dialect, name.strip_suffix("PerSec")) {
+            (Dialect::Strimzi | Dialect::JmxExporter, Some(base)) => [base, "_total"],
+            (_, _) => [name, ""],
         };
-        self.add(full, &bean(kind, name), &[], value);
+        self.add_bean(kind, name, ending, &[], Value::Counter(count as f64));
     }
 
     /// Adds a histogram of Kafka, which has quantiles instead of buckets.
@@ -80,12 +83,28 @@ impl Families {
 
     /// Adds the number of values in a histogram of Kafka.
     pub fn count(&mut self, kind: Kind, name: &str, count: u64) {
-        let full = match self.dialect {
-            Dialect::Strimzi | Dialect::JmxExporter => bean_name(kind, name) + "_count_total",
-            Dialect::Confluent => bean_name(kind, name),
+        let ending = match self.dialect {
+            Dialect::Strimzi | Dialect::JmxExporter => [name, "_count_total"],
+            Dialect::Confluent => [name, ""],
         };
-        let count = Value::Counter(count as f64);
-        self.add(full, &bean(kind, name), &[], count);
+        self.add_bean(kind, name, ending, &[], Value::Counter(count as f64));
+    }
+
+    /// Adds a value of the MBean `name`. The name of the metric ends with the two parts of `ending`.
+    fn add_bean(
+        &mut self,
+        (domain, kind): Kind,
+        name: &str,
+        ending: [&str; 2],
+        labels: Labels,
+        value: Value,
+    ) {
+        self.name.clear();
+        push_joined(&mut self.name, domain, '.', "_");
+        self.name.extend(["_", kind, "_", ending[0], ending[1]]);
+        self.name.make_ascii_lowercase();
+        let help = format_args!("{domain}:type={kind},name={name}");
+        self.text.add(&self.name, help, labels, value);
     }
 
     /// Adds an attribute of an MBean of the `kafka.server` domain, such as `commit-latency-avg` of `raft-metrics`.
@@ -94,125 +113,78 @@ impl Families {
         if !is_shown {
             return;
         }
-        let strimzi = self.dialect == Dialect::Strimzi;
-        let mut full = self.attribute_name(kind, name);
         // Strimzi's rules take a maximum for a counter.
-        let is_counter = name.ends_with("-total") || (strimzi && name.ends_with("-max"));
-        if strimzi && name.ends_with("-max") {
-            full += "_total";
-        }
-        let value = match is_counter {
-            true => Value::Counter(value),
-            false => Value::Gauge(value),
+        let (suffix, value) = match self.dialect {
+            Dialect::Strimzi if name.ends_with("-max") => ("_total", Value::Counter(value)),
+            _ if name.ends_with("-total") => ("", Value::Counter(value)),
+            _ => ("", Value::Gauge(value)),
         };
-        let help = format!("kafka.server:type={kind}, {name}");
-        self.add(full, &help, &[], value);
+        self.add_attribute(kind, name, suffix, &[], value);
     }
 
     /// Adds the role of the voter, which is text in the MBean and a label here.
     pub fn current_state(&mut self, role: &str) {
-        const STATE: &str = "current-state";
         let label = match self.dialect {
             Dialect::Strimzi => "current_state",
             Dialect::JmxExporter => "state",
             // Its rules drop text.
             Dialect::Confluent => return,
         };
-        let help = format!("kafka.server:type={RAFT}, {STATE}");
-        let full = self.attribute_name(RAFT, STATE);
-        self.add(full, &help, &[(label, role)], Value::Gauge(1.0));
+        let labels = [(label, role)];
+        self.add_attribute(RAFT, "current-state", "", &labels, Value::Gauge(1.0));
     }
 
-    fn attribute_name(&self, kind: &str, name: &str) -> String {
-        let kind = match self.dialect {
-            Dialect::Strimzi => kind.replace('-', ""),
-            Dialect::JmxExporter | Dialect::Confluent => kind.replace('-', "_"),
+    fn add_attribute(
+        &mut self,
+        kind: &str,
+        name: &str,
+        suffix: &str,
+        labels: Labels,
+        value: Value,
+    ) {
+        let hyphen = match self.dialect {
+            Dialect::Strimzi => "",
+            Dialect::JmxExporter | Dialect::Confluent => "_",
         };
-        format!("kafka_server_{kind}_{}", name.replace('-', "_"))
+        "kafka_server_".clone_into(&mut self.name);
+        push_joined(&mut self.name, kind, '-', hyphen);
+        self.name.push('_');
+        push_joined(&mut self.name, name, '-', "_");
+        self.name.push_str(suffix);
+        let help = format_args!("kafka.server:type={kind}, {name}");
+        self.text.add(&self.name, help, labels, value);
     }
 
     /// Adds a metric that Java does not have. Its name is the same in all dialects.
-    pub fn own_gauge(&mut self, name: &str, help: &str, labels: &[(&str, &str)], value: f64) {
-        self.add(name.to_owned(), help, labels, Value::Gauge(value));
+    pub fn own(&mut self, name: &str, help: &str, labels: Labels, value: Value) {
+        self.text.add(name, help, labels, value);
     }
 
-    pub fn own_counter(&mut self, name: &str, help: &str, labels: &[(&str, &str)], value: f64) {
-        self.add(name.to_owned(), help, labels, Value::Counter(value));
+    pub fn own_gauge(&mut self, name: &str, help: &str, labels: Labels, value: f64) {
+        self.own(name, help, labels, Value::Gauge(value));
     }
 
-    pub fn own_histogram(
-        &mut self,
-        name: &str,
-        help: &str,
-        labels: &[(&str, &str)],
-        histogram: &Histogram,
-    ) {
-        self.add(name.to_owned(), help, labels, Value::Histogram(histogram));
+    pub fn own_counter(&mut self, name: &str, help: &str, labels: Labels, value: f64) {
+        self.own(name, help, labels, Value::Counter(value));
     }
 
-    /// Adds a metric of another registry under a new name.
-    pub fn renamed(&mut self, name: &str, help: &str, mut family: MetricFamily) {
-        family.set_name(name.to_owned());
-        family.set_help(help.to_owned());
-        self.by_name.insert(name.to_owned(), family);
+    pub fn own_histogram(&mut self, name: &str, help: &str, labels: Labels, histogram: &Histogram) {
+        let buckets = histogram.cumulative();
+        let value = Value::Histogram {
+            buckets: &mut buckets.map(|(bound, count)| (bound.as_secs_f64(), count)),
+            sum: histogram.sum.as_secs_f64(),
+            count: histogram.count,
+        };
+        self.own(name, help, labels, value);
     }
+}
 
-    fn add(&mut self, name: String, help: &str, labels: &[(&str, &str)], value: Value) {
-        let family = self.by_name.entry(name).or_insert_with_key(|name| {
-            let mut family = MetricFamily::default();
-            family.set_name(name.clone());
-            family.set_help(help.to_owned());
-            family.set_field_type(match value {
-                Value::Gauge(_) => MetricType::GAUGE,
-                Value::Counter(_) => MetricType::COUNTER,
-                Value::Histogram(_) => MetricType::HISTOGRAM,
-            });
-            family
-        });
-        let mut metric = Metric::default();
-        for (name, value) in labels {
-            let mut label = LabelPair::default();
-            label.set_name(match self.dialect {
-                Dialect::Confluent => name.to_lowercase(),
-                Dialect::Strimzi | Dialect::JmxExporter => (*name).to_owned(),
-            });
-            label.set_value((*value).to_owned());
-            metric.mut_label().push(label);
+/// Appends `words` to `name`, with `joint` in place of each `separator`.
+fn push_joined(name: &mut String, words: &str, separator: char, joint: &str) {
+    for letter in words.chars() {
+        match letter == separator {
+            true => name.push_str(joint),
+            false => name.push(letter),
         }
-        match value {
-            Value::Gauge(value) => metric.mut_gauge().set_value(value),
-            Value::Counter(value) => metric.mut_counter().set_value(value),
-            Value::Histogram(histogram) => {
-                let encoded = metric.mut_histogram();
-                encoded.set_sample_count(histogram.count);
-                encoded.set_sample_sum(histogram.sum.as_secs_f64());
-                for (bound, count) in histogram.cumulative() {
-                    let mut bucket = Bucket::default();
-                    bucket.set_upper_bound(bound.as_secs_f64());
-                    bucket.set_cumulative_count(count);
-                    encoded.mut_bucket().push(bucket);
-                }
-            }
-        }
-        family.mut_metric().push(metric);
     }
-}
-
-/// The type of the MBean with Raft's own metrics.
-pub const RAFT: &str = "raft-metrics";
-
-enum Value<'a> {
-    Gauge(f64),
-    Counter(f64),
-    Histogram(&'a Histogram),
-}
-
-fn bean_name((domain, kind): Kind, name: &str) -> String {
-    format!("{domain}_{kind}_{name}")
-        .replace(['.', '-'], "_")
-        .to_lowercase()
-}
-
-fn bean((domain, kind): Kind, name: &str) -> String {
-    format!("{domain}:type={kind},name={name}")
 }

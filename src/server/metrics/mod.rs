@@ -6,15 +6,18 @@
 mod families;
 mod load;
 mod process;
+mod text;
 mod traffic;
 
 use std::{sync::Arc, time::Duration};
 
+use prometheus::proto::Metric;
 use tokio::{sync::oneshot, time::timeout};
 
 use self::{
     families::{Families, Kind, RAFT},
     process::ProcessNumbers,
+    text::Value,
 };
 use super::{
     http::health,
@@ -180,18 +183,20 @@ fn add_metadata(families: &mut Families, measured: &Measurements) {
             (false, false) => 30.0,
         };
         families.labelled_gauge(CONTROLLER, "BrokerRegistrationState", &labels, state);
+    }
+    for broker in brokers() {
         if let Some(ms) = broker.heartbeat_ms_ago {
-            let name = "TimeSinceLastHeartbeatReceivedMs";
-            families.labelled_gauge(CONTROLLER, name, &labels, ms as f64);
+            let (name, id) = ("TimeSinceLastHeartbeatReceivedMs", broker.id.to_string());
+            families.labelled_gauge(CONTROLLER, name, &[("broker", &id)], ms as f64);
         }
     }
-    for (feature, level) in &metadata.features {
-        let name = camel_case(feature);
-        let level = f64::from(*level);
-        if name == "metadataVersion" {
-            families.gauge(LOADER, "CurrentMetadataVersion", level);
-        }
-        families.labelled_gauge(LOADER, "FinalizedLevel", &[("featureName", &name)], level);
+    let features = || metadata.features.iter();
+    if let Some((_, level)) = features().find(|(feature, _)| feature == "metadata.version") {
+        families.gauge(LOADER, "CurrentMetadataVersion", f64::from(*level));
+    }
+    for (feature, level) in features() {
+        let (name, level) = (camel_case(feature), f64::from(*level));
+        families.feature_gauge(LOADER, "FinalizedLevel", &name, level);
     }
     let elections = &measured.partition_elections;
     families.meter(ELECTIONS, "UncleanLeaderElectionsPerSec", elections.unclean);
@@ -373,10 +378,17 @@ fn add_syncs(families: &mut Families) {
     let Some(syncs) = all.find(|family| family.get_name() == MEASURED) else {
         return;
     };
-    let all = syncs.get_metric().iter();
-    let count = all.map(|metric| metric.get_histogram().get_sample_count());
-    let name = "LogFlushRateAndTimeMs";
-    families.count(FLUSHES, name, count.sum());
+    let Some(syncs) = syncs.get_metric().first().map(Metric::get_histogram) else {
+        return;
+    };
+    let count = syncs.get_sample_count();
+    families.count(FLUSHES, "LogFlushRateAndTimeMs", count);
+    let buckets = syncs.get_bucket().iter();
+    let value = Value::Histogram {
+        buckets: &mut buckets.map(|it| (it.get_upper_bound(), it.get_cumulative_count())),
+        sum: syncs.get_sample_sum(),
+        count,
+    };
     let help = "Time that the disk took to sync the log.";
-    families.renamed("kraftd_disk_sync_seconds", help, syncs);
+    families.own("kraftd_disk_sync_seconds", help, &[], value);
 }

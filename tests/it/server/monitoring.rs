@@ -11,6 +11,7 @@ use std::{
 };
 
 use rustix::fs::{CWD, FileType, Mode, mknodat};
+use testing::cluster::{Cluster, Kind, Settings};
 
 use crate::cli::home::{self, Node, START, free_ports, text};
 
@@ -63,20 +64,11 @@ impl Watched {
         Watched { node, port }
     }
 
-    /// Sends this text, and returns the head and the body of the answer.
-    fn exchange(&self, request: &str) -> (String, String) {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port)).expect("connects");
-        // The server may refuse a large request before it has read all of it.
-        let _refused = stream.write_all(request.as_bytes());
-        let mut answer = Vec::new();
-        let _reset = stream.read_to_end(&mut answer);
-        let answer = text(&answer);
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
-        (head.to_owned(), body.to_owned())
-    }
-
     fn get(&self, path: &str) -> (String, String) {
-        self.exchange(&format!("GET {path} HTTP/1.1\r\nHost: kraftd\r\n\r\n"))
+        exchange(
+            self.port,
+            &format!("GET {path} HTTP/1.1\r\nHost: kraftd\r\n\r\n"),
+        )
     }
 
     /// Returns each sample by its name and labels.
@@ -102,6 +94,18 @@ impl Watched {
         });
         samples
     }
+}
+
+/// Sends this text, and returns the head and the body of the answer.
+fn exchange(port: u16, request: &str) -> (String, String) {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connects");
+    // The server may refuse a large request before it has read all of it.
+    let _refused = stream.write_all(request.as_bytes());
+    let mut answer = Vec::new();
+    let _reset = stream.read_to_end(&mut answer);
+    let answer = text(&answer);
+    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
+    (head.to_owned(), body.to_owned())
 }
 
 /// Removes the labels from the name of a sample.
@@ -193,6 +197,22 @@ fn metrics_have_correct_values() {
     assert!(samples["kraftd_disk_sync_seconds_count"] > 0.0);
 }
 
+/// Prometheus requires that the values of a metric are in a row, below one header.
+#[test]
+fn metrics_of_several_brokers_have_one_header() {
+    let [port] = free_ports();
+    let listener = format!("kraftd.http.listener=127.0.0.1:{port}");
+    let cluster = Cluster::start(&Settings::new(Kind::Kraftd, 1, 0).with(&listener));
+    cluster.fake_broker(11);
+    cluster.fake_broker(12);
+    let (_, body) = exchange(port, "GET /metrics HTTP/1.0\r\n\r\n");
+    assert_eq!(body.matches("{broker=\"12\"}").count(), 2, "{body}");
+    let mut headers = BTreeSet::new();
+    for header in body.lines().filter(|line| line.starts_with("# TYPE")) {
+        assert!(headers.insert(header), "twice: {header}");
+    }
+}
+
 #[test]
 fn metric_names_depend_on_the_configured_dialect() {
     for (id, dialect, expected) in [
@@ -229,7 +249,7 @@ fn invalid_http_requests_are_rejected() {
         (&format!("GET /{long} HTTP/1.1\r\nHost: a\r\n\r\n"), "4"),
         (&format!("GET / HTTP/1.1\r\nX: {long}\r\n\r\n"), "431"),
     ] {
-        let (head, _) = watched.exchange(request);
+        let (head, _) = exchange(watched.port, request);
         let start = format!("HTTP/1.1 {status}");
         // The end of a connection with unread data may overtake the answer.
         let is_refused = head.starts_with(&start) || head.is_empty() && request.len() > 10_000;
@@ -318,7 +338,7 @@ fn health_checks_return_the_reason() {
         assert!(head.starts_with("HTTP/1.1 200"), "{path}: {head}");
         assert_eq!(body, "ok\n");
         let request = format!("HEAD {path} HTTP/1.1\r\nHost: kraftd\r\n\r\n");
-        let (head, body) = watched.exchange(&request);
+        let (head, body) = exchange(watched.port, &request);
         assert!(
             head.starts_with("HTTP/1.1 200") && body.is_empty(),
             "{path}: {head}"
