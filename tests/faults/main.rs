@@ -14,6 +14,7 @@ mod network;
 mod observer;
 mod plan;
 mod porcupine;
+mod readiness;
 mod report;
 mod run;
 mod sandbox;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::{
     controller::Measurements,
     protocol::Offset,
-    raft::StandingStatus,
+    raft::{self, StandingStatus},
     server::metrics::{LoadNumbers, Source},
 };
 
@@ -20,6 +20,9 @@ const CONTROLLER_PATIENCE: Duration = Duration::from_secs(5);
 const ANSWER_PATIENCE: Duration = Duration::from_millis(800);
 /// How long ago a ready voter may have had everything that is committed.
 const LAG_PATIENCE: Duration = Duration::from_secs(5);
+/// How long a ready leader may be without requests from a majority. Followers fetch at least every 500 ms. A leader resigns
+/// only after 1.5 fetch timeouts, but it cannot commit in the meantime.
+const MAJORITY_PATIENCE: Duration = Duration::from_secs(2);
 
 /// What a check is based on.
 pub struct Checkup {
@@ -104,6 +107,10 @@ pub fn readiness(measured: &Measurements) -> Result<(), String> {
     }
     let end = quorum.log_end_offset;
     match measured.caught_up_ms_ago.map(Duration::from_millis) {
+        Some(Duration::ZERO) if quorum.role == "leader" && !has_majority(measured) => Err(format!(
+            "this leader cannot commit: no majority of the voters has fetched from it for {}",
+            seconds(MAJORITY_PATIENCE)
+        )),
         Some(ago) if ago <= LAG_PATIENCE => Ok(()),
         Some(ago) => Err(format!(
             "this voter last had everything that is committed {} ago, and its log ends at offset {end}",
@@ -118,6 +125,14 @@ pub fn readiness(measured: &Measurements) -> Result<(), String> {
             "this voter is copying what was committed without it, and has the records up to offset {end}"
         )),
     }
+}
+
+/// Returns whether this leader and the voters that have recently fetched from it are a majority.
+fn has_majority(measured: &Measurements) -> bool {
+    let since_ms = measured.now.wall_clock_ms - MAJORITY_PATIENCE.as_millis() as i64;
+    let others = measured.quorum.voters.iter();
+    let silent = others.filter(|voter| voter.last_fetch_ms < Some(since_ms));
+    silent.count() + raft::majority(measured.voters) <= measured.voters
 }
 
 fn busy(duration: Duration) -> String {

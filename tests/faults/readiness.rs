@@ -1,0 +1,105 @@
+//! Checks that `/readyz` of a voter tells in time that the network has cut it off, and that it is back.
+
+use std::{
+    io::{self, Read, Write},
+    net::TcpStream,
+    time::{Duration, Instant},
+};
+
+use super::{
+    network::{self, Trouble},
+    sandbox,
+};
+use testing::{
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings, turn},
+    process::wait_for,
+};
+
+const IDS: [i32; 3] = [1, 2, 3];
+const HTTP_PORT: u16 = 9404;
+const AT_MOST: Duration = Duration::from_secs(3);
+
+#[test]
+fn a_voter_is_not_ready_while_it_is_cut_off() {
+    let _turn = turn();
+    assert!(sandbox::run("readiness::cut_voters_off_in_the_sandbox").success());
+}
+
+#[test]
+#[ignore = "the other test runs it"]
+fn cut_voters_off_in_the_sandbox() {
+    if !sandbox::enter() {
+        return;
+    }
+    network::create_links(&IDS);
+    let listener = format!("kraftd.http.listener=:{HTTP_PORT}");
+    let mut settings = Settings::new(Kind::Kraftd, 3, 0).with(&listener);
+    settings.place = network::place;
+    // In memory, a slow disk cannot make a voter unready.
+    settings.parent = "/dev/shm".into();
+    let cluster = Cluster::start(&settings);
+    for (role, step) in [("follower", 1), ("leader", 0)] {
+        for node in &cluster.controllers {
+            wait_for_status(node, "/readyz", 200);
+        }
+        let leader = cluster.wait_for_leader(ELECTION_TIMEOUT).index;
+        cut_off(&cluster, &cluster.controllers[(leader + step) % 3], role);
+    }
+}
+
+fn cut_off(cluster: &Cluster, node: &Node, role: &str) {
+    let others = IDS.into_iter().filter(|id| *id != node.id);
+    let trouble = Trouble::CutOff(others.collect());
+    network::begin(node.id, &trouble);
+    let began = Instant::now();
+    let reason = wait_for_status(node, "/readyz", 503);
+    let took = began.elapsed();
+    println!("{role} cut off: 503 after {took:.2?}: {reason}");
+    assert!(took < AT_MOST);
+    // A restart would not help, so the node stays healthy.
+    wait_for_status(node, "/healthz", 200);
+
+    // The others commit a record that this voter lacks.
+    wait_for("another leader", ELECTION_TIMEOUT, || {
+        let leader = cluster.leader().map(|it| cluster.controllers[it.index].id);
+        leader.filter(|id| *id != node.id).ok_or_else(String::new)
+    });
+    cluster.write("log.retention.ms", &format!("100000{}", node.id));
+    let committed = cluster.wait_for_leader(ELECTION_TIMEOUT).high_watermark;
+    assert_eq!(get(node, "/readyz").expect("an answer").0, 503);
+
+    network::end(node.id, &trouble);
+    let began = Instant::now();
+    wait_for_status(node, "/readyz", 200);
+    println!("{role} connected again: 200 after {:.2?}", began.elapsed());
+    let (_, metrics) = get(node, "/metrics").expect("an answer");
+    let mut lines = metrics.lines();
+    let end = lines.find_map(|line| {
+        line.strip_prefix("kafka_log_log_logendoffset{")?
+            .rsplit_once(' ')
+    });
+    let end: i64 = end.expect("a metric").1.parse().expect("a number");
+    assert!(end >= committed.0, "ready at {end} of {committed}");
+}
+
+/// Waits until a path has this status, and returns the body.
+fn wait_for_status(node: &Node, path: &str, wanted: u16) -> String {
+    let what = format!("{wanted} from {path} of node {}", node.id);
+    wait_for(&what, ELECTION_TIMEOUT, || match get(node, path) {
+        Ok((status, body)) if status == wanted => Ok(body),
+        other => Err(format!("{other:?}")),
+    })
+}
+
+/// Returns the status and the body of the response.
+fn get(node: &Node, path: &str) -> io::Result<(u16, String)> {
+    let mut stream = TcpStream::connect((node.address().ip(), HTTP_PORT))?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    let status = response.split(' ').nth(1).and_then(|it| it.parse().ok());
+    let body = response
+        .split_once("\r\n\r\n")
+        .map(|(_, body)| body.trim().to_owned());
+    status.zip(body).ok_or(io::ErrorKind::InvalidData.into())
+}
