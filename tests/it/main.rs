@@ -61,9 +61,11 @@ mod raft {
 }
 
 mod server {
+    mod browser;
     mod controllers;
     mod dashboards;
     mod monitoring;
+    mod page;
     mod sasl;
     mod tls;
     mod voters_in_log;

@@ -45,9 +45,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// How long the page waits for the numbers of the controller thread.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// What the page may load: its own style and script, and data from this node.
+/// What the page may load: its own style, script and icon, and data from this node.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; \
-                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+                      img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 const TEXT: &str = "text/plain; charset=utf-8";
 

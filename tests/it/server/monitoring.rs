@@ -374,6 +374,7 @@ fn the_web_page_gets_the_status_report() {
     // The page must work without access to the internet.
     for outside in ["http://", "https://", "<link", "@import", "src="] {
         let body = body.replace("http://www.w3.org/2000/svg", "");
+        let body = body.replace("<link rel=\"icon\" href=\"data:,\">", "");
         assert!(!body.contains(outside), "the page has {outside}");
     }
     let (head, body) = watched.get("/status.json");

@@ -1,0 +1,180 @@
+//! The web page of a node, in a real browser. `KRAFTD_SCREENSHOTS` names a folder for pictures of it.
+
+use std::{env, fs, io::Write, path::Path, thread, time::Duration};
+
+use serde_json::json;
+use testing::{
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings},
+    process::{free_port, wait_for},
+};
+
+use super::browser::{Browser, ENTER, TAB};
+
+/// The page shows the path of the node's file, which has this in it.
+const MARKUP: &str = "<img src=x onerror=alert(1)>";
+/// Longer than the page waits between two updates.
+const UPDATE: Duration = Duration::from_secs(3);
+/// The narrowest phones.
+const PHONE_WIDTH: u32 = 320;
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_page_works_in_a_browser() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut settings = Settings::new(Kind::Kraftd, 3, 0);
+    settings.parent = folder.path().join(MARKUP);
+    fs::create_dir(&settings.parent).expect("creates");
+    let mut cluster = Cluster::format(&settings);
+    let ports = [(); 3].map(|()| free_port());
+    for (node, port) in cluster.controllers.iter().zip(ports) {
+        let file = fs::File::options().append(true).open(node.properties());
+        writeln!(
+            file.expect("opens"),
+            "kraftd.http.listener=127.0.0.1:{port}"
+        )
+        .expect("writes");
+    }
+    let browser = Browser::start();
+    cluster.start_nodes();
+    let leader = cluster.wait_for_leader(ELECTION_TIMEOUT).index;
+    let site = format!("http://127.0.0.1:{}/", ports[leader]);
+    browser.set_screen(1200, 600, false);
+    browser.open(&site);
+
+    shows_a_healthy_quorum(&browser, leader + 1);
+    works_with_a_keyboard(&browser);
+    let [first, second] = [1, 2].map(|step| (leader + step) % 3);
+    cluster.controllers[first].kill();
+    shows_a_node_that_is_down(&browser, first + 1);
+    fits_a_phone(&browser);
+    cluster.controllers[second].kill();
+    browser.set_screen(1200, 600, false);
+    browser.set_colours("dark");
+    browser.wait_for_text("#headline", "Nothing can be written.\nThere is no leader.");
+    screenshot(&browser, "no-leader");
+    shows_markup_as_text(&browser);
+
+    assert_eq!(browser.take_console(), Vec::<String>::new());
+    let mut requests = browser.take_requests();
+    // The empty page with which the browser starts, and the icon, are no requests to a server.
+    requests.retain(|url| !url.starts_with("data:"));
+    requests.sort();
+    requests.dedup();
+    assert_eq!(requests, [site.clone(), site + "status.json"]);
+    println!("ok: nothing in the console, and no requests but {requests:?}");
+
+    cluster.controllers[leader].kill();
+    browser.wait_for_text("#headline", "This node has not answered since");
+    println!("ok: {:?}", browser.text("#headline"));
+}
+
+fn shows_a_healthy_quorum(browser: &Browser, leader: usize) {
+    browser.wait_for_text("#headline", "3 of 3");
+    let headline = browser.text("#headline");
+    let start = format!("The cluster works.\nController {leader} leads");
+    assert!(headline.starts_with(&start), "{headline}");
+    assert_eq!(browser.text("#findings"), "");
+    let states = browser.run(
+        "return [...document.querySelectorAll('#voters .state')].map(it => it.innerText).sort()",
+    );
+    assert_eq!(states, json!(["follower", "follower", "leader"]));
+    browser.wait_for_text("#latency-text", "Newest median");
+    assert_eq!(
+        browser.run("return document.querySelector('#latency .median').checkVisibility()"),
+        true
+    );
+    assert_eq!(browser.text("#leaders td"), leader.to_string());
+    let rounded = browser.run("return [470, 9_960, 99_600, 999_600].map(duration)");
+    assert_eq!(rounded, json!(["0.47 ms", "10 ms", "100 ms", "1.0 s"]));
+    screenshot(browser, "healthy");
+    println!("ok: {headline:?}");
+}
+
+fn works_with_a_keyboard(browser: &Browser) {
+    let tab = || {
+        browser.press(TAB);
+        assert_eq!(
+            browser.run("return getComputedStyle(document.activeElement).outlineStyle"),
+            "solid"
+        );
+        browser.text(":focus")
+    };
+    assert_eq!(tab(), "Pause");
+    browser.press(ENTER);
+    let paused = browser.text("body");
+    thread::sleep(UPDATE);
+    assert_eq!(browser.text("body"), paused);
+    assert_eq!(browser.text(":focus"), "Resume");
+    browser.press(" ");
+    browser.wait_for_text("#updated", "Updated");
+    // An update has not taken the focus away.
+    let links = [(); 4].map(|()| tab());
+    assert_eq!(
+        links,
+        ["Metrics", "Health", "Readiness", "This page as JSON"]
+    );
+    browser.run("document.activeElement.blur(); scrollTo(0, 0)");
+    println!("ok: keys pause and resume the page, and reach {links:?}");
+}
+
+fn shows_a_node_that_is_down(browser: &Browser, id: usize) {
+    browser.wait_for_text("#headline", "2 of 3");
+    browser.wait_for_text("#voters .bad", "connection refused");
+    let [what, remedy] =
+        ["first", "last"].map(|it| browser.text(&format!("#findings li p:{it}-child")));
+    assert!(what.starts_with(&format!("Controller {id} ")), "{what}");
+    assert!(remedy.to_lowercase().contains("start"), "{remedy}");
+    screenshot(browser, "one-node-down");
+    println!("ok: {what} {remedy}");
+}
+
+fn fits_a_phone(browser: &Browser) {
+    browser.set_screen(PHONE_WIDTH, 640, true);
+    assert_no_sideways_scrolling(browser);
+    // The chart is drawn anew, so that its labels keep their size.
+    let scale = "return Math.round(100 * document.getElementById('latency').getScreenCTM().a)";
+    wait_for("a chart of this width", UPDATE, || {
+        let percent = browser.run(scale);
+        (percent == 100).then_some(()).ok_or(percent.to_string())
+    });
+    screenshot(browser, "phone");
+    println!("ok: no sideways scrolling at {PHONE_WIDTH} pixels");
+}
+
+#[track_caller]
+fn assert_no_sideways_scrolling(browser: &Browser) {
+    assert_eq!(
+        browser.run("return document.documentElement.scrollWidth"),
+        PHONE_WIDTH
+    );
+}
+
+/// Other nodes choose some of the texts. So this also puts markup and a long word into every text of the data.
+fn shows_markup_as_text(browser: &Browser) {
+    assert!(browser.text("#node").contains(MARKUP));
+    let hostile = format!("{MARKUP}`{MARKUP}`{}", "w".repeat(200));
+    browser.run(&format!(
+        "const original = fetch;
+         window.fetch = async (...request) => {{
+           const text = await (await original(...request)).text();
+           const data = JSON.parse(text, (_, value) => typeof value === 'string' ? {} : value);
+           return new Response(JSON.stringify(data));
+         }}",
+        json!(hostile)
+    ));
+    for selector in ["#cluster", "#findings", "#voters"] {
+        browser.wait_for_text(selector, "wwwwwwww");
+        assert!(browser.text(selector).contains(MARKUP));
+    }
+    assert_eq!(browser.run("return document.images.length"), 0);
+    browser.set_screen(PHONE_WIDTH, 640, true);
+    assert_no_sideways_scrolling(browser);
+    println!("ok: {MARKUP} stays text");
+}
+
+fn screenshot(browser: &Browser, name: &str) {
+    if let Some(folder) = env::var_os("KRAFTD_SCREENSHOTS") {
+        fs::create_dir_all(&folder).expect("creates");
+        browser.save_screenshot(&Path::new(&folder).join(format!("{name}.png")));
+    }
+}
