@@ -2,6 +2,7 @@
 
 use std::{
     fs::{self, File},
+    io::{self, Write},
     net::TcpStream,
     path::PathBuf,
     process::Command,
@@ -88,6 +89,20 @@ fn wait_until_frozen(site: &Site) {
     });
 }
 
+/// Asks `/healthz` until it fails or the time is up, and returns the last response.
+fn failed_health_check(port: u16) -> io::Result<String> {
+    let start = Instant::now();
+    loop {
+        let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+        stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n")?;
+        let response = io::read_to_string(stream)?;
+        if !response.starts_with("HTTP/1.0 200") || start.elapsed() > Duration::from_secs(10) {
+            return Ok(response);
+        }
+        thread::sleep(Duration::from_millis(100));
+    }
+}
+
 /// An only voter whose disk hangs says so, and ends with all its connections when it is told to stop, although the kernel
 /// cannot end the thread that waits for the disk.
 #[test]
@@ -96,9 +111,12 @@ fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
     if !can_mount_a_disk(&site) {
         return eprintln!("not tested: no disk can be mounted here");
     }
+    let http = free_port();
+    site.set("kraftd.http.listener", &format!("127.0.0.1:{http}"));
     let script = format!(
         "{MOUNT} {START} {UNTIL_IT_LEADS} {FREEZE} until [ -e \"$FILE.asked\" ]; do sleep 0.1; done; sleep 4; \
          code=0; \"$KRAFTD\" status \"$FILE\" || code=$?; echo \"status ends with $code\"; \
+         until [ -e \"$FILE.checked\" ]; do sleep 0.1; done; \
          kill $node; until [ -e \"$FILE.closed\" ]; do sleep 0.1; done; \
          fsfreeze -u \"$DATA\"; code=0; wait $node || code=$?; exit $code"
     );
@@ -116,7 +134,16 @@ fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
             fs::write(beside(&site, "closed"), "").expect("writes");
             (format!("{answer:?}"), end.is_err(), connected.is_err())
         });
+        let health = scope.spawn(|| {
+            wait_until_frozen(&site);
+            let response = failed_health_check(http);
+            fs::write(beside(&site, "checked"), "").expect("writes");
+            response.expect("a response")
+        });
         let ended = exit_code_and_output(with_mounts(&site, &script));
+        let health = health.join().expect("no panic");
+        assert!(health.starts_with("HTTP/1.0 503"), "{health}");
+        assert!(health.contains("the disk has not finished"), "{health}");
         let (answer, has_ended, is_refused) = client.join().expect("no panic");
         assert!(answer.contains("NOT_CONTROLLER"), "{answer}");
         assert!(has_ended && is_refused);
