@@ -1,14 +1,14 @@
 #!/bin/sh
 # Tests the tarball on a Debian with nothing else installed, in network and process namespaces of its own. Debian comes
-# from the sources that apt uses. Needs root, and takes a minute.
+# from the sources that apt uses. Needs root, and takes a minute. Arguments are passed to scripts/package.sh.
 set -eu
 cd "$(dirname "$0")/.."
 if [ "$(id -u)" != 0 ]; then
     echo "only root can make a Debian and enter it: run this as root" >&2
     exit 1
 fi
-scripts/setup.sh --debian
-scripts/package.sh
+scripts/setup.sh --bare-debian
+scripts/package.sh tarball "$@"
 tarball=$(ls target/kraftd-*.tgz)
 . /etc/os-release
 

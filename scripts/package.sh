@@ -1,26 +1,71 @@
 #!/bin/sh
-# Builds target/kraftd-VERSION.tgz with bin/, config/, docs/, man pages and shell completions (share/), the licence and a
-# static binary (musl), which needs no libraries of the machine. It runs from any folder.
+# Builds all packages around one static binary (musl), which needs no libraries of the machine:
+#   tarball  target/kraftd-VERSION.tgz, with bin/, config/, docs/, the licence, and in share/ man pages, shell completions
+#            and a systemd unit
+#   image    target/kraftd-VERSION-image.tar, a container image
+#   deb      target/kraftd_VERSION-1_ARCHITECTURE.deb, a Debian package
+# Arguments name the packages that are wanted. The tarball is always built, because the others are made from its files.
+# `--binary FILE` takes a static binary that exists instead of building one. The script runs from any folder.
 set -eu
 # All users may read what this builds.
 umask 022
-cd "$(dirname "$0")/.."
-scripts/setup.sh --musl
-target=$(uname -m)-unknown-linux-musl
-cargo build --release --locked --target "$target"
 
+usage() {
+    echo "usage: $0 [--binary FILE] [tarball] [image] [deb]" >&2
+    exit 2
+}
+binary=""
+packages=""
+while [ $# -gt 0 ]; do
+    case "$1" in
+    --binary)
+        [ $# -ge 2 ] || usage
+        binary=$(realpath -e "$2")
+        shift
+        ;;
+    tarball | image | deb) packages="$packages $1" ;;
+    *) usage ;;
+    esac
+    shift
+done
+packages=${packages:-image deb}
+
+cd "$(dirname "$0")/.."
+# A missing tool must not show only after the long build.
+for package in $packages; do
+    [ "$package" = tarball ] || scripts/setup.sh "--$package"
+done
+if [ -z "$binary" ]; then
+    scripts/setup.sh --musl
+    target=$(uname -m)-unknown-linux-musl
+    cargo build --release --locked --target "$target"
+    binary=target/$target/release/kraftd
+fi
+libraries=$(readelf --dynamic "$binary")
+if echo "$libraries" | grep NEEDED >&2; then
+    echo "$binary is not static: it needs these libraries" >&2
+    exit 1
+fi
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
+if [ "$("$binary" --version)" != "kraftd $version" ]; then
+    echo "$binary is not kraftd $version" >&2
+    exit 1
+fi
+
 name=kraftd-$version
 stage=target/package/$name
 rm -rf "$stage"
-mkdir -p "$stage/libexec"
+mkdir -p "$stage/libexec" "$stage/share/systemd"
 cp -R bin config docs LICENSE README.md "$stage"
-cp "target/$target/release/kraftd" "$stage/libexec/kraftd"
-strip "$stage/libexec/kraftd"
+strip --remove-section=.comment -o "$stage/libexec/kraftd" "$binary"
 "$stage/libexec/kraftd" manual "$stage/share"
-if readelf --dynamic "$stage/libexec/kraftd" | grep NEEDED; then
-    echo "the binary is not static: it needs these libraries" >&2
-    exit 1
-fi
+sed 's|/usr/bin/kraftd|/opt/kraftd/bin/kraftd|; s|/usr/share/doc/kraftd|/opt/kraftd/docs|; s|man:[^ ]* ||' \
+    scripts/deb/kraftd.service >"$stage/share/systemd/kraftd.service"
+# The files of a clone have the rights that its owner's umask gave them.
+chmod -R u+w,go-w,a+rX "$stage"
 tar --sort=name --owner=0 --group=0 --numeric-owner -C target/package -czf "target/$name.tgz" "$name"
 echo "target/$name.tgz ($(du -h "target/$name.tgz" | cut -f 1))"
+
+for package in $packages; do
+    [ "$package" = tarball ] || sh -eu "scripts/$package/build.sh" "$stage" "$version"
+done

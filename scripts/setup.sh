@@ -1,13 +1,16 @@
 #!/bin/sh
 # Checks that the tools for the build and the tests are installed. Root on Debian gets those that are missing; otherwise
 # the script names them and fails. Without an argument it checks the C compiler and cargo. One argument adds tools:
-#   --java        for the tests with real Kafka
-#   --clients     for client libraries of other languages, together with --java
-#   --musl        for a static binary
-#   --image       for a container image
-#   --debian      for a bare Debian
-#   --fuzz        for libFuzzer
-#   --dashboards  for queries to Prometheus
+#   --java         for the tests with real Kafka
+#   --clients      for client libraries of other languages, together with --java
+#   --musl         for a static binary
+#   --image        for a container image
+#   --deb          for a Debian package
+#   --bare-debian  for a Debian with nothing else installed
+#   --systemd      for a Debian that runs systemd
+#   --fuzz         for libFuzzer
+#   --dashboards   for queries to Prometheus
+#   --browser      for the test of the web page
 set -eu
 
 need() { # need COMMAND PACKAGE...
@@ -56,9 +59,19 @@ if [ "${1:-}" = "--image" ]; then
         packages="$packages busybox-static"
     fi
 fi
-if [ "${1:-}" = "--debian" ]; then
+if [ "${1:-}" = "--deb" ]; then
+    need dpkg-deb dpkg
+fi
+if [ "${1:-}" = "--bare-debian" ]; then
     need debootstrap debootstrap
     need ip iproute2
+fi
+if [ "${1:-}" = "--systemd" ]; then
+    need debootstrap debootstrap
+    need systemd-nspawn systemd-container
+fi
+if [ "${1:-}" = "--browser" ]; then
+    need chromedriver chromium chromium-driver
 fi
 if [ "${1:-}" = "--dashboards" ]; then
     need prometheus prometheus

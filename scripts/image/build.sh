@@ -1,13 +1,7 @@
-#!/bin/sh
-# Builds target/kraftd-VERSION-image.tar, a container image for `docker load` and `podman load`, without either of them. It
-# stands in for apache/kafka as a controller. `scripts/try-image.sh` tests it.
-set -eu
-# All users may read what this builds.
-umask 022
-cd "$(dirname "$0")/.."
-scripts/setup.sh --image
-scripts/package.sh
-version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
+# A step of scripts/package.sh: builds a container image for `docker load` and `podman load`, without either of them. It
+# stands in for apache/kafka as a controller. The arguments are the folder with the files of the tarball, and the version.
+files=$1
+version=$2
 stage=target/image
 rm -rf "$stage"
 mkdir -p "$stage/root" "$stage/archive"
@@ -20,7 +14,7 @@ cp "$(command -v busybox)" "$root/bin/busybox"
 busybox --list | grep -vx busybox | while read -r command; do
     ln -s busybox "$root/bin/$command"
 done
-tar -xzf "target/kraftd-$version.tgz" -C "$root/opt/kafka" --strip-components=1
+cp -R "$files/." "$root/opt/kafka"
 cp scripts/image/run "$root/etc/kafka/docker/run"
 cp scripts/image/passwd scripts/image/group "$root/etc/"
 
