@@ -1,55 +1,196 @@
-# Runs inside of the namespaces of scripts/try-image.sh. The argument is the folder with the files of the image.
-root=$1
-log=$(mktemp)
-ip link set lo up
-mount -t proc proc "$root/proc"
-mount --bind /dev/null "$root/dev/null"
+# Runs inside of the namespaces of scripts/try-image.sh. The arguments are a folder with the files of the image in `image`,
+# and a folder with the jars of Kafka or an empty word.
+cd "$1"
+jars=$2
+cluster_id=4L6g3nShT-eMCtK--X86sw
+voters=1@controller-1:9093,2@controller-2:9093,3@controller-3:9093
 
-# start VARIABLE...
-start() {
-    chroot --userspec=1000:1000 "$root" env -i PATH=/opt/kafka/bin:/bin KRAFTD_CONTAINER=1 "$@" \
-        /etc/kafka/docker/run >"$log" 2>&1 &
-    pid=$!
+fail() {
+    echo "failed: $1" >&2
+    tail -n 20 ./*.log >&2
+    exit 1
 }
 
-# ends CODE WHAT: the container has this exit code, and has logged this.
-ends() {
-    code=0
-    wait "$pid" || code=$?
-    if [ "$code" != "$1" ] || ! grep -q "$2" "$log"; then
-        echo "expected exit code $1 and \`$2\`, but it is $code:" >&2
-        cat "$log" >&2
-        exit 1
-    fi
-    echo "ok: exit code $1, $2"
-}
-
-# Starts a controller, asks it for its status as `docker exec` does, and stops it as `docker stop` does.
-run() {
-    start "$@"
-    for _ in $(seq 100); do
-        chroot --userspec=1000:1000 "$root" env -i PATH=/opt/kafka/bin:/bin KRAFTD_CONTAINER=1 "$@" \
-            kraftd status >"$log.status" 2>&1 && break
+# eventually WHAT COMMAND...: repeats the command until it succeeds. Its output is in the file `output`.
+eventually() {
+    what=$1
+    shift
+    deadline=$(($(date +%s) + 90))
+    until "$@" >output 2>&1; do
+        [ "$(date +%s)" -lt $deadline ] || fail "$what: $(cat output)"
         sleep 0.1
     done
-    head -n 1 "$log.status"
-    kill "$pid"
-    ends 0 "shut down completed"
+    echo "ok: $what"
 }
 
-# The variables of a controller in the compose examples of apache/kafka.
-set -- KAFKA_NODE_ID=1 KAFKA_PROCESS_ROLES=controller KAFKA_CONTROLLER_QUORUM_VOTERS=1@controller-1:9093 \
-    KAFKA_INTER_BROKER_LISTENER_NAME=PLAINTEXT KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER \
-    KAFKA_LISTENERS=CONTROLLER://:9093 CLUSTER_ID=4L6g3nShT-eMCtK--X86sw KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1
-run "$@" KAFKA_LOG_DIRS=/tmp/kraft-combined-logs
-run "$@" KAFKA_LOG_DIR=/tmp/other
-ls "$root/tmp/other/meta.properties" >/dev/null
-run "$@"
-ls "$root/var/lib/kafka/data/meta.properties" >/dev/null
-# The directory is formatted already.
-run "$@"
-start "$@" KAFKA_PROCESS_ROLES=
-ends 1 "process.roles"
+# Each host is a network namespace on one bridge, and all know each other by name, as in a network of compose. A container
+# without a `hostname` has its id as host name, and the others know that name, too.
+mount -t tmpfs none /run
+ip link add bridge up type bridge
+echo "127.0.0.1 localhost" >hosts
+number=0
+for host in controller-1 controller-2 controller-3 kafka-1; do
+    number=$((number + 1))
+    ip netns add $host
+    ip link add $host up master bridge type veth peer name eth0 netns $host
+    ip -n $host address add 10.0.0.$number/24 dev eth0
+    ip -n $host link set eth0 up
+    ip -n $host link set lo up
+    echo "10.0.0.$number $host c0ffee00000$number" >>hosts
+done
+chmod 644 hosts
 
-cp "$root/opt/kafka/config/controller.properties" "$root/mnt/shared/config/server.properties"
-run KAFKA_NODE_ID=1 KAFKA_LOG_DIRS=/tmp/mounted KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9093
+# create NUMBER: gives the container controller-NUMBER the files of the image.
+create() {
+    rm -rf "controller-$1"
+    cp -a image "controller-$1"
+    mkdir "controller-$1/proc" "controller-$1/dev"
+    cp -p hosts "controller-$1/etc/hosts"
+}
+
+# start NUMBER VARIABLE...: starts a container, like `docker start`. The command of the image is its process 1.
+start() {
+    name=controller-$1
+    hostname=c0ffee00000$1
+    shift
+    printf '%s\n' PATH=/opt/kafka/bin:/bin KRAFTD_CONTAINER=1 "$@" >"$name.env"
+    # shellcheck disable=SC2016 # for the inner shell
+    ip netns exec "$name" unshare --mount --uts --pid --fork sh -eu -c '
+        hostname "$2"
+        mount -t proc proc "$1/proc"
+        for device in null random urandom; do
+            touch "$1/dev/$device"
+            mount --bind "/dev/$device" "$1/dev/$device"
+        done
+        exec chroot --userspec=1000:1000 "$1" env -i $(cat "$1.env") /etc/kafka/docker/run
+    ' sh "$name" "$hostname" >"$name.log" 2>&1 &
+    echo $! >"$name.pid"
+}
+
+# process_of NUMBER: prints the id that process 1 of a container has here.
+process_of() {
+    grep -lsx "PPid:.$(cat "controller-$1.pid")" /proc/[0-9]*/status | cut -d / -f 3
+}
+
+# inside NUMBER COMMAND...: runs a command in a container, like `docker exec`.
+inside() {
+    name=controller-$1
+    process=$(process_of "$1")
+    shift
+    # shellcheck disable=SC2046 # one variable on each line
+    nsenter --target "$process" --mount --uts --net --pid --root --wd --setuid 1000 --setgid 1000 \
+        /bin/env -i $(cat "$name.env") "$@"
+}
+
+# ends NUMBER CODE TEXT: the container ends with this exit code, and has logged this.
+ends() {
+    code=0
+    wait "$(cat "controller-$1.pid")" || code=$?
+    if [ "$code" != "$2" ] || ! grep -q "$3" "controller-$1.log"; then
+        fail "expected exit code $2 and \`$3\` from controller-$1, but the code is $code"
+    fi
+    echo "ok: controller-$1 ends with $code, $3"
+}
+
+# stop NUMBER: stops a container, like `docker stop`.
+stop() {
+    kill "$(process_of "$1")"
+    ends "$1" 0 "shut down completed"
+}
+
+# reports NUMBER PATTERN: `kraftd status` in a container finds a leader, and prints this.
+reports() {
+    inside "$1" kraftd status --timeout 1000 >report && cat report && grep -q "$2" report
+}
+
+# example NUMBER VARIABLE...: starts a container with the variables that a controller has in Kafka's compose example of
+# isolated controllers (docker/examples/docker-compose-files/cluster/isolated/plaintext), and then with further ones.
+example() {
+    number=$1
+    shift
+    start "$number" "KAFKA_NODE_ID=$number" KAFKA_PROCESS_ROLES=controller KAFKA_CONTROLLER_QUORUM_VOTERS=$voters \
+        KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_LISTENERS=CONTROLLER://:9093 CLUSTER_ID=$cluster_id \
+        KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1 KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0 \
+        KAFKA_TRANSACTION_STATE_LOG_MIN_ISR=1 KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=1 \
+        KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR=1 KAFKA_SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR=1 \
+        KAFKA_LOG_DIRS=/tmp/kraft-combined-logs "$@"
+}
+
+# kafka CLASS ARGUMENT...: runs a program of Kafka on the host kafka-1.
+kafka() {
+    ip netns exec kafka-1 java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Djdk.net.hosts.file=hosts -cp "$jars/*" "$@"
+}
+
+# Starts the first broker of the example, with the properties that its variables stand for.
+start_broker() {
+    cat >broker.properties <<END
+node.id=4
+process.roles=broker
+controller.quorum.voters=$voters
+controller.listener.names=CONTROLLER
+listeners=PLAINTEXT://:19092,PLAINTEXT_HOST://:9092
+advertised.listeners=PLAINTEXT://kafka-1:19092,PLAINTEXT_HOST://localhost:29092
+listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT
+inter.broker.listener.name=PLAINTEXT
+offsets.topic.replication.factor=1
+group.initial.rebalance.delay.ms=0
+transaction.state.log.min.isr=1
+transaction.state.log.replication.factor=1
+share.coordinator.state.topic.replication.factor=1
+share.coordinator.state.topic.min.isr=1
+log.dirs=$PWD/broker
+END
+    kafka kafka.tools.StorageTool format -t $cluster_id -c broker.properties >kafka-1.log 2>&1 || fail "format the broker"
+    kafka kafka.Kafka broker.properties >kafka-1.log 2>&1 &
+}
+
+echo "# The compose example of isolated controllers"
+for number in 1 2 3; do
+    create $number
+    example $number
+done
+eventually "three containers elect a leader" reports 1 "3 of 3"
+cat output
+[ "$(inside 1 cat /proc/1/comm)" = kraftd ] || fail "kraftd is not process 1"
+if [ -n "$jars" ]; then
+    start_broker
+    eventually "a Java broker registers" grep "Kafka Server started" kafka-1.log
+fi
+leader=$(awk '$3 == "leader" { print $1 }' report)
+other=$((leader % 3 + 1))
+stop "$leader"
+eventually "the other two elect a leader" reports $other "2 of 3"
+if [ -n "$jars" ]; then
+    kafka org.apache.kafka.tools.TopicCommand --bootstrap-server kafka-1:19092 --create --topic orders >topics.log 2>&1 ||
+        fail "create a topic"
+    echo "ok: the broker follows the new leader: $(grep '^Created topic' topics.log)"
+fi
+example "$leader" KAFKA_KRAFTD_HTTP_LISTENER=:9404
+eventually "the container comes back with its data, and /readyz answers 200" \
+    inside $other wget -qO- "http://controller-$leader:9404/readyz"
+for number in 1 2 3; do
+    stop $number
+done
+
+# alone DIRECTORY VARIABLE...: a new container that is the only voter leads, and has its data in this directory.
+alone() {
+    directory=$1
+    shift
+    start 1 KAFKA_NODE_ID=1 KAFKA_CONTROLLER_QUORUM_VOTERS=1@controller-1:9093 "$@"
+    eventually "leads with its data in $directory" reports 1 "1 of 1"
+    [ -e "controller-1$directory/meta.properties" ] || fail "$directory is not formatted"
+    stop 1
+}
+
+echo "# Other ways to configure a container"
+set -- KAFKA_PROCESS_ROLES=controller KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_LISTENERS=CONTROLLER://:9093
+create 1
+alone /var/lib/kafka/data "$@" KAFKA_INTER_BROKER_LISTENER_NAME=PLAINTEXT
+create 1
+alone /tmp/other "$@" KAFKA_LOG_DIR=/tmp/other
+create 1
+cp image/opt/kafka/config/controller.properties controller-1/mnt/shared/config/server.properties
+alone /tmp/mounted KAFKA_LOG_DIRS=/tmp/mounted
+create 1
+example 1 KAFKA_PROCESS_ROLES=
+ends 1 1 "process.roles"
