@@ -53,6 +53,14 @@ impl fmt::Debug for Values {
 }
 
 impl Values {
+    /// Returns values that do not come from a file, such as those that a running node reports.
+    pub fn of(set: BTreeMap<String, String>) -> Values {
+        Values {
+            set: Arc::new(set),
+            ..Values::default()
+        }
+    }
+
     /// Reads all values, and replaces the variables of config providers in them.
     pub fn load(
         path: &Path,
