@@ -2,28 +2,30 @@
 //! metadata as an observer does, which changes nothing, and replays all of it.
 
 use std::{
+    collections::BTreeMap,
     path::Path,
     process::ExitCode,
     thread,
     time::{Duration, Instant},
 };
 
-use super::counted;
+use super::{
+    counted,
+    live_nodes::{self, LiveNodes, unsupported_levels},
+};
 use crate::{
     cli::fail,
     client::{
         connection::{Connector, RequestError},
-        quorum::FETCH_VERSION,
         remote_log::{self, RemoteLog},
     },
     console::say,
     controller::{SnapshotLoader, replay},
     metadata::{State, brokers::registration::PREVIEW},
     protocol::{
-        OffsetAndEpoch,
-        api::{ApiKey, Response},
-        features::{self, METADATA_VERSION, VersionRange},
-        messages::api_versions::ApiVersionsRequest,
+        Offset, OffsetAndEpoch,
+        features::{METADATA_VERSION, VersionRange},
+        records::MetadataRecord,
     },
     server::Trouble,
 };
@@ -34,8 +36,9 @@ const POLL: Duration = Duration::from_secs(1);
 /// How long `--follow` waits for a leader that can be reached.
 const LEADER_PATIENCE: Duration = Duration::from_secs(60);
 
-/// Served by all controllers, also before a log-in.
-const API_VERSIONS_VERSION: i16 = 3;
+/// For how many batches `--follow` keeps the state. The leader offers a snapshot only when it has written all of it, and the
+/// log has grown by then.
+const KEPT_STATES: usize = 2_000;
 
 /// `file` configures a controller of the quorum. It is needed if the quorum uses TLS or SASL.
 pub fn run(addresses: &[String], file: Option<&Path>, follow: bool) -> ExitCode {
@@ -52,20 +55,29 @@ fn check(addresses: &[String], file: Option<&Path>, follow: bool) -> Result<Exit
         .iter()
         .map(|text| remote_log::address(text).ok_or_else(|| format!("{text} is not HOST:PORT")))
         .collect::<Result<Vec<_>, _>>()?;
-    let (log, snapshot) =
-        first_that_answers(&addresses, |address| RemoteLog::open(address, &connector))?;
-    let mut copy = Copy::of(log, snapshot)?;
-    let errors = copy.errors();
+    let (nodes, (log, snapshot)) = first_that_answers(&addresses, &connector, |address| {
+        let opened = RemoteLog::open(address, &connector)?;
+        Ok((LiveNodes::ask(address, &connector), opened))
+    })?;
+    let mut errors = nodes.errors();
+    let mut copy = match Copy::of(log, snapshot) {
+        Ok(copy) => copy,
+        Err(error) if errors.is_empty() => return Err(error),
+        // A level that kraftd does not support also ends the replay.
+        Err(_) => return Ok(refuse(&errors)),
+    };
+    errors.extend(nodes.both_roles(&copy.state));
+    for error in copy.errors() {
+        if !errors.contains(&error) {
+            errors.push(error);
+        }
+    }
     say!("{}", copy.summary());
-    for warning in copy.warnings() {
+    for warning in nodes.warnings().into_iter().chain(copy.warnings()) {
         say!("warning: {warning}.");
     }
-    for error in &errors {
-        say!("error: {error}.");
-    }
     if !errors.is_empty() {
-        say!("kraftd cannot replace the controllers of this quorum yet.");
-        return Ok(ExitCode::FAILURE);
+        return Ok(refuse(&errors));
     }
     say!("kraftd can replace the controllers of this quorum.");
     if !follow {
@@ -77,9 +89,18 @@ fn check(addresses: &[String], file: Option<&Path>, follow: bool) -> Result<Exit
     }
 }
 
+fn refuse(errors: &[String]) -> ExitCode {
+    for error in errors {
+        say!("error: {}.", error.trim_end_matches('.'));
+    }
+    say!("kraftd cannot replace the controllers of this quorum yet.");
+    ExitCode::FAILURE
+}
+
 /// Calls `open` for one address after the other. The error tells what each of them said.
 fn first_that_answers<T>(
     addresses: &[(&str, u16)],
+    connector: &Connector,
     open: impl Fn((&str, u16)) -> Result<T, RequestError>,
 ) -> Result<T, String> {
     let mut errors = Vec::new();
@@ -87,7 +108,7 @@ fn first_that_answers<T>(
         match open((host, *port)) {
             Ok(opened) => return Ok(opened),
             Err(error) => {
-                let hint = hint((host, *port), error.trouble);
+                let hint = hint((host, *port), error.trouble, connector);
                 errors.push(format!("{host}:{port}: {error}{hint}"));
             }
         }
@@ -95,43 +116,21 @@ fn first_that_answers<T>(
     Err(errors.join("\n"))
 }
 
-fn hint(address: (&str, u16), trouble: Trouble) -> String {
-    match trouble {
-        Trouble::NotKafka | Trouble::Closed => match too_old(address) {
-            Some(release) => format!(". {release}"),
-            None => ". If this listener uses TLS or SASL, add the file of one of its controllers to the command"
-                .to_owned(),
-        },
-        _ => String::new(),
+fn hint(address: (&str, u16), trouble: Trouble, connector: &Connector) -> String {
+    if !matches!(trouble, Trouble::NotKafka | Trouble::Closed) {
+        return String::new();
     }
-}
-
-/// Returns what to do if this is a controller of a release that closes the connection when it is asked for its log.
-fn too_old(address: (&str, u16)) -> Option<String> {
-    let request = ApiVersionsRequest {
-        client_software_name: "kraftd".to_owned(),
-        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-        ..Default::default()
-    };
-    let connector = Connector::new(remote_log::PATIENCE);
-    let answer = connector.ask(address, &request.into(), API_VERSIONS_VERSION);
-    let Ok(Response::ApiVersions(answer)) = answer else {
-        return None;
-    };
-    let fetch = answer
-        .api_keys
-        .iter()
-        .find(|api| api.api_key == ApiKey::FETCH.0)?;
-    let mut features = answer.supported_features.iter();
-    let is_preview = !features.any(|feature| feature.name == METADATA_VERSION);
-    let release = match fetch.max_version < FETCH_VERSION {
-        true if is_preview => "3.0 to 3.2, in which KRaft was a preview",
-        true => "3.3 to 3.8",
-        false => return None,
-    };
-    Some(format!(
-        "This controller runs Kafka {release}. Upgrade the controllers to 3.9 or later, and the brokers to 3.3 or later"
-    ))
+    if let Some(reason) = live_nodes::too_old(address, connector) {
+        return format!(". This controller {reason}");
+    }
+    let of_leader = live_nodes::leader(address, connector).and_then(|leader| {
+        let reason = live_nodes::too_old((&leader.host, leader.port), connector)?;
+        Some(format!(". Its leader, controller {}, {reason}", leader.id))
+    });
+    of_leader.unwrap_or_else(|| {
+        ". If this listener uses TLS or SASL, add the file of one of its controllers to the command"
+            .to_owned()
+    })
 }
 
 /// The metadata of the quorum as kraftd understands it.
@@ -140,68 +139,117 @@ struct Copy {
     state: State,
     /// The end of what was replayed.
     end: OffsetAndEpoch,
+    /// With `--follow`: the state at the ends of the newest batches. It is empty before.
+    recent: BTreeMap<Offset, State>,
+    /// The end of the newest snapshot that was loaded.
+    loaded: Offset,
 }
 
 impl Copy {
     /// Reads the snapshot and the log after it, up to the high watermark.
     fn of(mut log: RemoteLog, snapshot: Option<OffsetAndEpoch>) -> Result<Copy, String> {
         let state = snapshot.map(|id| load(&mut log, id)).transpose()?;
+        let end = snapshot.unwrap_or_default();
         let mut copy = Copy {
             log,
             state: state.unwrap_or_default(),
-            end: snapshot.unwrap_or_default(),
+            end,
+            recent: BTreeMap::new(),
+            loaded: end.offset,
         };
-        copy.replay_until(None)?;
-        Ok(copy)
+        copy.replay_until(None)?
+            .map_err(|error| error.to_string())?;
+        match copy.state.metadata_version() {
+            Some(_) => Ok(copy),
+            None => Err(format!(
+                "the leader reports no committed {METADATA_VERSION}. If it was elected a moment ago, run the command again"
+            )),
+        }
     }
 
-    /// Replays the log up to `end`, or up to the high watermark.
-    fn replay_until(&mut self, end: Option<OffsetAndEpoch>) -> Result<(), String> {
+    /// Replays the log up to `end`, or up to the high watermark. The inner error says that the leader has stopped sending
+    /// the log.
+    fn replay_until(
+        &mut self,
+        end: Option<OffsetAndEpoch>,
+    ) -> Result<Result<(), RequestError>, String> {
         while end.is_none_or(|end| self.end.offset < end.offset)
             && let Some(batch) = self.log.next()
         {
-            let batch = batch.map_err(|error| error.to_string())?;
+            let batch = match batch {
+                Ok(batch) => batch,
+                Err(error) => return Ok(Err(error)),
+            };
             replay(&mut self.state, &batch)?;
             self.end = OffsetAndEpoch {
                 offset: batch.end_offset(),
                 epoch: batch.epoch(),
             };
+            if !self.recent.is_empty() {
+                self.keep_state();
+            }
         }
-        Ok(())
+        Ok(Ok(()))
+    }
+
+    fn keep_state(&mut self) {
+        let state = self.state.stable().clone();
+        self.recent.insert(self.end.offset, state);
+        if self.recent.len() > KEPT_STATES {
+            self.recent.pop_first();
+        }
     }
 
     /// Replays what is new, and compares the state with a new snapshot, if there is one.
     fn follow(&mut self, addresses: &[(&str, u16)], connector: &Connector) -> Result<(), String> {
-        let newest = self.log.newest_snapshot().and_then(|newest| {
-            self.log.extend()?;
-            Ok(newest)
-        });
-        let Ok(newest) = newest else {
+        self.keep_state();
+        let snapshots = self.log.newest_snapshot();
+        let snapshots = snapshots.and_then(|newest| Ok((newest, self.log.extend()?)));
+        let Ok((newest, instead_of_records)) = snapshots else {
             return self.find_leader(addresses, connector);
         };
-        if let Some(id) = newest.filter(|id| id.offset > self.end.offset) {
-            self.replay_until(Some(id))?;
-            match load(&mut self.log, id) {
-                Ok(state) if state == *self.state.stable() => {
-                    say!("Snapshot {id} holds the metadata that kraftd has replayed.");
-                }
-                Ok(_) => {
-                    return Err(format!(
-                        "snapshot {id} holds other metadata than kraftd has replayed up to there. Keep Java's \
-                         controllers, and report this with the output of kraftd dump for both"
-                    ));
-                }
-                // The leader may have deleted the snapshot, or resigned.
-                Err(_) => {}
-            }
+        if instead_of_records.is_some() {
+            return Err(format!(
+                "the leader has deleted the records from offset {} on before kraftd could read them. Run the command again",
+                self.end.offset
+            ));
         }
-        self.replay_until(None)?;
+        if let Some(id) = newest.filter(|id| id.offset > self.loaded) {
+            if self.replay_until(Some(id))?.is_err() {
+                return self.find_leader(addresses, connector);
+            }
+            self.compare(id)?;
+        }
+        if self.replay_until(None)?.is_err() {
+            return self.find_leader(addresses, connector);
+        }
         match self.errors().first() {
             Some(error) => Err(format!(
                 "{error}. This has changed while kraftd was following"
             )),
             None => Ok(()),
         }
+    }
+
+    /// Compares a snapshot with the state at its end. Does nothing if the replay has not reached this offset: a new leader
+    /// reports no high watermark at first.
+    fn compare(&mut self, id: OffsetAndEpoch) -> Result<(), String> {
+        let Some(replayed) = self.recent.get(&id.offset) else {
+            return Ok(());
+        };
+        // The leader may have deleted the snapshot, or resigned.
+        let Ok(state) = load(&mut self.log, id) else {
+            return Ok(());
+        };
+        if let Some(record) = first_difference(&state, replayed) {
+            return Err(format!(
+                "snapshot {id} holds other metadata than kraftd has replayed up to there, first in a {record} record. \
+                 Keep Java's controllers, and report this with the output of kraftd dump for both"
+            ));
+        }
+        say!("Snapshot {id} holds the metadata that kraftd has replayed.");
+        self.loaded = id.offset;
+        Ok(())
     }
 
     /// Connects to the next leader, to read on from where the copy ends.
@@ -212,7 +260,8 @@ impl Copy {
     ) -> Result<(), String> {
         let lost = Instant::now();
         loop {
-            match first_that_answers(addresses, |it| RemoteLog::open_at(it, self.end, connector)) {
+            let open = |address: (&str, u16)| RemoteLog::open_at(address, self.end, connector);
+            match first_that_answers(addresses, connector, open) {
                 Ok(log) => {
                     self.log = log;
                     return Ok(());
@@ -243,18 +292,7 @@ impl Copy {
         let offers = self.state.brokers.supported(METADATA_VERSION);
         let previews = offers.filter(|(_, range)| *range == VersionRange::DISABLED);
         errors.extend(previews.map(|(id, _)| format!("broker {id} cannot stay: {PREVIEW}")));
-        for feature in self.state.features.finalized() {
-            let (level, range) = (
-                feature.max_version_level,
-                features::supported_range(&feature.name, false),
-            );
-            if !range.contains(level) {
-                errors.push(format!(
-                    "{} is finalized at level {level}, but kraftd supports levels {} to {}",
-                    feature.name, range.min, range.max
-                ));
-            }
-        }
+        errors.extend(unsupported_levels(&self.state.features.finalized()));
         errors
     }
 
@@ -263,8 +301,8 @@ impl Copy {
         let mut warnings = Vec::new();
         if !self.state.acls.is_empty() {
             warnings.push(format!(
-                "there are {} ACLs. Give kraftd the authorizer.class.name and the super.users of these controllers",
-                self.state.acls.len()
+                "the metadata has {}. Give kraftd the authorizer.class.name and the super.users of these controllers",
+                counted(self.state.acls.len(), "ACL")
             ));
         }
         if !self.state.tokens.is_empty() {
@@ -277,11 +315,75 @@ impl Copy {
     }
 }
 
+/// Returns the type of the first record in which snapshots of these states would differ. The states themselves always differ
+/// if there is a broker: a snapshot does not have the offset of its registration.
+fn first_difference(one: &State, other: &State) -> Option<&'static str> {
+    let [mut ones, mut others] = [one, other].map(|it| it.snapshot_records().map(with_sorted_sets));
+    loop {
+        let (one, other) = (ones.next(), others.next());
+        let name = one.as_ref().or(other.as_ref())?.name();
+        if one != other {
+            return Some(name);
+        }
+    }
+}
+
+/// Sorts the lists that are sets. Java writes them into a snapshot in another order than that of the log.
+fn with_sorted_sets(mut record: MetadataRecord) -> MetadataRecord {
+    match &mut record {
+        MetadataRecord::RegisterBroker(broker) => {
+            broker.end_points.sort_by_key(|it| it.name.clone());
+            broker.features.sort_by_key(|it| it.name.clone());
+            broker.log_dirs.sort_by_key(|id| id.0);
+            if let Some(cordoned) = &mut broker.cordoned_log_dirs {
+                cordoned.sort_by_key(|id| id.0);
+            }
+        }
+        MetadataRecord::RegisterController(controller) => {
+            controller.end_points.sort_by_key(|it| it.name.clone());
+            controller.features.sort_by_key(|it| it.name.clone());
+        }
+        _ => {}
+    }
+    record
+}
+
 fn load(log: &mut RemoteLog, id: OffsetAndEpoch) -> Result<State, String> {
     match SnapshotLoader::try_load(id, log.snapshot(id)) {
         Err(error) => Err(error.to_string()),
         Ok(loaded) => loaded
             .map(|loaded| loaded.state)
             .map_err(|error| error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::records::{BrokerFeature, RegisterBrokerRecord};
+
+    fn with_broker(offset: i64, features: [&str; 2]) -> State {
+        let feature = |name: &str| BrokerFeature {
+            name: name.to_owned(),
+            ..Default::default()
+        };
+        let record = RegisterBrokerRecord {
+            features: features.map(feature).into(),
+            ..Default::default()
+        };
+        let mut state = State::default();
+        let replayed = state.replay(Offset(offset), &record.into());
+        replayed.expect("a registration");
+        state
+    }
+
+    #[test]
+    fn states_are_compared_without_offsets_and_the_order_of_sets() {
+        let state = with_broker(3, ["a", "b"]);
+        assert_eq!(first_difference(&state, &with_broker(70, ["b", "a"])), None);
+        for other in [with_broker(3, ["a", "c"]), State::default()] {
+            assert!(first_difference(&state, &other).is_some());
+            assert!(first_difference(&other, &state).is_some());
+        }
     }
 }

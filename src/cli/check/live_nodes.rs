@@ -1,0 +1,240 @@
+//! What `kraftd check --cluster` learns from the controllers of a running quorum instead of their log: their releases, their
+//! roles, and the settings of the leader.
+
+use std::collections::BTreeMap;
+
+use super::{counted, one_line};
+use crate::{
+    client::{
+        connection::Connector,
+        quorum::{self, FETCH_VERSION},
+    },
+    config::{Voter, java_classes, values::Values},
+    metadata::State,
+    protocol::{
+        Epoch, NodeId, OffsetAndEpoch,
+        api::{ApiKey, Response},
+        features::{self, METADATA_VERSION},
+        messages::{
+            api_versions::{ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey},
+            describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
+        },
+    },
+};
+
+/// Served by all controllers, also before a log-in.
+const API_VERSIONS_VERSION: i16 = 3;
+
+const DESCRIBE_CONFIGS_VERSION: i16 = 4;
+
+/// The type of a resource that is a node (`ConfigResource.Type.BROKER`).
+const NODE_RESOURCE: i8 = 4;
+
+/// The source of a value that is not set (`ConfigSource.DEFAULT_CONFIG`).
+const DEFAULT_SOURCE: i8 = 5;
+
+/// Set on controllers of Kafka 3.9 until a migration from ZooKeeper is finalized (KIP-866).
+const MIGRATION: &str = "zookeeper.metadata.migration.enable";
+
+/// The answers of the controllers.
+pub struct LiveNodes {
+    /// Each voter, and the reason if its release is too old.
+    voters: Vec<(NodeId, Option<String>)>,
+    finalized: Vec<FinalizedFeatureKey>,
+    /// The settings of the leader, or why they are unknown.
+    settings: Result<Values, String>,
+}
+
+impl LiveNodes {
+    /// Asks the leader and the voters. `address` is that of any controller.
+    pub fn ask(address: (&str, u16), connector: &Connector) -> LiveNodes {
+        let Some(leader) = leader(address, connector) else {
+            return LiveNodes {
+                voters: Vec::new(),
+                finalized: Vec::new(),
+                settings: Err("its address is unknown".to_owned()),
+            };
+        };
+        let voters = quorum::voters_in_log(&[(leader.host.clone(), leader.port)], connector);
+        let with_release = |it: &Voter| (it.id, too_old((&it.host, it.port), connector));
+        let versions = api_versions((&leader.host, leader.port), connector);
+        LiveNodes {
+            voters: voters.iter().map(with_release).collect(),
+            finalized: versions.map_or_else(Vec::new, |it| it.finalized_features),
+            settings: settings(&leader, connector),
+        }
+    }
+
+    /// Returns what keeps kraftd from replacing the controllers.
+    pub fn errors(&self) -> Vec<String> {
+        let voters = self.voters.iter();
+        let old = voters.filter_map(|(id, why)| Some(format!("controller {id} {}", why.as_ref()?)));
+        let mut errors: Vec<String> = old.collect();
+        errors.extend(unsupported_levels(&self.finalized));
+        let Ok(settings) = &self.settings else {
+            return errors;
+        };
+        errors.extend(java_classes(settings).iter().map(one_line));
+        let migrates = settings.all_set().get(MIGRATION);
+        if migrates.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            errors.push(format!(
+                "the cluster is migrating from ZooKeeper ({MIGRATION}=true), which kraftd cannot continue. Finalize the \
+                 migration first"
+            ));
+        }
+        errors
+    }
+
+    /// Returns an error for each voter that is also a broker with replicas.
+    pub fn both_roles(&self, state: &State) -> Vec<String> {
+        let error = |id: NodeId| {
+            let topics = state.topics.iter();
+            let partitions = topics.flat_map(|(_, topic_id)| state.topics.partitions(topic_id));
+            let replicas = partitions.filter(|(_, it)| it.replicas.contains(&id));
+            let replicas = Some(replicas.count()).filter(|count| *count > 0)?;
+            Some(format!(
+                "node {id} is a controller and a broker with {}, which kraftd cannot keep. Move its replicas to other \
+                 brokers with kafka-reassign-partitions.sh",
+                counted(replicas, "replica")
+            ))
+        };
+        let voters = self.voters.iter().map(|(id, _)| *id);
+        let brokers = voters.filter(|id| state.brokers.contains(*id));
+        brokers.filter_map(error).collect()
+    }
+
+    /// Returns what could not be checked.
+    pub fn warnings(&self) -> Vec<String> {
+        let unknown = [
+            self.voters.is_empty().then(|| {
+                "the leader did not name the voters, so their releases and roles were not checked".to_owned()
+            }),
+            self.settings.as_ref().err().map(|reason| {
+                format!("the settings of the leader were not checked: {reason}. Run kraftd check FILE on each controller")
+            }),
+        ];
+        unknown.into_iter().flatten().collect()
+    }
+}
+
+/// Returns an error for each feature whose level kraftd does not support.
+pub fn unsupported_levels(finalized: &[FinalizedFeatureKey]) -> Vec<String> {
+    let error = |feature: &FinalizedFeatureKey| {
+        let (name, level) = (&feature.name, feature.max_version_level);
+        let range = features::supported_range(name, false);
+        let remedy = match level < range.min {
+            true => ". Raise it with kafka-features.sh upgrade",
+            false => "",
+        };
+        (!range.contains(level)).then(|| {
+            format!(
+                "{name} is finalized at level {level}, but kraftd supports levels {} to {}{remedy}",
+                range.min, range.max
+            )
+        })
+    };
+    finalized.iter().filter_map(error).collect()
+}
+
+/// Returns the leader that this controller knows.
+pub fn leader(address: (&str, u16), connector: &Connector) -> Option<Voter> {
+    let request = quorum::fetch_request(Epoch(0), OffsetAndEpoch::default(), None);
+    let Ok(Response::Fetch(answer)) = connector.ask(address, &request, FETCH_VERSION) else {
+        return None;
+    };
+    let partition = answer.responses.first()?.partitions.first()?;
+    let id = partition.current_leader.leader_id.known()?;
+    let (host, port) = match answer.node_endpoints.iter().find(|it| it.node_id == id) {
+        Some(endpoint) => (endpoint.host.clone(), u16::try_from(endpoint.port).ok()?),
+        None => (address.0.to_owned(), address.1),
+    };
+    Some(Voter { id, host, port })
+}
+
+/// Returns the rest of a sentence about this controller, if its release closes the connection when it is asked for its log.
+pub fn too_old(address: (&str, u16), connector: &Connector) -> Option<String> {
+    let answer = api_versions(address, connector)?;
+    let mut apis = answer.api_keys.iter();
+    let fetch = apis.find(|api| api.api_key == ApiKey::FETCH.0)?;
+    let mut features = answer.supported_features.iter();
+    let is_preview = !features.any(|feature| feature.name == METADATA_VERSION);
+    let release = match fetch.max_version < FETCH_VERSION {
+        true if is_preview => "3.0 to 3.2, in which KRaft was a preview",
+        true => "3.3 to 3.8",
+        false => return None,
+    };
+    Some(format!(
+        "runs Kafka {release}. Upgrade the controllers to 3.9 or later, and the brokers to 3.3 or later"
+    ))
+}
+
+fn api_versions(address: (&str, u16), connector: &Connector) -> Option<ApiVersionsResponse> {
+    let request = ApiVersionsRequest {
+        client_software_name: "kraftd".to_owned(),
+        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        ..Default::default()
+    };
+    match connector.ask(address, &request.into(), API_VERSIONS_VERSION) {
+        Ok(Response::ApiVersions(answer)) => Some(answer),
+        _ => None,
+    }
+}
+
+/// Returns the values that are set on a controller, except for secrets.
+fn settings(node: &Voter, connector: &Connector) -> Result<Values, String> {
+    let request = DescribeConfigsRequest {
+        resources: vec![DescribeConfigsResource {
+            resource_type: NODE_RESOURCE,
+            resource_name: node.id.to_string(),
+            configuration_keys: None,
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let address = (node.host.as_str(), node.port);
+    let answer = connector.ask(address, &request.into(), DESCRIBE_CONFIGS_VERSION)?;
+    let Response::DescribeConfigs(answer) = answer else {
+        unreachable!("an answer is decoded as that of its request");
+    };
+    let mut set = BTreeMap::new();
+    for result in answer.results {
+        if !result.error_code.is_ok() {
+            return Err(format!("it answers with {}", result.error_code.name()));
+        }
+        let configs = result.configs.into_iter();
+        let configs = configs.filter(|config| config.config_source != DEFAULT_SOURCE);
+        set.extend(configs.filter_map(|config| Some((config.name, config.value?))));
+    }
+    Ok(Values::of(set))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn errors_with(key: &str, value: &str) -> Vec<String> {
+        let set = BTreeMap::from([(key.to_owned(), value.to_owned())]);
+        let nodes = LiveNodes {
+            voters: Vec::new(),
+            finalized: Vec::new(),
+            settings: Ok(Values::of(set)),
+        };
+        nodes.errors()
+    }
+
+    #[test]
+    fn java_classes_and_a_migration_are_errors() {
+        let standard = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+        for (key, value, count) in [
+            ("authorizer.class.name", standard, 0),
+            ("authorizer.class.name", "com.example.Authorizer", 1),
+            ("create.topic.policy.class.name", "com.example.Policy", 1),
+            (MIGRATION, "false", 0),
+            (MIGRATION, "true", 1),
+        ] {
+            let errors = errors_with(key, value);
+            assert_eq!(errors.len(), count, "{key}={value}: {errors:?}");
+            assert!(errors.iter().all(|error| error.contains(key)), "{errors:?}");
+        }
+    }
+}
