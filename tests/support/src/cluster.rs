@@ -2,8 +2,9 @@
 //! temporary folder that is kept if the test fails.
 
 use std::{
+    collections::BTreeSet,
     env,
-    ffi::OsStr,
+    ffi::{OsStr, OsString},
     fs, io,
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
@@ -13,6 +14,7 @@ use std::{
 };
 
 use kraftd::{
+    log::meta_properties,
     protocol::{
         ErrorCode,
         api::{Request, Response},
@@ -85,6 +87,8 @@ impl Place {
 pub struct Settings {
     /// What each voter runs.
     pub voters: Vec<Kind>,
+    /// Whether the voters are in the log (KIP-853). Then the files of all nodes have only bootstrap servers.
+    pub voters_in_log: bool,
     /// The release of each broker.
     pub brokers: Vec<&'static str>,
     /// Lines for every controller's properties.
@@ -109,6 +113,7 @@ impl Settings {
     pub fn new(kind: Kind, voters: usize, brokers: usize) -> Settings {
         Settings {
             voters: vec![kind; voters],
+            voters_in_log: false,
             brokers: vec![kafka::RELEASE; brokers],
             controller_properties: Vec::new(),
             broker_properties: Vec::new(),
@@ -127,6 +132,12 @@ impl Settings {
         self.controller_properties.push(property.to_owned());
         self
     }
+
+    /// Formats the nodes with this metadata.version.
+    pub fn at_version(mut self, version: &str) -> Settings {
+        self.format_arguments = vec!["--release-version".to_owned(), version.to_owned()];
+        self
+    }
 }
 
 /// A controller or broker, and its process while it runs.
@@ -135,6 +146,8 @@ pub struct Node {
     pub port: u16,
     pub kind: Kind,
     pub folder: PathBuf,
+    /// Further arguments of the server, after its file.
+    pub arguments: Vec<OsString>,
     place: Place,
     jvm: &'static [&'static str],
     login: Option<Arc<Login>>,
@@ -168,6 +181,35 @@ pub fn turn() -> MutexGuard<'static, ()> {
 impl Cluster {
     /// Formats every node. Starts none.
     pub fn format(settings: &Settings) -> Cluster {
+        let cluster = Cluster::unformatted(settings);
+        cluster.format_nodes(settings, Node::format);
+        cluster
+    }
+
+    /// Does the same, but formats Java's controllers with kraftd, which is faster and writes the same files.
+    pub fn format_quickly(settings: &Settings) -> Cluster {
+        let cluster = Cluster::unformatted(settings);
+        cluster.format_nodes(settings, Node::format_with_kraftd);
+        cluster
+    }
+
+    fn format_nodes(&self, settings: &Settings, format: fn(&Node, &str, &[String])) {
+        let mut arguments = settings.format_arguments.clone();
+        if settings.voters_in_log {
+            let voter = |node: &Node| format!("{}@{}:{}", node.id, node.address(), random_id());
+            let voters: Vec<String> = self.controllers.iter().map(voter).collect();
+            arguments.push(format!("--initial-controllers={}", voters.join(",")));
+        }
+        for node in &self.controllers {
+            format(node, &self.cluster_id, &arguments);
+        }
+        for node in &self.brokers {
+            node.format(&self.cluster_id, &settings.format_arguments);
+        }
+    }
+
+    /// Writes the file of every node. Formats none.
+    pub fn unformatted(settings: &Settings) -> Cluster {
         let folder = tempfile::Builder::new()
             .prefix("kraftd-test-")
             .tempdir_in(&settings.parent);
@@ -186,30 +228,17 @@ impl Cluster {
                 Node::new(folder.path(), id, Kind::Java(release), settings, SMALL_JVM)
             })
             .collect();
-        let voters: Vec<String> = controllers
-            .iter()
-            .map(|node| format!("{}@{}", node.id, node.address()))
-            .collect();
-        let voters = voters.join(",");
-        let cluster_id = random_id();
+        let quorum = quorum_property(&controllers, settings.voters_in_log);
         for node in &controllers {
             let own = &settings.controller_properties;
-            node.format(
-                &cluster_id,
-                &controller_properties(node, &voters, own),
-                settings,
-            );
+            node.write_properties(&controller_properties(node, &quorum, own));
         }
         for node in &brokers {
             let own = &settings.broker_properties;
-            node.format(
-                &cluster_id,
-                &broker_properties(node, &voters, own),
-                settings,
-            );
+            node.write_properties(&broker_properties(node, &quorum, own));
         }
         Cluster {
-            cluster_id,
+            cluster_id: random_id(),
             controllers,
             brokers,
             folder: Some(folder),
@@ -296,6 +325,30 @@ impl Cluster {
                 }
             },
         );
+    }
+
+    /// Waits until exactly these controllers are the voters, with their present directory ids, and have everything that is
+    /// committed.
+    #[track_caller]
+    pub fn wait_for_voters(&self, indexes: &[usize]) {
+        wait_for(&format!("the voters {indexes:?}"), START_TIMEOUT, || {
+            // kraftd takes a new directory id when it starts with an empty log.
+            let nodes = indexes.iter().map(|index| &self.controllers[*index]);
+            let expected: BTreeSet<(NodeId, Uuid)> = nodes
+                .map(|node| (NodeId(node.id), node.directory_id()))
+                .collect();
+            let mut running = self.controllers.iter();
+            let known = running.find_map(Node::leads).ok_or("there is no leader")?;
+            let voters = known.current_voters.iter();
+            let voters = voters.map(|it| (it.replica_id, it.replica_directory_id));
+            match voters.collect::<BTreeSet<_>>() == expected {
+                true => Ok(()),
+                false => Err(format!("{known:?}; {}", self.controller_tails())),
+            }
+        });
+        for index in indexes {
+            self.wait_until_caught_up(*index);
+        }
     }
 
     /// Waits until every controller and every broker has read what is committed now.
@@ -430,6 +483,7 @@ impl Node {
             port: free_port(),
             kind,
             folder,
+            arguments: Vec::new(),
             place: (settings.place)(id),
             jvm,
             login: settings.login.clone(),
@@ -477,9 +531,25 @@ impl Node {
             .unwrap_or_else(|| panic!("node {id} does not run"))
     }
 
-    fn format(&self, cluster_id: &str, properties: &str, settings: &Settings) {
-        fs::write(self.properties(), properties).expect("the node's properties");
-        let mut command = match self.kind {
+    pub fn write_properties(&self, text: &str) {
+        fs::write(self.properties(), text).expect("the node's properties");
+    }
+
+    /// Adds a line to the node's file. It wins over an earlier line with the same key.
+    pub fn add_property(&self, line: &str) {
+        let text = fs::read_to_string(self.properties()).expect("the node's properties");
+        self.write_properties(&format!("{text}{line}\n"));
+    }
+
+    /// Returns the directory id of a controller.
+    pub fn directory_id(&self) -> Uuid {
+        let read = meta_properties::read(&self.folder.join("data")).expect("meta.properties");
+        read.and_then(|it| it.directory_id).expect("a directory id")
+    }
+
+    /// Formats the node with the tool of its own kind.
+    pub fn format(&self, cluster_id: &str, arguments: &[String]) {
+        let command = match self.kind {
             Kind::Java(release) => java(
                 release,
                 &["-XX:TieredStopAtLevel=1"],
@@ -488,10 +558,16 @@ impl Node {
             Kind::Kraftd => kraftd("storage"),
             Kind::OtherBuild(program) => subcommand(program, "storage"),
         };
+        self.format_with(command, cluster_id, arguments);
+    }
+
+    fn format_with_kraftd(&self, cluster_id: &str, arguments: &[String]) {
+        self.format_with(kraftd("storage"), cluster_id, arguments);
+    }
+
+    fn format_with(&self, mut command: Command, cluster_id: &str, arguments: &[String]) {
         command.args(["format", "--cluster-id", cluster_id, "--config"]);
-        command
-            .arg(self.properties())
-            .args(&settings.format_arguments);
+        command.arg(self.properties()).args(arguments);
         run_to_end(
             &format!("kafka-storage format of node {}", self.id),
             command,
@@ -509,10 +585,8 @@ impl Node {
             };
             taken_away.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         }
-        let mut format = kraftd("storage");
-        format.args(["format", "--cluster-id", cluster_id, "--config"]);
-        format.arg(self.properties());
-        run_to_end("kraftd storage format", format);
+        // With static voters, the option has no effect.
+        self.format_with_kraftd(cluster_id, &["--no-initial-controllers".to_owned()]);
     }
 
     pub fn start(&mut self) {
@@ -533,6 +607,7 @@ impl Node {
             command = within(namespace, &command);
         }
         command.arg(self.properties()).current_dir(&self.folder);
+        command.args(&self.arguments);
         let name = format!("node {}", self.id);
         self.process = Some(Process::start(&name, command, &self.log()));
     }
@@ -572,7 +647,7 @@ impl Node {
     }
 
     /// Returns what this node knows of the quorum, if it leads.
-    fn leads(&self) -> Option<describe_quorum::ResponsePartitionData> {
+    pub fn leads(&self) -> Option<describe_quorum::ResponsePartitionData> {
         describe_quorum(&mut self.connect().ok()?, NodeId(self.id))
     }
 }
@@ -640,11 +715,24 @@ fn random_id() -> String {
     }
 }
 
-fn controller_properties(node: &Node, voters: &str, own: &[String]) -> String {
+/// Returns the line by which a node finds the controllers.
+fn quorum_property(controllers: &[Node], voters_in_log: bool) -> String {
+    let entry = |node: &Node| match voters_in_log {
+        true => node.address().to_string(),
+        false => format!("{}@{}", node.id, node.address()),
+    };
+    let entries: Vec<String> = controllers.iter().map(entry).collect();
+    match voters_in_log {
+        true => format!("controller.quorum.bootstrap.servers={}", entries.join(",")),
+        false => format!("controller.quorum.voters={}", entries.join(",")),
+    }
+}
+
+fn controller_properties(node: &Node, quorum: &str, own: &[String]) -> String {
     format!(
         "process.roles=controller\n\
          node.id={}\n\
-         controller.quorum.voters={voters}\n\
+         {quorum}\n\
          controller.listener.names=CONTROLLER\n\
          listeners=CONTROLLER://{}\n\
          listener.security.protocol.map=CONTROLLER:PLAINTEXT\n\
@@ -657,11 +745,11 @@ fn controller_properties(node: &Node, voters: &str, own: &[String]) -> String {
     )
 }
 
-fn broker_properties(node: &Node, voters: &str, own: &[String]) -> String {
+fn broker_properties(node: &Node, quorum: &str, own: &[String]) -> String {
     format!(
         "process.roles=broker\n\
          node.id={}\n\
-         controller.quorum.voters={voters}\n\
+         {quorum}\n\
          controller.listener.names=CONTROLLER\n\
          listeners=PLAINTEXT://{}\n\
          listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n\

@@ -67,8 +67,9 @@ impl Load {
         });
     }
 
-    /// Lets the producer send the rest, and checks that the group gets every acknowledged message once.
-    pub fn finish(mut self) {
+    /// Lets the producer send the rest, and checks that the group gets every acknowledged message once. Returns their
+    /// number.
+    pub fn finish(mut self) -> usize {
         let mut input = self
             .producer
             .child()
@@ -118,6 +119,7 @@ impl Load {
             .expect("the consumer's input");
         input.write_all(b"\n").expect("a word to the consumer");
         self.consumer.wait_for_end(PATIENCE);
+        acknowledged.len()
     }
 }
 

@@ -3,16 +3,26 @@
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use bytes::Bytes;
-use kraftd::protocol::{
-    error_code::ErrorCode,
-    ids::{Epoch, NodeId, Offset},
-    messages::fetch::{FetchResponse, PartitionData},
-    record_batch::RecordBatch,
-    records::{MetadataRecord, PartitionChangeRecord},
+use kraftd::{
+    client::{
+        connection::{Connector, RequestError},
+        remote_log::RemoteLog,
+    },
+    protocol::{
+        error_code::ErrorCode,
+        ids::{Epoch, NodeId, Offset},
+        messages::fetch::{FetchResponse, PartitionData},
+        record_batch::RecordBatch,
+        records::{MetadataRecord, PartitionChangeRecord},
+    },
 };
 
 use crate::{
-    client::Client, cluster::java, kafka::RELEASE, process::run_to_end, requests::fetch_request,
+    client::{self, Client},
+    cluster::{Cluster, ELECTION_TIMEOUT, java},
+    kafka::RELEASE,
+    process::{run_to_end, wait_for},
+    requests::fetch_request,
 };
 
 const FETCH_VERSION: i16 = 17;
@@ -86,6 +96,26 @@ pub fn fetch(port: u16, cluster_id: &str) -> Vec<RecordBatch> {
             return batches;
         }
     }
+}
+
+/// Returns the batches of the leader's newest snapshot, if it has one, and the committed batches after it.
+pub fn snapshot_and_log(cluster: &Cluster) -> Vec<RecordBatch> {
+    let read = |port: u16| -> Result<Vec<RecordBatch>, RequestError> {
+        let connector = Connector::new(client::TIMEOUT);
+        let (mut log, snapshot) = RemoteLog::open(("127.0.0.1", port), &connector)?;
+        let mut batches = Vec::new();
+        if let Some(id) = snapshot {
+            batches = log.snapshot(id).collect::<Result<_, _>>()?;
+        }
+        for batch in log {
+            batches.push(batch?);
+        }
+        Ok(batches)
+    };
+    wait_for("the metadata of the leader", ELECTION_TIMEOUT, || {
+        let leader = cluster.wait_for_leader(ELECTION_TIMEOUT);
+        read(cluster.controllers[leader.index].port).map_err(|error| error.to_string())
+    })
 }
 
 /// Takes the first batch off the records of a Fetch response.

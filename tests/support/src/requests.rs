@@ -1,5 +1,7 @@
 //! Shorthands for the requests that tests send to a controller directly.
 
+use std::net::SocketAddr;
+
 use kraftd::protocol::{
     api::Request,
     ids::{BrokerEpoch, Epoch, NodeId, Offset, Uuid},
@@ -407,6 +409,55 @@ pub fn delete_scram(user: &str, mechanism: i8) -> Request {
             mechanism,
             ..Default::default()
         }],
+        ..Default::default()
+    };
+    request.into()
+}
+
+/// Allows a user to read a topic.
+pub fn allow_reading(user: &str, topic: &str) -> Request {
+    const LITERAL: i8 = 3;
+    const READ: i8 = 3;
+    const ALLOW: i8 = 3;
+    let request = create_acls::CreateAclsRequest {
+        creations: vec![create_acls::AclCreation {
+            resource_type: TOPIC,
+            resource_name: topic.to_owned(),
+            resource_pattern_type: LITERAL,
+            principal: format!("User:{user}"),
+            host: "*".to_owned(),
+            operation: READ,
+            permission_type: ALLOW,
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    request.into()
+}
+
+/// Adds a controller with a listener `CONTROLLER` to the voters.
+pub fn add_voter(cluster_id: &str, id: i32, directory_id: Uuid, address: SocketAddr) -> Request {
+    let request = add_raft_voter::AddRaftVoterRequest {
+        cluster_id: Some(cluster_id.to_owned()),
+        timeout_ms: 10_000,
+        voter_id: NodeId(id),
+        voter_directory_id: directory_id,
+        listeners: vec![add_raft_voter::Listener {
+            name: "CONTROLLER".to_owned(),
+            host: address.ip().to_string(),
+            port: address.port(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    request.into()
+}
+
+pub fn remove_voter(cluster_id: &str, id: i32, directory_id: Uuid) -> Request {
+    let request = remove_raft_voter::RemoveRaftVoterRequest {
+        cluster_id: Some(cluster_id.to_owned()),
+        voter_id: NodeId(id),
+        voter_directory_id: directory_id,
         ..Default::default()
     };
     request.into()
