@@ -1,11 +1,10 @@
 //! A metadata directory belongs to one kind of controller at a time. kraftd takes over the directory of a Java
 //! controller. Java can use it again only after an export, and never votes with an empty log.
 
-use std::{fs, time::Duration};
-
-use kraftd::protocol::api::Response;
+use std::{collections::BTreeSet, fs, time::Duration};
 
 use super::{
+    admin_load::{AUTHORIZER, commit, subject},
     cluster::{
         Cluster, ELECTION_TIMEOUT, Kind, LOG4J, Node, SMALL_JVM, START_TIMEOUT, Settings, java,
         kraftd, turn,
@@ -64,45 +63,64 @@ fn java_rejects_a_directory_of_kraftd() {
     }
 }
 
-/// Each controller in turn becomes kraftd on its own directory, and then Java again, while messages flow.
 #[test]
 fn a_quorum_moves_from_java_to_kraftd_and_back() {
+    move_to_kraftd_and_back(false);
+}
+
+#[test]
+#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+fn a_quorum_with_voters_in_the_log_moves_to_kraftd_and_back() {
+    move_to_kraftd_and_back(true);
+}
+
+/// Each controller in turn becomes kraftd on its own directory, and then Java again, while messages flow. Before each
+/// restart, the leader of the moment writes a topic, a configuration, a quota, a SCRAM user and an ACL.
+fn move_to_kraftd_and_back(voters_in_log: bool) {
     let _turn = turn();
-    // kraftd formats faster than Java, and in the same way.
-    let mut cluster = Cluster::format(&Settings::new(Kind::Kraftd, 3, 1));
-    for node in &mut cluster.controllers {
-        node.kind = Kind::Java(RELEASE);
-    }
-    let broker = cluster.brokers[0].properties();
-    let properties = fs::read_to_string(&broker).expect("reads");
-    let properties = format!("{properties}offsets.topic.replication.factor=1\n");
-    fs::write(&broker, properties).expect("writes");
+    let mut settings = Settings::new(Kind::Java(RELEASE), 3, 1);
+    settings.voters_in_log = voters_in_log;
+    settings.controller_properties = AUTHORIZER.map(str::to_owned).to_vec();
+    settings.broker_properties = settings.controller_properties.clone();
+    let mut cluster = Cluster::format_quickly(&settings);
+    cluster.brokers[0].add_property("offsets.topic.replication.factor=1");
     cluster.start_nodes();
     let request = requests::create(vec![requests::topic(TOPIC, 3, 1)], false);
-    cluster.ask_leader(7, &request, |answer| match answer {
-        Response::CreateTopics(answer) => answer.topics[0].error_code.is_ok(),
-        _ => false,
-    });
+    commit(&cluster, 7, &request);
     let mut load = Load::start(&cluster, TOPIC, 100, 100);
     load.wait_until_consumed_more(10);
-    let mut written = Vec::new();
+    let (mut written, mut names) = (Vec::new(), Vec::new());
+    let mut compare_logs = |cluster: &Cluster| {
+        let leader = cluster.wait_for_leader(ELECTION_TIMEOUT).index;
+        let now = metadata_log::fetch(cluster.controllers[leader].port, &cluster.cluster_id);
+        assert!(now.starts_with(&written), "committed records are gone");
+        written = now;
+    };
     for kind in [Kind::Kraftd, Kind::Java(RELEASE)] {
         for index in 0..3 {
-            let value = format!("{}", 86_400_000 + written.len());
-            cluster.write("log.retention.ms", &value);
-            let leader = cluster.wait_for_leader(ELECTION_TIMEOUT).index;
-            let now = metadata_log::fetch(cluster.controllers[leader].port, &cluster.cluster_id);
-            assert!(now.starts_with(&written), "committed records are gone");
-            written = now;
+            let name = format!("step-{}", names.len());
+            write_one_of_each(&cluster, &name);
+            names.push(name);
+            compare_logs(&cluster);
             change_kind(&mut cluster.controllers[index], kind);
             cluster.wait_until_caught_up(index);
         }
         load.wait_until_consumed_more(10);
     }
-    load.finish();
-    let leader = cluster.wait_for_leader(ELECTION_TIMEOUT).index;
-    let now = metadata_log::fetch(cluster.controllers[leader].port, &cluster.cluster_id);
-    assert!(now.starts_with(&written), "committed records are gone");
+    let messages = load.finish();
+    compare_logs(&cluster);
+    let records = metadata_log::records(&written);
+    for name in &names {
+        let kinds: BTreeSet<&str> = records
+            .iter()
+            .filter(|(_, record)| subject(record) == Some(name.as_str()))
+            .map(|(_, record)| record.name())
+            .collect();
+        assert_eq!(kinds.len(), 5, "the records about {name}: {kinds:?}");
+    }
+    if voters_in_log {
+        cluster.wait_for_voters(&[0, 1, 2]);
+    }
     const OF_THE_LOG: [&str; 4] = [
         "__cluster_metadata",
         "kafka.raft",
@@ -116,6 +134,26 @@ fn a_quorum_moves_from_java_to_kraftd_and_back() {
         let errors: Vec<&str> = errors.collect();
         assert!(errors.is_empty(), "node {}: {errors:#?}", node.id);
     }
+    println!(
+        "voters in the log: {voters_in_log}; {} restarts, each after a topic, a configuration, a quota, a SCRAM user and an \
+         ACL; {} records unchanged; {messages} messages, none failed or lost",
+        names.len(),
+        records.len()
+    );
+}
+
+/// Commits a topic, a configuration, a quota, a SCRAM user and an ACL, all with this name.
+fn write_one_of_each(cluster: &Cluster, name: &str) {
+    let topic = requests::create(vec![requests::topic(name, 1, 1)], false);
+    let change = [("retention.ms", requests::SET, Some("86400000"))];
+    let config = requests::alter((requests::TOPIC, name), &change, false);
+    let rate = [("producer_byte_rate", Some(1e6))];
+    let quota = requests::quota(&[("user", Some(name))], &rate, false);
+    commit(cluster, 7, &topic);
+    commit(cluster, 1, &config);
+    commit(cluster, 1, &quota);
+    commit(cluster, 0, &requests::upsert_scram(name, 1, 4_096));
+    commit(cluster, 3, &requests::allow_reading(name, name));
 }
 
 /// Restarts a controller as one of the other kind, on its own directory.

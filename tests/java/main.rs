@@ -2,6 +2,7 @@
 //!
 //! `cargo test --test java` needs a JDK (17 or newer) and Maven, and downloads everything else.
 
+mod admin_load;
 mod clients;
 mod committed_log;
 mod config;
@@ -9,6 +10,7 @@ mod conformance;
 mod crash;
 mod differential;
 mod directories;
+mod dynamic_quorum;
 mod first_light;
 mod hosts;
 mod lesson;
@@ -18,6 +20,7 @@ mod lost_disks;
 mod lost_majority;
 mod lost_messages;
 mod metrics;
+mod mixed_quorum;
 mod oracle;
 mod publishing;
 mod releases;
