@@ -323,8 +323,14 @@ fn kill_leaders(voters: &[Kind], duration: Duration) -> (Cluster, BTreeSet<Strin
     cluster.start_nodes();
     cluster.fake_broker(101);
     let admin = AdminLoad::start(&cluster, 20);
-    let (start, mut kills) = (Instant::now(), [0; 3]);
+    let (start, mut kills) = (Instant::now(), [0_u32; 3]);
     while start.elapsed() < duration {
+        // Some voters hardly ever win an election by themselves, such as kraftd beside two of Java.
+        let rarest = (0..3).min_by_key(|index| kills[*index]).expect("a voter");
+        let leader = cluster.wait_for_leader(ELECTION_TIMEOUT);
+        if kills[leader.index] > kills[rarest] {
+            hand_over(&mut cluster, leader, rarest);
+        }
         thread::sleep(LEADERSHIP);
         admin.wait_for_more(10);
         let leader = cluster.wait_for_leader(ELECTION_TIMEOUT).index;
