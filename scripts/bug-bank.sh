@@ -15,13 +15,15 @@ cd $copy
 # Leaves out the commands, which the simulation does not need and which take long to build.
 sed -i '/^pub mod cli;/d' src/lib.rs
 echo 'fn main() {}' > src/main.rs
+# Of the tests in tests/it, only the random histories of raft look for bugs.
+echo 'mod raft { mod scripts; } use testing::script;' > tests/it/main.rs
 cat "$bugs/gate.rs" >> src/lib.rs
 for patch in "$bugs"/*.patch; do
     patch -p1 -s -F0 < "$patch"
 done
 export CARGO_TARGET_DIR=$PWD/target CARGO_INCREMENTAL=1 KRAFTD_CORE_BUGS=1
 status=0
-cargo test --profile ci --locked --test simulation --test messages --no-fail-fast -- \
+cargo test --profile ci --locked --test simulation --test messages --test it --no-fail-fast -- \
     bank:: --include-ignored --nocapture --test-threads 1 > found.log 2>&1 || status=$?
 cargo test --profile ci --locked --test search -- \
     --ignored --nocapture >> found.log 2>&1 || status=$?

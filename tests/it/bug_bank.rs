@@ -102,6 +102,7 @@ fn every_bug_has_a_row_in_the_docs() {
         "simulation/core_bank",
         "search/spaces",
         "messages/bank",
+        "it/raft/scripts/random/bank",
     ];
     let tests = tests.map(|name| read(&format!("tests/{name}.rs"))).concat();
     for bug in built_in {

@@ -6,6 +6,7 @@
 //!
 //! `KRAFTD_SEEDS` is the number of histories. If one fails, it is printed as a golden script.
 
+mod bank;
 mod history;
 mod invariants;
 mod lost_disks;
