@@ -7,12 +7,12 @@
 
 use std::collections::VecDeque;
 
-use super::batches::{self, VersionedRecord};
+use super::batches::{Batcher, Limits};
 use crate::{
     metadata::{ApiError, MAX_RECORDS_PER_USER_OP, State},
     protocol::{
         Epoch, ErrorCode, Offset,
-        record_batch::{MAX_BATCH_BYTES, RecordBatch},
+        record_batch::{BatchBuilder, MAX_BATCH_BYTES, RecordBatch},
         records::MetadataRecord,
     },
     time::{Now, Time},
@@ -20,6 +20,11 @@ use crate::{
 
 /// Maximum number of records in a batch (`QuorumController.MAX_RECORDS_PER_BATCH`).
 const MAX_RECORDS_PER_BATCH: usize = MAX_RECORDS_PER_USER_OP;
+
+const LIMITS: Limits = Limits {
+    records: MAX_RECORDS_PER_BATCH,
+    record_bytes: MAX_BATCH_BYTES,
+};
 
 /// Batches for the log, and the states that they lead to.
 pub(super) struct Accumulator {
@@ -36,17 +41,9 @@ pub(super) struct Accumulator {
 }
 
 struct Staged {
-    records: Vec<VersionedRecord>,
-    /// The same records, encoded.
-    batches: Vec<RecordBatch>,
-    /// The state after these records.
+    batch: RecordBatch,
+    /// The state after this batch.
     state: State,
-}
-
-impl Staged {
-    fn end_offset(&self) -> Option<Offset> {
-        self.batches.last().map(RecordBatch::end_offset)
-    }
 }
 
 impl Accumulator {
@@ -68,7 +65,7 @@ impl Accumulator {
 
     /// Returns the offset of the next record. `log_end` is the current end of the log.
     pub(super) fn next_offset(&self, log_end: Offset) -> Offset {
-        let staged = self.staged.last().and_then(Staged::end_offset);
+        let staged = self.staged.last().map(|staged| staged.batch.end_offset());
         staged.unwrap_or(log_end)
     }
 
@@ -78,42 +75,37 @@ impl Accumulator {
         now: Now,
         base: &State,
         base_offset: Offset,
-        records: Vec<MetadataRecord>,
+        records: impl Iterator<Item = MetadataRecord>,
         atomic: bool,
     ) -> Result<(), ApiError> {
-        if atomic && records.len() > MAX_RECORDS_PER_USER_OP {
+        if atomic && records.size_hint().0 > MAX_RECORDS_PER_USER_OP {
             return Err(ApiError::excessive());
         }
         let mut state = base.clone();
-        let mut next = base_offset;
+        let mut batcher = Batcher::new(LIMITS, base_offset, self.epoch, now.wall_clock_ms);
         let mut staged = Vec::new();
-        let mut records = records.into_iter().peekable();
-        while let Some(first) = records.next() {
-            let mut chunk = vec![first];
-            while chunk.len() < MAX_RECORDS_PER_BATCH
-                && let Some(record) =
-                    records.next_if(|record| atomic || !begins_transaction(record))
-            {
-                chunk.push(record);
+        let mut stage = |batch: Option<RecordBatch>, state: &State| {
+            if let Some(batch) = batch {
+                let state = state.clone();
+                staged.push(Staged { batch, state });
             }
-            let chunk = replay(&mut state, next, chunk)?;
-            let batches =
-                batches::encode(&chunk, MAX_BATCH_BYTES, next, self.epoch, now.wall_clock_ms);
-            let batches = batches.map_err(|error| internal_error(error.to_string()))?;
-            if atomic && batches.len() > 1 {
-                let message = format!(
-                    "The records of the operation take more than the {MAX_BATCH_BYTES} bytes that \
-                     can take effect together. Split it into smaller ones."
-                );
-                return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
+        };
+        for record in records {
+            if !atomic && begins_transaction(&record) {
+                stage(batcher.finish(), &state);
             }
-            next = next.plus(chunk.len() as i64);
-            let state = state.clone();
-            staged.push(Staged {
-                records: chunk,
-                batches,
-                state,
-            });
+            let offset = batcher.next_offset();
+            let full = batcher.push(&record, state.record_version(&record));
+            stage(full.map_err(internal_error)?, &state);
+            state.replay(offset, &record).map_err(internal_error)?;
+        }
+        stage(batcher.finish(), &state);
+        if atomic && staged.len() > 1 {
+            let message = format!(
+                "The records of the operation take more than the {MAX_BATCH_BYTES} bytes that \
+                 can take effect together. Split it into smaller ones."
+            );
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
         }
         if self.staged.is_empty() && !staged.is_empty() {
             self.due = Some(now.time.plus_ms(self.linger_ms.unwrap_or(0)));
@@ -138,55 +130,18 @@ impl Accumulator {
             return Vec::new();
         }
         self.due = None;
-        let staged = std::mem::take(&mut self.staged);
-        let merged = self.merged(now, &staged);
-        let states = staged.into_iter().filter_map(|staged| {
-            let end_offset = staged.end_offset()?;
-            merged
-                .iter()
-                .any(|batch| batch.end_offset() == end_offset)
-                .then_some(())?;
-            Some((end_offset, staged.state))
-        });
-        self.pending.extend(states);
-        merged
-    }
-
-    /// Merges the staged batches into one, if all their records fit into it.
-    fn merged(&self, now: Now, staged: &[Staged]) -> Vec<RecordBatch> {
-        let as_they_are = || {
-            staged
-                .iter()
-                .flat_map(|staged| staged.batches.clone())
-                .collect()
-        };
-        let count: usize = staged.iter().map(|staged| staged.records.len()).sum();
-        let first = staged.first().and_then(|staged| staged.batches.first());
-        let starts_batch = |staged: &Staged| {
-            let first = staged.records.first();
-            first.is_some_and(|(record, _)| begins_transaction(record))
-        };
-        let is_possible = staged.len() > 1
-            && count <= MAX_RECORDS_PER_BATCH
-            && !staged.iter().skip(1).any(starts_batch);
-        let (Some(first), true) = (first, is_possible) else {
-            return as_they_are();
-        };
-        let records: Vec<_> = staged
-            .iter()
-            .flat_map(|staged| staged.records.clone())
-            .collect();
-        let base_offset = first.base_offset();
-        match batches::encode(
-            &records,
-            MAX_BATCH_BYTES,
-            base_offset,
-            self.epoch,
-            now.wall_clock_ms,
-        ) {
-            Ok(batches) if batches.len() == 1 => batches,
-            _ => as_they_are(),
+        let mut staged = std::mem::take(&mut self.staged);
+        if let Some(batch) = merged(now, &staged)
+            && let Some(last) = staged.pop()
+        {
+            staged = vec![Staged { batch, ..last }];
         }
+        let mut batches = Vec::new();
+        for Staged { batch, state } in staged {
+            self.pending.push_back((batch.end_offset(), state));
+            batches.push(batch);
+        }
+        batches
     }
 
     /// Returns the state at the end of a batch that has just been committed, if it is known.
@@ -209,31 +164,32 @@ impl Accumulator {
     }
 }
 
-/// Replays records, the first of them at offset `next`, and returns each with the version in
-/// which it is to be written.
-fn replay(
-    state: &mut State,
-    mut next: Offset,
-    records: Vec<MetadataRecord>,
-) -> Result<Vec<VersionedRecord>, ApiError> {
-    let mut versioned = Vec::new();
-    for record in records {
-        let version = state.record_version(&record);
-        state
-            .replay(next, &record)
-            .map_err(|error| internal_error(error.to_string()))?;
-        versioned.push((record, version));
-        next = next.plus(1);
+/// Returns one batch for several staged ones, if all their records fit into it.
+fn merged(now: Now, staged: &[Staged]) -> Option<RecordBatch> {
+    let batches = || staged.iter().map(|staged| &staged.batch);
+    let count: usize = batches().map(|batch| batch.count() as usize).sum();
+    let stays_apart = |batch: &RecordBatch| {
+        let first = batch.each_metadata_record().next();
+        matches!(first, Some(Ok((_, record))) if begins_transaction(&record))
+    };
+    if staged.len() < 2 || count > MAX_RECORDS_PER_BATCH || batches().skip(1).any(stays_apart) {
+        return None;
     }
-    Ok(versioned)
+    let mut builder = BatchBuilder::default();
+    batches()
+        .try_for_each(|batch| builder.push_all(batch))
+        .ok()?;
+    let first = &staged[0].batch;
+    let batch = builder.finish(first.base_offset(), first.epoch(), now.wall_clock_ms);
+    (batch.bytes().len() <= MAX_BATCH_BYTES).then_some(batch)
 }
 
 fn begins_transaction(record: &MetadataRecord) -> bool {
     matches!(record, MetadataRecord::BeginTransaction(_))
 }
 
-fn internal_error(message: String) -> ApiError {
-    ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, message)
+fn internal_error(error: impl ToString) -> ApiError {
+    ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string())
 }
 
 #[cfg(test)]
@@ -254,7 +210,7 @@ mod tests {
     ) -> Result<(), ErrorCode> {
         let base = accumulator.newest().cloned().unwrap_or_default();
         let next = accumulator.next_offset(Offset(5));
-        let added = accumulator.add(Now::default(), &base, next, records, atomic);
+        let added = accumulator.add(Now::default(), &base, next, records.into_iter(), atomic);
         added.map_err(|error| error.code)
     }
 

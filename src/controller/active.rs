@@ -206,23 +206,30 @@ impl Controller {
         )?;
         let Outcome {
             records,
+            transition,
             atomic,
             response,
         } = outcome;
-        let is_change = !records.is_empty();
-        let decisions = Decisions::of(&newest, &records);
         let minimum = sessions::newest_minimum(next_offset, &records);
+        let options = &self.options.metadata;
+        let later = transition.iter().flat_map(|it| it.records(options));
+        let mut decisions = Decisions::default();
+        let records = records.into_iter().chain(later);
+        let records = records.inspect(|record| decisions.look_at(&newest, record));
         active
             .accumulator
             .add(now, &newest, next_offset, records, atomic)?;
+        let end_offset = active.accumulator.next_offset(self.raft.end_offset());
+        if let Some(transition) = transition {
+            transition.on_written(&mut active.sessions, end_offset);
+        }
         if let Some(offset) = minimum {
             active.sessions.on_minimum(offset);
         }
         decisions.log(active.newest(&self.replayed));
-        if is_change {
+        if end_offset > next_offset {
             active.periodic.appended(now);
         }
-        let end_offset = active.accumulator.next_offset(self.raft.end_offset());
         self.append_due_batches(now);
         Ok((response, end_offset))
     }

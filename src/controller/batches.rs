@@ -1,46 +1,74 @@
 //! Splits records into batches that are small enough.
 
+use std::mem;
+
 use crate::protocol::{
     Epoch, Offset,
-    record_batch::{MAX_BATCH_BYTES, RecordBatch},
+    record_batch::{BatchBuilder, MAX_BATCH_BYTES, RecordBatch},
     records::MetadataRecord,
     wire::Malformed,
 };
 
-/// A record, with the version in which it is to be written.
-pub(super) type VersionedRecord = (MetadataRecord, i16);
+/// The limits of a batch, apart from [`MAX_BATCH_BYTES`].
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    pub records: usize,
+    /// The size of a batch with a single record.
+    pub record_bytes: usize,
+}
 
-/// Encodes records as one batch, beginning at `base_offset`. If that would be larger than a batch may be, the
-/// records are split in half until each part fits. A single record may take `record_bytes`.
-pub(super) fn encode(
-    records: &[VersionedRecord],
-    record_bytes: usize,
+/// Encodes records one at a time into consecutive batches.
+pub(super) struct Batcher {
+    limits: Limits,
     base_offset: Offset,
     epoch: Epoch,
     timestamp_ms: i64,
-) -> Result<Vec<RecordBatch>, Malformed> {
-    let encoded = records.iter().map(|(record, version)| (record, *version));
-    let batch = RecordBatch::of_records(base_offset, epoch, timestamp_ms, encoded)?;
-    let bytes = batch.bytes().len();
-    let is_one = records.len() == 1;
-    if bytes <= MAX_BATCH_BYTES || is_one && bytes <= record_bytes {
-        return Ok(vec![batch]);
+    builder: BatchBuilder,
+}
+
+impl Batcher {
+    pub fn new(limits: Limits, base_offset: Offset, epoch: Epoch, timestamp_ms: i64) -> Batcher {
+        Batcher {
+            limits,
+            base_offset,
+            epoch,
+            timestamp_ms,
+            builder: BatchBuilder::default(),
+        }
     }
-    if is_one {
-        let what = format!("takes {bytes} bytes, a batch holds {record_bytes}");
-        return Err(Malformed::new(what).within(records[0].0.name()));
+
+    /// Returns the offset of the next record.
+    pub fn next_offset(&self) -> Offset {
+        self.base_offset.plus(self.builder.count() as i64)
     }
-    let (first, second) = records.split_at(records.len() / 2);
-    let mut batches = encode(first, record_bytes, base_offset, epoch, timestamp_ms)?;
-    let base_offset = base_offset.plus(first.len() as i64);
-    batches.extend(encode(
-        second,
-        record_bytes,
-        base_offset,
-        epoch,
-        timestamp_ms,
-    )?);
-    Ok(batches)
+
+    /// Adds a record. If the current batch has no room for it, the record begins a new one, and the full one is returned.
+    pub fn push(
+        &mut self,
+        record: &MetadataRecord,
+        version: i16,
+    ) -> Result<Option<RecordBatch>, Malformed> {
+        let has_room = (1..self.limits.records).contains(&self.builder.count());
+        if has_room && self.builder.push_within(MAX_BATCH_BYTES, record, version)? {
+            return Ok(None);
+        }
+        let (full, limit) = (self.finish(), self.limits.record_bytes);
+        match self.builder.push_within(limit, record, version)? {
+            true => Ok(full),
+            false => {
+                let what = format!("takes more than the {limit} bytes that a batch holds");
+                Err(Malformed::new(what).within(record.name()))
+            }
+        }
+    }
+
+    /// Ends the current batch, and returns it unless it is empty.
+    pub fn finish(&mut self) -> Option<RecordBatch> {
+        let builder = (self.builder.count() > 0).then(|| mem::take(&mut self.builder))?;
+        let batch = builder.finish(self.base_offset, self.epoch, self.timestamp_ms);
+        self.base_offset = batch.end_offset();
+        Some(batch)
+    }
 }
 
 #[cfg(test)]
@@ -52,7 +80,7 @@ mod tests {
         records::{ConfigRecord, RegisterBrokerRecord},
     };
 
-    fn config(bytes: usize) -> VersionedRecord {
+    fn config(bytes: usize) -> (MetadataRecord, i16) {
         let record = ConfigRecord {
             value: Some("x".repeat(bytes)),
             ..Default::default()
@@ -60,15 +88,33 @@ mod tests {
         (record.into(), 0)
     }
 
+    fn encode(
+        records: &[(MetadataRecord, i16)],
+        record_bytes: usize,
+    ) -> Result<Vec<RecordBatch>, Malformed> {
+        let limits = Limits {
+            records: usize::MAX,
+            record_bytes,
+        };
+        let mut batcher = Batcher::new(limits, Offset(5), Epoch(1), 0);
+        let mut batches = Vec::new();
+        for (record, version) in records {
+            batches.extend(batcher.push(record, *version)?);
+        }
+        batches.extend(batcher.finish());
+        Ok(batches)
+    }
+
     #[test]
     fn large_changes_are_split_into_contiguous_batches() {
         let records = vec![config(30_000); 1_000];
-        let batches = encode(&records, MAX_BATCH_BYTES, Offset(5), Epoch(1), 0).expect("encodes");
+        let batches = encode(&records, MAX_BATCH_BYTES).expect("encodes");
         assert!(batches.len() > 1);
         let mut end = Offset(5);
         for batch in &batches {
             assert_eq!(batch.base_offset(), end);
             assert!(batch.bytes().len() <= MAX_BATCH_BYTES);
+            assert!(batch.metadata_records().is_ok());
             end = batch.end_offset();
         }
         assert_eq!(end, Offset(1_005));
@@ -81,11 +127,9 @@ mod tests {
             ..Default::default()
         };
         let records = [config(1), (large.into(), 3), config(1)];
-        let refused =
-            encode(&records, MAX_BATCH_BYTES, Offset(0), Epoch(1), 0).expect_err("is too large");
+        let refused = encode(&records, MAX_BATCH_BYTES).expect_err("is too large");
         assert!(refused.to_string().contains("RegisterBroker"), "{refused}");
-        let batches =
-            encode(&records, MAX_SNAPSHOT_BATCH_BYTES, Offset(0), Epoch(1), 0).expect("encodes");
+        let batches = encode(&records, MAX_SNAPSHOT_BATCH_BYTES).expect("encodes");
         assert_eq!(batches.len(), 3);
     }
 }

@@ -32,22 +32,18 @@ pub(super) struct Decisions {
 }
 
 impl Decisions {
-    /// Examines records that are about to change `state`.
-    pub(super) fn of(state: &State, records: &[MetadataRecord]) -> Decisions {
-        let mut decisions = Decisions::default();
-        for record in records {
-            match record {
-                MetadataRecord::PartitionChange(change) => decisions.look_at(state, change),
-                MetadataRecord::BrokerRegistrationChange(change) if change.fenced == UNFENCE => {
-                    decisions.unfenced.push(change.broker_id);
-                }
-                _ => {}
+    /// Examines a record that is about to change `state`.
+    pub(super) fn look_at(&mut self, state: &State, record: &MetadataRecord) {
+        match record {
+            MetadataRecord::PartitionChange(change) => self.look_at_partition(state, change),
+            MetadataRecord::BrokerRegistrationChange(change) if change.fenced == UNFENCE => {
+                self.unfenced.push(change.broker_id);
             }
+            _ => {}
         }
-        decisions
     }
 
-    fn look_at(&mut self, state: &State, change: &PartitionChangeRecord) {
+    fn look_at_partition(&mut self, state: &State, change: &PartitionChangeRecord) {
         let key = TopicIdPartition {
             topic_id: change.topic_id,
             partition_id: change.partition_id,
@@ -69,7 +65,7 @@ impl Decisions {
         if is_new && recovery_state == LeaderRecoveryState::Recovering.code() {
             self.unclean_count += 1;
             if self.unclean.len() < MAX_LINES {
-                self.unclean.push((key, difference(before, change)));
+                self.unclean.push((key, difference(&before, change)));
             }
         }
     }
@@ -92,7 +88,7 @@ impl Decisions {
         for id in &self.unfenced {
             let waits_for_directory = |key: &TopicIdPartition| {
                 let partition = state.topics.partition(*key);
-                let is_missing = |partition| state.missing_directory(partition, *id).is_some();
+                let is_missing = |partition| state.missing_directory(&partition, *id).is_some();
                 partition.is_some_and(is_missing)
             };
             let stay = state.topics.without_leader().filter(waits_for_directory);

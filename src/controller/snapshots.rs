@@ -8,7 +8,10 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{batches, replayed::Replayed};
+use super::{
+    batches::{Batcher, Limits},
+    replayed::Replayed,
+};
 use crate::{
     metadata::State,
     protocol::{
@@ -21,9 +24,13 @@ use crate::{
     time::{Now, Time},
 };
 
-/// Maximum number of records in a batch of a snapshot. Kafka passes this many at a time to
-/// its `RecordsSnapshotWriter`.
-const MAX_RECORDS_PER_BATCH: usize = 1024;
+const LIMITS: Limits = Limits {
+    // Kafka passes this many at a time to its `RecordsSnapshotWriter`.
+    records: 1024,
+    // The record of a broker combines the data of several requests. Each of them was small enough for the log, but the
+    // record may be larger.
+    record_bytes: MAX_SNAPSHOT_BATCH_BYTES,
+};
 
 /// How much of the log is kept before the newest snapshot, so that a replica that lags behind can fetch
 /// records instead of the snapshot. Everything older is deleted, even if the retention settings would keep
@@ -299,23 +306,18 @@ impl SnapshotBatches {
     }
 
     fn data(&mut self) {
-        let records = self.records.by_ref().take(MAX_RECORDS_PER_BATCH);
-        let version = |record: &MetadataRecord| self.state.record_version(record);
-        let records: Vec<_> = records
-            .map(|record| {
-                let version = version(&record);
-                (record, version)
-            })
-            .collect();
-        if records.is_empty() {
-            self.part = Part::Footer;
-            return;
+        let (base, epoch) = (self.next_offset, self.id.epoch);
+        let mut batcher = Batcher::new(LIMITS, base, epoch, self.timestamp_ms);
+        let mut batches = Vec::new();
+        for record in self.records.by_ref().take(LIMITS.records) {
+            let full = batcher.push(&record, self.state.record_version(&record));
+            batches.extend(full.expect("a state holds only what its metadata.version can write"));
         }
-        // The record of a broker combines the data of several requests. Each of them was small enough
-        // for the log, but the record may be larger.
-        let (limit, base, epoch) = (MAX_SNAPSHOT_BATCH_BYTES, self.next_offset, self.id.epoch);
-        let batches = batches::encode(&records, limit, base, epoch, self.timestamp_ms);
-        self.push(batches.expect("a state holds only what its metadata.version can write"));
+        batches.extend(batcher.finish());
+        if batches.is_empty() {
+            self.part = Part::Footer;
+        }
+        self.push(batches);
     }
 }
 

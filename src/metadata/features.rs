@@ -23,14 +23,15 @@ use crate::protocol::{
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Features {
     levels: OrdMap<String, i16>,
+    /// Copies of two levels, because each change of a partition reads them several times.
+    metadata_version: Option<MetadataVersion>,
+    is_elr_enabled: bool,
 }
 
 impl Features {
     /// Returns the finalized metadata.version, or `None` if there is none yet.
     pub fn metadata_version(&self) -> Option<MetadataVersion> {
-        self.levels
-            .get(METADATA_VERSION)
-            .map(|level| MetadataVersion(*level))
+        self.metadata_version
     }
 
     /// Returns the finalized level of a feature, or 0 if there is none.
@@ -40,7 +41,7 @@ impl Features {
 
     /// Whether partitions keep eligible leader replicas (KIP-966).
     pub fn is_elr_enabled(&self) -> bool {
-        self.level(ELIGIBLE_LEADER_REPLICAS_VERSION) >= 1
+        self.is_elr_enabled
     }
 
     /// Returns the finalized features for an ApiVersions response.
@@ -74,6 +75,9 @@ impl Features {
             0 => self.levels.remove(&record.name),
             level => self.levels.insert(record.name.clone(), level),
         };
+        let metadata_version = self.levels.get(METADATA_VERSION);
+        self.metadata_version = metadata_version.copied().map(MetadataVersion);
+        self.is_elr_enabled = self.level(ELIGIBLE_LEADER_REPLICAS_VERSION) >= 1;
         Ok(())
     }
 

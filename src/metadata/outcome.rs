@@ -13,7 +13,7 @@ use super::{
     State,
     access::{Access, mutation_quota::MutationCounts},
     brokers::sessions::Sessions,
-    partitions::eligibility,
+    partitions::{eligibility, transition::Transition},
 };
 use crate::{
     protocol::{
@@ -119,6 +119,8 @@ pub fn random_uuid(rng: &mut ChaCha8Rng) -> Uuid {
 #[derive(Clone, Debug)]
 pub struct Outcome<R> {
     pub records: Vec<MetadataRecord>,
+    /// Its records follow the others.
+    pub transition: Option<Transition>,
     /// Whether all records must be in one batch.
     pub atomic: bool,
     pub response: R,
@@ -134,6 +136,7 @@ impl<R> Outcome<R> {
     pub fn atomic(records: Vec<MetadataRecord>, response: R) -> Self {
         Outcome {
             records,
+            transition: None,
             atomic: true,
             response,
         }
@@ -154,6 +157,7 @@ impl<R> Outcome<R> {
         records.extend(separator);
         Outcome {
             records,
+            transition: None,
             atomic,
             response,
         }
@@ -163,6 +167,7 @@ impl<R> Outcome<R> {
     pub fn map<T>(self, change: impl FnOnce(R) -> T) -> Outcome<T> {
         Outcome {
             records: self.records,
+            transition: self.transition,
             atomic: self.atomic,
             response: change(self.response),
         }
@@ -172,6 +177,7 @@ impl<R> Outcome<R> {
     pub fn split(records: Vec<MetadataRecord>, response: R) -> Self {
         Outcome {
             records,
+            transition: None,
             atomic: false,
             response,
         }

@@ -11,7 +11,7 @@ use super::{
     control_records::ControlRecord,
     ids::{Epoch, Offset},
     records::MetadataRecord,
-    wire::{Malformed, Reader, Result, Writer},
+    wire::{Length, Malformed, Reader, Result, Writer},
 };
 
 /// Size of the base offset and the length, which are needed to find the end of a batch.
@@ -75,13 +75,11 @@ impl RecordBatch {
         timestamp_ms: i64,
         records: impl IntoIterator<Item = (&'a MetadataRecord, i16)>,
     ) -> Result<RecordBatch> {
-        let (mut builder, mut value) = (Builder::new(), Writer::new());
+        let mut builder = BatchBuilder::default();
         for (record, version) in records {
-            value.clear();
-            record.write(&mut value, version)?;
-            builder.push(None, value.bytes());
+            builder.push(None, |value| record.write(value, version))?;
         }
-        Ok(builder.finish(base_offset, epoch, timestamp_ms, 0))
+        Ok(builder.finish(base_offset, epoch, timestamp_ms))
     }
 
     /// Encodes control records.
@@ -91,12 +89,12 @@ impl RecordBatch {
         timestamp_ms: i64,
         records: impl IntoIterator<Item = &'a ControlRecord>,
     ) -> Result<RecordBatch> {
-        let mut builder = Builder::new();
+        let mut builder = BatchBuilder::default();
         for record in records {
             let (key, value) = record.encode()?;
-            builder.push(Some(&key), &value);
+            builder.push_encoded(Some(&key), &value)?;
         }
-        Ok(builder.finish(base_offset, epoch, timestamp_ms, CONTROL))
+        Ok(builder.finish_with(base_offset, epoch, timestamp_ms, CONTROL))
     }
 
     /// Removes the first batch from `bytes` and checks it. Returns `None` if `bytes` end before the
@@ -326,6 +324,15 @@ impl RecordBatch {
         })
     }
 
+    /// Returns the type of each metadata record, without decoding it. Records that cannot be read are left out.
+    pub fn record_keys(&self) -> impl Iterator<Item = u32> {
+        self.parts().filter_map(|part| {
+            let mut value = part.ok()?.value;
+            let _frame_version = value.uvarint().ok()?;
+            value.uvarint().ok()
+        })
+    }
+
     /// Returns the control records of a control batch.
     pub fn control_records(&self) -> Result<Vec<ControlRecord>> {
         let decode = |record: Record| {
@@ -360,37 +367,82 @@ fn nullable_part<'a>(reader: &mut Reader<'a>) -> Result<Option<Reader<'a>>> {
 }
 
 /// Collects the records for a new batch.
-struct Builder {
+pub struct BatchBuilder {
     /// The batch so far. It begins with a header that is still empty.
     bytes: Writer,
     count: i32,
 }
 
-impl Builder {
-    fn new() -> Builder {
+impl Default for BatchBuilder {
+    fn default() -> BatchBuilder {
         let mut bytes = Writer::new();
         bytes.put(&[0; HEADER_BYTES]);
-        Builder { bytes, count: 0 }
+        BatchBuilder { bytes, count: 0 }
+    }
+}
+
+impl BatchBuilder {
+    /// Returns the number of records so far.
+    pub fn count(&self) -> usize {
+        self.count as usize
     }
 
-    fn push(&mut self, key: Option<&[u8]>, value: &[u8]) {
-        let mut head = Writer::new();
-        head.put(&[0]); // attributes
-        head.varlong(0); // timestamp delta
-        head.varint(self.count);
-        head.varint(key.map_or(-1, |key| key.len() as i32));
-        head.put(key.unwrap_or_default());
-        head.varint(value.len() as i32);
-        let tail = [0]; // headers
-        self.bytes
-            .varint((head.len() + value.len() + tail.len()) as i32);
-        for part in [head.bytes(), value, &tail] {
-            self.bytes.put(part);
+    /// Adds a metadata record, unless the batch would then take more than `max_bytes`. Returns whether it was added.
+    pub fn push_within(
+        &mut self,
+        max_bytes: usize,
+        record: &MetadataRecord,
+        version: i16,
+    ) -> Result<bool> {
+        let length = self.bytes.len();
+        self.push(None, |value| record.write(value, version))?;
+        let fits = self.bytes.len() <= max_bytes;
+        if !fits {
+            self.bytes.truncate(length);
+            self.count -= 1;
         }
-        self.count += 1;
+        Ok(fits)
     }
 
-    fn finish(
+    /// Adds all records of a data batch.
+    pub fn push_all(&mut self, batch: &RecordBatch) -> Result<()> {
+        let mut parts = batch.parts();
+        parts.try_for_each(|part| self.push_encoded(None, &part?.value.rest()))
+    }
+
+    /// Adds a record. `write_value` writes its value.
+    fn push(
+        &mut self,
+        key: Option<&[u8]>,
+        write_value: impl FnOnce(&mut Writer) -> Result<()>,
+    ) -> Result<()> {
+        let offset_delta = self.count;
+        self.count += 1;
+        self.bytes.length_prefixed(Length::Signed, |record| {
+            record.put(&[0]); // attributes
+            record.varlong(0); // timestamp delta
+            record.varint(offset_delta);
+            record.varint(key.map_or(-1, |key| key.len() as i32));
+            record.put(key.unwrap_or_default());
+            record.length_prefixed(Length::Signed, write_value)?;
+            record.put(&[0]); // headers
+            Ok(())
+        })
+    }
+
+    fn push_encoded(&mut self, key: Option<&[u8]>, value: &[u8]) -> Result<()> {
+        self.push(key, |writer| {
+            writer.put(value);
+            Ok(())
+        })
+    }
+
+    /// Returns the data batch. It must have a record.
+    pub fn finish(self, base_offset: Offset, epoch: Epoch, timestamp_ms: i64) -> RecordBatch {
+        self.finish_with(base_offset, epoch, timestamp_ms, 0)
+    }
+
+    fn finish_with(
         self,
         base_offset: Offset,
         epoch: Epoch,

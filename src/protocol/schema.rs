@@ -20,7 +20,7 @@ use bytes::Bytes;
 
 use super::{
     types::{Type, Wire},
-    wire::{Cx, Malformed, Reader, Result, Writer},
+    wire::{Cx, Length, Malformed, Reader, Result, Writer},
 };
 
 /// How one field depends on the version of its message.
@@ -78,6 +78,7 @@ impl Field {
     }
 
     pub const fn tag(self, tag: u32) -> Field {
+        assert!(tag < u64::BITS, "`Tags` has no bit for this tag");
         Field {
             tag: Some(tag),
             ..self
@@ -112,6 +113,7 @@ impl Field {
     }
 
     /// Reads the field if it is an untagged field of this version.
+    #[inline]
     pub fn read<T: Wire>(&self, value: &mut T, reader: &mut Reader, cx: Cx) -> Result<()> {
         if self.tag.is_none() && self.in_version(cx.version) {
             *value = self.read_value(reader, cx)?;
@@ -120,6 +122,7 @@ impl Field {
     }
 
     /// Reads the field if it has this tag, and returns whether it does.
+    #[inline]
     pub fn read_tagged<T: Wire>(
         &self,
         tag: u32,
@@ -138,29 +141,62 @@ impl Field {
         T::read(reader, self.cx(cx)).map_err(|error| error.within(self.name))
     }
 
-    /// Writes an untagged field. A tagged field that must be sent is added to `tagged`, and
-    /// written at the end of the struct.
+    /// Writes an untagged field. If a tagged field must be sent, its number is added to `tagged`.
+    #[inline]
     pub fn write<T: Wire + PartialEq>(
         &self,
         value: &T,
         default: T,
         writer: &mut Writer,
-        tagged: &mut Vec<(u32, Bytes)>,
+        tagged: &mut Tags,
         cx: Cx,
     ) -> Result<()> {
-        let written = match (self.in_version(cx.version), self.tag) {
-            (true, None) => value.write(writer, self.cx(cx)),
+        match (self.in_version(cx.version), self.tag) {
+            (true, None) => self.write_value(value, writer, cx),
             (true, Some(_)) | (false, _) if *value == default => Ok(()),
             (true, Some(tag)) => {
-                let mut aside = Writer::new();
-                value
-                    .write(&mut aside, self.cx(cx))
-                    .map(|()| tagged.push((tag, aside.into_bytes())))
+                tagged.0 |= 1 << tag;
+                Ok(())
             }
             (false, _) if self.ignorable => Ok(()),
-            (false, _) => Err(Malformed::not_in_version(cx.version)),
-        };
+            (false, _) => Err(Malformed::not_in_version(cx.version).within(self.name)),
+        }
+    }
+
+    /// Writes the value of the field if it has this tag.
+    #[inline]
+    pub fn write_tagged<T: Wire>(
+        &self,
+        tag: u32,
+        value: &T,
+        writer: &mut Writer,
+        cx: Cx,
+    ) -> Result<()> {
+        match self.tag == Some(tag) {
+            true => self.write_value(value, writer, cx),
+            false => Ok(()),
+        }
+    }
+
+    #[inline]
+    fn write_value<T: Wire>(&self, value: &T, writer: &mut Writer, cx: Cx) -> Result<()> {
+        let written = value.write(writer, self.cx(cx));
         written.map_err(|error| error.within(self.name))
+    }
+}
+
+/// A set of the numbers of declared tagged fields, one bit for each.
+#[derive(Clone, Copy, Default)]
+pub struct Tags(u64);
+
+impl Tags {
+    /// Removes and returns the lowest number, if it is below `limit`.
+    fn pop_below(&mut self, limit: u32) -> Option<u32> {
+        let tag = self.0.trailing_zeros();
+        (self.0 != 0 && tag < limit).then(|| {
+            self.0 &= self.0 - 1;
+            tag
+        })
     }
 }
 
@@ -206,24 +242,38 @@ impl UnknownTaggedFields {
         Ok(UnknownTaggedFields(unknown))
     }
 
-    /// Writes the tagged fields at the end of a struct, sorted by number: the known ones that
-    /// must be sent, and the unknown ones.
-    pub fn write(&self, mut known: Vec<(u32, Bytes)>, writer: &mut Writer, cx: Cx) -> Result<()> {
+    /// Writes the tagged fields at the end of a struct, sorted by number: the unknown ones, and the `known` ones, whose
+    /// values `write_value` writes.
+    #[inline]
+    pub fn write(
+        &self,
+        mut known: Tags,
+        writer: &mut Writer,
+        cx: Cx,
+        write_value: impl Fn(u32, &mut Writer) -> Result<()>,
+    ) -> Result<()> {
+        let count = known.0.count_ones() + self.0.len() as u32;
         if !cx.flexible {
-            return match known.is_empty() && self.0.is_empty() {
-                true => Ok(()),
-                false => Err(Malformed::not_in_version(cx.version)),
+            return match count {
+                0 => Ok(()),
+                _ => Err(Malformed::not_in_version(cx.version)),
             };
         }
-        known.extend(self.0.iter().cloned());
-        known.sort_by_key(|(tag, _)| *tag);
-        writer.uvarint(known.len() as u32);
-        for (tag, bytes) in known {
-            writer.uvarint(tag);
+        writer.uvarint(count);
+        let mut unknown = self.0.iter();
+        loop {
+            let next = unknown.next();
+            while let Some(tag) = known.pop_below(next.map_or(u32::MAX, |(tag, _)| *tag)) {
+                writer.uvarint(tag);
+                writer.length_prefixed(Length::Unsigned, |writer| write_value(tag, writer))?;
+            }
+            let Some((tag, bytes)) = next else {
+                return Ok(());
+            };
+            writer.uvarint(*tag);
             writer.uvarint(bytes.len() as u32);
-            writer.put(&bytes);
+            writer.put(bytes);
         }
-        Ok(())
     }
 }
 
@@ -341,13 +391,19 @@ macro_rules! message {
                 writer: &mut $crate::protocol::wire::Writer,
                 cx: $crate::protocol::wire::Cx,
             ) -> $crate::protocol::wire::Result<()> {
-                let mut tagged = Vec::new();
+                let mut tagged = $crate::protocol::schema::Tags::default();
                 let mut fields = Self::SCHEMA.fields.iter();
                 $( if let Some((field, _)) = fields.next() {
                     let default = $crate::protocol::schema::message!(@default $($default)?);
                     field.write(&self.$field, default, writer, &mut tagged, cx)?;
                 } )*
-                self.unknown_tagged_fields.write(tagged, writer, cx)
+                self.unknown_tagged_fields.write(tagged, writer, cx, |tag, writer| {
+                    let mut fields = Self::SCHEMA.fields.iter();
+                    $( if let Some((field, _)) = fields.next() {
+                        field.write_tagged(tag, &self.$field, writer, cx)?;
+                    } )*
+                    Ok(())
+                })
             }
         }
 
@@ -410,6 +466,22 @@ mod tests {
             );
             reader.finish().expect("nothing left over");
         }
+    }
+
+    /// Decoding fails if the tags are out of order. The lengths of the long fields take several bytes.
+    #[test]
+    fn known_and_unknown_tagged_fields_are_written_in_order() {
+        message! { Tagged: 0..=0, flexible 0 { middle: String => tag(5), first: i8 => tag(0) } }
+        let unknown = [3, 70].map(|tag| (tag, Bytes::from(vec![1; 200])));
+        let tagged = Tagged {
+            middle: "x".repeat(20_000),
+            first: 1,
+            unknown_tagged_fields: UnknownTaggedFields(unknown.to_vec()),
+        };
+        let mut writer = Writer::new();
+        tagged.encode(&mut writer, 0).expect("encodes");
+        let bytes = writer.into_bytes();
+        assert_eq!(Tagged::decode(&mut Reader::new(&bytes), 0), Ok(tagged));
     }
 
     #[test]

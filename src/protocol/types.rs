@@ -38,10 +38,12 @@ macro_rules! integers {
         impl Wire for $int {
             const TYPE: Type = Type::Primitive($name);
 
+            #[inline]
             fn read(reader: &mut Reader, _cx: Cx) -> Result<Self> {
                 $read(reader)
             }
 
+            #[inline]
             fn write(&self, writer: &mut Writer, _cx: Cx) -> Result<()> {
                 writer.put(&self.to_be_bytes());
                 Ok(())

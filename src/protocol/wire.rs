@@ -5,7 +5,7 @@
 //! grows only with the elements that are really there. The total memory that is allocated for a
 //! frame is limited by the budget of [`Reader::new`].
 
-use std::{fmt, mem::size_of};
+use std::{fmt, mem};
 
 use bytes::Bytes;
 
@@ -131,6 +131,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Fails if bytes are left over. The sender and this node then disagree about the layout of the message.
+    #[inline]
     pub fn finish(&self) -> Result<()> {
         match self.left.len() {
             0 => Ok(()),
@@ -139,6 +140,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the next `count` bytes.
+    #[inline]
     pub fn take(&mut self, count: usize) -> Result<&'a [u8]> {
         self.need(count)?;
         let (taken, left) = self.left.split_at(count);
@@ -146,6 +148,7 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
+    #[inline]
     pub(super) fn take_array<const N: usize>(&mut self) -> Result<[u8; N]> {
         let Some((taken, left)) = self.left.split_first_chunk() else {
             self.need(N)?;
@@ -155,6 +158,7 @@ impl<'a> Reader<'a> {
         Ok(*taken)
     }
 
+    #[inline]
     fn need(&self, count: usize) -> Result<()> {
         match self.left.len() {
             left if left < count => Err(Malformed::new(format!(
@@ -165,6 +169,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a reader for the next `count` bytes, with a memory budget that is proportional to their number.
+    #[inline]
     pub fn part(&mut self, count: usize) -> Result<Reader<'a>> {
         let frame = self.frame;
         self.take(count).map(|part| Reader::of_part(frame, part))
@@ -201,6 +206,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads one byte.
+    #[inline]
     pub fn i8(&mut self) -> Result<i8> {
         self.take_array().map(i8::from_be_bytes)
     }
@@ -211,6 +217,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads four bytes.
+    #[inline]
     pub fn i32(&mut self) -> Result<i32> {
         self.take_array().map(i32::from_be_bytes)
     }
@@ -222,12 +229,14 @@ impl<'a> Reader<'a> {
 
     /// Reads an unsigned varint of at most 32 bits, in at most five bytes. If it has more bits, it is refused. Java
     /// drops the excess bits, but no implementation writes such varints.
+    #[inline]
     pub fn uvarint(&mut self) -> Result<u32> {
         let value = self.uvarlong_of(5)?;
         u32::try_from(value).map_err(|_| Malformed::new("varint beyond 32 bits"))
     }
 
     /// Reads a signed (zigzag) varint of at most 32 bits.
+    #[inline]
     pub fn varint(&mut self) -> Result<i32> {
         let raw = self.uvarint()?;
         Ok((raw >> 1) as i32 ^ -((raw & 1) as i32))
@@ -239,6 +248,7 @@ impl<'a> Reader<'a> {
         Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
     }
 
+    #[inline]
     fn uvarlong_of(&mut self, max_bytes: u32) -> Result<u64> {
         let mut value = 0u64;
         for place in 0..max_bytes {
@@ -287,6 +297,13 @@ impl<'a> Reader<'a> {
 
 /// Bytes shorter than this are copied, because that costs less than sharing them.
 const SHARE_BYTES: usize = 1 << 14;
+
+/// The kind of varint that [`Writer::length_prefixed`] writes.
+#[derive(Clone, Copy)]
+pub(super) enum Length {
+    Signed,
+    Unsigned,
+}
 
 /// Encodes a message.
 #[derive(Debug, Default)]
@@ -346,12 +363,13 @@ impl Writer {
         parts
     }
 
-    /// Removes the content, but keeps the memory.
-    pub fn clear(&mut self) {
-        self.bytes.clear();
+    /// Removes what was written after the first `length` bytes.
+    pub(super) fn truncate(&mut self, length: usize) {
+        self.bytes.truncate(length);
     }
 
     /// Writes bytes as they are, without a length.
+    #[inline]
     pub fn put(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
@@ -365,26 +383,67 @@ impl Writer {
     }
 
     /// Writes an unsigned varint.
+    #[inline]
     pub fn uvarint(&mut self, value: u32) {
         self.uvarlong(u64::from(value));
     }
 
     /// Writes a signed (zigzag) varint of 32 bits.
+    #[inline]
     pub fn varint(&mut self, value: i32) {
         self.uvarint(((value << 1) ^ (value >> 31)) as u32);
     }
 
     /// Writes a signed (zigzag) varint of 64 bits.
+    #[inline]
     pub fn varlong(&mut self, value: i64) {
         self.uvarlong(((value << 1) ^ (value >> 63)) as u64);
     }
 
+    #[inline]
     fn uvarlong(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.bytes.push(value as u8 | 0x80);
             value >>= 7;
         }
         self.bytes.push(value as u8);
+    }
+
+    /// Calls `write`, and puts the length of its output in front of that output.
+    #[inline]
+    pub(super) fn length_prefixed(
+        &mut self,
+        kind: Length,
+        write: impl FnOnce(&mut Writer) -> Result<()>,
+    ) -> Result<()> {
+        // Most lengths take one byte.
+        let at = self.bytes.len();
+        self.bytes.push(0);
+        let shares = mem::take(&mut self.shares);
+        let written = write(self);
+        self.shares = shares;
+        let length = (self.bytes.len() - at - 1) as u64;
+        let varint = match kind {
+            Length::Signed => length << 1,
+            Length::Unsigned => length,
+        };
+        match varint < 0x80 {
+            true => self.bytes[at] = varint as u8,
+            false => self.replace_byte(at, varint),
+        }
+        written
+    }
+
+    /// Replaces the byte at `at` by a varint.
+    fn replace_byte(&mut self, at: usize, varint: u64) {
+        let end = self.bytes.len();
+        self.uvarlong(varint);
+        let varint_bytes = self.bytes.len() - end;
+        let mut encoded = [0; 10];
+        encoded[..varint_bytes].copy_from_slice(&self.bytes[end..]);
+        self.bytes.copy_within(at + 1..end, at + varint_bytes);
+        self.bytes[at..at + varint_bytes].copy_from_slice(&encoded[..varint_bytes]);
+        self.bytes.pop();
     }
 
     pub(super) fn length(

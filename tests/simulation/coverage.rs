@@ -372,7 +372,7 @@ impl Coverage {
         }
         let is_unclean = || {
             let new = old.merge(change);
-            new.is_ok_and(|new| elected_uncleanly(old, &new).is_some())
+            new.is_ok_and(|new| elected_uncleanly(&old, &new).is_some())
         };
         match change.leader.0 {
             -2 => {}

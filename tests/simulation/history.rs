@@ -173,7 +173,7 @@ impl History {
     }
 
     fn on_partition(&mut self, state: &State, at: Offset, id: TopicIdPartition) {
-        let partition = state.topics.partition(id).expect("it was just written");
+        let partition = &state.topics.partition(id).expect("it was just written");
         let known = |epoch| Some(&self.versions.get(&(id, epoch))?.partition);
         // A ClearElr record changes only partitions that have eligible replicas.
         if known(partition.partition_epoch) != Some(partition) {

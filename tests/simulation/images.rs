@@ -235,7 +235,7 @@ impl Before {
         };
         let directories = |id| Some((id, state.brokers.get(id)?.directories.clone()));
         Before {
-            partition: id.map(|id| (id, state.topics.partition(id).cloned())),
+            partition: id.map(|id| (id, state.topics.partition(id))),
             broker: broker.map(|broker| (broker.incarnation_id, broker.epoch)),
             directories: disks_of.and_then(directories),
             next_producer_id: state.producer_ids.next(),
@@ -277,7 +277,7 @@ impl Before {
 /// that epochs rise. As in Kafka, a broker may stay in the ELR when it is no longer a replica: only replicas are
 /// elected.
 fn check_partition(id: TopicIdPartition, old: Option<Partition>, after: &State) {
-    let partition = after.topics.partition(id).expect("it was just written");
+    let partition = &after.topics.partition(id).expect("it was just written");
     let is_replica = |broker: &NodeId| partition.replicas.contains(broker);
     let holds = partition.isr.iter().all(is_replica)
         && !partition

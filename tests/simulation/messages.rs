@@ -74,7 +74,7 @@ impl Messages {
                     topic_id,
                     partition_id,
                 };
-                self.acknowledge(state, id, partition);
+                self.acknowledge(state, id, &partition);
             }
         }
     }

@@ -7,7 +7,10 @@ use super::{Broker, Brokers};
 use crate::{
     metadata::{
         ApiError, Cx, Outcome, State,
-        partitions::broker_events::{self, BrokerEvent},
+        partitions::{
+            broker_events::{self, BrokerEvent},
+            transition::{Target, Transition},
+        },
     },
     protocol::{
         BrokerEpoch, ErrorCode, NodeId, Uuid, features::MetadataVersion,
@@ -99,21 +102,23 @@ pub fn broker_heartbeat(
     let is_fenced = matches!(next, Control::Fenced | Control::ShutdownNow);
     cx.sessions
         .on_progress(id, request.current_metadata_offset, is_fenced);
-    let mut records = directories(state, cx, request);
-    if next != current {
+    let records = directories(state, cx, request);
+    let transition = (next != current).then(|| Transition {
         // A broker that is unfenced must not lead where its disk has failed. Kafka elects it there, and nothing would take such
         // a leadership away again.
-        records.extend(enter(&state.after(&records), cx, id, next));
-    }
+        state: state.after(&records),
+        id,
+        target: match next {
+            Control::Fenced | Control::ShutdownNow => Target::Fenced,
+            Control::Unfenced => Target::Unfenced,
+            Control::ControlledShutdown => Target::ControlledShutdown,
+        },
+    });
     if next == Control::ShutdownNow {
         // The broker stops now, and may register again at once. That registration follows the fencing in the log, so
         // it cannot be committed before the fencing. (Kafka 4 refuses the registration until the session has timed
         // out.)
         cx.sessions.end(id, request.broker_epoch);
-    }
-    if next == Control::ControlledShutdown {
-        let last_offset = cx.next_offset.plus(records.len() as i64 - 1);
-        cx.sessions.on_controlled_shutdown(id, last_offset);
     }
     let response = BrokerHeartbeatResponse {
         is_caught_up,
@@ -121,7 +126,10 @@ pub fn broker_heartbeat(
         should_shut_down: next == Control::ShutdownNow,
         ..Default::default()
     };
-    Ok(Outcome::split(records, response))
+    Ok(Outcome {
+        transition,
+        ..Outcome::split(records, response)
+    })
 }
 
 /// Returns the next state of the broker. Granted requests are logged in Kafka's words. Requests that have to wait are
@@ -188,15 +196,6 @@ fn next_control(
     }
 }
 
-fn enter(state: &State, cx: &Cx<'_>, id: NodeId, next: Control) -> Vec<MetadataRecord> {
-    let event = BrokerEvent { state, cx, id };
-    match next {
-        Control::Fenced | Control::ShutdownNow => event.fence(),
-        Control::Unfenced => event.unfence(),
-        Control::ControlledShutdown => event.controlled_shutdown(),
-    }
-}
-
 /// Records log directories that failed since the last heartbeat, and changes of the cordoned directories.
 fn directories(
     state: &State,
@@ -207,7 +206,11 @@ fn directories(
     let version = state.metadata_version().unwrap_or(MetadataVersion::MINIMUM);
     let id = request.broker_id;
     if version.is_directory_assignment_supported() {
-        let event = BrokerEvent { state, cx, id };
+        let event = BrokerEvent {
+            state,
+            options: cx.options,
+            id,
+        };
         records = event.fail_directories(&request.offline_log_dirs);
     }
     let broker = state.brokers.get(id);
@@ -241,10 +244,13 @@ pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
             tracing::info!(
                 "Fencing broker {id} at epoch {epoch} because its session has timed out."
             );
-            let records = BrokerEvent { state, cx, id }.fence();
             cx.sessions.on_fenced(id);
             // Keep the session until the state shows the broker as fenced, since these records may be rejected.
-            return Outcome::split(records, true);
+            let (state, target) = (state.clone(), Target::Fenced);
+            return Outcome {
+                transition: Some(Transition { state, id, target }),
+                ..Outcome::split(Vec::new(), true)
+            };
         }
         cx.sessions.end(id, epoch);
     }

@@ -45,7 +45,12 @@ pub fn register_broker(
             let clean = cx.api_version >= 3
                 && previous != BrokerEpoch::NONE
                 && existing.is_none_or(|known| known.epoch == previous);
-            records = BrokerEvent { state, cx, id }.restart(clean, &log_dirs);
+            records = BrokerEvent {
+                state,
+                options: cx.options,
+                id,
+            }
+            .restart(clean, &log_dirs);
             cx.sessions.begin_anew(id);
             let epoch = BrokerEpoch(cx.next_offset.0);
             let (incarnation, count) = (request.incarnation_id, records.len());
@@ -257,7 +262,12 @@ pub fn unregister_broker(
         let message = format!("Broker ID {id} is not currently registered");
         return Err(ApiError::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message));
     }
-    let records = BrokerEvent { state, cx, id }.unregister();
+    let records = BrokerEvent {
+        state,
+        options: cx.options,
+        id,
+    }
+    .unregister();
     cx.sessions.begin_anew(id);
     let response = UnregisterBrokerResponse::default();
     Ok(Outcome::split(records, response))

@@ -124,7 +124,7 @@ impl Sessions {
     }
 
     /// Starts the controlled shutdown of a broker at this offset. Later calls do not change the offset (KAFKA-14292).
-    pub(super) fn on_controlled_shutdown(&mut self, id: NodeId, offset: Offset) {
+    pub(crate) fn on_controlled_shutdown(&mut self, id: NodeId, offset: Offset) {
         if let Some(progress) = self.progress.get_mut(&id) {
             progress.controlled_shutdown_offset.get_or_insert(offset);
         }

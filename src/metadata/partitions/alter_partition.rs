@@ -60,7 +60,7 @@ fn alter(
         topic_id: topic.topic_id,
         partition_id: asked.partition_index,
     };
-    let partition = state
+    let partition = &state
         .topics
         .partition(key)
         .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;

@@ -1,23 +1,20 @@
 //! What follows from an event of a broker, such as its failure: the records that change leaders, ISRs and the broker's
 //! registration (`ReplicationControlManager.generateLeaderAndIsrUpdates` and the `handleBroker*` methods).
 
+use std::{fmt::Display, iter};
+
 use super::{LOST, leadership::TopicRules};
 use crate::{
-    metadata::{Cx, State, topics::TopicIdPartition},
+    metadata::{Options, State, topics::TopicIdPartition},
     protocol::{
         BrokerEpoch, NodeId, Uuid,
         records::{BrokerRegistrationChangeRecord, MetadataRecord, UnregisterBrokerRecord},
     },
 };
 
-/// Values of `fenced` in a BrokerRegistrationChange record.
-const FENCE: i8 = 1;
-const UNFENCE: i8 = -1;
-const IN_CONTROLLED_SHUTDOWN: i8 = 1;
-
 /// How a broker's event affects its replicas.
 #[derive(Clone, Copy, Default)]
-struct Movement {
+pub(super) struct Movement {
     /// A broker that leaves all ISRs and gives up its leaderships.
     leaving: Option<NodeId>,
     /// A broker that counts as active, although the state still shows it as fenced.
@@ -29,7 +26,14 @@ struct Movement {
 }
 
 impl Movement {
-    fn leaving(id: NodeId) -> Self {
+    pub fn joining(id: NodeId) -> Self {
+        Movement {
+            joining: Some(id),
+            ..Default::default()
+        }
+    }
+
+    pub fn leaving(id: NodeId) -> Self {
         Movement {
             leaving: Some(id),
             ..Default::default()
@@ -41,51 +45,11 @@ impl Movement {
 #[derive(Clone, Copy)]
 pub(crate) struct BrokerEvent<'a> {
     pub state: &'a State,
-    pub cx: &'a Cx<'a>,
+    pub options: &'a Options,
     pub id: NodeId,
 }
 
-impl BrokerEvent<'_> {
-    /// Fences the broker and removes it from all ISRs. Also used when the broker stops.
-    pub(crate) fn fence(self) -> Vec<MetadataRecord> {
-        let with_isr_member = self.state.topics.with_isr_member(self.id);
-        let movement = Movement::leaving(self.id);
-        let mut records = self.moves("handleBrokerFenced", movement, with_isr_member);
-        records.extend(self.registration_change(|change| change.fenced = FENCE));
-        records
-    }
-
-    /// Unfences the broker and lets it lead partitions that have no leader.
-    pub(crate) fn unfence(self) -> Vec<MetadataRecord> {
-        let mut records = Vec::new();
-        records.extend(self.registration_change(|change| change.fenced = UNFENCE));
-        let movement = Movement {
-            joining: Some(self.id),
-            ..Default::default()
-        };
-        let without_leader = self.state.topics.without_leader();
-        records.extend(self.moves("handleBrokerUnfenced", movement, without_leader));
-        records
-    }
-
-    /// Begins a controlled shutdown and moves the broker's leaderships away.
-    pub(crate) fn controlled_shutdown(self) -> Vec<MetadataRecord> {
-        let id = self.id;
-        let broker = self.state.brokers.get(id);
-        let mut records = Vec::new();
-        if broker.is_some_and(|broker| !broker.in_controlled_shutdown) {
-            records.extend(self.registration_change(|change| {
-                change.in_controlled_shutdown = IN_CONTROLLED_SHUTDOWN;
-            }));
-        }
-        records.extend(self.moves(
-            &format!("enterControlledShutdown[{id}]"),
-            Movement::leaving(id),
-            self.state.topics.with_isr_member(id),
-        ));
-        records
-    }
-
+impl<'a> BrokerEvent<'a> {
     /// Handles the registration of a new process of the broker: the old process leaves all ISRs. If it did not shut
     /// down cleanly, the broker may lack acknowledged messages, and leaves all ELRs too (KIP-966). That also applies
     /// while the ELR feature is off, for partitions that have had no leader since it was on. `directories` are those of
@@ -108,7 +72,7 @@ impl BrokerEvent<'_> {
             ..Default::default()
         };
         // No partition has a broker in both lists.
-        let mut records = self.moves(context, movement, topics.with_isr_member(id));
+        let mut records = Vec::from_iter(self.moves(context, movement, topics.with_isr_member(id)));
         if !is_clean || has_lost_directory {
             records.extend(self.moves(context, movement, topics.with_elr_member(id)));
         }
@@ -131,7 +95,7 @@ impl BrokerEvent<'_> {
             return Vec::new();
         };
         let (context, movement) = ("handleBrokerUnregistered", Movement::leaving(id));
-        let mut records = self.moves(context, movement, topics.with_isr_member(id));
+        let mut records = Vec::from_iter(self.moves(context, movement, topics.with_isr_member(id)));
         records.extend(self.moves(context, movement, topics.with_elr_member(id)));
         let record = UnregisterBrokerRecord {
             broker_id: id,
@@ -164,7 +128,7 @@ impl BrokerEvent<'_> {
         let movement = Movement::leaving(id);
         for directory in newly_offline {
             let context = format!("handleDirectoriesOffline[{id}:{directory}]");
-            records.extend(self.moves(&context, movement, topics.in_directory(id, directory)));
+            records.extend(self.moves(context, movement, topics.in_directory(id, directory)));
         }
         let is_one_of_several = |key: &TopicIdPartition| {
             topics.partition(*key).is_some_and(|it| {
@@ -173,7 +137,7 @@ impl BrokerEvent<'_> {
             })
         };
         records.extend(self.moves(
-            &format!("handleDirectoriesOffline[{id}]"),
+            format!("handleDirectoriesOffline[{id}]"),
             Movement {
                 without_directory: Some(id),
                 ..movement
@@ -194,45 +158,52 @@ impl BrokerEvent<'_> {
             Movement::leaving(self.id),
             partitions,
         )
+        .collect()
     }
 
-    /// Returns the leader and ISR changes for `partitions`, and logs their number. As in Kafka, the log message begins
-    /// with the name of the calling method.
-    fn moves(
+    /// Returns the leader and ISR changes for `partitions`, and logs their number after the last one. As in Kafka, the log
+    /// message begins with the name of the calling method.
+    pub(super) fn moves(
         self,
-        context: &str,
+        context: impl Display,
         movement: Movement,
         partitions: impl Iterator<Item = TopicIdPartition>,
-    ) -> Vec<MetadataRecord> {
+    ) -> impl Iterator<Item = MetadataRecord> {
         let state = self.state;
-        let mut records = Vec::new();
-        let gone = |id: NodeId| movement.leaving == Some(id) || movement.unclean == Some(id);
-        let mut rules = TopicRules::new(state, self.cx);
-        for key in partitions {
-            let Some(partition) = state.topics.partition(key) else {
-                continue;
-            };
-            let joins = move |id: NodeId| movement.joining == Some(id);
-            let active = move |id: NodeId| !gone(id) && (joins(id) || state.brokers.is_active(id));
-            let rules = rules.of(key.topic_id);
-            let mut change = rules.change(state, key, partition, active);
-            change.incomplete_replica = movement.unclean;
-            if let Some(id) = movement.without_directory
-                && partition.is_directory_unreported(id)
-            {
-                change.new_directories.push((id, LOST));
+        let gone = move |id: NodeId| movement.leaving == Some(id) || movement.unclean == Some(id);
+        let joins = move |id: NodeId| movement.joining == Some(id);
+        let active = move |id: NodeId| !gone(id) && (joins(id) || state.brokers.is_active(id));
+        let mut rules = TopicRules::new(state, self.options);
+        let mut changes = state
+            .topics
+            .each(partitions)
+            .filter_map(move |(key, partition)| {
+                let rules = rules.of(key.topic_id);
+                let mut change = rules.change(state, key, &partition, active);
+                change.incomplete_replica = movement.unclean;
+                if let Some(id) = movement.without_directory
+                    && partition.is_directory_unreported(id)
+                {
+                    change.new_directories.push((id, LOST));
+                }
+                change.isr.retain(|id| !gone(*id));
+                change.build()
+            });
+        let mut count: usize = 0;
+        iter::from_fn(move || {
+            let change = changes.next();
+            match change {
+                Some(_) => count += 1,
+                None if count > 0 => tracing::info!("{context}: changing {count} partition(s)"),
+                None => {}
             }
-            change.isr.retain(|id| !gone(*id));
-            records.extend(change.build().map(MetadataRecord::from));
-        }
-        if !records.is_empty() {
-            tracing::info!("{context}: changing {} partition(s)", records.len());
-        }
-        records
+            change.map(MetadataRecord::from)
+        })
+        .fuse()
     }
 
     /// Returns a change to the broker's registration, if it is registered.
-    fn registration_change(
+    pub(super) fn registration_change(
         self,
         set: impl FnOnce(&mut BrokerRegistrationChangeRecord),
     ) -> Option<MetadataRecord> {

@@ -31,7 +31,7 @@ impl State {
         self.topics.partition(key).is_some_and(|partition| {
             let mut replicas = partition.replicas.iter();
             replicas.all(|id| {
-                !self.brokers.contains(*id) || self.missing_directory(partition, *id).is_some()
+                !self.brokers.contains(*id) || self.missing_directory(&partition, *id).is_some()
             })
         })
     }
@@ -83,7 +83,7 @@ pub fn assign_replicas_to_dirs(
         // before them, and may elect a broker that is no longer a replica.
         let event = BrokerEvent {
             state: &state.after(&records),
-            cx,
+            options: cx.options,
             id,
         };
         records.extend(event.assign_offline(offline.into_iter()));
@@ -98,10 +98,7 @@ pub fn assign_replicas_to_dirs(
 /// Adds records that make a broker report where its replicas are, if it has not reported them yet. Otherwise, brokers report
 /// their old replicas only when they start.
 pub(crate) fn ask_for_unreported(state: &State, id: NodeId, records: &mut Vec<MetadataRecord>) {
-    for key in state.topics.unreported_by(id) {
-        let Some(partition) = state.topics.partition(key) else {
-            continue;
-        };
+    for (key, partition) in state.topics.each(state.topics.unreported_by(id)) {
         let replicas = partition.replicas.iter().zip(&partition.directories);
         let directories = replicas.map(|(replica, directory)| match *directory {
             MIGRATING if *replica == id => ASKED,
@@ -158,7 +155,7 @@ fn assigned(
     if state.topics.name(key.topic_id).is_none() {
         return Err(ErrorCode::UNKNOWN_TOPIC_ID);
     }
-    let partition = state
+    let partition = &state
         .topics
         .partition(key)
         .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;

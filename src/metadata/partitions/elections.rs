@@ -38,12 +38,13 @@ pub fn elect_leaders(
         let message = format!("Unknown election type {}", request.election_type);
         return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     };
-    let (mut records, mut rules) = (Vec::new(), TopicRules::new(state, cx));
+    let (mut records, mut rules) = (Vec::new(), TopicRules::new(state, cx.options));
     let mut elect = |topic: &str, partition_id: i32| {
         let elected = match records.len() > MAX_RECORDS_PER_USER_OP {
             // The whole request fails below.
             true => Err(ApiError::excessive()),
             false => find(state, topic, partition_id).and_then(|(key, partition)| {
+                let partition = &partition;
                 let elected_leader = elect_leader(&mut rules, key, partition, election);
                 elected_leader.or_else(|error| {
                     // Elect an empty replica only if the request names the partition. Otherwise a complete replica
@@ -109,11 +110,11 @@ fn result(partition_id: i32, error: Option<ApiError>) -> PartitionResult {
 }
 
 /// Finds a partition by its name (`ReplicationControlManager.electLeader`).
-fn find<'a>(
-    state: &'a State,
+fn find(
+    state: &State,
     topic: &str,
     partition_id: i32,
-) -> Result<(TopicIdPartition, &'a Partition), ApiError> {
+) -> Result<(TopicIdPartition, Partition), ApiError> {
     let unknown = |what: String| {
         let message = format!("No such {what}");
         ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message)
@@ -133,10 +134,10 @@ fn find<'a>(
 }
 
 /// Returns the change that gives a partition a new leader, or an error if none is needed or available.
-fn elect_leader<'a>(
-    rules: &mut TopicRules<'a>,
+fn elect_leader(
+    rules: &mut TopicRules<'_>,
     key: TopicIdPartition,
-    partition: &'a Partition,
+    partition: &Partition,
     election: Election,
 ) -> Result<PartitionChangeRecord, ApiError> {
     let (not_needed, not_available) = match election {
@@ -170,14 +171,11 @@ fn elected(partition: &Partition, change: PartitionChange) -> Option<PartitionCh
 /// Returns partitions to their preferred leaders. The response is true if there may be more to do.
 pub fn balance_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let mut records: Vec<MetadataRecord> = Vec::new();
-    let mut rules = TopicRules::new(state, cx);
-    for key in state.topics.imbalanced() {
+    let mut rules = TopicRules::new(state, cx.options);
+    for (key, ref partition) in state.topics.each(state.topics.imbalanced()) {
         if records.len() >= MAX_ELECTIONS_PER_RUN {
             break;
         }
-        let Some(partition) = state.topics.partition(key) else {
-            continue;
-        };
         let mut change = rules.change(key, partition);
         change.election = Election::Preferred;
         records.extend(elected(partition, change).map(MetadataRecord::from));
@@ -194,14 +192,11 @@ pub fn balance_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
 pub fn elect_missing_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let mut records: Vec<MetadataRecord> = Vec::new();
     let mut requests = Vec::new();
-    let mut rules = TopicRules::new(state, cx);
-    for key in state.topics.without_leader() {
+    let mut rules = TopicRules::new(state, cx.options);
+    for (key, ref partition) in state.topics.each(state.topics.without_leader()) {
         if records.len() >= MAX_ELECTIONS_PER_RUN {
             break;
         }
-        let Some(partition) = state.topics.partition(key) else {
-            continue;
-        };
         match elected(partition, rules.change(key, partition)) {
             Some(election) => records.push(election.into()),
             None => requests.extend(ask_for_empty_replicas(state, &mut rules, key, partition)),
@@ -219,11 +214,11 @@ pub fn elect_missing_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
 /// Returns a change that makes brokers report the empty replicas that they have created. This happens only if the
 /// directories of all replicas are missing and the topic allows unclean elections. The brokers reported them before,
 /// but the topic may not have allowed unclean elections then.
-fn ask_for_empty_replicas<'a>(
+fn ask_for_empty_replicas(
     state: &State,
-    rules: &mut TopicRules<'a>,
+    rules: &mut TopicRules<'_>,
     key: TopicIdPartition,
-    partition: &'a Partition,
+    partition: &Partition,
 ) -> Option<PartitionChangeRecord> {
     let mut change = rules.change(key, partition);
     if change.election != Election::Unclean || !state.are_all_directories_missing(key) {

@@ -73,13 +73,13 @@ pub(crate) fn keep_what_holds(
         let partition = state.topics.partition(*key);
         let led = partition.filter(|partition| partition.leader.is_some());
         let named = state.topics.name(key.topic_id).zip(led);
-        named.is_some_and(|(name, partition)| acknowledges_as_before(name, partition))
+        named.is_some_and(|(name, partition)| acknowledges_as_before(name, &partition))
     };
     let eligible = state.topics.with_eligible_replicas();
     let unaffected = eligible.filter(is_cleared).filter(is_unaffected);
     let leaderless = state.topics.without_leader().filter(is_cleared);
     let kept = leaderless.chain(unaffected);
-    let restored = kept.filter_map(|key| restore(key, state.topics.partition(key)?));
+    let restored = kept.filter_map(|key| restore(key, &state.topics.partition(key)?));
     let restored: Vec<_> = restored.collect();
     records.extend(restored);
 }

@@ -5,7 +5,7 @@ use super::{
     partition_change::{Election, PartitionChange},
 };
 use crate::{
-    metadata::{Cx, State, topics::TopicIdPartition},
+    metadata::{Cx, Options, State, topics::TopicIdPartition},
     protocol::{NodeId, Uuid},
 };
 
@@ -17,8 +17,7 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    fn of(state: &State, cx: &Cx<'_>, topic_id: Uuid) -> Rules {
-        let options = cx.options;
+    fn of(state: &State, options: &Options, topic_id: Uuid) -> Rules {
         let topic = state.topics.name(topic_id).map_or("", |name| name);
         Rules {
             min_isr: state.min_insync_replicas(options, topic).max(0) as usize,
@@ -49,15 +48,15 @@ impl Rules {
 /// Caches the settings of the current topic, since partitions usually come topic by topic.
 pub(super) struct TopicRules<'a> {
     state: &'a State,
-    cx: &'a Cx<'a>,
+    options: &'a Options,
     last: Option<(Uuid, Rules)>,
 }
 
 impl<'a> TopicRules<'a> {
-    pub(super) fn new(state: &'a State, cx: &'a Cx<'a>) -> Self {
+    pub(super) fn new(state: &'a State, options: &'a Options) -> Self {
         TopicRules {
             state,
-            cx,
+            options,
             last: None,
         }
     }
@@ -65,18 +64,21 @@ impl<'a> TopicRules<'a> {
     pub(super) fn of(&mut self, topic_id: Uuid) -> Rules {
         let rules = match self.last {
             Some((last, rules)) if last == topic_id => rules,
-            _ => Rules::of(self.state, self.cx, topic_id),
+            _ => Rules::of(self.state, self.options, topic_id),
         };
         self.last = Some((topic_id, rules));
         rules
     }
 
     /// Returns a change to a partition. Every active broker can lead if the directory of its replica is online.
-    pub(super) fn change(
+    pub(super) fn change<'p>(
         &mut self,
         key: TopicIdPartition,
-        partition: &'a Partition,
-    ) -> PartitionChange<'a> {
+        partition: &'p Partition,
+    ) -> PartitionChange<'p>
+    where
+        'a: 'p,
+    {
         let state = self.state;
         let is_active = |id| state.brokers.is_active(id);
         let rules = self.of(key.topic_id);
@@ -86,11 +88,14 @@ impl<'a> TopicRules<'a> {
     /// Returns a change that may elect any replica of an active broker, even one whose directory is missing. In that
     /// case the broker has created an empty log in another directory. Only for unclean elections that an
     /// administrator requests.
-    pub(super) fn last_resort(
+    pub(super) fn last_resort<'p>(
         &mut self,
         key: TopicIdPartition,
-        partition: &'a Partition,
-    ) -> PartitionChange<'a> {
+        partition: &'p Partition,
+    ) -> PartitionChange<'p>
+    where
+        'a: 'p,
+    {
         let (state, rules) = (self.state, self.of(key.topic_id));
         let is_active = |id| state.brokers.is_active(id);
         let mut change = PartitionChange::new(state, key, partition, rules.min_isr, is_active);
@@ -106,7 +111,7 @@ pub(super) fn change<'a>(
     key: TopicIdPartition,
     partition: &'a Partition,
 ) -> PartitionChange<'a> {
-    TopicRules::new(state, cx).change(key, partition)
+    TopicRules::new(state, cx.options).change(key, partition)
 }
 
 /// Returns the change that assigns a broker's replica to a directory. It never elects a replica in an offline
@@ -124,7 +129,7 @@ pub(super) fn assignment<'a>(
     // If the broker is already the leader, the records that follow move the leadership.
     let may_lead = is_online || partition.leader == Some(id);
     let is_active = move |other| state.brokers.is_active(other) && (other != id || may_lead);
-    let rules = Rules::of(state, cx, key.topic_id);
+    let rules = Rules::of(state, cx.options, key.topic_id);
     let mut change = rules.change(state, key, partition, is_active);
     // Assigning a directory never causes an unclean election.
     change.election = Election::Online;
@@ -148,7 +153,7 @@ pub(super) fn empty_leader<'a>(
 ) -> PartitionChange<'a> {
     let broker = state.brokers.get(id);
     let may_lead = broker.is_some_and(|broker| broker.is_active() && broker.has_online(directory));
-    let min_isr = Rules::of(state, cx, key.topic_id).min_isr;
+    let min_isr = Rules::of(state, cx.options, key.topic_id).min_isr;
     let is_chosen = move |other| other == id && may_lead;
     let mut change = PartitionChange::new(state, key, partition, min_isr, is_chosen);
     change.election = Election::Unclean;

@@ -9,6 +9,7 @@ pub mod leadership;
 pub mod offline;
 pub mod partition_change;
 pub mod reassignments;
+pub mod transition;
 
 use smallvec::{SmallVec, smallvec};
 use thin_vec::ThinVec;
@@ -70,7 +71,7 @@ pub type Replicas = SmallVec<[NodeId; 4]>;
 /// A list of brokers that is empty in most partitions. It is stored as a single pointer.
 pub type FewReplicas = ThinVec<NodeId>;
 
-/// A partition as of the newest record. There may be a million of them, so the struct must be small.
+/// A partition as of the newest record. Topics store their partitions more compactly, and return copies in this form.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Partition {
     /// The preferred leader comes first.
@@ -107,16 +108,16 @@ impl Partition {
     pub(super) fn of_record(record: &PartitionRecord) -> Result<Partition, String> {
         let directories = match record.directories.is_empty() {
             true => smallvec![MIGRATING; record.replicas.len()],
-            false => record.directories.as_slice().into(),
+            false => SmallVec::from_slice(&record.directories),
         };
         let partition = Partition {
-            replicas: record.replicas.as_slice().into(),
+            replicas: Replicas::from_slice(&record.replicas),
             directories,
-            isr: record.isr.as_slice().into(),
-            removing_replicas: record.removing_replicas.as_slice().into(),
-            adding_replicas: record.adding_replicas.as_slice().into(),
-            elr: few(&record.eligible_leader_replicas),
-            last_known_elr: few(&record.last_known_elr),
+            isr: Replicas::from_slice(&record.isr),
+            removing_replicas: few(&record.removing_replicas),
+            adding_replicas: few(&record.adding_replicas),
+            elr: few(or(&record.eligible_leader_replicas, &[])),
+            last_known_elr: few(or(&record.last_known_elr, &[])),
             leader: record.leader.known(),
             leader_recovery_state: recovery_state(record.leader_recovery_state)?,
             leader_epoch: record.leader_epoch,
@@ -159,30 +160,20 @@ impl Partition {
 
     /// Returns this partition after a change (`PartitionRegistration.merge`).
     pub fn merge(&self, change: &PartitionChangeRecord) -> Result<Partition, String> {
-        let mut next = self.clone();
-        if let Some(replicas) = &change.replicas {
-            next.replicas = replicas.as_slice().into();
-        }
-        if let Some(directories) = &change.directories {
-            next.directories = directories.as_slice().into();
-        }
+        let mut next = Partition {
+            replicas: Replicas::from_slice(or(&change.replicas, &self.replicas)),
+            directories: SmallVec::from_slice(or(&change.directories, &self.directories)),
+            isr: Replicas::from_slice(or(&change.isr, &self.isr)),
+            removing_replicas: few(or(&change.removing_replicas, &self.removing_replicas)),
+            adding_replicas: few(or(&change.adding_replicas, &self.adding_replicas)),
+            elr: few(or(&change.eligible_leader_replicas, &self.elr)),
+            last_known_elr: few(or(&change.last_known_elr, &self.last_known_elr)),
+            ..*self
+        };
         // The list of directories is missing from the record if it stays the same, even if the replicas change. Before
         // metadata.version 3.7 it is always missing.
         if next.directories.iter().all(|id| *id == MIGRATING) {
-            next.directories = smallvec![MIGRATING; next.replicas.len()];
-        }
-        if let Some(isr) = &change.isr {
-            next.isr = isr.as_slice().into();
-        }
-        for (list, changed) in [
-            (&mut next.removing_replicas, &change.removing_replicas),
-            (&mut next.adding_replicas, &change.adding_replicas),
-            (&mut next.elr, &change.eligible_leader_replicas),
-            (&mut next.last_known_elr, &change.last_known_elr),
-        ] {
-            if changed.is_some() {
-                *list = few(changed);
-            }
+            next.directories.resize(next.replicas.len(), MIGRATING);
         }
         if change.leader != NO_LEADER_CHANGE {
             next.leader = change.leader.known();
@@ -227,6 +218,14 @@ impl Partition {
         self.directory(broker).is_some_and(is_unreported)
     }
 
+    /// Whether both partitions have the same replicas in the same directories, and the same reassignment.
+    pub fn is_assigned_as(&self, other: &Partition) -> bool {
+        self.replicas == other.replicas
+            && self.directories == other.directories
+            && self.removing_replicas == other.removing_replicas
+            && self.adding_replicas == other.adding_replicas
+    }
+
     pub fn has_preferred_leader(&self) -> bool {
         self.leader == self.replicas.first().copied()
     }
@@ -243,20 +242,20 @@ impl Partition {
     }
 }
 
-fn few(ids: &Option<Vec<NodeId>>) -> FewReplicas {
-    ids.as_deref().unwrap_or_default().into()
+/// Copies a list that is usually empty.
+#[inline]
+pub(super) fn few(ids: &[NodeId]) -> FewReplicas {
+    match ids.is_empty() {
+        true => FewReplicas::new(),
+        false => ids.into(),
+    }
+}
+
+/// Returns the list in a record, or `otherwise` if the record has none.
+fn or<'a, T>(list: &'a Option<Vec<T>>, otherwise: &'a [T]) -> &'a [T] {
+    list.as_deref().unwrap_or(otherwise)
 }
 
 fn recovery_state(code: i8) -> Result<LeaderRecoveryState, String> {
     LeaderRecoveryState::of(code).ok_or_else(|| format!("leader recovery state {code}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_partition_takes_at_most_160_bytes() {
-        assert!(size_of::<Partition>() <= 160, "{}", size_of::<Partition>());
-    }
 }

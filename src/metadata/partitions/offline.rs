@@ -48,7 +48,7 @@ impl State {
     /// Groups the brokers of a partition without a leader by their messages. Returns `None` if the partition has a
     /// leader or does not exist.
     pub fn holders(&self, key: TopicIdPartition) -> Option<Holders> {
-        let partition = self.topics.partition(key)?;
+        let partition = &self.topics.partition(key)?;
         if partition.leader.is_some() {
             return None;
         }

@@ -29,6 +29,8 @@
 //!    directories of all replicas are missing, the first broker that has created an empty replica leads.
 //! 5. **The last known leader is the newest leader**, whatever an earlier record says.
 
+use smallvec::SmallVec;
+
 use super::{
     ASKED, FewReplicas, LOST, LOST_AGAIN, LeaderRecoveryState, NO_LEADER_CHANGE,
     NO_RECOVERY_CHANGE, Partition, Replicas, UNASSIGNED,
@@ -95,8 +97,8 @@ impl<'a> PartitionChange<'a> {
             is_acceptable_leader: Box::new(is_acceptable_leader),
             min_isr,
             election: Election::Online,
-            isr: partition.isr.clone(),
-            replicas: partition.replicas.clone(),
+            isr: Replicas::from_slice(&partition.isr),
+            replicas: Replicas::from_slice(&partition.replicas),
             removing_replicas: partition.removing_replicas.clone(),
             adding_replicas: partition.adding_replicas.clone(),
             leader_recovery_state: partition.leader_recovery_state,
@@ -350,7 +352,7 @@ impl<'a> PartitionChange<'a> {
     fn set_assignment(&self, record: &mut PartitionChangeRecord) {
         let version = self.state.metadata_version();
         if version.is_some_and(|version| version.is_directory_assignment_supported()) {
-            let mut directories: Vec<_> = self
+            let mut directories: SmallVec<[Uuid; 4]> = self
                 .replicas
                 .iter()
                 .map(|id| self.directory_of(*id))
@@ -360,7 +362,7 @@ impl<'a> PartitionChange<'a> {
                 || self.asks_for_directories
                 || directories[..] != self.partition.directories[..]
             {
-                record.directories = Some(directories);
+                record.directories = Some(directories.into_vec());
             }
         }
         let changed =

@@ -93,7 +93,7 @@ fn change(
         topic_id,
         partition_id,
     };
-    let partition = state
+    let partition = &state
         .topics
         .partition(key)
         .ok_or_else(|| unknown(format!("Unable to find partition {topic}:{partition_id}.")))?;

@@ -1,8 +1,8 @@
 //! Numbers over all partitions, for metrics. They are updated with each partition that changes, so reading them takes
 //! no time however many partitions there are (`ControllerMetricsChanges`).
 
-use super::topic::{Mark, Topic};
-use crate::{metadata::partitions::Partition, protocol::NodeId};
+use super::{mark::Mark, topic::Topic};
+use crate::metadata::partitions::Partition;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
@@ -32,32 +32,15 @@ impl PartialEq for Elections {
 
 impl Eq for Elections {}
 
-/// What is counted of one partition.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Counted {
-    leader: Option<NodeId>,
-    is_imbalanced: bool,
-}
-
-impl Counted {
-    pub fn of(partition: &Partition) -> Counted {
-        Counted {
-            leader: partition.leader,
-            is_imbalanced: !partition.has_preferred_leader(),
-        }
-    }
-}
-
 impl Counts {
     /// Updates the numbers after a partition was created or changed. `before` is the partition before that.
-    pub(super) fn replace(&mut self, before: Option<&Partition>, after: Counted) {
-        if let Some(partition) = before {
-            let before = Counted::of(partition);
+    pub(super) fn replace(&mut self, before: Option<&Partition>, after: &Partition) {
+        if let Some(before) = before {
             self.offline -= u64::from(before.leader.is_none());
-            self.imbalanced -= u64::from(before.is_imbalanced);
+            self.imbalanced -= u64::from(!before.has_preferred_leader());
             if let Some(leader) = after.leader {
-                let is_eligible = partition.elr.contains(&leader);
-                let is_clean = is_eligible || partition.isr.contains(&leader);
+                let is_eligible = before.elr.contains(&leader);
+                let is_clean = is_eligible || before.isr.contains(&leader);
                 self.elections.eligible += u64::from(is_eligible);
                 self.elections.unclean += u64::from(!is_clean);
             }
@@ -65,7 +48,7 @@ impl Counts {
             self.partitions += 1;
         }
         self.offline += u64::from(after.leader.is_none());
-        self.imbalanced += u64::from(after.is_imbalanced);
+        self.imbalanced += u64::from(!after.has_preferred_leader());
     }
 
     /// Updates the numbers after a topic was deleted.
@@ -92,7 +75,7 @@ mod tests {
     use crate::{
         metadata::State,
         protocol::{
-            Offset, Uuid,
+            NodeId, Offset, Uuid,
             records::{
                 MetadataRecord, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
                 TopicRecord,

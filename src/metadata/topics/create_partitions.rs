@@ -127,7 +127,7 @@ fn create(
     let factor = state
         .topics
         .partition(first)
-        .map_or(0, Partition::replication_factor);
+        .map_or(0, |partition| partition.replication_factor());
     let partitions: Vec<Partition> = match &topic.assignments {
         None => {
             let mut placer = Placer::new(state, cx.rng);

@@ -6,22 +6,21 @@
 //! partition.
 
 pub mod assignments;
+mod chunk;
 pub mod counts;
 pub mod create_partitions;
 pub mod create_topics;
 pub mod delete_topics;
+mod mark;
 pub mod placement;
 pub mod topic;
 pub mod topic_names;
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, iter, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
 
-use self::{
-    counts::{Counted, Counts},
-    topic::{Mark, Topic},
-};
+use self::{counts::Counts, mark::Mark, topic::Topic};
 use super::partitions::Partition;
 use crate::protocol::{NodeId, Uuid, features::MetadataVersion, records::*};
 
@@ -72,12 +71,29 @@ impl Topics {
         self.ids.iter().map(|(name, id)| (name, *id))
     }
 
-    pub fn partition(&self, key: TopicIdPartition) -> Option<&Partition> {
+    pub fn partition(&self, key: TopicIdPartition) -> Option<Partition> {
         self.topics.get(&key.topic_id)?.partition(key.partition_id)
     }
 
+    /// Returns those of these partitions that exist. This is faster than [`Topics::partition`] for each key, because
+    /// keys usually come topic by topic.
+    pub fn each(
+        &self,
+        keys: impl Iterator<Item = TopicIdPartition>,
+    ) -> impl Iterator<Item = (TopicIdPartition, Partition)> {
+        let mut last: Option<(Uuid, &Topic)> = None;
+        keys.filter_map(move |key| {
+            let topic = match last {
+                Some((id, topic)) if id == key.topic_id => topic,
+                _ => self.topics.get(&key.topic_id)?,
+            };
+            last = Some((key.topic_id, topic));
+            Some((key, topic.partition(key.partition_id)?))
+        })
+    }
+
     /// Returns the partitions of a topic, ordered by number.
-    pub fn partitions(&self, topic_id: Uuid) -> impl Iterator<Item = (i32, &Partition)> {
+    pub fn partitions(&self, topic_id: Uuid) -> impl Iterator<Item = (i32, Partition)> {
         let topic = self.topics.get(&topic_id).into_iter();
         topic.flat_map(|topic| topic.partitions())
     }
@@ -153,9 +169,8 @@ impl Topics {
         let topics = self.marked.range((mark, Uuid::ZERO)..);
         let topics = topics.take_while(move |(other, _)| *other == mark);
         topics.flat_map(move |(_, topic_id)| {
-            let marked = self.partitions(*topic_id);
-            let marked = marked.filter(move |(_, partition)| mark.is_on(partition));
-            marked.map(|(partition_id, _)| TopicIdPartition {
+            let marked = self.topics[topic_id].with(mark);
+            marked.map(|partition_id| TopicIdPartition {
                 topic_id: *topic_id,
                 partition_id,
             })
@@ -199,7 +214,7 @@ impl Topics {
             topic_id: record.topic_id,
             partition_id: record.partition_id,
         };
-        self.put(key, Partition::of_record(record)?)
+        self.update(key, |_| Partition::of_record(record))
     }
 
     pub(super) fn replay_partition_change(
@@ -211,11 +226,10 @@ impl Topics {
             topic_id,
             partition_id,
         };
-        let partition = self
-            .partition(key)
-            .ok_or_else(|| format!("topic {topic_id} has no partition {partition_id}"))?;
-        let changed = partition.merge(record)?;
-        self.put(key, changed)
+        self.update(key, |partition| match partition {
+            Some(partition) => partition.merge(record),
+            None => Err(format!("topic {topic_id} has no partition {partition_id}")),
+        })
     }
 
     /// Clears the eligible leader replicas of one topic, or of all topics if the name is empty. As with other
@@ -234,20 +248,15 @@ impl Topics {
             let with_elr = partitions.filter(|(_, partition)| {
                 !partition.elr.is_empty() || !partition.last_known_elr.is_empty()
             });
-            let cleared = with_elr.map(|(partition_id, partition)| {
-                let cleared = partition.merge(&PartitionChangeRecord {
+            let with_elr: Vec<i32> = with_elr.map(|(partition_id, _)| partition_id).collect();
+            for partition_id in with_elr {
+                self.replay_partition_change(&PartitionChangeRecord {
+                    topic_id,
+                    partition_id,
                     eligible_leader_replicas: Some(Vec::new()),
                     last_known_elr: Some(Vec::new()),
                     ..Default::default()
-                });
-                Ok((partition_id, cleared?))
-            });
-            for (partition_id, partition) in cleared.collect::<Result<Vec<_>, String>>()? {
-                let key = TopicIdPartition {
-                    topic_id,
-                    partition_id,
-                };
-                self.put(key, partition)?;
+                })?;
             }
         }
         Ok(())
@@ -271,7 +280,12 @@ impl Topics {
         Ok(name.to_string())
     }
 
-    fn put(&mut self, key: TopicIdPartition, partition: Partition) -> Result<(), String> {
+    /// Stores the partition that `change` makes of the present one.
+    fn update(
+        &mut self,
+        key: TopicIdPartition,
+        change: impl FnOnce(Option<&Partition>) -> Result<Partition, String>,
+    ) -> Result<(), String> {
         let TopicIdPartition {
             topic_id,
             partition_id,
@@ -280,15 +294,22 @@ impl Topics {
             .topics
             .get_mut(&topic_id)
             .ok_or_else(|| format!("there is no topic with the id {topic_id}"))?;
+        let before = topic.partition(partition_id);
+        let after = change(before.as_ref())?;
+        if partition_id < 0 || after.replicas.is_empty() {
+            let name = &topic.name;
+            return Err(format!(
+                "partition {partition_id} of {name} has no replicas"
+            ));
+        }
         let marked = &mut self.marked;
-        let after = Counted::of(&partition);
-        let before = Arc::make_mut(topic).put(partition_id, partition, |mark, is_on| {
+        Arc::make_mut(topic).replace(partition_id, before.as_ref(), &after, |mark, is_on| {
             match is_on {
                 true => marked.insert((mark, topic_id)),
                 false => marked.remove(&(mark, topic_id)),
             };
-        })?;
-        self.counts.replace(before.as_ref(), after);
+        });
+        self.counts.replace(before.as_ref(), &after);
         Ok(())
     }
 
@@ -305,12 +326,10 @@ impl Topics {
                 ..Default::default()
             };
             let partitions = topic.partitions();
-            let partitions = partitions.map(|(partition_id, partition)| {
+            let partitions = partitions.map(move |(partition_id, partition)| {
                 MetadataRecord::from(partition.record(topic_id, partition_id, version))
             });
-            let mut records = vec![MetadataRecord::from(record)];
-            records.extend(partitions);
-            records
+            iter::once(record.into()).chain(partitions)
         })
     }
 }

@@ -35,7 +35,9 @@ fn look(state: &State, sessions: &mut Sessions, time: Time) -> (Vec<MetadataReco
         access: Access::Internal,
     };
     let outcome = fence_stale(state, &mut cx);
-    (outcome.records, outcome.response)
+    let transition = outcome.transition.iter();
+    let records = transition.flat_map(|transition| transition.records(cx.options));
+    (records.collect(), outcome.response)
 }
 
 /// The controller may reject the records and try again later. So the session is not over until the broker is fenced

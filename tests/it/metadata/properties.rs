@@ -182,8 +182,7 @@ impl Story {
             topic_id: state.topics.id(topic).unwrap_or_default(),
             partition_id: partition_id.parse().expect("a number"),
         };
-        let partition = state.topics.partition(key).cloned();
-        let partition = partition.unwrap_or_default();
+        let partition = state.topics.partition(key).unwrap_or_default();
         let active = partition
             .replicas
             .iter()
@@ -270,7 +269,7 @@ impl Story {
         }
         for (key, partition) in partitions(state) {
             let context = format!("{key:?} {partition:?}\n{}", self.script);
-            check_partition(state, key, partition, &context);
+            check_partition(state, key, &partition, &context);
         }
         check_indexes(state, &self.script);
     }
@@ -290,14 +289,14 @@ impl Story {
     }
 }
 
-fn partition(state: &State, key: TopicIdPartition) -> &Partition {
+fn partition(state: &State, key: TopicIdPartition) -> Partition {
     state
         .topics
         .partition(key)
         .expect("a partition that was changed")
 }
 
-fn partitions(state: &State) -> Vec<(TopicIdPartition, &Partition)> {
+fn partitions(state: &State) -> Vec<(TopicIdPartition, Partition)> {
     let topics = state.topics.iter();
     let all = topics.flat_map(|(_, topic_id)| {
         let partitions = state.topics.partitions(topic_id);
@@ -386,6 +385,10 @@ fn check_indexes(state: &State, script: &str) {
             (
                 topics.led_by(id).collect(),
                 with(&|partition| partition.leader == Some(id)),
+            ),
+            (
+                topics.unreported_by(id).collect(),
+                with(&|partition| partition.is_directory_unreported(id)),
             ),
         ];
         for (index, scan) in indexes {

@@ -111,7 +111,7 @@ fn reassign_of(
 }
 
 fn partition(cluster: &Cluster) -> Partition {
-    Partition::clone(cluster.state.topics.partition(KEY).expect("the partition"))
+    cluster.state.topics.partition(KEY).expect("the partition")
 }
 
 /// Makes the leader report these replicas as in sync.

@@ -16,7 +16,7 @@ impl Cluster {
                 continue;
             };
             // A cancelled reassignment may go back to replicas that lack messages, too.
-            if self.allows_unclean_elections() && *previous != partition {
+            if self.allows_unclean_elections() && previous != partition {
                 self.losses.insert(key);
                 self.lossy_epochs.insert(key, partition.leader_epoch);
             }
@@ -76,7 +76,7 @@ impl Cluster {
         let partition = state.topics.partition(key);
         // What a broker has of a replica that is being added may be the rest of a former one, which it deletes.
         let is_there = partition.is_some_and(|it| {
-            state.missing_directory(it, id).is_none() && !it.adding_replicas.contains(&id)
+            state.missing_directory(&it, id).is_none() && !it.adding_replicas.contains(&id)
         });
         let replica = self.brokers[&id.0].replicas.get(&key);
         let has_messages = replica.is_some_and(|replica| !replica.messages.is_empty());
@@ -89,7 +89,7 @@ impl Cluster {
     fn is_complete(&self, id: NodeId, key: TopicIdPartition) -> bool {
         let state = self.world.state();
         let partition = state.topics.partition(key);
-        let is_there = partition.is_some_and(|it| state.missing_directory(it, id).is_none());
+        let is_there = partition.is_some_and(|it| state.missing_directory(&it, id).is_none());
         let replica = self.brokers[&id.0].replicas.get(&key);
         is_there && replica.is_some_and(|it| !it.is_uncertain) && self.has_all(id.0, key)
     }

@@ -195,9 +195,9 @@ impl Cluster {
     }
 
     /// A partition as a broker knows it.
-    fn partition_known_to(&self, id: i32, key: TopicIdPartition) -> Option<&Partition> {
+    fn partition_known_to(&self, id: i32, key: TopicIdPartition) -> Option<Partition> {
         let late = self.brokers[&id].late.as_ref();
-        let answered = late.and_then(|late| late.answered.get(&key));
+        let answered = late.and_then(|late| late.answered.get(&key).cloned());
         answered.or_else(|| self.metadata(id).topics.partition(key))
     }
 
@@ -215,7 +215,7 @@ impl Cluster {
                     topic_id,
                     partition_id,
                 };
-                (key, partition.clone())
+                (key, partition)
             })
         });
         partitions.collect()

@@ -95,7 +95,7 @@ impl Cluster {
         for id in self.running() {
             let state = self.metadata(id).clone();
             for (key, _) in Cluster::partitions(&state) {
-                let partition = self.partition_known_to(id, key).cloned();
+                let partition = self.partition_known_to(id, key);
                 let led = partition.filter(|partition| partition.leader == Some(NodeId(id)));
                 if let Some(partition) = led
                     && self.brokers[&id].serves(key)
@@ -194,7 +194,7 @@ impl Cluster {
         let Some(NodeId(leader)) = partition.leader else {
             return;
         };
-        let known = self.partition_known_to(leader, *key).cloned();
+        let known = self.partition_known_to(leader, *key);
         // The controller refuses what is based on an older partition.
         let epoch = known.as_ref().map(|known| known.partition_epoch);
         let is_known = epoch == Some(partition.partition_epoch);
@@ -216,7 +216,7 @@ impl Cluster {
         // proposed as well (`Partition.handleAlterPartitionError`).
         let (key, proposed) = (*key, isr);
         self.play_then(&line, |cluster, answer| {
-            let committed = cluster.world.state().topics.partition(key).cloned();
+            let committed = cluster.world.state().topics.partition(key);
             let is_refused = answer.starts_with("INELIGIBLE_REPLICA")
                 || answer.starts_with("OPERATION_NOT_ATTEMPTED");
             let known = match answer.starts_with("leader=") {
@@ -270,7 +270,7 @@ impl Cluster {
         let leads = |partition: &Partition| partition.leader == Some(NodeId(id));
         for (key, partition) in Cluster::partitions(new) {
             let before = old.topics.partition(key);
-            let led = before.is_some_and(|before| leads(before) && *before != partition);
+            let led = before.is_some_and(|before| leads(&before) && before != partition);
             let is_newest = answered
                 .get(&key)
                 .is_none_or(|known| known.partition_epoch <= partition.partition_epoch);

@@ -222,7 +222,7 @@ impl World {
             .topics
             .partition(key)
             .ok_or("no such partition")?;
-        Ok((topic_id, Partition::clone(partition)))
+        Ok((topic_id, partition))
     }
 
     /// `elect-leaders preferred foo-0`; `elect-leaders unclean` for all partitions

@@ -1,0 +1,65 @@
+//! The properties by which partitions are looked up.
+
+use crate::{
+    metadata::partitions::{Partition, Replicas},
+    protocol::NodeId,
+};
+
+/// A property by which partitions are looked up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Mark {
+    InIsr(NodeId),
+    InElr(NodeId),
+    LedBy(NodeId),
+    Leaderless,
+    /// The leader is not the preferred one.
+    Imbalanced,
+    /// The partition is being reassigned.
+    Reassigning,
+    /// The broker has not reported the directory of its replica.
+    Unreported(NodeId),
+}
+
+impl Mark {
+    /// Calls `changed` for each mark that a partition gains (true) or loses (false). `before` is `None` if it is new.
+    pub fn changes(
+        before: Option<&Partition>,
+        after: &Partition,
+        mut changed: impl FnMut(Mark, bool),
+    ) {
+        let mut compare = |before: Option<Mark>, after: Option<Mark>| {
+            if before != after {
+                after.into_iter().for_each(|mark| changed(mark, true));
+                before.into_iter().for_each(|mark| changed(mark, false));
+            }
+        };
+        let leader = |it: &Partition| it.leader.map_or(Mark::Leaderless, Mark::LedBy);
+        let imbalanced = |it: &Partition| (!it.has_preferred_leader()).then_some(Mark::Imbalanced);
+        let reassigning = |it: &Partition| it.is_reassigning().then_some(Mark::Reassigning);
+        compare(before.map(leader), Some(leader(after)));
+        compare(before.and_then(imbalanced), imbalanced(after));
+        compare(before.and_then(reassigning), reassigning(after));
+
+        let mut compare = |mark: fn(NodeId) -> Mark, before: &[NodeId], after: &[NodeId]| {
+            for (ids, others, is_on) in [(after, before, true), (before, after, false)] {
+                for id in ids.iter().filter(|id| !others.contains(id)) {
+                    changed(mark(*id), is_on);
+                }
+            }
+        };
+        compare(Mark::InIsr, before.map_or(&[], |it| &it.isr), &after.isr);
+        compare(Mark::InElr, before.map_or(&[], |it| &it.elr), &after.elr);
+        if before.is_none_or(|before| !before.is_assigned_as(after)) {
+            let before = before.map(unreported).unwrap_or_default();
+            compare(Mark::Unreported, &before, &unreported(after));
+        }
+    }
+}
+
+/// Returns the brokers that have not reported the directory of their replica.
+fn unreported(partition: &Partition) -> Replicas {
+    let replicas = partition.replicas.iter().copied();
+    replicas
+        .filter(|id| partition.is_directory_unreported(*id))
+        .collect()
+}
