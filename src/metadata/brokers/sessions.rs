@@ -1,11 +1,11 @@
 //! Broker sessions: the active controller's record of which brokers are alive. It is never written to the log, and
 //! each new leader starts with a new one (`BrokerHeartbeatManager`, `BrokerHeartbeatTracker`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    metadata::{State, configs::MIN_INSYNC_REPLICAS},
-    protocol::{BrokerEpoch, NodeId, Offset, records::MetadataRecord},
+    metadata::{State, configs::MIN_INSYNC_REPLICAS, topics::TopicIdPartition},
+    protocol::{BrokerEpoch, Epoch, NodeId, Offset, records::MetadataRecord},
     time::Time,
 };
 
@@ -20,6 +20,8 @@ pub struct Sessions {
     /// Offset of the newest change of `min.insync.replicas`, or of the last record before this controller became
     /// active.
     minimum_changed_at: Offset,
+    /// The partitions whose reassignment waited only for their leader at the last check, with its leader epoch.
+    pub(crate) leaders_of_reassignments: BTreeSet<(TopicIdPartition, Epoch)>,
 }
 
 /// How far a broker has read the metadata, and the state of its shutdown.
@@ -41,6 +43,7 @@ impl Sessions {
                 .map(|(id, broker)| ((id, broker.epoch), now))
                 .collect(),
             progress: BTreeMap::new(),
+            leaders_of_reassignments: BTreeSet::new(),
             last_check: Some(now),
             // The last record is this leader's own LeaderChange record.
             minimum_changed_at: log_end.plus(-2),

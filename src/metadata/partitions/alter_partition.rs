@@ -91,8 +91,8 @@ fn alter(
             .merge(&record)
             .map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
         records.push(record.into());
-        // The change completed a reassignment that removed the sender. Until it reads that, it acknowledges only messages that
-        // the new members have, too: a leader waits for every replica that has caught up (`maybeIncrementLeaderHW`).
+        // The change completed a reassignment that removed the sender. Until it reads that, it waits for every replica that
+        // has reached the end of its log lately (`maybeIncrementLeaderHW`). docs/DIFFERENCES.md names the case that remains.
         if is_removed {
             return Err(ErrorCode::NEW_LEADER_ELECTED);
         }

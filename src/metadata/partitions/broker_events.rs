@@ -3,7 +3,7 @@
 
 use std::{fmt::Display, iter};
 
-use super::{LOST, leadership::TopicRules};
+use super::{LOST, leadership::TopicRules, partition_change::Election};
 use crate::{
     metadata::{Options, State, topics::TopicIdPartition},
     protocol::{
@@ -185,6 +185,13 @@ impl<'a> BrokerEvent<'a> {
                     && partition.is_directory_unreported(id)
                 {
                     change.new_directories.push((id, LOST));
+                }
+                // An empty replica of this broker may lead now. A report from before had no effect.
+                if let Some(id) = movement.joining
+                    && change.election == Election::Unclean
+                    && state.are_all_directories_missing(key)
+                {
+                    change.ask_again_for_directory(id);
                 }
                 change.isr.retain(|id| !gone(*id));
                 change.build()

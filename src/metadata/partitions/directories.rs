@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ASKED, MIGRATING, Partition, broker_events::BrokerEvent, leadership,
-    partition_change::PartitionChange,
+    ASKED, MIGRATING, Partition, broker_events::BrokerEvent, elections::elected, leadership,
 };
 use crate::{
     metadata::{ApiError, Cx, Outcome, State, brokers::heartbeats, topics::TopicIdPartition},
@@ -170,7 +169,8 @@ fn assigned(
         let may_lead = state.unclean_leader_election_enabled(cx.options, topic)
             && state.are_all_directories_missing(key);
         let change = may_lead.then(|| leadership::empty_leader(state, cx, key, partition, choice));
-        return Ok(change.and_then(PartitionChange::build));
+        // If the broker is fenced, the old directory stays on record: nothing else shows that the replica is empty.
+        return Ok(change.and_then(|change| elected(partition, change)));
     }
     Ok(leadership::assignment(state, cx, key, partition, choice).build())
 }

@@ -2,6 +2,8 @@
 //! and find leaders for partitions without one (`ReplicationControlManager.electLeaders`,
 //! `maybeBalancePartitionLeaders`, `maybeElectUncleanLeaders`).
 
+use std::mem;
+
 use super::{
     Partition,
     leadership::TopicRules,
@@ -161,7 +163,10 @@ fn elect_leader(
 
 /// Returns the record of a change if it gives the partition a new leader. Kafka counts any record as a successful
 /// election, even one that only updates the lists of replicas.
-fn elected(partition: &Partition, change: PartitionChange) -> Option<PartitionChangeRecord> {
+pub(super) fn elected(
+    partition: &Partition,
+    change: PartitionChange,
+) -> Option<PartitionChangeRecord> {
     change.build().filter(|record| {
         let leader = leader_after(partition, record);
         leader.is_some() && leader != partition.leader
@@ -207,8 +212,39 @@ pub fn elect_missing_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     // only fill the log.
     if !more {
         records.extend(requests.into_iter().map(MetadataRecord::from));
+        records.extend(
+            end_reassignments(state, cx)
+                .into_iter()
+                .map(MetadataRecord::from),
+        );
     }
     Outcome::split(records, more)
+}
+
+/// Ends the reassignments that wait only for their leader. An unclean election can leave a partition in this state, and no
+/// follower would join its ISR. The new leader may have been dead already, and the old replicas would delete the messages.
+/// So it must have led in the same epoch at the previous call.
+fn end_reassignments(state: &State, cx: &mut Cx<'_>) -> Vec<PartitionChangeRecord> {
+    let mut rules = TopicRules::new(state, cx.options);
+    let seen_before = mem::take(&mut cx.sessions.leaders_of_reassignments);
+    let mut records = Vec::new();
+    for (key, partition) in state.topics.each(state.topics.reassigning()) {
+        let change = partition
+            .leader
+            .and_then(|_| rules.change(key, &partition).build());
+        let ends = |it: &PartitionChangeRecord| {
+            it.adding_replicas.is_some() || it.removing_replicas.is_some()
+        };
+        let Some(change) = change.filter(ends) else {
+            continue;
+        };
+        let leadership = (key, partition.leader_epoch);
+        match seen_before.contains(&leadership) {
+            true => records.push(change),
+            false => _ = cx.sessions.leaders_of_reassignments.insert(leadership),
+        }
+    }
+    records
 }
 
 /// Returns a change that makes brokers report the empty replicas that they have created. This happens only if the

@@ -34,8 +34,7 @@ pub const UNASSIGNED: Uuid = Uuid::ONE;
 pub const ASKED: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 4]);
 /// Directory of a replica whose disk failed (`DirectoryId.LOST`).
 pub const LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]);
-/// Same meaning as [`LOST`], under another reserved id. A broker reports where its replica is only when the directory
-/// on record changes, so a replica that is lost twice in a row needs a second value.
+/// Same meaning as [`LOST`], under another reserved id. Logs of earlier releases of kraftd may have it.
 pub const LOST_AGAIN: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3]);
 
 /// Whether this stands for a directory that the replica's broker has not reported yet.
@@ -111,9 +110,9 @@ impl Partition {
             false => SmallVec::from_slice(&record.directories),
         };
         let partition = Partition {
-            replicas: Replicas::from_slice(&record.replicas),
+            replicas: SmallVec::from_slice(&record.replicas),
             directories,
-            isr: Replicas::from_slice(&record.isr),
+            isr: SmallVec::from_slice(&record.isr),
             removing_replicas: few(&record.removing_replicas),
             adding_replicas: few(&record.adding_replicas),
             elr: few(or(&record.eligible_leader_replicas, &[])),
@@ -161,9 +160,9 @@ impl Partition {
     /// Returns this partition after a change (`PartitionRegistration.merge`).
     pub fn merge(&self, change: &PartitionChangeRecord) -> Result<Partition, String> {
         let mut next = Partition {
-            replicas: Replicas::from_slice(or(&change.replicas, &self.replicas)),
+            replicas: SmallVec::from_slice(or(&change.replicas, &self.replicas)),
             directories: SmallVec::from_slice(or(&change.directories, &self.directories)),
-            isr: Replicas::from_slice(or(&change.isr, &self.isr)),
+            isr: SmallVec::from_slice(or(&change.isr, &self.isr)),
             removing_replicas: few(or(&change.removing_replicas, &self.removing_replicas)),
             adding_replicas: few(or(&change.adding_replicas, &self.adding_replicas)),
             elr: few(or(&change.eligible_leader_replicas, &self.elr)),

@@ -32,8 +32,8 @@
 use smallvec::SmallVec;
 
 use super::{
-    ASKED, FewReplicas, LOST, LOST_AGAIN, LeaderRecoveryState, NO_LEADER_CHANGE,
-    NO_RECOVERY_CHANGE, Partition, Replicas, UNASSIGNED,
+    ASKED, FewReplicas, LOST, LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition,
+    Replicas, UNASSIGNED,
 };
 use crate::{
     metadata::{State, topics::TopicIdPartition},
@@ -97,8 +97,8 @@ impl<'a> PartitionChange<'a> {
             is_acceptable_leader: Box::new(is_acceptable_leader),
             min_isr,
             election: Election::Online,
-            isr: Replicas::from_slice(&partition.isr),
-            replicas: Replicas::from_slice(&partition.replicas),
+            isr: SmallVec::from_slice(&partition.isr),
+            replicas: SmallVec::from_slice(&partition.replicas),
             removing_replicas: partition.removing_replicas.clone(),
             adding_replicas: partition.adding_replicas.clone(),
             leader_recovery_state: partition.leader_recovery_state,
@@ -118,11 +118,10 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// As [`PartitionChange::ask_for_directory`], also if the broker was asked before. An earlier report had no effect.
+    /// As [`PartitionChange::ask_for_directory`], also if the broker was asked before. The directory stays on record, so
+    /// that the replica can lead if its disk comes back.
     pub fn ask_again_for_directory(&mut self, id: NodeId) {
-        if let Some(directory) = self.state.missing_directory(self.partition, id) {
-            self.new_directories.push((id, other_than(directory)));
-        }
+        self.asks_for_directories |= self.is_missing(id);
     }
 
     /// Returns the record, or `None` if nothing changes.
@@ -132,11 +131,14 @@ impl<'a> PartitionChange<'a> {
             partition_id: self.key.partition_id,
             ..Default::default()
         };
-        self.complete_reassignment();
+        self.complete_reassignment(&record);
         self.find_eligible();
         self.elect(&mut record);
-        // A replica that takes over from one that was being removed may be the last that the new assignment needs.
-        self.complete_reassignment();
+        // A replica that takes over from one that was being removed may be the last that the new assignment needs. After an
+        // unclean election, which sets the ISR, the old replicas stay: they may have more messages.
+        if record.isr.is_none() {
+            self.complete_reassignment(&record);
+        }
         let replicas = &self.replicas;
         self.elr.retain(|id| replicas.contains(id));
         if record.leader == NO_LEADER_CHANGE && !includes(&self.replicas, &self.partition.replicas)
@@ -170,7 +172,7 @@ impl<'a> PartitionChange<'a> {
 
     /// Completes a reassignment once all new replicas are in sync, together with enough of the others
     /// (`PartitionReassignmentReplicas.maybeCompleteReassignment`).
-    fn complete_reassignment(&mut self) {
+    fn complete_reassignment(&mut self, record: &PartitionChangeRecord) {
         if self.adding_replicas.is_empty() && self.removing_replicas.is_empty() {
             return;
         }
@@ -183,7 +185,12 @@ impl<'a> PartitionChange<'a> {
         let shrinks = self.adding_replicas.len() < self.removing_replicas.len();
         let enough =
             includes(&isr, &self.adding_replicas) && (!shrinks || includes(&isr, &replicas));
-        if replicas.is_empty() || isr.is_empty() || !enough {
+        // Without the ELR feature, the last leader stays in the ISR even if its disk is gone, or it never had the messages.
+        let is_gone = |id: &NodeId| !self.state.brokers.contains(*id) || self.is_missing(*id);
+        let is_doubtful = isr.iter().all(is_gone)
+            || self.partition.leader_recovery_state == LeaderRecoveryState::Recovering;
+        let must_wait = is_doubtful && leader_after(self.partition, record).is_none();
+        if replicas.is_empty() || isr.is_empty() || must_wait || !enough {
             return;
         }
         self.replicas = replicas;
@@ -342,7 +349,11 @@ impl<'a> PartitionChange<'a> {
         // killed, nothing else names a replica that may lead.
         let newest = newest.and_then(|id| match self.replicas.contains(&id) {
             true => Some(id),
-            false => self.elr.first().copied(),
+            false => self
+                .elr
+                .iter()
+                .copied()
+                .min_by_key(|id| self.is_missing(*id)),
         });
         if newest.as_slice() != &known[..] {
             record.last_known_elr = Some(newest.into_iter().collect());
@@ -405,14 +416,6 @@ impl<'a> PartitionChange<'a> {
             .map(|(_, directory)| *directory)
             .or_else(|| self.partition.directory(replica))
             .unwrap_or_else(|| self.state.brokers.default_directory(replica))
-    }
-}
-
-/// Returns another id for a missing directory, which makes the broker report where its replica is.
-fn other_than(missing: Uuid) -> Uuid {
-    match missing {
-        LOST => LOST_AGAIN,
-        _ => LOST,
     }
 }
 

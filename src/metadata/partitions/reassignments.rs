@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::{
     Partition, leadership,
-    partition_change::{Election, PartitionChange},
+    partition_change::{Election, PartitionChange, leader_after},
 };
 use crate::{
     metadata::{
@@ -139,10 +139,14 @@ fn begin(
     let in_sync = target.iter().filter(|id| partition.isr.contains(id));
     // Even if the minimum is 1, a second replica in sync must stay.
     let is_safe = in_sync.count() >= minimum.max(2).min(target.len());
-    let goes_at_once = |id: &NodeId| was_adding(id) && (is_safe || !has_messages(id));
+    // Without a leader, even an incomplete replica may have the only copy that can be read.
+    let has_leader = partition.leader.is_some();
+    let goes_at_once = |id: &NodeId| has_leader && was_adding(id) && (is_safe || !has_messages(id));
     let leaves = |id: &&NodeId| !target.contains(id) && !goes_at_once(id);
     let mut removing: Vec<NodeId> = partition.replicas.iter().filter(leaves).copied().collect();
-    removing.sort_unstable();
+    // Replicas that were being added have the fewest messages, so an unclean election must find them last.
+    let earlier_place = |id: &NodeId| partition.removing_replicas.iter().position(|it| it == id);
+    removing.sort_unstable_by_key(|id| (was_adding(id), earlier_place(id), *id));
     // A reassignment never causes an unclean election.
     change.election = Election::Online;
     change.replicas = target.iter().chain(&removing).copied().collect();
@@ -173,23 +177,27 @@ fn cancel(
             .collect()
     };
     let replicas = without_added(&partition.replicas);
+    let is_there = |id: &NodeId| {
+        state.brokers.contains(*id) && state.missing_directory(partition, *id).is_none()
+    };
+    let can_lead = |id: &&NodeId| is_there(id) && state.brokers.is_active(**id);
+    // Without the ELR feature, the last member stays in the ISR even if its disk is gone.
     let mut isr = without_added(&partition.isr);
+    isr.retain(|id| partition.adding_replicas.is_empty() || is_there(id));
     let unclean = state.unclean_leader_election_enabled(cx.options, topic);
     // Without a leader, the complete replicas are in the ELR, not in the ISR. Kafka looks only in the ISR, and
     // refuses.
     let is_offline = partition.leader.is_none() && partition.isr.is_empty();
-    let is_complete = |id: &NodeId| {
-        partition.elr.contains(id) && state.missing_directory(partition, *id).is_none()
-    };
+    let is_complete = |id: &NodeId| partition.elr.contains(id) && is_there(id);
     let is_safe = is_offline && replicas.iter().any(is_complete);
     if isr.is_empty() && !is_offline && state.features.is_elr_enabled() {
         // The leader is a new replica. An eligible one of the previous replicas takes over.
-        let can_lead = |id: &&NodeId| is_complete(id) && state.brokers.is_active(**id);
-        isr.extend(replicas.iter().find(can_lead));
+        isr.extend(replicas.iter().filter(can_lead).find(|id| is_complete(id)));
     }
     let invalid = |message| ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);
     let partition_id = key.partition_id;
-    if isr.is_empty() && !is_safe {
+    let loses_messages = isr.is_empty() && !is_safe;
+    if loses_messages {
         let first = replicas.first().ok_or_else(|| {
             let message = "Invalid replica assignment: addingReplicas contains all replicas.";
             invalid(message.to_owned())
@@ -200,7 +208,10 @@ fn cancel(
                  require an unclean leader election."
             )));
         }
-        isr.push(*first);
+        // The last known leader has the most messages.
+        let mut leaders = replicas.iter().filter(can_lead);
+        let last_known = leaders.find(|id| partition.last_known_elr.contains(id));
+        isr.push(*last_known.unwrap_or(first));
     }
     let mut change = leadership::change(state, cx, key, partition);
     if unclean {
@@ -211,8 +222,10 @@ fn cancel(
     change.removing_replicas.clear();
     change.adding_replicas.clear();
     let record = change.build();
-    let loses_leader = |record: &PartitionChangeRecord| record.leader == NodeId::NONE;
-    if partition.leader.is_some() && record.as_ref().is_some_and(loses_leader) {
+    // Without a leader, a replica that lacks messages would stay in the ISR, and be elected later as if it had them.
+    let needs_leader = loses_messages || partition.leader.is_some();
+    let has_no_leader = |record| leader_after(partition, record).is_none();
+    if needs_leader && record.as_ref().is_some_and(has_no_leader) {
         return Err(invalid(format!(
             "Unable to revert partition assignment for {topic}:{partition_id} because none of its previous \
              replicas can lead now. Start one of their brokers, or repair its log directory, first."
