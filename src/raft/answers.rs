@@ -131,6 +131,7 @@ impl Raft {
         self.on_joining_voter_silent(from);
         if error != SendError::UnsupportedVersion {
             self.on_voter_silent(from);
+            self.tell_leader_again(from);
         }
         match error {
             SendError::Disconnected if self.state.leader == Some(from) => {

@@ -150,16 +150,30 @@ impl Raft {
     }
 
     /// Answers the request if there is anything new for the replica, and parks it otherwise.
-    fn answer_or_park(&mut self, now: Now, token: Token, fetch: ReplicaFetch) {
+    fn answer_or_park(&mut self, now: Now, token: Token, mut fetch: ReplicaFetch) {
         let position = self.fetch_position(&fetch);
-        let nothing_new = position == FetchPosition::Valid
-            && fetch.offset == self.log.end
-            && !self.has_risen_above(fetch.high_watermark);
-        if nothing_new && fetch.deadline > now.time {
+        fetch.deadline = self.answer_due(now, &fetch);
+        if position == FetchPosition::Valid && fetch.deadline > now.time {
             self.parked.insert(token, fetch);
         } else {
             self.answer_fetch(token, fetch, position);
         }
+    }
+
+    /// Returns when to answer a replica whose log agrees with this one, if nothing else happens before.
+    fn answer_due(&self, now: Now, fetch: &ReplicaFetch) -> Time {
+        if fetch.offset < self.log.end {
+            return now.time;
+        }
+        if !self.has_risen_above(fetch.high_watermark) {
+            return fetch.deadline;
+        }
+        // Brokers act on committed records, so they learn of them at once.
+        let delay_ms = match self.voters().has(fetch.replica) {
+            true => self.options.high_watermark_delay_ms,
+            false => 0,
+        };
+        fetch.deadline.min(now.time.plus_ms(delay_ms))
     }
 
     fn has_risen_above(&self, known: Offset) -> bool {
@@ -184,17 +198,14 @@ impl Raft {
         }
     }
 
-    /// Answers the parked fetches for which there are new records or a higher high watermark.
-    pub(super) fn wake_parked_fetches(&mut self) {
-        let concerned = |fetch: &ReplicaFetch| {
-            fetch.offset < self.log.end || self.has_risen_above(fetch.high_watermark)
-        };
-        let parked = self.parked.iter();
-        let tokens: Vec<Token> = parked
-            .filter(|(_, fetch)| concerned(fetch))
-            .map(|(token, _)| *token)
-            .collect();
-        self.answer_parked(tokens);
+    /// Answers the parked fetches, now or soon, for which there are new records or a higher high watermark.
+    pub(super) fn wake_parked_fetches(&mut self, now: Now) {
+        let mut parked = std::mem::take(&mut self.parked);
+        for fetch in parked.values_mut() {
+            fetch.deadline = self.answer_due(now, fetch);
+        }
+        self.parked = parked;
+        self.expire_parked_fetches(now);
     }
 
     /// Answers the parked fetches whose deadline has passed.
@@ -204,10 +215,6 @@ impl Raft {
             .filter(|(_, fetch)| fetch.deadline <= now.time)
             .map(|(token, _)| *token)
             .collect();
-        self.answer_parked(tokens);
-    }
-
-    fn answer_parked(&mut self, tokens: Vec<Token>) {
         for token in tokens {
             if let Some(fetch) = self.parked.remove(&token) {
                 let position = self.fetch_position(&fetch);

@@ -1,11 +1,15 @@
-//! What a follower of a dynamic quorum asks its leader for: new data about itself in the voters, and with
+//! What a follower asks its leader for: new data about itself in the voters, and with
 //! `controller.quorum.auto.join.enable` to become a voter (KIP-853).
+//!
+//! A static voter sends its data to each leader. A Java leader moves the voters into the log only if all of them have said
+//! that they support this. So a voter says that it does not in the cases in which [`super::upgrade`] refuses.
 
-use super::{Raft, role::Role};
+use super::{KRAFT_VERSIONS, Raft, role::Role};
 use crate::{
     protocol::{
         ErrorCode, NodeId,
         api::{Request, Response},
+        features::VersionRange,
         messages::{
             add_raft_voter::{self, AddRaftVoterRequest},
             remove_raft_voter::RemoveRaftVoterRequest,
@@ -28,8 +32,9 @@ impl Raft {
         let (Some(request), Some(leader)) = (self.membership_request(), self.state.leader) else {
             return;
         };
-        let period_ms = self.options.fetch_timeout_ms;
+        let (period_ms, told) = (self.options.fetch_timeout_ms, self.kraft_versions_to_tell());
         if let Role::Follower(follower) = &mut self.role {
+            follower.told_kraft_versions = Some(told);
             follower.next_membership_request_at = now.time.plus_ms(period_ms);
         }
         self.send(leader, request);
@@ -39,11 +44,24 @@ impl Raft {
         let Role::Follower(follower) = &self.role else {
             return None;
         };
-        let may_ask =
-            self.kraft_version() > 0 && follower.leader_has_answered && !self.shutting_down;
-        let wanted = self.is_outdated_voter() || (self.options.auto_join && !self.is_voter());
+        let may_ask = follower.leader_has_answered && !self.shutting_down;
+        let wanted = match self.kraft_version() {
+            0 => {
+                self.is_voter()
+                    && follower.told_kraft_versions != Some(self.kraft_versions_to_tell())
+            }
+            _ => self.is_outdated_voter() || (self.options.auto_join && !self.is_voter()),
+        };
         let ready_at = self.requests.ready_at(self.state.leader?)?;
         (may_ask && wanted).then(|| ready_at.max(follower.next_membership_request_at))
+    }
+
+    fn kraft_versions_to_tell(&self) -> VersionRange {
+        let must_stay_static = !self.may_vote() || self.voters().size() == 2;
+        match self.has_static_voters() && must_stay_static {
+            true => VersionRange::DISABLED,
+            false => KRAFT_VERSIONS,
+        }
     }
 
     fn membership_request(&self) -> Option<Request> {
@@ -51,6 +69,7 @@ impl Raft {
         let (own, own_voter) = (self.own_key(), self.own_voter());
         let endpoints = own_voter.endpoints.iter();
         if self.is_voter() {
+            let VersionRange { min, max } = self.kraft_versions_to_tell();
             let request = UpdateRaftVoterRequest {
                 cluster_id,
                 current_leader_epoch: self.state.epoch,
@@ -65,8 +84,8 @@ impl Raft {
                     })
                     .collect(),
                 kraft_version_feature: KRaftVersionFeature {
-                    min_supported_version: own_voter.kraft_versions.min,
-                    max_supported_version: own_voter.kraft_versions.max,
+                    min_supported_version: min,
+                    max_supported_version: max,
                     ..Default::default()
                 },
                 ..Default::default()
@@ -114,6 +133,15 @@ impl Raft {
         }
     }
 
+    /// Makes a static voter send its data again if a request to this peer has failed, and it is the leader.
+    pub(super) fn tell_leader_again(&mut self, peer: NodeId) {
+        if let Role::Follower(follower) = &mut self.role
+            && self.state.leader == Some(peer)
+        {
+            follower.told_kraft_versions = None;
+        }
+    }
+
     /// Handles the leader's answer. If it was refused, the node asks again later.
     pub(super) fn on_membership_response(&mut self, from: NodeId, response: &Response) {
         let (error, message) = match response {
@@ -127,7 +155,12 @@ impl Raft {
             other => unreachable!("{} is not about the voters", other.api_key().name()),
         };
         self.requests.succeeded(from);
-        if error != ErrorCode::NONE {
+        if self.kraft_version() == 0 {
+            // Leaders before Kafka 4.1 do not take the data of static voters.
+            if !matches!(error, ErrorCode::NONE | ErrorCode::UNSUPPORTED_VERSION) {
+                self.tell_leader_again(from);
+            }
+        } else if error != ErrorCode::NONE {
             let (error, message) = (error.name(), message.unwrap_or_default());
             tracing::info!(
                 leader = from.0,

@@ -102,6 +102,9 @@ pub const TOPIC: &str = METADATA_TOPIC;
 /// The id of [`TOPIC`].
 pub const TOPIC_ID: Uuid = Uuid::ONE;
 
+/// [`Options::high_watermark_delay_ms`] of a server: longer than a client needs for its next write.
+pub const HIGH_WATERMARK_DELAY_MS: u64 = 2;
+
 /// Settings of a voter. Times are in milliseconds, and names are those of `server.properties`.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -133,6 +136,9 @@ pub struct Options {
     /// `controller.quorum.request.timeout.ms`: how long a leader waits for a change of the voters before it allows
     /// another one.
     pub request_timeout_ms: u64,
+    /// How long a leader may wait before it tells a voter a new high watermark. If records follow in this time, one
+    /// response carries both, and the voter is not busy with the high watermark when they come.
+    pub high_watermark_delay_ms: u64,
     /// `controller.quorum.bootstrap.servers`: nodes that may know the leader.
     pub bootstrap_servers: Vec<Endpoint>,
     /// `controller.quorum.auto.join.enable`: whether this node asks the leader to make it a voter.
@@ -402,7 +408,7 @@ impl Raft {
             self.count_newest_voters(now);
         }
         // Followers may fetch the batch before it is on this node's disk, so that all disks write in parallel.
-        self.wake_parked_fetches();
+        self.wake_parked_fetches(now);
         self.after_input(now);
     }
 
@@ -548,7 +554,7 @@ impl Raft {
             self.tell_leader(Some(self.options.node_id));
         }
         tracing::trace!(at = now.time.0, "the high watermark rose");
-        self.wake_parked_fetches();
+        self.wake_parked_fetches(now);
         self.complete_change();
     }
 

@@ -8,7 +8,7 @@ use super::{
     voters::{Change, majority},
 };
 use crate::{
-    protocol::{NodeId, Offset, OffsetAndEpoch, ReplicaKey},
+    protocol::{NodeId, Offset, OffsetAndEpoch, ReplicaKey, features::VersionRange},
     time::Time,
 };
 
@@ -82,6 +82,8 @@ pub struct Follower {
     pub(super) download: Option<Download>,
     /// When this node may next ask the leader to change what the voters say of it.
     pub(super) next_membership_request_at: Time,
+    /// The levels of kraft.version that this static voter has sent to the leader. `None` if it must send them (again).
+    pub(super) told_kraft_versions: Option<VersionRange>,
 }
 
 /// The end of the leader's log, which an amnesiac voter asks for.

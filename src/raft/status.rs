@@ -8,7 +8,10 @@ use super::{
     progress::Replica,
     role::{Ballots, LeaderLoss, Role},
 };
-use crate::protocol::{Epoch, NodeId, Offset, ReplicaKey, quorum_state::Standing};
+use crate::{
+    protocol::{Epoch, NodeId, Offset, ReplicaKey, quorum_state::Standing},
+    time::Time,
+};
 
 /// The state of a voter at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -134,6 +137,11 @@ impl Raft {
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => false,
             Role::Resigned(_) => false,
         }
+    }
+
+    /// Returns when a majority last fetched from this leader. `None` for other roles, and for the only voter.
+    pub fn last_majority_contact(&self) -> Option<Time> {
+        self.role.as_leader()?.progress.quorum_lost_at(0)
     }
 
     /// Returns whether this voter has everything that was committed when its leader last answered. A leader has it

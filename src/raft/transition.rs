@@ -192,6 +192,7 @@ impl Raft {
             leader_end: LeaderEnd::Unknown,
             download: None,
             next_membership_request_at: now.time.plus_ms(self.options.fetch_timeout_ms),
+            told_kraft_versions: None,
         });
         self.transition(state, role, why);
     }

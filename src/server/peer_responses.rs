@@ -13,7 +13,7 @@ use crate::{
     config::listeners::host_port,
     protocol::{
         Epoch, ErrorCode, NodeId, Offset,
-        api::{Request, Response},
+        api::{ApiKey, Request, Response},
         quorum_answer::QuorumResponse,
     },
 };
@@ -138,6 +138,8 @@ impl PeerStatus {
             | ErrorCode::NOT_LEADER_OR_FOLLOWER => return,
             // The core logs this one, with the ids of both clusters.
             ErrorCode::INCONSISTENT_CLUSTER_ID => return,
+            // Before Kafka 4.1, a leader of static voters does not need their data.
+            ErrorCode::UNSUPPORTED_VERSION if api == ApiKey::UPDATE_RAFT_VOTER.name() => return,
             ErrorCode::INVALID_VOTER_KEY => {
                 " Another voter listens there, or it has a new disk: correct controller.quorum.voters, or remove the voter"
             }

@@ -419,6 +419,7 @@ fn options(
             fetch_max_bytes: config.fetch_max_bytes,
             fetch_snapshot_max_bytes: config.fetch_snapshot_max_bytes,
             request_timeout_ms: config.request_timeout_ms,
+            high_watermark_delay_ms: raft::HIGH_WATERMARK_DELAY_MS,
             bootstrap_servers: bootstrap_servers(config),
             auto_join: config.auto_join,
         },

@@ -9,7 +9,7 @@ use std::{
 
 use kraftd::{
     log::kafka::segments,
-    protocol::{Offset, Uuid, record_batch::RecordBatch},
+    protocol::{Offset, Uuid, api::Response, record_batch::RecordBatch},
 };
 use rustix::process::Signal;
 
@@ -57,6 +57,24 @@ fn each_java_shares_a_static_quorum() {
     for release in ["3.9.2", "4.1.2", "4.3.1", RELEASE] {
         share_a_quorum(release, false);
     }
+}
+
+#[test]
+#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+fn a_java_leader_moves_the_voters_into_the_log() {
+    const UPGRADE: i8 = 1;
+    let _turn = turn();
+    let settings = settings(&[Kind::Java(RELEASE), Kind::Kraftd, Kind::Kraftd], RELEASE);
+    let mut cluster = Cluster::format_quickly(&settings);
+    cluster.start_nodes();
+    let upgrade = requests::update_features(&[("kraft.version", 1, UPGRADE)], false);
+    led_by(&mut cluster, JAVA, |cluster| {
+        cluster.ask_leader(2, &upgrade, |answer| {
+            matches!(answer, Response::UpdateFeatures(answer) if answer.error_code.is_ok())
+        });
+    });
+    cluster.wait_for_voters(&[0, 1, 2]);
+    led_by(&mut cluster, 1, |cluster| remove_and_add(cluster, JAVA));
 }
 
 /// Returns settings with the metadata.version of a release, in which a broker that does not exist stays unfenced.

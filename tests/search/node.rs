@@ -134,6 +134,7 @@ impl Quorum {
             fetch_max_bytes: 1,
             fetch_snapshot_max_bytes: 1,
             request_timeout_ms: 2_000,
+            high_watermark_delay_ms: 0,
             bootstrap_servers: Vec::new(),
             auto_join: false,
         };

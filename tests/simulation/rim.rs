@@ -119,6 +119,7 @@ impl World {
                 fetch_max_bytes: plan.fetch_max_bytes,
                 fetch_snapshot_max_bytes: plan.snapshot_chunk_bytes,
                 request_timeout_ms: plan.request_timeout_ms,
+                high_watermark_delay_ms: raft::HIGH_WATERMARK_DELAY_MS,
                 bootstrap_servers: voters
                     .clone()
                     .filter(|_| dynamic)

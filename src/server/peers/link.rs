@@ -37,7 +37,7 @@ const CONNECT_AFTER: Duration = Duration::from_secs(1);
 /// What a link is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// Fetch and FetchSnapshot. If the peer closes this connection, the leader may have failed.
+    /// Fetch, FetchSnapshot and UpdateRaftVoter. If the peer closes this connection, the leader may have failed.
     Replication,
     /// Everything else.
     Election,

@@ -132,7 +132,10 @@ impl Peers {
             });
         };
         let link = match request.api_key() {
-            ApiKey::FETCH | ApiKey::FETCH_SNAPSHOT => &links.replication,
+            // The next Fetch waits for an UpdateRaftVoter, so that must not wait for another request.
+            ApiKey::FETCH | ApiKey::FETCH_SNAPSHOT | ApiKey::UPDATE_RAFT_VOTER => {
+                &links.replication
+            }
             _ => &links.election,
         };
         let since = Instant::now();

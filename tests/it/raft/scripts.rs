@@ -34,7 +34,8 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
     match command.name.as_str() {
         // voters 1 2 3 [old=3] [alone=3] [fetch-bytes=1] [kraft-version=1]: the nodes start with blank disks. An old node
         // speaks the versions of Kafka 3.9, and one that is alone is configured as the only voter. With kraft.version 1,
-        // the disks are formatted with these voters, and the log keeps them.
+        // the disks are formatted with these voters, and the log keeps them. `delay=2` is the time for which a leader may
+        // hold back a new high watermark.
         "voters" => {
             world.is_dynamic = command.value("kraft-version")? == Some(1);
             world.old = nodes(command.list("old")?.unwrap_or_default());
@@ -42,6 +43,7 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
             if let Some(bytes) = command.value("fetch-bytes")? {
                 world.fetch_max_bytes = bytes;
             }
+            world.high_watermark_delay_ms = command.value("delay")?.unwrap_or(0);
             world.begin(nodes(command.words()?));
         }
         "show" => {

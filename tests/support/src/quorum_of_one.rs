@@ -33,6 +33,7 @@ pub fn options() -> Options {
             fetch_max_bytes: 1 << 20,
             fetch_snapshot_max_bytes: 1 << 20,
             request_timeout_ms: 2_000,
+            high_watermark_delay_ms: 0,
             bootstrap_servers: Vec::new(),
             auto_join: false,
         },

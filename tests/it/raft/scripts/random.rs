@@ -26,15 +26,15 @@ const STEPS: usize = 100;
 /// Each history begins with one of these commands.
 const QUORUMS: [&str; 12] = [
     "voters 1 2 3",
-    "voters 1 2 3",
+    "voters 1 2 3 delay=2",
     "voters 1 2 3",
     "voters 1 2 3 old=3",
     "voters 1 2 3 4",
     "voters 1 2 3 4 5",
     "voters 1 kraft-version=1",
-    "voters 1 2 kraft-version=1",
+    "voters 1 2 kraft-version=1 delay=2",
     "voters 1 2 3 kraft-version=1",
-    "voters 1 2 3 kraft-version=1",
+    "voters 1 2 3 kraft-version=1 delay=2",
     "voters 1 2 3 4 kraft-version=1",
     "voters 1 2 3 4 5 kraft-version=1",
 ];

@@ -93,10 +93,11 @@ pub fn request(request: &Request) -> String {
         Request::AddRaftVoter(add) => format!("AddRaftVoter: {}", add.voter_id),
         Request::RemoveRaftVoter(remove) => format!("RemoveRaftVoter: {}", remove.voter_id),
         Request::UpdateRaftVoter(update) => {
-            format!(
-                "UpdateRaftVoter: {} at {}",
-                update.voter_id, update.listeners[0].host
-            )
+            let (id, host) = (update.voter_id, &update.listeners[0].host);
+            match update.kraft_version_feature.max_supported_version {
+                0 => format!("UpdateRaftVoter: {id} at {host}, which must stay static"),
+                _ => format!("UpdateRaftVoter: {id} at {host}"),
+            }
         }
         other => panic!("raft asks no {}", other.api_key().name()),
     }

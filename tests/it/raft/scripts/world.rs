@@ -58,6 +58,8 @@ pub struct World {
     /// Nodes that are configured as the only voter.
     pub alone: Vec<NodeId>,
     pub fetch_max_bytes: usize,
+    /// 0 unless a script sets it, so that most scripts need not let time pass after a commit.
+    pub high_watermark_delay_ms: u64,
     /// The voters are kept in the log (kraft.version 1).
     pub is_dynamic: bool,
     /// What happens next, without time passing.
@@ -130,6 +132,7 @@ impl Default for World {
             old: Vec::new(),
             alone: Vec::new(),
             fetch_max_bytes: 8 << 20,
+            high_watermark_delay_ms: 0,
             is_dynamic: false,
             next: VecDeque::new(),
             held: BTreeSet::new(),
@@ -308,6 +311,7 @@ impl World {
             fetch_max_bytes: self.fetch_max_bytes,
             fetch_snapshot_max_bytes: 20,
             request_timeout_ms: REQUEST_TIMEOUT_MS,
+            high_watermark_delay_ms: self.high_watermark_delay_ms,
             bootstrap_servers: bootstrap_servers.into_iter().collect(),
             auto_join: node.auto_join,
         };

@@ -23,7 +23,7 @@ const QUORUMS: [&str; 7] = [
     "voters 1 kraft-version=1",
     "voters 1 2 kraft-version=1",
     "voters 1 2 3 kraft-version=1",
-    "voters 1 2 3 4 kraft-version=1",
+    "voters 1 2 3 4 kraft-version=1 delay=2",
     "voters 1 2 3 4 kraft-version=1",
     "voters 1 2 3 4 5 kraft-version=1",
 ];
