@@ -116,6 +116,13 @@ fn held(request: &Request) -> Duration {
     }
 }
 
+/// Returns the average delay after one more response. A single late one counts for little: a peer that was suspended
+/// responds when it resumes, and that says nothing about the connection.
+fn average_delay(average: Duration, newest: Duration) -> Duration {
+    const MAX_RISE: Duration = Duration::from_millis(20);
+    (average * 7 + newest.min(2 * average + MAX_RISE)) / 8
+}
+
 /// Whether a response shows that it comes, or may come, from another node than `peer`.
 fn may_come_from_another_node(peer: NodeId, response: &Response) -> bool {
     let Some(QuorumResponse { error, partition }) = QuorumResponse::of(response) else {
@@ -258,8 +265,7 @@ impl Link {
         let (peer, now_ms) = (self.address.id, clock.now().wall_clock_ms);
         let failure = match attempt.unwrap_or(Err(Failure::TimedOut(patience))) {
             Ok(response) => {
-                let delay = begun.elapsed().saturating_sub(held);
-                self.delay = (self.delay * 7 + delay) / 8;
+                self.delay = average_delay(self.delay, begun.elapsed().saturating_sub(held));
                 peer_responses.answered(peer, now_ms, request, &response);
                 self.reached();
                 if may_come_from_another_node(peer, &response) {
@@ -423,6 +429,14 @@ mod tests {
             request: request.into(),
             since: Instant::now(),
         }
+    }
+
+    #[test]
+    fn the_delay_follows_a_slow_connection_but_not_one_late_response() {
+        let late = Duration::from_millis(600);
+        let after = |count| (0..count).fold(Duration::ZERO, |it, _| average_delay(it, late));
+        assert!(after(1) < late / 100, "{:?}", after(1));
+        assert!(after(30) > late / 2, "{:?}", after(30));
     }
 
     #[test]
