@@ -18,7 +18,7 @@ use testing::voters::first_voters;
 use crate::{
     assert_reached,
     coverage::Mark,
-    disks::REPAIR_US,
+    disks::{REPAIR_US, is_sound},
     nemesis::Fault,
     node::Node,
     plan::Plan,
@@ -168,8 +168,9 @@ impl World {
             .values()
             .find(leads)
             .map(|node| (node.id, node.life));
-        let Some((leader, life)) = leader.filter(|_| self.nodes.len() > 1 && self.all_are_voters())
-        else {
+        // A node whose disk cannot be read is still among the voters, but the other two would need it.
+        let may_remove = || self.all_are_voters() && self.nodes.values().all(is_sound);
+        let Some((leader, life)) = leader.filter(|_| self.nodes.len() > 1 && may_remove()) else {
             return;
         };
         let voters = newest_voters(&self.nodes[&leader]).into_iter();
