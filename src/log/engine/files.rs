@@ -1,4 +1,4 @@
-//! The file system that raft-engine uses. It differs from the engine's own file system in two ways.
+//! The file system that raft-engine uses. It differs from the engine's own file system in three ways.
 //!
 //! Errors keep the operating system's message. The engine's own file system keeps only the kind of an
 //! error, and reports a failed write to a broken disk as "pwrite". As a side effect, the engine does
@@ -8,6 +8,10 @@
 //! A log can also be opened read-only ([`Files::ReadOnly`]). When the engine opens a log, it repairs it by
 //! truncating the last file at the first damage. In read-only mode such changes are discarded, so a log can be
 //! examined before it is repaired, or while its node is running.
+//!
+//! Zeros are written ahead of small writes. The engine reserves space in advance, but the first write to each reserved block
+//! changes the file's metadata, so its sync has to wait for the journal of the file system. With the zeros, only one in
+//! many syncs does.
 
 use std::{
     fs::{self, File},
@@ -55,6 +59,36 @@ const READ_AHEAD_BYTES: usize = 16 << 10;
 pub struct Cursor {
     file: Arc<EngineFile>,
     at: u64,
+    /// The end of the space that this cursor has reserved.
+    reserved_end: u64,
+    /// The end of the zeros that it wrote last.
+    zeroed_end: u64,
+}
+
+/// The zeros that are written ahead of writes below 64 KiB.
+static ZEROS: [u8; 64 << 10] = [0; _];
+
+impl Cursor {
+    fn new(file: Arc<EngineFile>) -> Cursor {
+        Cursor {
+            file,
+            at: 0,
+            reserved_end: 0,
+            zeroed_end: 0,
+        }
+    }
+
+    /// Fills the next part of the reserved space with zeros, if the last write has reached it. The engine only appends,
+    /// so there is no data after the position.
+    fn write_zeros_ahead(&mut self) -> io::Result<()> {
+        if self.at > self.zeroed_end {
+            let left = self.reserved_end.saturating_sub(self.at);
+            let zeros = &ZEROS[..ZEROS.len().min(left as usize)];
+            self.file.file.write_all_at(zeros, self.at)?;
+            self.zeroed_end = self.at + zeros.len() as u64;
+        }
+        Ok(())
+    }
 }
 
 impl FileSystem for Files {
@@ -97,11 +131,11 @@ impl FileSystem for Files {
     }
 
     fn new_reader(&self, file: Arc<EngineFile>) -> io::Result<Cursor> {
-        Ok(Cursor { file, at: 0 })
+        Ok(Cursor::new(file))
     }
 
     fn new_writer(&self, file: Arc<EngineFile>) -> io::Result<Cursor> {
-        Ok(Cursor { file, at: 0 })
+        Ok(Cursor::new(file))
     }
 }
 
@@ -188,6 +222,9 @@ impl Write for Cursor {
             Files::ReadOnly => bytes.len(),
         };
         self.at += count as u64;
+        if bytes.len() < ZEROS.len() {
+            self.write_zeros_ahead()?;
+        }
         Ok(count)
     }
 
@@ -212,6 +249,7 @@ impl WriteExt for Cursor {
     fn truncate(&mut self, length: usize) -> io::Result<()> {
         self.file.truncate(length)?;
         self.at = length as u64;
+        (self.reserved_end, self.zeroed_end) = (self.at, self.at);
         Ok(())
     }
 
@@ -223,7 +261,11 @@ impl WriteExt for Cursor {
         match rustix::fs::fallocate(&self.file.file, FallocateFlags::empty(), from, length) {
             // The file system cannot reserve space. It will allocate it when data is written.
             Err(Errno::OPNOTSUPP) => Ok(()),
-            allocated => Ok(allocated?),
+            allocated => {
+                allocated?;
+                self.reserved_end = from + length;
+                Ok(())
+            }
         }
     }
 }
