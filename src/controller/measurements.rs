@@ -27,6 +27,8 @@ pub struct Measurements {
     pub is_active: bool,
     /// How long ago this voter last had everything that was committed. `None` if it never had since its start.
     pub caught_up_ms_ago: Option<u64>,
+    /// How long ago a majority last fetched from this leader. `None` for other roles, and for the only voter.
+    pub majority_ms_ago: Option<u64>,
     /// How long the disk has had records to write without finishing them. `None` if it has none.
     pub disk_busy_ms: Option<u64>,
     pub metadata: MetadataNumbers,
@@ -351,6 +353,7 @@ impl Controller {
                 true => Some(0),
                 false => recorder.caught_up.map(ms_since),
             },
+            majority_ms_ago: self.raft.last_majority_contact().map(ms_since),
             disk_busy_ms: self.disk_busy_ms(now),
             metadata: self.metadata_numbers(now),
             last_applied: self.replayed.stable_end().plus(-1),

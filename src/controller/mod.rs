@@ -24,6 +24,7 @@ pub mod gate;
 mod lanes;
 mod measurements;
 mod periodic;
+mod postponed;
 mod reads;
 mod refusals;
 mod registration;
@@ -50,6 +51,7 @@ use self::{
     caller::ReplyTo,
     envelope::{Forwarded, Forwarding},
     measurements::Recorder,
+    postponed::PostponedReplay,
     reads::View,
     registration::Registration,
     replayed::Replayed,
@@ -67,6 +69,9 @@ use crate::{
     raft::{self, DiskJob, Raft, SendError, Token, VoterSet},
     time::{Now, Time},
 };
+
+/// Most records of this size are replayed in less than a millisecond.
+pub const MAX_QUICK_REPLAY_BYTES: usize = 64 << 10;
 
 /// Settings of a controller.
 #[derive(Clone, Debug)]
@@ -101,6 +106,7 @@ pub struct Controller {
     raft: Raft,
     rng: ChaCha8Rng,
     replayed: Replayed,
+    postponed: PostponedReplay,
     snapshots: Snapshots,
     registration: Registration,
     rules: Rules,
@@ -136,11 +142,13 @@ impl Controller {
         let voters = options.voters.clone();
         let recovered = restored.recovered;
         let raft = Raft::new(options.raft.clone(), voters, recovered, raft_rng, now);
+        let postponed = PostponedReplay::new(raft.end_offset());
         let mut controller = Controller {
             options,
             raft,
             rng,
             replayed,
+            postponed,
             snapshots,
             registration,
             rules,
@@ -283,6 +291,7 @@ impl Controller {
             self.raft.deadline(),
             registration,
             active,
+            self.postponed.deadline(),
             self.snapshots.deadline(&self.replayed),
         ];
         deadlines.into_iter().flatten().min()
@@ -327,6 +336,16 @@ impl Controller {
     /// Returns whether this node is the active controller, which handles writes.
     pub fn is_active(&self) -> bool {
         self.active.is_some()
+    }
+
+    /// Returns whether this controller needs only a moment for a step of replication: a Fetch, a response with at most
+    /// [`MAX_QUICK_REPLAY_BYTES`] of records, or a completed sync. Otherwise the step may make it replay much, or activate it.
+    pub fn next_step_is_quick(&self) -> bool {
+        let is_activating = self.raft.is_leader() && !self.is_active();
+        let replayed_end = self.replayed.end().offset;
+        !is_activating
+            && !self.postponed.has_slow_record_from(replayed_end)
+            && self.replayed.unreplayed_bytes() <= MAX_QUICK_REPLAY_BYTES
     }
 
     /// Returns the current leader, as far as this node knows.
@@ -439,6 +458,7 @@ impl Controller {
     /// Handles everything that follows from the last input, until nothing is left to do.
     fn settle(&mut self, now: Now) {
         self.drain_raft(now);
+        self.replay_committed(now);
         self.follow_voters();
         self.register(now);
         self.append_due_batches(now);
@@ -475,8 +495,8 @@ impl Controller {
     fn on_raft_effect(&mut self, now: Now, effect: raft::Effect) {
         match effect {
             raft::Effect::HighWatermark(end) => {
-                self.on_high_watermark(end);
-                self.recorder.committed(now, end, self.replayed.elections());
+                self.postponed.on_high_watermark(end);
+                self.replay_committed(now);
             }
             raft::Effect::LeaderChanged { leader, epoch } => {
                 self.on_leader_change(now, leader, epoch);
@@ -495,6 +515,7 @@ impl Controller {
                         let is_leader = self.raft.is_leader();
                         self.recorder.appended(now, batch, is_leader);
                         self.replayed.append(batch.clone());
+                        self.postponed.on_appended(now, batch);
                     }
                     raft::Effect::Disk(DiskJob::Truncate { end }) => {
                         self.recorder.truncated(*end);
@@ -507,7 +528,12 @@ impl Controller {
         }
     }
 
-    fn on_high_watermark(&mut self, high_watermark: Offset) {
+    fn replay_committed(&mut self, now: Now) {
+        let (is_leader, unreplayed_bytes) =
+            (self.raft.is_leader(), self.replayed.unreplayed_bytes());
+        let Some(high_watermark) = self.postponed.take(now, is_leader, unreplayed_bytes) else {
+            return;
+        };
         let active = &mut self.active;
         let predicted = |end| {
             active
@@ -520,6 +546,8 @@ impl Controller {
         }
         self.load_rules();
         self.release_deferred();
+        let elections = self.replayed.elections();
+        self.recorder.committed(now, high_watermark, elections);
     }
 
     /// Applies the committed ACLs from now on. A new cluster has none before its first metadata.

@@ -20,7 +20,8 @@ pub(super) struct Replayed {
     /// When the last committed batch was written, in milliseconds since 1970.
     last_timestamp_ms: i64,
     /// The batches from `end` to the end of the log.
-    uncommitted: VecDeque<RecordBatch>,
+    unreplayed: VecDeque<RecordBatch>,
+    unreplayed_bytes: usize,
 }
 
 impl Replayed {
@@ -32,7 +33,8 @@ impl Replayed {
             state: snapshot.state,
             end: snapshot.id,
             last_timestamp_ms: snapshot.last_contained_log_timestamp,
-            uncommitted: batches.into(),
+            unreplayed_bytes: batches.iter().map(size).sum(),
+            unreplayed: batches.into(),
         };
         replayed.note_features();
         replayed.check();
@@ -75,8 +77,14 @@ impl Replayed {
         }
     }
 
+    /// Returns the size of the batches that are not replayed yet.
+    pub(super) fn unreplayed_bytes(&self) -> usize {
+        self.unreplayed_bytes
+    }
+
     pub(super) fn append(&mut self, batch: RecordBatch) {
-        self.uncommitted.push_back(batch);
+        self.unreplayed_bytes += size(&batch);
+        self.unreplayed.push_back(batch);
         self.check();
     }
 
@@ -86,7 +94,8 @@ impl Replayed {
             end >= self.end.offset,
             "what is committed is never truncated"
         );
-        self.uncommitted.retain(|batch| batch.end_offset() <= end);
+        self.unreplayed.retain(|batch| batch.end_offset() <= end);
+        self.unreplayed_bytes = self.unreplayed.iter().map(size).sum();
     }
 
     /// Replaces the state with that of a snapshot, because the log now begins after it.
@@ -107,7 +116,7 @@ impl Replayed {
         mut predicted: impl FnMut(Offset) -> Option<State>,
     ) -> Result<u64, String> {
         let mut bytes = 0;
-        while let Some(batch) = self.uncommitted.front() {
+        while let Some(batch) = self.unreplayed.front() {
             if batch.end_offset() > high_watermark {
                 break;
             }
@@ -120,22 +129,23 @@ impl Replayed {
                 offset: batch.end_offset(),
             };
             self.last_timestamp_ms = batch.timestamp_ms();
-            bytes += batch.bytes().len() as u64;
-            self.uncommitted.pop_front();
+            bytes += size(batch) as u64;
+            self.unreplayed_bytes -= size(batch);
+            self.unreplayed.pop_front();
         }
         self.note_features();
         Ok(bytes)
     }
 
     fn check(&self) {
-        if let Some(first) = self.uncommitted.front() {
+        if let Some(first) = self.unreplayed.front() {
             assert_eq!(
                 first.base_offset(),
                 self.end.offset,
                 "no gap before the log"
             );
         }
-        let last_two = self.uncommitted.iter().rev().take(2);
+        let last_two = self.unreplayed.iter().rev().take(2);
         let ends: Vec<_> = last_two
             .map(|batch| (batch.base_offset(), batch.end_offset()))
             .collect();
@@ -143,6 +153,10 @@ impl Replayed {
             assert_eq!(base, end, "no gap within the log");
         }
     }
+}
+
+fn size(batch: &RecordBatch) -> usize {
+    batch.bytes().len()
 }
 
 /// Applies the records of a batch. Control records belong to raft and are ignored. After an error, the state must

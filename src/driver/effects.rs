@@ -14,7 +14,7 @@ pub trait Io {
     /// Passes a job to the disk, which does all writes in order (see [`Disk`](super::Disk)).
     fn disk(&mut self, job: DiskJob);
 
-    /// Waits until the job that was just passed to the disk is durable. A simulated process may return earlier, but
+    /// Waits until the job that was just passed to the disk is durable. It may return earlier, but the caller
     /// must then perform no further effect until the job is durable. By default, the disk has done the job already.
     fn wait_for_disk(&mut self) {}
 

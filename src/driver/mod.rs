@@ -131,6 +131,10 @@ impl Driver {
         }
     }
 
+    pub fn is_stopping(&self) -> bool {
+        self.stop.is_some()
+    }
+
     /// Returns whether the shutdown is complete. The process then exits when the disk has done its jobs.
     pub fn has_ended(&self) -> bool {
         self.has_ended

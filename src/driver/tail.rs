@@ -11,7 +11,7 @@ use crate::{
     raft::{DiskJob, Token},
 };
 
-/// The size of the cache. Replicas that are further behind are served from the disk.
+/// The size of the cache, apart from uncommitted batches. Replicas that are further behind are served from the disk.
 const MAX_BYTES: usize = 2 << 20;
 
 /// Returns the memory that a batch takes: its bytes, two allocations and the struct. An idle cluster writes batches of 72
@@ -26,6 +26,9 @@ fn size(batch: &RecordBatch) -> usize {
 pub struct Tail {
     batches: VecDeque<RecordBatch>,
     bytes: usize,
+    /// The high watermark, or `None` until it is known. The controller holds the batches after it in memory anyway, and
+    /// followers must get them without waiting for this node's disk.
+    committed_end: Option<Offset>,
 }
 
 impl Tail {
@@ -62,7 +65,20 @@ impl Tail {
     fn append(&mut self, batch: RecordBatch) {
         self.bytes += size(&batch);
         self.batches.push_back(batch);
-        while self.bytes > MAX_BYTES && self.batches.len() > 1 {
+        self.shrink();
+    }
+
+    /// Records that all batches below `end` are committed. From now on, the cache keeps all later ones.
+    pub fn note_committed(&mut self, end: Offset) {
+        self.committed_end = Some(end);
+        self.shrink();
+    }
+
+    fn shrink(&mut self) {
+        let committed_end = self.committed_end;
+        let may_drop =
+            |batch: &RecordBatch| committed_end.is_none_or(|end| batch.end_offset() <= end);
+        while self.bytes > MAX_BYTES && self.batches.len() > 1 && may_drop(&self.batches[0]) {
             let dropped = self.batches.pop_front();
             self.bytes -= dropped.map_or(0, |batch| size(&batch));
         }
@@ -118,6 +134,18 @@ mod tests {
     fn batch(offset: i64) -> RecordBatch {
         let record = NoOpRecord::default().into();
         RecordBatch::of_records(Offset(offset), Epoch(1), 0, [(&record, 0)]).expect("encodes")
+    }
+
+    #[test]
+    fn uncommitted_batches_stay_however_many_there_are() {
+        let mut tail = Tail::default();
+        tail.note_committed(Offset(1));
+        let count = (2 * MAX_BYTES / size(&batch(0))) as i64;
+        (0..count).for_each(|offset| tail.append(batch(offset)));
+        assert_eq!(tail.read(Offset(0), 1), None);
+        assert_eq!(tail.read(Offset(1), 1).as_ref(), Some(batch(1).bytes()));
+        tail.note_committed(Offset(count));
+        assert!(tail.bytes <= MAX_BYTES, "{}", tail.bytes);
     }
 
     #[test]

@@ -36,6 +36,14 @@ pub fn split(received: &mut BytesMut, max_bytes: usize) -> Result<Option<Bytes>>
     Ok(Some(frame))
 }
 
+/// Makes room for the next read, so that one read takes a whole frame of the usual size.
+pub fn make_room(received: &mut BytesMut) {
+    const USUAL_BYTES: usize = 256;
+    if received.capacity() - received.len() < USUAL_BYTES {
+        received.reserve(4 * USUAL_BYTES);
+    }
+}
+
 /// Returns a message with its length in front, ready to be sent in one write.
 pub fn frame(message: &[u8]) -> Bytes {
     let mut framed = BytesMut::with_capacity(PREFIX_BYTES + message.len());

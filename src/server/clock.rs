@@ -22,12 +22,22 @@ impl Clock {
         Time(self.start.elapsed().as_micros() as u64)
     }
 
+    /// Returns when the clock shows this time. `None` if that is too far away.
+    pub fn instant(&self, time: Time) -> Option<Instant> {
+        self.start.checked_add(time - Time(0))
+    }
+
     pub fn now(&self) -> Now {
+        self.at(Instant::now())
+    }
+
+    /// Returns the readings at an instant that has just passed.
+    pub fn at(&self, instant: Instant) -> Now {
         let since_epoch = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or(Duration::ZERO);
         Now {
-            time: self.time(),
+            time: Time((instant - self.start).as_micros() as u64),
             wall_clock_ms: since_epoch.as_millis() as i64,
         }
     }

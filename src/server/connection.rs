@@ -286,6 +286,7 @@ impl Connection {
     /// Waits until the client disconnects. Never returns if the client sends much more before.
     async fn hung_up(&mut self) -> End {
         while self.received.len() < MAX_EARLY_BYTES {
+            frame::make_room(&mut self.received);
             match self.stream.read_buf(&mut self.received).await {
                 Ok(0) => return End::Closed,
                 Ok(_) => {}
@@ -324,6 +325,7 @@ impl Connection {
                 }
             };
             // The buffer grows with the data that arrives, not with the length that the frame claims.
+            frame::make_room(&mut self.received);
             let read = timeout(patience, self.stream.read_buf(&mut self.received)).await;
             if read.map_err(|_| end)?? == 0 {
                 return Err(End::Closed);
@@ -408,7 +410,7 @@ mod tests {
             let (end, ()) = tokio::join!(connection.serve(&place), hang_up);
             assert!(matches!(end, End::Closed), "{end}");
         });
-        assert!(inbox.next(Some(Duration::ZERO)).is_some(), "it was asked");
+        assert!(inbox.next_within(Duration::ZERO).is_some(), "it was asked");
     }
 
     /// One client sends nothing, the other half a request.

@@ -118,7 +118,7 @@ impl DiskThread {
 
     /// Ends the thread after its remaining jobs. Returns whether it has ended: it has not if the disk stalls
     /// for longer than [`DISK_PATIENCE`].
-    pub fn stop(self) -> bool {
+    pub fn stop(&self) -> bool {
         let (working, ended) = mpsc::channel();
         self.send_message(Message::Stop(working));
         let hangs = ended.recv_timeout(DISK_PATIENCE) == Err(RecvTimeoutError::Timeout);
@@ -283,7 +283,7 @@ mod tests {
         let record = MetadataRecord::from(NoOpRecord::default());
         let batch = RecordBatch::of_records(Offset(0), Epoch(1), 0, [(&record, 0)]);
         disk.send(DiskJob::Append(batch.expect("a batch")));
-        let end = match inbox.next(Some(Duration::from_secs(10))) {
+        let end = match inbox.next_within(Duration::from_secs(10)) {
             Some(Input::Log(LogEvent::Durable { end })) => Some(end),
             _ => None,
         };

@@ -1,8 +1,11 @@
 //! The queue of inputs for the controller thread, with several lanes of different priority. It is the only way
 //! to reach that thread.
+//!
+//! To wake a thread takes longer than to handle a [quick](super::quick) input. So while the controller thread waits, the
+//! thread that has such an input handles it itself (the [`Shortcut`]). The inbox lets only one thread at a time use the node.
 
 use std::{
-    sync::{Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -11,6 +14,7 @@ use tokio::sync::oneshot;
 use super::{
     in_flight::Permit,
     metrics::{Load, LoadNumbers},
+    quick::is_quick,
 };
 use crate::{
     controller::{Caller, Lane, Lanes, LogEvent, Measurements, RequestId},
@@ -93,6 +97,18 @@ impl Input {
     }
 }
 
+/// The state of a node that has nothing to do.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Idle {
+    /// When the controller thread must go on without an input.
+    pub deadline: Option<Instant>,
+    /// Whether other threads may handle quick inputs before that.
+    pub allows_shortcut: bool,
+}
+
+/// Handles an input that arrived at the given time, on the calling thread and without blocking it.
+pub type Shortcut = Box<dyn Fn(Instant, Input) -> Idle + Send + Sync>;
+
 /// The queue of inputs. It has no fixed limit, because a connection has one request in flight: there are never
 /// more live inputs than connections, peers and disk jobs.
 ///
@@ -104,6 +120,7 @@ impl Input {
 pub struct Inbox {
     waiting: Mutex<Waiting>,
     arrived: Condvar,
+    shortcut: OnceLock<Shortcut>,
 }
 
 #[derive(Default)]
@@ -114,6 +131,10 @@ struct Waiting {
     /// The controller thread takes no more inputs.
     is_closed: bool,
     load: Load,
+    /// `None` while a thread uses the node.
+    idle: Option<Idle>,
+    /// When the waiting controller thread wakes up by itself.
+    wakes_at: Option<Instant>,
 }
 
 struct Arrived {
@@ -124,17 +145,39 @@ struct Arrived {
 /// Queues up to this length are not purged.
 const FEW: usize = 64;
 
+/// The controller thread waits for at most this long at first. Timers that other threads set meanwhile are usually later,
+/// so they need not wake it.
+const FIRST_WAIT: Duration = Duration::from_millis(raft::HIGH_WATERMARK_DELAY_MS);
+
 impl Inbox {
+    pub fn set_shortcut(&self, shortcut: Shortcut) {
+        assert!(self.shortcut.set(shortcut).is_ok(), "there is one node");
+    }
+
     pub fn push(&self, input: Input) {
-        let lane = match &input {
-            Input::Request { request, .. } => Lane::of_request(request.api_key()),
-            _ => Lane::Quorum,
-        };
-        let at = Instant::now();
         let mut waiting = self.waiting();
         if waiting.is_closed {
             return;
         }
+        let at = Instant::now();
+        let allows_shortcut_now =
+            |idle: Idle| idle.allows_shortcut && idle.deadline.is_none_or(|deadline| at < deadline);
+        let may_skip_queue =
+            waiting.lanes.is_empty() && waiting.idle.is_some_and(allows_shortcut_now);
+        if let Some(shortcut) = self
+            .shortcut
+            .get()
+            .filter(|_| may_skip_queue && is_quick(&input))
+        {
+            waiting.idle = None;
+            waiting.load.work(Some(at));
+            drop(waiting);
+            return self.end_shortcut(shortcut(at, input));
+        }
+        let lane = match &input {
+            Input::Request { request, .. } => Lane::of_request(request.api_key()),
+            _ => Lane::Quorum,
+        };
         waiting.lanes.push(lane, Arrived { input, at });
         if waiting.lanes.len() > FEW.max(2 * waiting.wanted) {
             waiting.lanes.retain(|arrived| arrived.input.must_process());
@@ -144,25 +187,57 @@ impl Inbox {
         self.arrived.notify_one();
     }
 
-    /// Returns the next input, or `None` if none arrives within `patience`. Without `patience`, waits as long
-    /// as it takes.
-    pub fn next(&self, patience: Option<Duration>) -> Option<Input> {
-        let idle = |waiting: &mut Waiting| waiting.lanes.is_empty();
+    /// Ends a shortcut, and wakes the controller thread if it would otherwise be late.
+    fn end_shortcut(&self, idle: Idle) {
         let mut waiting = self.waiting();
         waiting.load.rest();
-        let mut waiting = match patience {
-            None => self
-                .arrived
-                .wait_while(waiting, idle)
-                .unwrap_or_else(PoisonError::into_inner),
-            Some(patience) => {
-                let woken = self.arrived.wait_timeout_while(waiting, patience, idle);
-                woken.unwrap_or_else(PoisonError::into_inner).0
+        waiting.idle = Some(idle);
+        let is_earlier = |deadline| waiting.wakes_at.is_none_or(|wakes_at| deadline < wakes_at);
+        if !waiting.lanes.is_empty() || idle.deadline.is_some_and(is_earlier) {
+            drop(waiting);
+            self.arrived.notify_one();
+        }
+    }
+
+    /// Returns the next input, or `None` if the deadline comes first. Other threads may use the node during this call,
+    /// and change the deadline.
+    pub fn next(&self, idle: Idle) -> Option<Input> {
+        let mut waiting = self.waiting();
+        waiting.load.rest();
+        waiting.idle = Some(idle);
+        let mut first_wake_at = Some(Instant::now() + FIRST_WAIT);
+        loop {
+            let now = Instant::now();
+            let deadline = waiting.idle.and_then(|idle| idle.deadline);
+            let has_work =
+                !waiting.lanes.is_empty() || deadline.is_some_and(|deadline| deadline <= now);
+            if has_work && waiting.idle.take().is_some() {
+                break;
             }
-        };
+            waiting.wakes_at = deadline.into_iter().chain(first_wake_at.take()).min();
+            waiting = match waiting.wakes_at {
+                None => self
+                    .arrived
+                    .wait(waiting)
+                    .unwrap_or_else(PoisonError::into_inner),
+                Some(at) => {
+                    let woken = self.arrived.wait_timeout(waiting, at - now);
+                    woken.unwrap_or_else(PoisonError::into_inner).0
+                }
+            };
+        }
         let next = waiting.lanes.pop();
         waiting.load.work(next.as_ref().map(|arrived| arrived.at));
         next.map(|arrived| arrived.input)
+    }
+
+    /// Returns the next input, or `None` if none arrives within `patience`.
+    #[cfg(test)]
+    pub fn next_within(&self, patience: Duration) -> Option<Input> {
+        self.next(Idle {
+            deadline: Some(Instant::now() + patience),
+            allows_shortcut: false,
+        })
     }
 
     /// Drops all inputs from now on, those that wait included. This closes the connections that sent them.
@@ -184,10 +259,18 @@ impl Inbox {
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        sync::{Arc, mpsc},
+        thread,
+    };
+
     use tokio::sync::oneshot::error::TryRecvError;
 
     use super::*;
-    use crate::{protocol::messages::describe_cluster::DescribeClusterRequest, raft::Token};
+    use crate::{
+        protocol::{Offset, messages::describe_cluster::DescribeClusterRequest},
+        raft::Token,
+    };
 
     fn request() -> (Input, oneshot::Receiver<Answer>) {
         let (reply, answer) = oneshot::channel();
@@ -220,10 +303,63 @@ mod tests {
         }
         let left = inbox.waiting().lanes.len();
         assert!(left <= 3 * FEW, "{left}");
-        let taken = std::iter::from_fn(|| inbox.next(Some(Duration::ZERO)));
+        let taken = std::iter::from_fn(|| inbox.next_within(Duration::ZERO));
         let wanted = taken
             .filter(|input| matches!(input, Input::Request { reply, .. } if !reply.is_closed()));
         assert_eq!(wanted.count(), waiting.len());
+    }
+
+    const OPEN: Idle = Idle {
+        deadline: None,
+        allows_shortcut: true,
+    };
+
+    fn durable() -> Input {
+        Input::Log(LogEvent::Durable { end: Offset(1) })
+    }
+
+    /// Pushes a quick input while another thread waits, and returns the input with which that thread goes on.
+    fn after_quick_input(inbox: &Inbox, idle: Idle) -> Option<Input> {
+        thread::scope(|scope| {
+            let controller = scope.spawn(|| inbox.next(idle));
+            while inbox.waiting().idle.is_none() {
+                thread::yield_now();
+            }
+            inbox.push(durable());
+            controller.join().expect("no panic")
+        })
+    }
+
+    #[test]
+    fn a_quick_input_takes_the_shortcut_only_if_the_node_allows_it() {
+        let (inbox, (handled, threads)) = (Inbox::default(), mpsc::channel());
+        inbox.set_shortcut(Box::new(move |at, _| {
+            handled.send(thread::current().id()).expect("sends");
+            let deadline = Some(at + 10 * FIRST_WAIT);
+            Idle { deadline, ..OPEN }
+        }));
+        assert!(after_quick_input(&inbox, Idle::default()).is_some());
+        assert!(
+            after_quick_input(&inbox, OPEN).is_none(),
+            "it wakes at the new deadline"
+        );
+        inbox.push(durable());
+        assert!(inbox.next(OPEN).is_some(), "the node was in use");
+        assert_eq!(Vec::from_iter(threads.try_iter()), [thread::current().id()]);
+    }
+
+    #[test]
+    fn an_input_that_arrives_during_a_shortcut_waits_for_its_end() {
+        let inbox = Arc::new(Inbox::default());
+        let same = Arc::downgrade(&inbox);
+        inbox.set_shortcut(Box::new(move |_, _| {
+            let inbox = same.upgrade().expect("the inbox");
+            inbox.push(durable());
+            thread::sleep(10 * FIRST_WAIT);
+            assert_eq!(inbox.waiting().lanes.len(), 1, "two threads use the node");
+            OPEN
+        }));
+        assert!(after_quick_input(&inbox, OPEN).is_some());
     }
 
     #[test]
@@ -236,6 +372,6 @@ mod tests {
         inbox.push(late);
         assert_eq!(first.try_recv().err(), Some(TryRecvError::Closed));
         assert_eq!(second.try_recv().err(), Some(TryRecvError::Closed));
-        assert!(inbox.next(Some(Duration::ZERO)).is_none());
+        assert!(inbox.next_within(Duration::ZERO).is_none());
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A node has three main threads. `controller` ([`node`]) owns all state, `disk` ([`disk`]) owns the log, and
 //! `net` runs tokio, with one task per connection ([`accept`], [`connection`]) and two per peer ([`peers`]).
-//! The other threads reach the controller only through the [`inbox`]. Snapshots are plain files, which further
+//! The other threads reach the controller only through the [`inbox`], which lends it to them for quick inputs.
+//! Snapshots are plain files, which further
 //! threads read and write ([`snapshots`]).
 
 mod accept;
@@ -19,6 +20,7 @@ mod open_files;
 mod peer_responses;
 mod peers;
 mod places;
+mod quick;
 mod replies;
 pub mod runtime;
 pub mod security;

@@ -1,7 +1,12 @@
 //! The controller thread. It waits for inputs, passes them to the [`Driver`] of the controller, and connects the
-//! effects to the disk and to the network. It owns all mutable state of the node.
+//! effects to the disk and to the network. The [`Node`] has all mutable state. While this thread waits, the
+//! [`Inbox`] lets other threads use the node for quick inputs.
 
-use std::sync::Arc;
+use std::{
+    mem,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Instant,
+};
 
 use tracing::info;
 
@@ -9,7 +14,7 @@ use super::{
     clock::Clock,
     die,
     disk::DiskThread,
-    inbox::{Inbox, Input},
+    inbox::{Idle, Inbox, Input},
     peers::{PeerAddress, Peers},
     replies::Replies,
     status::DiskWait,
@@ -38,38 +43,98 @@ pub struct Node {
     pub leader: Option<NodeId>,
     /// The voters to which there are links, if they are kept in the log.
     pub linked_voters: VoterSet,
+    /// Whether the last job for the disk must be durable before the next effect.
+    pub awaits_disk: bool,
 }
 
 impl Node {
     /// Runs until the node has been told to stop and has handed over leadership. Returns whether the disk
     /// thread has finished its work.
-    pub fn run(mut self) -> bool {
+    pub fn run(self) -> bool {
+        let (inbox, clock) = (self.inbox.clone(), self.clock);
+        let shared = Arc::new(Mutex::new(self));
+        let lent = Arc::downgrade(&shared);
+        inbox.set_shortcut(Box::new(move |at, input| {
+            let node = lent.upgrade().expect("the node outlives every shortcut");
+            lock(&node).handle_without_waiting(at, input)
+        }));
+        let mut node = lock(&shared);
         loop {
-            self.follow_voters();
-            while let Some(effect) = self.driver.next_effect(self.clock.now()) {
-                perform(effect, &mut self);
-            }
-            self.driver.rest();
-            if let Some(end) = self.driver.controller.raft().high_watermark() {
-                self.disk.note_committed(end);
-            }
-            if self.driver.has_ended() {
+            node.perform_all_effects();
+            if node.driver.has_ended() {
                 // The disk may stall. Clients need not wait for it: they try another node when their connections end.
-                self.inbox.close();
-                self.replies.clear();
-                return self.disk.stop();
+                inbox.close();
+                node.replies.clear();
+                return node.disk.stop();
             }
-            let now = self.clock.time();
-            // Take an input even if the deadline has passed. Otherwise, tasks that become due again at once
+            let idle = node.become_idle();
+            drop(node);
+            // This takes an input even if the deadline has passed. Otherwise, tasks that become due again at once
             // could keep the node from processing requests of the quorum.
-            let deadline = self.driver.deadline();
-            let patience = deadline.map(|deadline| deadline.max(now) - now);
-            let input = self.inbox.next(patience);
-            let now = self.clock.now();
-            self.driver.begin(now);
-            if let Some(input) = input.filter(Input::must_process) {
-                self.on_input(now, input);
+            let input = inbox.next(idle);
+            node = lock(&shared);
+            if node.awaits_disk {
+                node.perform_all_effects();
             }
+            node.handle(clock.now(), input);
+        }
+    }
+
+    /// Handles an input on another thread. If the node must wait for the disk, the controller thread does that, and performs
+    /// the remaining effects.
+    fn handle_without_waiting(&mut self, at: Instant, input: Input) -> Idle {
+        // No timer was due at this time, so no periodic task runs here.
+        self.handle(self.clock.at(at), Some(input));
+        self.perform_effects();
+        match self.awaits_disk {
+            true => Idle {
+                deadline: Some(at),
+                allows_shortcut: false,
+            },
+            false => self.become_idle(),
+        }
+    }
+
+    fn handle(&mut self, now: Now, input: Option<Input>) {
+        self.driver.begin(now);
+        if let Some(input) = input.filter(Input::must_process) {
+            self.on_input(now, input);
+        }
+    }
+
+    /// Performs effects until there are no more, or until the next one must wait for the disk.
+    fn perform_effects(&mut self) {
+        self.follow_voters();
+        while !self.awaits_disk
+            && let Some(effect) = self.driver.next_effect(self.clock.now())
+        {
+            perform(effect, self);
+        }
+    }
+
+    /// Performs all effects, and blocks while the disk works. Publishes the status first, because the disk may stall.
+    fn perform_all_effects(&mut self) {
+        self.perform_effects();
+        while mem::take(&mut self.awaits_disk) {
+            self.disk_wait.begin(self.driver.controller.raft().status());
+            self.disk.wait();
+            self.disk_wait.end();
+            self.perform_effects();
+        }
+    }
+
+    /// Must be called when all effects are performed.
+    fn become_idle(&mut self) -> Idle {
+        self.driver.rest();
+        if let Some(end) = self.driver.controller.raft().high_watermark() {
+            self.disk.note_committed(end);
+            self.tail.note_committed(end);
+        }
+        let deadline = self.driver.deadline();
+        Idle {
+            deadline: deadline.and_then(|deadline| self.clock.instant(deadline)),
+            allows_shortcut: !self.driver.is_stopping()
+                && self.driver.controller.next_step_is_quick(),
         }
     }
 
@@ -129,6 +194,11 @@ impl Node {
     }
 }
 
+/// The inbox decides which thread may use the node, so the lock is never contended.
+fn lock(node: &Mutex<Node>) -> MutexGuard<'_, Node> {
+    node.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 impl Io for Node {
     fn disk(&mut self, mut job: DiskJob) {
         if let DiskJob::ReplyFetch {
@@ -143,12 +213,8 @@ impl Io for Node {
         }
     }
 
-    /// Blocks until the disk has done its work. Publishes the status first, because the disk may stall.
     fn wait_for_disk(&mut self) {
-        let status = self.driver.controller.raft().status();
-        self.disk_wait.begin(status);
-        self.disk.wait();
-        self.disk_wait.end();
+        self.awaits_disk = true;
     }
 
     fn read_snapshot(&mut self, mut read: SnapshotRead) {

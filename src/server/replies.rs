@@ -77,7 +77,7 @@ impl Replies {
 }
 
 /// Returns the size of what a response contains of the log or of a snapshot.
-fn read_bytes(response: &Response) -> usize {
+pub fn read_bytes(response: &Response) -> usize {
     match response {
         Response::Fetch(fetch) => {
             let topics = fetch.responses.iter();

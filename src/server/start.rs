@@ -123,6 +123,7 @@ pub fn run(config: &Config, startup: Startup, reporter: http::Reporter) -> Resul
         tail,
         leader: None,
         linked_voters: VoterSet::default(),
+        awaits_disk: false,
     };
     let node_id = config.identity.node_id;
     info!("Kafka Server started: controller {node_id} of cluster {cluster_id}");

@@ -341,6 +341,7 @@ impl World {
         let before = keeps_log.then(|| node.disk.log.clone());
         if acknowledges && let Some(end) = node.raft().and_then(Raft::high_watermark) {
             node.disk.log.note_committed(end);
+            node.tail.note_committed(end);
         }
         let mut done = node.disk.run(task);
         if syncs && ignores && matches!(done, Err(LogError::Io { .. })) {

@@ -3,12 +3,12 @@
 //! A node is healthy while its controller thread and its disk work. A supervisor may restart it otherwise. It is ready
 //! while it takes part in the quorum, and has everything that is committed: then the next node can be restarted.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::{
     controller::Measurements,
     protocol::Offset,
-    raft::{self, StandingStatus},
+    raft::StandingStatus,
     server::metrics::{LoadNumbers, Source},
 };
 
@@ -28,6 +28,8 @@ const MAJORITY_PATIENCE: Duration = Duration::from_secs(2);
 pub struct Checkup {
     /// `None` if the controller thread has not answered in time.
     pub measured: Option<Measurements>,
+    /// How long its answer was awaited. A stopping node refuses at once.
+    waited: Duration,
     pub load: LoadNumbers,
     /// How long the controller thread has been waiting for its disk.
     pub disk_wait: Duration,
@@ -35,9 +37,11 @@ pub struct Checkup {
 
 impl Checkup {
     pub async fn of(source: &Source) -> Checkup {
+        let asked = Instant::now();
         let measured = source.measure(ANSWER_PATIENCE).await;
         Checkup {
             measured,
+            waited: asked.elapsed(),
             load: source.inbox.load(),
             disk_wait: source.disk_wait.waited(),
         }
@@ -64,8 +68,8 @@ impl Checkup {
         self.health()?;
         match &self.measured {
             Some(measured) => readiness(measured),
-            None if self.load.busy_for < ANSWER_PATIENCE => Err("this node is stopping".to_owned()),
-            None => Err(busy(self.load.busy_for)),
+            None if self.waited < ANSWER_PATIENCE => Err("this node is stopping".to_owned()),
+            None => Err(busy(self.load.busy_for.max(self.waited))),
         }
     }
 }
@@ -106,8 +110,9 @@ pub fn readiness(measured: &Measurements) -> Result<(), String> {
         });
     }
     let end = quorum.log_end_offset;
+    let without_majority = measured.majority_ms_ago.map(Duration::from_millis);
     match measured.caught_up_ms_ago.map(Duration::from_millis) {
-        Some(Duration::ZERO) if quorum.role == "leader" && !has_majority(measured) => Err(format!(
+        Some(Duration::ZERO) if without_majority > Some(MAJORITY_PATIENCE) => Err(format!(
             "this leader cannot commit: no majority of the voters has fetched from it for {}",
             seconds(MAJORITY_PATIENCE)
         )),
@@ -125,14 +130,6 @@ pub fn readiness(measured: &Measurements) -> Result<(), String> {
             "this voter is copying what was committed without it, and has the records up to offset {end}"
         )),
     }
-}
-
-/// Returns whether this leader and the voters that have recently fetched from it are a majority.
-fn has_majority(measured: &Measurements) -> bool {
-    let since_ms = measured.now.wall_clock_ms - MAJORITY_PATIENCE.as_millis() as i64;
-    let others = measured.quorum.voters.iter();
-    let silent = others.filter(|voter| voter.last_fetch_ms < Some(since_ms));
-    silent.count() + raft::majority(measured.voters) <= measured.voters
 }
 
 fn busy(duration: Duration) -> String {

@@ -199,6 +199,7 @@ impl Connection {
             if let Some(frame) = frame::split(&mut self.received, MAX_ANSWER_BYTES)? {
                 return Ok(frame);
             }
+            frame::make_room(&mut self.received);
             if self.stream.read_buf(&mut self.received).await? == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }

@@ -158,7 +158,7 @@ mod tests {
         };
         let both = async { tokio::join!(watched.watch(&context), serve) };
         let _cancelled = timeout(Duration::from_millis(300), both).await;
-        let mut inputs = iter::from_fn(|| context.inbox.next(Some(Duration::ZERO)));
+        let mut inputs = iter::from_fn(|| context.inbox.next_within(Duration::ZERO));
         inputs.any(|input| matches!(input, Input::Silent { .. }))
     }
 
