@@ -34,6 +34,9 @@ shift
 # Reports problems with the file or the directories to the user, not only in the log.
 "$kraftd" server --check "$@" || exit 1
 logs=${LOG_DIR:-$(dirname "$bin")/logs}
-mkdir -p "$logs" && true >>"$logs/kafkaServer.out" || exit 1
+if ! (mkdir -p "$logs" && true >>"$logs/kafkaServer.out"); then
+    echo "cannot write $logs/kafkaServer.out: set LOG_DIR to a folder in which this user may write" >&2
+    exit 1
+fi
 # Appends, so that the reason why the last process ended stays in the log.
 setsid "$kraftd" server "$@" >>"$logs/kafkaServer.out" 2>&1 </dev/null &

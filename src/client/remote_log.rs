@@ -74,7 +74,14 @@ impl RemoteLog {
         let mut client = connector.connect(address)?;
         let answer = fetch(&mut client, Epoch(0), OffsetAndEpoch::default())?;
         let endpoints = answer.node_endpoints.clone();
-        let leader = first_partition(answer)?.current_leader;
+        let partition = first_partition(answer)?;
+        if let ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION =
+            partition.error_code
+        {
+            let reason = "it does not serve the metadata log. If this is a broker, name the listener of a controller";
+            return Err(RequestError::new(Trouble::Other, reason));
+        }
+        let leader = partition.current_leader;
         if leader.leader_id.known().is_none() {
             let reason =
                 "it knows no leader; `kraftd dump DIRECTORY` shows the log of a node without one";
@@ -82,7 +89,13 @@ impl RemoteLog {
         }
         if let Some(endpoint) = endpoints.iter().find(|it| it.node_id == leader.leader_id) {
             let port = u16::try_from(endpoint.port).unwrap_or_default();
-            client = connector.connect((&endpoint.host, port))?;
+            let (id, host) = (leader.leader_id, &endpoint.host);
+            client = connector
+                .connect((host, port))
+                .map_err(|error| RequestError {
+                    reason: format!("its leader, controller {id} at {host}:{port}: {error}"),
+                    ..error
+                })?;
         }
         Ok(RemoteLog {
             client,

@@ -235,7 +235,7 @@ fn java_class(name: &str, key: &str, class: &str) -> Problem {
             "set {STANDARD_AUTHORIZER} on every node, whose rules kraftd has, and create the ACLs with \
              kafka-acls.sh"
         ),
-        false => "to leave it out would decide otherwise than it does: remove the key if the cluster can do \
+        false => "without it, the controller would decide differently: remove the key if the cluster can do \
                   without it"
             .to_owned(),
     })

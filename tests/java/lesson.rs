@@ -117,7 +117,9 @@ fn the_tutorial_works_with_the_tarball() {
     let tarball = kafka::target_dir().join(format!("{name}.tgz"));
     if !tarball.exists() {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package.sh");
-        run_to_end("scripts/package.sh", Command::new(script));
+        let mut command = Command::new(script);
+        command.arg("tarball");
+        run_to_end("scripts/package.sh", command);
     }
     follow(|module, host| {
         fs::copy(&tarball, module.join("kraftd.tgz")).expect("copies");

@@ -232,6 +232,16 @@ fn check_follows_a_java_quorum_until_it_cannot_be_replaced() {
     create_topic(&cluster, "orders");
     commit(&cluster, 3, &requests::allow_reading("alice", "orders"));
     cluster.write("log.retention.ms", "86400000");
+    let allocate = requests::allocate(200, cluster.fake_broker(200));
+    cluster.ask_leader(0, &allocate, |answer| {
+        matches!(answer, Response::AllocateProducerIds(answer) if answer.error_code.is_ok())
+    });
+    // This broker does not support the level at the end.
+    cluster.ask_leader(
+        0,
+        &requests::unregister(200),
+        |answer| matches!(answer, Response::UnregisterBroker(answer) if answer.error_code.is_ok()),
+    );
     follower.wait_for_a_snapshot();
     cluster.brokers[0].stop(STOP_TIMEOUT);
     follower.wait_for_a_snapshot();

@@ -10,6 +10,7 @@ use super::{
     kafka::RELEASE,
     load::helper,
     process::{run_to_end, wait_for},
+    releases,
     status::{PATIENT, status, text},
 };
 
@@ -21,7 +22,10 @@ type Loss = fn(&mut Cluster);
 
 /// A cluster with [`MESSAGES`] on two brokers. The first one was in sync last, has lost a disk, and runs alone.
 fn without_disk(kind: Kind, min_insync_replicas: usize, lose: Loss) -> Cluster {
-    let mut cluster = Cluster::format(&Settings::new(kind, 1, 2));
+    let (release, version) = releases::named();
+    let mut settings = Settings::new(kind, 1, 0).at_version(version);
+    settings.brokers = vec![release; 2];
+    let mut cluster = Cluster::format(&settings);
     give_second_disk(&cluster);
     cluster.start_nodes();
     let servers = cluster.bootstrap_servers();
@@ -217,7 +221,10 @@ fn messages_are_available_again_when_their_disk_returns() {
 fn a_replaced_disk_of_the_last_isr_member_empties_no_replica() {
     let _turn = turn();
     assert_eq!(count_remaining_messages(Kind::Kraftd, 1, replace), MESSAGES);
-    assert_eq!(count_remaining_messages(Kind::Java(RELEASE), 1, replace), 0);
+    assert_eq!(
+        count_remaining_messages(Kind::Java(releases::named().0), 1, replace),
+        0
+    );
 }
 
 #[test]
@@ -229,7 +236,7 @@ fn a_failed_disk_in_a_rolling_restart_loses_no_acknowledged_message() {
         MESSAGES
     );
     assert_eq!(
-        count_remaining_messages(Kind::Java(RELEASE), 2, take_away),
+        count_remaining_messages(Kind::Java(releases::named().0), 2, take_away),
         0
     );
 }

@@ -3,6 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    env,
     time::Duration,
 };
 
@@ -26,6 +27,13 @@ pub const RELEASES: [(&str, &str); 7] = [
     ("4.3.1", "4.3-IV0"),
     (RELEASE, NEWEST_VERSION),
 ];
+
+/// Returns the release that `KAFKA_RELEASE` names, or else the newest, with its metadata.version.
+pub fn named() -> (&'static str, &'static str) {
+    let named = env::var("KAFKA_RELEASE").unwrap_or_else(|_| RELEASE.to_owned());
+    let release = RELEASES.into_iter().find(|(release, _)| *release == named);
+    release.expect("KAFKA_RELEASE names a release that the tests know")
+}
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(300);

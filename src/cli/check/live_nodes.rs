@@ -38,8 +38,8 @@ const MIGRATION: &str = "zookeeper.metadata.migration.enable";
 
 /// The answers of the controllers.
 pub struct LiveNodes {
-    /// Each voter, and the reason if its release is too old.
-    voters: Vec<(NodeId, Option<String>)>,
+    /// Each voter, and its APIs if it has answered.
+    voters: Vec<(NodeId, Option<ApiVersionsResponse>)>,
     finalized: Vec<FinalizedFeatureKey>,
     /// The settings of the leader, or why they are unknown.
     settings: Result<Values, String>,
@@ -56,7 +56,7 @@ impl LiveNodes {
             };
         };
         let voters = quorum::voters_in_log(&[(leader.host.clone(), leader.port)], connector);
-        let with_release = |it: &Voter| (it.id, too_old((&it.host, it.port), connector));
+        let with_release = |it: &Voter| (it.id, api_versions((&it.host, it.port), connector));
         let versions = api_versions((&leader.host, leader.port), connector);
         LiveNodes {
             voters: voters.iter().map(with_release).collect(),
@@ -68,7 +68,9 @@ impl LiveNodes {
     /// Returns what keeps kraftd from replacing the controllers.
     pub fn errors(&self) -> Vec<String> {
         let voters = self.voters.iter();
-        let old = voters.filter_map(|(id, why)| Some(format!("controller {id} {}", why.as_ref()?)));
+        let old = voters.filter_map(|(id, apis)| {
+            Some(format!("controller {id} {}", old_release(apis.as_ref()?)?))
+        });
         let mut errors: Vec<String> = old.collect();
         errors.extend(unsupported_levels(&self.finalized));
         let Ok(settings) = &self.settings else {
@@ -113,7 +115,11 @@ impl LiveNodes {
                 format!("the settings of the leader were not checked: {reason}. Run kraftd check FILE on each controller")
             }),
         ];
-        unknown.into_iter().flatten().collect()
+        let silent = self.voters.iter().filter(|(_, apis)| apis.is_none());
+        let silent = silent.map(|(id, _)| {
+            format!("controller {id} does not answer, so its release was not checked")
+        });
+        unknown.into_iter().flatten().chain(silent).collect()
     }
 }
 
@@ -153,7 +159,10 @@ pub fn leader(address: (&str, u16), connector: &Connector) -> Option<Voter> {
 
 /// Returns the rest of a sentence about this controller, if its release closes the connection when it is asked for its log.
 pub fn too_old(address: (&str, u16), connector: &Connector) -> Option<String> {
-    let answer = api_versions(address, connector)?;
+    old_release(&api_versions(address, connector)?)
+}
+
+fn old_release(answer: &ApiVersionsResponse) -> Option<String> {
     let mut apis = answer.api_keys.iter();
     let fetch = apis.find(|api| api.api_key == ApiKey::FETCH.0)?;
     let mut features = answer.supported_features.iter();
@@ -220,6 +229,19 @@ mod tests {
             settings: Ok(Values::of(set)),
         };
         nodes.errors()
+    }
+
+    #[test]
+    fn a_voter_that_does_not_answer_is_named() {
+        let nodes = LiveNodes {
+            voters: vec![(NodeId(2), None)],
+            finalized: Vec::new(),
+            settings: Ok(Values::default()),
+        };
+        assert_eq!(
+            nodes.warnings(),
+            ["controller 2 does not answer, so its release was not checked"]
+        );
     }
 
     #[test]

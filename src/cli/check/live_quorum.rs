@@ -23,7 +23,7 @@ use crate::{
     controller::{SnapshotLoader, replay},
     metadata::{State, brokers::registration::PREVIEW},
     protocol::{
-        Offset, OffsetAndEpoch,
+        BrokerEpoch, NodeId, Offset, OffsetAndEpoch,
         features::{METADATA_VERSION, VersionRange},
         records::MetadataRecord,
     },
@@ -238,9 +238,10 @@ impl Copy {
             return Ok(());
         };
         // The leader may have deleted the snapshot, or resigned.
-        let Ok(state) = load(&mut self.log, id) else {
+        let Ok(loaded) = SnapshotLoader::try_load(id, self.log.snapshot(id)) else {
             return Ok(());
         };
+        let state = loaded.map_err(|error| error.to_string())?.state;
         if let Some(record) = first_difference(&state, replayed) {
             return Err(format!(
                 "snapshot {id} holds other metadata than kraftd has replayed up to there, first in a {record} record. \
@@ -318,7 +319,7 @@ impl Copy {
 /// Returns the type of the first record in which snapshots of these states would differ. The states themselves always differ
 /// if there is a broker: a snapshot does not have the offset of its registration.
 fn first_difference(one: &State, other: &State) -> Option<&'static str> {
-    let [mut ones, mut others] = [one, other].map(|it| it.snapshot_records().map(with_sorted_sets));
+    let [mut ones, mut others] = [one, other].map(|it| it.snapshot_records().map(normalized));
     loop {
         let (one, other) = (ones.next(), others.next());
         let name = one.as_ref().or(other.as_ref())?.name();
@@ -328,8 +329,8 @@ fn first_difference(one: &State, other: &State) -> Option<&'static str> {
     }
 }
 
-/// Sorts the lists that are sets. Java writes them into a snapshot in another order than that of the log.
-fn with_sorted_sets(mut record: MetadataRecord) -> MetadataRecord {
+/// Removes what differs between the log and a snapshot of Java: the order of sets, and the last broker to get producer ids.
+fn normalized(mut record: MetadataRecord) -> MetadataRecord {
     match &mut record {
         MetadataRecord::RegisterBroker(broker) => {
             broker.end_points.sort_by_key(|it| it.name.clone());
@@ -342,6 +343,9 @@ fn with_sorted_sets(mut record: MetadataRecord) -> MetadataRecord {
         MetadataRecord::RegisterController(controller) => {
             controller.end_points.sort_by_key(|it| it.name.clone());
             controller.features.sort_by_key(|it| it.name.clone());
+        }
+        MetadataRecord::ProducerIds(ids) => {
+            (ids.broker_id, ids.broker_epoch) = (NodeId::NONE, BrokerEpoch::NONE);
         }
         _ => {}
     }

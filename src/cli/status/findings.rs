@@ -400,12 +400,12 @@ fn no_spare(report: &Report) -> Option<Finding> {
     }
     Some(finding(
         format!(
-            "There is none to spare: with one voter less than these {}, nothing can be written.",
+            "Only {} voters work. If one more fails, nothing can be written.",
             report.usable
         ),
         match all - report.usable {
-            1 => "Bring back the other soon.",
-            _ => "Bring back the others soon.",
+            1 => "Bring back the missing voter soon.",
+            _ => "Bring back the missing voters soon.",
         },
     ))
 }

@@ -72,7 +72,9 @@ pub fn examine(
     Ok(Some(match java.loss() {
         None => takes_over,
         Some(loss) => format!(
-            "{takes_over}. This voter has lost records ({loss}): it does not vote until it has copied them from the others"
+            "{takes_over}. This voter has lost records ({loss}): it does not vote until it has copied them from the others. \
+             If the voters are in the log, it then stops once to take a new directory id: start it again, remove it from \
+             the voters, and add it again"
         ),
     }))
 }
@@ -128,7 +130,7 @@ fn is_irreplaceable(path: &Path, java: &JavaLog, own: ReplicaKey) -> Result<bool
 fn write(new: &Path, old: &Path, java: &JavaLog, own: ReplicaKey) -> Result<(), LogError> {
     engine::create(new, java.start, java.batches())?;
     share_snapshots(old, new, &java.snapshots)?;
-    // A voter that has lost records takes a new directory id, so it is none of the first voters.
+    // A voter that has lost records must not count as one of the first voters, which may keep their directory id.
     if java.loss().is_none() {
         share_first_voters(old, new)?;
     }

@@ -21,7 +21,7 @@ use crate::{
         control_records::ControlRecord,
         quorum_state::{QuorumState, Standing},
         record_batch::RecordBatch,
-        records::{MetadataRecord, ProducerIdsRecord},
+        records::{AbortTransactionRecord, MetadataRecord, ProducerIdsRecord},
     },
 };
 
@@ -98,6 +98,16 @@ fn added_batches(survivor: &Survivor, quorum: &NewQuorum) -> Vec<RecordBatch> {
         next = batch.end_offset();
         added.push(batch);
     }
+    if survivor.ends_in_transaction {
+        // The next controller would abort it, and with it the record that follows here.
+        let abort = MetadataRecord::from(AbortTransactionRecord {
+            reason: Some("The quorum was recovered".to_owned()),
+            ..Default::default()
+        });
+        let batch = RecordBatch::of_records(next, epoch, now_ms, [(&abort, 0)]);
+        added.push(batch.expect("this record has a fixed form"));
+        next = next.plus(1);
+    }
     let next_producer_id = survivor.next_producer_id;
     let producer_ids = MetadataRecord::from(ProducerIdsRecord {
         next_producer_id: next_producer_id.saturating_add(SKIPPED_PRODUCER_IDS),
@@ -144,4 +154,42 @@ fn write_voter_state(
     let mut voter_state = VoterState::open(new, quorum.own.id, quorum.own.directory_id, false)?;
     voter_state.note_committed(committed_end);
     voter_state.save(&state, end)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::records::{BeginTransactionRecord, EndTransactionRecord};
+
+    /// Returns the types of the records that are added to a log with these ones.
+    fn added_after(records: &[MetadataRecord]) -> Vec<&'static str> {
+        let batch =
+            RecordBatch::of_records(Offset(0), Epoch(1), 0, records.iter().map(|it| (it, 0)));
+        let mut survivor = Survivor::default();
+        survivor.take_metadata(&batch.expect("a batch"));
+        let quorum = NewQuorum {
+            own: ReplicaKey::default(),
+            epoch: Epoch(2),
+            first_records: Vec::new(),
+            now_ms: 0,
+        };
+        let added = added_batches(&survivor, &quorum);
+        let records = added.iter().flat_map(RecordBatch::each_metadata_record);
+        records
+            .map(|record| record.expect("a record").1.name())
+            .collect()
+    }
+
+    #[test]
+    fn producer_ids_are_skipped_outside_of_any_transaction() {
+        let whole = [
+            BeginTransactionRecord::default().into(),
+            EndTransactionRecord::default().into(),
+        ];
+        assert_eq!(added_after(&whole), ["ProducerIds"]);
+        assert_eq!(
+            added_after(&whole[..1]),
+            ["AbortTransaction", "ProducerIds"]
+        );
+    }
 }

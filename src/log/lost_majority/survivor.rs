@@ -50,6 +50,8 @@ pub struct Survivor {
     pub voters: Option<VotersRecord>,
     /// The first producer id that no broker has got.
     pub(super) next_producer_id: i64,
+    /// Whether the log ends within a metadata transaction.
+    pub(super) ends_in_transaction: bool,
     /// Why records are missing that the node had acknowledged, or `None` if the log is whole.
     pub loss: Option<String>,
 }
@@ -98,23 +100,30 @@ impl Survivor {
 
     fn begin_at(&mut self, snapshot: OffsetAndEpoch) -> Result<(), LogError> {
         (self.start, self.end) = (snapshot, snapshot);
-        self.voters = None;
+        (self.voters, self.ends_in_transaction) = (None, false);
         if snapshot.offset > Offset(0) {
             self.last_record_ms = snapshot_file::timestamp_ms(&self.dir, snapshot);
             let voters = snapshot_file::voters(&self.dir, snapshot)?;
             self.take_voters(voters);
             for batch in snapshot_file::batches(&self.dir, snapshot)? {
-                self.take_producer_ids(&batch?);
+                self.take_metadata(&batch?);
             }
         }
         Ok(())
     }
 
-    fn take_producer_ids(&mut self, batch: &RecordBatch) {
+    pub(super) fn take_metadata(&mut self, batch: &RecordBatch) {
         if !batch.is_control() {
             for (_, record) in batch.each_metadata_record().flatten() {
-                if let MetadataRecord::ProducerIds(ids) = record {
-                    self.next_producer_id = ids.next_producer_id;
+                match record {
+                    MetadataRecord::ProducerIds(ids) => {
+                        self.next_producer_id = ids.next_producer_id
+                    }
+                    MetadataRecord::BeginTransaction(_) => self.ends_in_transaction = true,
+                    MetadataRecord::EndTransaction(_) | MetadataRecord::AbortTransaction(_) => {
+                        self.ends_in_transaction = false;
+                    }
+                    _ => {}
                 }
             }
         }
@@ -157,7 +166,7 @@ impl Survivor {
                 )));
             };
             self.take_voters(voters.into_iter().map(|(_, record)| record));
-            self.take_producer_ids(&batch);
+            self.take_metadata(&batch);
             self.last_record_ms = Some(batch.timestamp_ms());
             self.end = OffsetAndEpoch {
                 offset: batch.end_offset(),

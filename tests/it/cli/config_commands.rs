@@ -140,7 +140,7 @@ fn check_and_format_reject_what_a_start_with_both_roles_rejects() {
         (
             "create.topic.policy.class.name=org.example.Policy\n",
             "FILE: create.topic.policy.class.name=org.example.Policy names a Java class, which kraftd cannot run\nhint: \
-             to leave it out would decide otherwise than it does: remove the key if the cluster can do without it"
+             without it, the controller would decide differently: remove the key if the cluster can do without it"
                 .to_owned(),
         ),
         (
