@@ -3,7 +3,7 @@
 //! start take, and how much memory is needed.
 //!
 //! `cargo bench --bench scale` needs a JDK and Maven (see scripts/setup.sh). It runs both with 100,000 partitions,
-//! and kraftd alone with 10,000 and 1,000,000, to show what depends on their number. `cargo bench --bench scale --
+//! and kraftd alone with 10,000 to 10 million, to show what depends on their number. `cargo bench --bench scale --
 //! 50000` measures only kraftd, with this many partitions.
 
 use std::{
@@ -28,7 +28,11 @@ use support::{
 
 mod support;
 
+/// Numbers of partitions with which kraftd is measured alone.
+const SIZES: [i32; 3] = [10_000, 1_000_000, 10_000_000];
+/// There are more brokers if one would otherwise lead more than [`MAX_LEADERSHIPS`].
 const BROKERS: i32 = 10;
+const MAX_LEADERSHIPS: i32 = 100_000;
 const PARTITIONS_OF_A_TOPIC: i32 = 1_000;
 const REPLICATION: i16 = 3;
 const WRITES: usize = 200;
@@ -73,25 +77,19 @@ fn main() {
             theirs.value, ours.value
         );
     }
-    let few = measure("kraftd", &kraftd, 10_000);
-    let many = measure("kraftd", &kraftd, 1_000_000);
+    let columns = SIZES.map(|partitions| measure("kraftd", &kraftd, partitions));
     println!("\nkraftd by the number of partitions");
-    println!(
-        "{:<44}{:>12}{:>12}{:>12}",
-        "", "10,000", "100,000", "1,000,000"
-    );
-    for ((few, some), many) in few.iter().zip(&ours).zip(&many) {
-        let name = format!("{} ({})", some.name, some.unit);
-        println!(
-            "{name:<44}{:>12.2}{:>12.2}{:>12.2}",
-            few.value, some.value, many.value
-        );
+    print_row("", SIZES.map(f64::from), 0);
+    for (index, Figure { name, unit, .. }) in ours.iter().enumerate() {
+        let values = columns.each_ref().map(|column| column[index].value);
+        print_row(&format!("{name} ({unit})"), values, 2);
     }
-    let scrapes = [10_000, 100_000, 1_000_000].map(measure_scrape);
-    println!(
-        "{:<44}{:>12.2}{:>12.2}{:>12.2}",
-        "metrics scrape, p50 (ms)", scrapes[0], scrapes[1], scrapes[2]
-    );
+    print_row("metrics scrape, p50 (ms)", SIZES.map(measure_scrape), 2);
+}
+
+fn print_row(name: &str, values: [f64; SIZES.len()], decimals: usize) {
+    let values = values.map(|value| format!("{value:>12.decimals$}"));
+    println!("{name:<44}{}", values.concat());
 }
 
 /// Returns how many milliseconds a node takes to send its metrics.
@@ -102,7 +100,7 @@ fn measure_scrape(partitions: i32) -> f64 {
     let settings = settings
         .with("broker.session.timeout.ms=3600000")
         .with(&format!("kraftd.http.listener={address}"));
-    let mut subject = Subject::new(Cluster::start(&settings));
+    let mut subject = Subject::new(Cluster::start(&settings), partitions);
     subject.create(partitions);
     let scrape = |_| {
         let start = Instant::now();
@@ -128,7 +126,7 @@ struct Subject {
 
 fn measure(name: &str, settings: &Settings, partitions: i32) -> Vec<Figure> {
     eprintln!("{name} with {partitions} partitions");
-    let mut subject = Subject::new(Cluster::start(settings));
+    let mut subject = Subject::new(Cluster::start(settings), partitions);
     subject.create(partitions);
     subject.write_configs();
     subject.weigh();
@@ -148,8 +146,9 @@ fn broker(index: i32) -> i32 {
 }
 
 impl Subject {
-    fn new(cluster: Cluster) -> Subject {
-        let epochs = (0..BROKERS).map(|index| cluster.fake_broker(broker(index)));
+    fn new(cluster: Cluster, partitions: i32) -> Subject {
+        let brokers = BROKERS.max(partitions / MAX_LEADERSHIPS);
+        let epochs = (0..brokers).map(|index| cluster.fake_broker(broker(index)));
         Subject {
             epochs: epochs.collect(),
             cluster,
@@ -265,7 +264,7 @@ impl Subject {
     fn shut_down_a_broker(&mut self) {
         let mut client = self.leader();
         let leave = requests::heartbeat((broker(0), self.epochs[0]), i64::MAX, false, true).into();
-        let stays: Vec<_> = (1..BROKERS)
+        let stays: Vec<_> = (1..self.epochs.len() as i32)
             .map(|index| {
                 let epoch = self.epochs[index as usize];
                 requests::heartbeat((broker(index), epoch), i64::MAX, false, false).into()

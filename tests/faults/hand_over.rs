@@ -113,7 +113,7 @@ fn stop_leader(
 }
 
 /// Sends one small write after the other to the active controller.
-fn work(client: usize, finder: &Finder, served: &Mutex<Vec<Instant>>, over: &AtomicBool) {
+pub fn work(client: usize, finder: &Finder, served: &Mutex<Vec<Instant>>, over: &AtomicBool) {
     let name = format!("register-{client}");
     let (mut link, mut value) = (None, 0);
     while !over.load(Ordering::Relaxed) {

@@ -18,6 +18,7 @@ mod readiness;
 mod report;
 mod run;
 mod sandbox;
+mod silence;
 mod workload;
 
 use std::env;

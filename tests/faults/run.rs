@@ -159,7 +159,7 @@ fn run_rounds(cluster: &mut Cluster, history: &History, seed: u64, seconds: u64)
 }
 
 /// Ends the clients' work, also if the test fails.
-struct End<'a>(&'a AtomicBool);
+pub struct End<'a>(pub &'a AtomicBool);
 
 impl Drop for End<'_> {
     fn drop(&mut self) {
