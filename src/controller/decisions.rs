@@ -7,7 +7,10 @@
 use crate::{
     metadata::{
         State,
-        partitions::{LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition},
+        partitions::{
+            LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition,
+            transition::UNFENCE,
+        },
         topics::TopicIdPartition,
     },
     protocol::{
@@ -18,9 +21,6 @@ use crate::{
 
 /// Maximum number of unclean elections that get a line each. The others are only counted.
 const MAX_LINES: usize = 10;
-
-/// The value of `fenced` in BrokerRegistrationChange records that unfence a broker.
-const UNFENCE: i8 = -1;
 
 /// What to log about an operation when its records have been accepted.
 #[derive(Default)]

@@ -19,7 +19,11 @@ impl Clock {
     }
 
     pub fn time(&self) -> Time {
-        Time(self.start.elapsed().as_micros() as u64)
+        self.time_at(Instant::now())
+    }
+
+    fn time_at(&self, instant: Instant) -> Time {
+        Time((instant - self.start).as_micros() as u64)
     }
 
     /// Returns when the clock shows this time. `None` if that is too far away.
@@ -37,7 +41,7 @@ impl Clock {
             .duration_since(UNIX_EPOCH)
             .unwrap_or(Duration::ZERO);
         Now {
-            time: Time((instant - self.start).as_micros() as u64),
+            time: self.time_at(instant),
             wall_clock_ms: since_epoch.as_millis() as i64,
         }
     }

@@ -3,8 +3,7 @@
 //! A node has three main threads. `controller` ([`node`]) owns all state, `disk` ([`disk`]) owns the log, and
 //! `net` runs tokio, with one task per connection ([`accept`], [`connection`]) and two per peer ([`peers`]).
 //! The other threads reach the controller only through the [`inbox`], which lends it to them for quick inputs.
-//! Snapshots are plain files, which further
-//! threads read and write ([`snapshots`]).
+//! Snapshots are plain files, which further threads read and write ([`snapshots`]).
 
 mod accept;
 mod clock;

@@ -10,7 +10,7 @@ use crate::{
         quorum::{self, FETCH_VERSION},
     },
     config::{Voter, java_classes, values::Values},
-    metadata::State,
+    metadata::{State, configs::effective_configs::ConfigSource},
     protocol::{
         Epoch, NodeId, OffsetAndEpoch,
         api::{ApiKey, Response},
@@ -29,9 +29,6 @@ const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 
 /// The type of a resource that is a node (`ConfigResource.Type.BROKER`).
 const NODE_RESOURCE: i8 = 4;
-
-/// The source of a value that is not set (`ConfigSource.DEFAULT_CONFIG`).
-const DEFAULT_SOURCE: i8 = 5;
 
 /// Set on controllers of Kafka 3.9 until a migration from ZooKeeper is finalized (KIP-866).
 const MIGRATION: &str = "zookeeper.metadata.migration.enable";
@@ -211,7 +208,7 @@ fn settings(node: &Voter, connector: &Connector) -> Result<Values, String> {
             return Err(format!("it answers with {}", result.error_code.name()));
         }
         let configs = result.configs.into_iter();
-        let configs = configs.filter(|config| config.config_source != DEFAULT_SOURCE);
+        let configs = configs.filter(|config| config.config_source != ConfigSource::Default as i8);
         set.extend(configs.filter_map(|config| Some((config.name, config.value?))));
     }
     Ok(Values::of(set))

@@ -28,7 +28,7 @@ use crate::{
     config::Dialect,
     controller::Measurements,
     meters::Totals,
-    protocol::{NodeId, Offset},
+    protocol::{NodeId, Offset, features::METADATA_VERSION},
     raft::LeaderLossCause,
 };
 
@@ -191,7 +191,7 @@ fn add_metadata(families: &mut Families, measured: &Measurements) {
         }
     }
     let features = || metadata.features.iter();
-    if let Some((_, level)) = features().find(|(feature, _)| feature == "metadata.version") {
+    if let Some((_, level)) = features().find(|(feature, _)| feature == METADATA_VERSION) {
         families.gauge(LOADER, "CurrentMetadataVersion", f64::from(*level));
     }
     for (feature, level) in features() {
