@@ -185,11 +185,9 @@ impl<'a> PartitionChange<'a> {
         let shrinks = self.adding_replicas.len() < self.removing_replicas.len();
         let enough =
             includes(&isr, &self.adding_replicas) && (!shrinks || includes(&isr, &replicas));
-        // Without the ELR feature, the last leader stays in the ISR even if its disk is gone, or it never had the messages.
-        let is_gone = |id: &NodeId| !self.state.brokers.contains(*id) || self.is_missing(*id);
-        let is_doubtful = isr.iter().all(is_gone)
-            || self.partition.leader_recovery_state == LeaderRecoveryState::Recovering;
-        let must_wait = is_doubtful && leader_after(self.partition, record).is_none();
+        // Without the ELR feature, the last leader stays in the ISR while it is down. Its disk may be gone, and then the
+        // replicas that are being removed have the only messages.
+        let must_wait = leader_after(self.partition, record).is_none();
         if replicas.is_empty() || isr.is_empty() || must_wait || !enough {
             return;
         }
