@@ -198,8 +198,14 @@ impl Rig {
         let request = request.into();
         let start = Instant::now();
         self.controller.on_request(self.now, caller, request);
-        let busy = start.elapsed();
+        let mut busy = start.elapsed();
         self.perform();
+        while self.controller.is_between_steps() {
+            let start = Instant::now();
+            self.controller.on_resume(self.now);
+            busy += start.elapsed();
+            self.perform();
+        }
         let answer = self.replies.remove(&token).expect("an answer");
         (answer, busy)
     }
@@ -265,6 +271,9 @@ impl Io for Rig {
     fn reply(&mut self, token: Token, response: Response) {
         self.replies.insert(token, response);
     }
+
+    /// [`Rig::ask`] resumes until the operation is finished.
+    fn resume_later(&mut self) {}
 
     fn fail(&mut self, reason: String) {
         panic!("{reason}");

@@ -1,7 +1,7 @@
 //! What only the active controller does: it turns requests and periodic tasks into records.
 
 use super::{
-    Controller,
+    Controller, Effect,
     accumulator::Accumulator,
     apis::Write,
     caller::{Caller, ReplyTo},
@@ -10,6 +10,7 @@ use super::{
     error_response::error_response,
     periodic::{Periodic, Task},
     replayed::Replayed,
+    steps::Unfinished,
     wrong_controller,
 };
 use crate::{
@@ -26,7 +27,8 @@ use crate::{
     },
     protocol::{
         Epoch, ErrorCode, Offset,
-        api::{ApiKey, Request},
+        api::{ApiKey, Request, Response},
+        records::MetadataRecord,
     },
     raft::VoterSet,
     security::Sender,
@@ -38,6 +40,7 @@ pub(super) struct Active {
     pub(super) accumulator: Accumulator,
     pub(super) deferred: Deferred,
     pub(super) sessions: Sessions,
+    pub(super) unfinished: Option<Unfinished>,
     mutations: MutationCounts,
     periodic: Periodic,
 }
@@ -54,8 +57,50 @@ impl Active {
     }
 
     pub(super) fn deadline(&self) -> Option<Time> {
-        let deadlines = [self.accumulator.due(), self.periodic.deadline()];
-        deadlines.into_iter().flatten().min()
+        let periodic = self.periodic.deadline();
+        let periodic = periodic.filter(|_| self.unfinished.is_none());
+        self.accumulator.due().into_iter().chain(periodic).min()
+    }
+
+    fn is_overloaded(&self) -> bool {
+        self.deferred.is_full() || self.unfinished.as_ref().is_some_and(Unfinished::is_full)
+    }
+
+    /// Adds records after the newest state, and returns their end offset. `log_end` is the current end of the log.
+    pub(super) fn add(
+        &mut self,
+        now: Now,
+        replayed: &Replayed,
+        log_end: Offset,
+        records: impl Iterator<Item = MetadataRecord>,
+        atomic: bool,
+        decisions: &mut Decisions,
+    ) -> Result<Offset, ApiError> {
+        let newest = self.newest(replayed).clone();
+        let start = self.accumulator.next_offset(log_end);
+        let records = records.inspect(|record| decisions.look_at(&newest, record));
+        self.accumulator.add(now, &newest, start, records, atomic)?;
+        let end = self.accumulator.next_offset(log_end);
+        if end > start {
+            self.periodic.appended(now);
+        }
+        Ok(end)
+    }
+
+    /// Lets a response wait until the log is committed up to its offset. An error waits for all records so far, because it
+    /// may depend on them.
+    pub(super) fn park(
+        &mut self,
+        reply_to: ReplyTo,
+        request: Request,
+        done: Result<(Response, Offset), ApiError>,
+        log_end: Offset,
+    ) {
+        let (response, end_offset) = done.unwrap_or_else(|ApiError { code, message }| {
+            let response = error_response(&request, reply_to.api_version, code, &message);
+            (response, self.accumulator.next_offset(log_end))
+        });
+        self.deferred.park(reply_to, request, response, end_offset);
     }
 }
 
@@ -92,6 +137,7 @@ impl Controller {
             accumulator: Accumulator::new(epoch, self.options.append_linger_ms),
             deferred: Deferred::default(),
             sessions: Sessions::activate(state, now.time, log_end),
+            unfinished: None,
             mutations: MutationCounts::default(),
             periodic: Periodic::new(self.options.periodic, session_timeout_ms, now),
         });
@@ -113,7 +159,7 @@ impl Controller {
     ) {
         let refusal = match &self.active {
             None => Some((ErrorCode::NOT_CONTROLLER, wrong_controller(self.leader))),
-            Some(active) if active.deferred.is_full() => {
+            Some(active) if active.is_overloaded() => {
                 let message = "The controller is overloaded; try again.";
                 Some((ErrorCode::REQUEST_TIMED_OUT, message.to_owned()))
             }
@@ -122,6 +168,9 @@ impl Controller {
         if let Some((code, message)) = refusal {
             let refusal = reply_to.fail(&request, code, &message);
             return self.effects.push_back(refusal);
+        }
+        if let Some(unfinished) = self.active.as_mut().and_then(|it| it.unfinished.as_mut()) {
+            return unfinished.hold(caller.clone(), reply_to, request);
         }
         let voters = match self.voters_for_log(now, &request) {
             Ok(voters) => voters,
@@ -143,13 +192,12 @@ impl Controller {
         let Some(active) = &mut self.active else {
             unreachable!("only the active controller operates");
         };
-        let (response, end_offset) = done.unwrap_or_else(|ApiError { code, message }| {
-            let seen = active.accumulator.next_offset(self.raft.end_offset());
-            (error_response(&request, version, code, &message), seen)
-        });
-        active
-            .deferred
-            .park(reply_to, request, response, end_offset);
+        match (&mut active.unfinished, done) {
+            (Some(unfinished), Ok((response, _))) => {
+                unfinished.cause = Some((reply_to, request, response));
+            }
+            (_, done) => active.park(reply_to, request, done, self.raft.end_offset()),
+        }
     }
 
     /// Returns the voters to write into the log, if this is the request that moves them there. Fails if they cannot be moved,
@@ -173,7 +221,7 @@ impl Controller {
 
     /// Runs an operation on the newest state, and takes its records. Returns its response, and the offset up to
     /// which the log must be committed before the response may be sent. `client` is `None` if the controller acts by
-    /// itself.
+    /// itself. Of a large transition, this writes only the first step (see `steps`).
     pub(super) fn operate<R>(
         &mut self,
         now: Now,
@@ -206,29 +254,37 @@ impl Controller {
         )?;
         let Outcome {
             records,
-            transition,
+            mut transition,
             atomic,
             response,
         } = outcome;
         let minimum = sessions::newest_minimum(next_offset, &records);
-        let options = &self.options.metadata;
-        let later = transition.iter().flat_map(|it| it.records(options));
-        let mut decisions = Decisions::default();
-        let records = records.into_iter().chain(later);
-        let records = records.inspect(|record| decisions.look_at(&newest, record));
-        active
-            .accumulator
-            .add(now, &newest, next_offset, records, atomic)?;
-        let end_offset = active.accumulator.next_offset(self.raft.end_offset());
-        if let Some(transition) = transition {
-            transition.on_written(&mut active.sessions, end_offset);
-        }
+        let first_step = transition.as_mut();
+        let first_step = first_step.map(|it| it.step(&self.options.metadata));
+        let records = records.into_iter().chain(first_step.into_iter().flatten());
+        let (log_end, mut decisions) = (self.raft.end_offset(), Decisions::default());
+        let end_offset = active.add(
+            now,
+            &self.replayed,
+            log_end,
+            records,
+            atomic,
+            &mut decisions,
+        )?;
         if let Some(offset) = minimum {
             active.sessions.on_minimum(offset);
         }
-        decisions.log(active.newest(&self.replayed));
-        if end_offset > next_offset {
-            active.periodic.appended(now);
+        match transition {
+            Some(transition) if !transition.is_finished() => {
+                active.unfinished = Some(Unfinished::new(transition, decisions));
+                self.effects.push_back(Effect::Resume);
+            }
+            finished => {
+                if let Some(transition) = finished {
+                    transition.on_written(&mut active.sessions, end_offset);
+                }
+                decisions.log(active.newest(&self.replayed));
+            }
         }
         self.append_due_batches(now);
         Ok((response, end_offset))
@@ -260,6 +316,9 @@ impl Controller {
     pub(super) fn run_periodic_tasks(&mut self, now: Now) {
         let due = self.active.as_ref().map(|active| active.periodic.due(now));
         for task in due.unwrap_or_default() {
+            if self.is_between_steps() {
+                return;
+            }
             let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
                 Task::FenceStaleBrokers => heartbeats::fence_stale,
                 Task::WriteNoOp => |_, _| Outcome::atomic(vec![activation::no_op()], false),

@@ -35,6 +35,9 @@ pub enum Effect {
         id: OffsetAndEpoch,
         batches: SnapshotBatches,
     },
+    /// The controller has interrupted a large operation. The caller passes on the inputs of the quorum that are waiting, and
+    /// then calls [`Controller::on_resume`](super::Controller::on_resume).
+    Resume,
 }
 
 impl From<raft::Effect> for Effect {

@@ -7,7 +7,7 @@
 //!
 //! Every node replays the committed records (`replayed`). The active controller also turns requests into records
 //! ([`apis`] has the table of handlers), replays these on a clone of the newest state, passes them to raft, and
-//! responds when they are committed (`active`, `accumulator`, `deferred`). This matches
+//! responds when they are committed (`active`, `accumulator`, `deferred`, `steps`). This matches
 //! `org.apache.kafka.controller.QuorumController` and `kafka.server.ControllerApis`.
 
 mod accumulator;
@@ -30,6 +30,7 @@ mod refusals;
 mod registration;
 mod replayed;
 mod snapshots;
+mod steps;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -582,6 +583,9 @@ impl Controller {
             let message = wrong_controller(leader);
             self.effects
                 .extend(active.deferred.fail(ErrorCode::NOT_CONTROLLER, &message));
+            if let Some(unfinished) = active.unfinished {
+                self.effects.extend(unfinished.fail(&message));
+            }
         }
         self.leader = leader;
         if leader.is_some() {

@@ -19,7 +19,7 @@ use crate::{
 /// A batch of this size is probably followed by more.
 const LARGE_BATCH_BYTES: usize = 256 << 10;
 /// How long a standby waits for the next large batch.
-const PAUSE_MS: u64 = 10;
+const PAUSE_MS: u64 = 50;
 /// A standby replays at once if this much is waiting. That limits its memory, and the time that it needs to take over.
 const MAX_UNREPLAYED_BYTES: usize = 32 << 20;
 

@@ -27,6 +27,11 @@ pub trait Io {
 
     fn reply(&mut self, token: Token, response: Response);
 
+    /// See [`Effect::Resume`]. Raft alone never needs this.
+    fn resume_later(&mut self) {
+        unreachable!("this node runs no controller");
+    }
+
     fn on_leader_change(&mut self, _leader: Option<NodeId>, _epoch: Epoch) {}
 
     /// All records below `end` are committed. Only raft alone reports this; a controller replays them.
@@ -68,5 +73,6 @@ pub fn perform(effect: impl Into<Effect>, io: &mut impl Io) {
             io.send(to, RequestId::Registration(id), request.into());
         }
         Effect::WriteSnapshot { id, batches } => io.write_snapshot(id, batches),
+        Effect::Resume => io.resume_later(),
     }
 }

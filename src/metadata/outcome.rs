@@ -61,6 +61,8 @@ pub struct Options {
     /// `controller.quota.window.num` times `controller.quota.window.size.seconds`: a client that has been idle may do at once
     /// what `controller_mutation_rate` allows in this time.
     pub mutation_burst_seconds: f64,
+    /// How many partitions one step of a [`Transition`] examines. At least 1.
+    pub partitions_per_step: usize,
 }
 
 impl Default for Options {
@@ -82,6 +84,7 @@ impl Default for Options {
             authorizer: None,
             tokens: None,
             mutation_burst_seconds: 11.0,
+            partitions_per_step: MAX_RECORDS_PER_USER_OP - 1,
         }
     }
 }

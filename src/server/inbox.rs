@@ -47,6 +47,8 @@ pub enum Input {
         peer: NodeId,
     },
     Log(LogEvent),
+    /// The controller may continue the large operation that it has interrupted.
+    Resume,
     /// A request for the state of the quorum, of its brokers and their partitions, and for how many milliseconds the disk
     /// has been busy.
     Status(oneshot::Sender<(raft::Status, Health, Option<u64>)>),
@@ -92,7 +94,7 @@ impl Input {
             Input::Status(reply) => !reply.is_closed(),
             Input::Measure(reply) => !reply.is_closed(),
             Input::Response { .. } | Input::Disconnected { .. } | Input::Silent { .. } => true,
-            Input::Log(_) | Input::Shutdown => true,
+            Input::Log(_) | Input::Resume | Input::Shutdown => true,
         }
     }
 }

@@ -178,6 +178,7 @@ impl Node {
             Input::Disconnected { peer } => controller.on_disconnect(now, peer),
             Input::Silent { peer } => controller.on_silence(now, peer),
             Input::Log(event) => controller.on_log(now, event),
+            Input::Resume => controller.on_resume(now),
             Input::Status(reply) => {
                 let health = controller.stable_state().health();
                 let disk_busy_ms = controller.disk_busy_ms(now);
@@ -235,6 +236,10 @@ impl Io for Node {
 
     fn reply(&mut self, token: Token, response: Response) {
         self.replies.send(token, response);
+    }
+
+    fn resume_later(&mut self) {
+        self.inbox.push(Input::Resume);
     }
 
     fn on_leader_change(&mut self, leader: Option<NodeId>, Epoch(epoch): Epoch) {

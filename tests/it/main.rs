@@ -33,6 +33,7 @@ mod controller {
     mod fencing;
     mod measurements;
     mod never_emits;
+    mod steps;
     mod whole;
 }
 

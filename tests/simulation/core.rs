@@ -109,6 +109,13 @@ impl Core {
         }
     }
 
+    pub fn on_resume(&mut self, now: Now) {
+        match self {
+            Core::Raft(_) => panic!("raft interrupts nothing"),
+            Core::Controller(driver) => driver.controller.on_resume(now),
+        }
+    }
+
     pub fn on_silence(&mut self, now: Now, peer: NodeId) {
         match self {
             Core::Raft(raft) => raft.on_silence(now, peer),

@@ -76,6 +76,8 @@ pub enum Mark {
     ImageCompared,
     Activated,
     HugeTopicCreated,
+    /// A controller has continued a large operation.
+    Resumed,
     /// The records of one event took more than a second to process.
     BusyForASecond,
     BrokerFenced,
@@ -175,6 +177,7 @@ impl Mark {
         Mark::ImageCompared,
         Mark::Activated,
         Mark::HugeTopicCreated,
+        Mark::Resumed,
         Mark::BusyForASecond,
         Mark::BrokerFenced,
         Mark::BrokerUnfenced,

@@ -24,6 +24,7 @@ impl World {
             | Event::DiskDone { node, .. }
             | Event::DiskRested { node, .. }
             | Event::Log { node, .. }
+            | Event::Resume { node, .. }
             | Event::SnapshotDone { node, .. }
             | Event::SaveLate { node, .. }
             | Event::ReadLate { node, .. }

@@ -43,7 +43,8 @@ pub struct PendingHeartbeat {
 fn settled(core: Option<&Core>) -> Option<&Controller> {
     let controller = core?.controller()?;
     let all_committed = controller.stable_end() == controller.raft().end_offset();
-    (controller.is_active() && all_committed).then_some(controller)
+    (controller.is_active() && all_committed && !controller.is_between_steps())
+        .then_some(controller)
 }
 
 impl World {
@@ -91,12 +92,13 @@ impl World {
         let (broker, last) = (heard.broker, controller.raft().end_offset().plus(-1));
         let state = controller.stable_state();
         let is_known = state.brokers.get(broker).map(|known| known.epoch) == Some(heard.epoch);
+        let is_unfinished = controller.is_between_steps();
         let watch = &mut node.watch;
         assert!(
-            !heard.may_end || watch.ended.contains(&heard.epoch),
+            !heard.may_end || is_unfinished || watch.ended.contains(&heard.epoch),
             "{id} does not let broker {broker} end, although all know that it wants to"
         );
-        if !(heard.is_certain && is_known) {
+        if !heard.is_certain || !is_known || is_unfinished {
             watch.leaving.read.remove(&broker);
             return;
         }

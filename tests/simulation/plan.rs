@@ -74,6 +74,8 @@ pub struct Plan {
     /// How often controllers do their periodic work: often enough for a run, or hardly ever.
     pub periodic: PeriodicOptions,
     pub append_linger_ms: Option<u64>,
+    /// If this is small, most changes of a broker's state take several steps.
+    pub partitions_per_step: usize,
     /// metadata.version of the new cluster.
     pub metadata_version: MetadataVersion,
     /// Number of records that a new cluster begins with, besides its features.
@@ -147,6 +149,7 @@ impl Plan {
                 ..Default::default()
             },
             append_linger_ms: [None, None, Some(5), Some(50)][rng.random_range(0..4)],
+            partitions_per_step: [10_000, 10_000, 10_000, 5][seed as usize % 4],
             metadata_version: match rng.random_bool(0.6) {
                 true => MetadataVersion::LATEST_PRODUCTION,
                 false => any_metadata_version(&mut rng),

@@ -134,6 +134,7 @@ impl World {
                 cluster_id: CLUSTER_ID.to_owned(),
                 session_timeout_ms: plan.session_timeout_ms,
                 bootstrap: bootstrap.into(),
+                partitions_per_step: plan.partitions_per_step,
                 ..Default::default()
             },
             listeners: vec![Listener {
@@ -477,6 +478,16 @@ impl World {
         self.with(id, life, |core, now| core.on_log(now, event));
     }
 
+    pub fn on_resume(&mut self, id: NodeId, life: u64) {
+        if self.node(id).life != life {
+            return;
+        }
+        self.coverage.reach(Mark::Resumed);
+        self.node(id).watch.resumes = true;
+        self.with(id, life, Core::on_resume);
+        self.node(id).watch.resumes = false;
+    }
+
     pub fn save_late(&mut self, id: NodeId, life: u64) {
         let node = self.node(id);
         if node.life == life
@@ -574,6 +585,15 @@ impl Io for NodeIo<'_> {
 
     fn reply(&mut self, token: Token, response: Response) {
         self.world.answer(self.id, token, response);
+    }
+
+    fn resume_later(&mut self) {
+        let (node, life) = (self.id, self.world.node(self.id).life);
+        let us = self
+            .world
+            .rng
+            .random_range(0..=self.world.plan.max_delay_us / 10);
+        self.world.after(us, Event::Resume { node, life });
     }
 
     fn on_leader_change(&mut self, leader: Option<NodeId>, epoch: Epoch) {

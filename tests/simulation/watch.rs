@@ -63,6 +63,8 @@ pub struct Watch {
     /// Its last Fetch to each other voter, and how often it has sent the same one.
     asked: BTreeMap<NodeId, (Asked, u32)>,
     pub leaving: Leaving,
+    /// Whether it is writing a later step of a large operation.
+    pub resumes: bool,
     /// The last leader that it knew, and its epoch.
     followed: Option<(Epoch, NodeId)>,
     /// Where its log ended when the process started.

@@ -185,8 +185,8 @@ impl World {
         );
         if self.plan.controllers && !batch.is_control() && (leads || is_active) {
             let records = batch.metadata_records().expect("our own records");
-            // Lingering records were decided on earlier.
-            if leads && self.plan.append_linger_ms.is_none() {
+            // Lingering records and later steps were decided on earlier.
+            if leads && self.plan.append_linger_ms.is_none() && !node.watch.resumes {
                 self.check_fencing(id, &records);
             }
             if is_active {

@@ -74,6 +74,11 @@ pub enum Event {
         life: u64,
         event: LogEvent,
     },
+    /// The controller continues a large operation.
+    Resume {
+        node: NodeId,
+        life: u64,
+    },
     /// The thread that writes a snapshot finishes.
     SnapshotDone {
         node: NodeId,
@@ -342,6 +347,7 @@ impl World {
             Event::DiskDone { node, life } => self.on_disk_done(node, life),
             Event::DiskRested { node, life, at } => self.on_disk_rested(node, life, at),
             Event::Log { node, life, event } => self.on_log(node, life, event),
+            Event::Resume { node, life } => self.on_resume(node, life),
             Event::SnapshotDone {
                 node,
                 life,

@@ -103,17 +103,14 @@ pub fn broker_heartbeat(
     cx.sessions
         .on_progress(id, request.current_metadata_offset, is_fenced);
     let records = directories(state, cx, request);
-    let transition = (next != current).then(|| Transition {
-        // A broker that is unfenced must not lead where its disk has failed. Kafka elects it there, and nothing would take such
-        // a leadership away again.
-        state: state.after(&records),
-        id,
-        target: match next {
-            Control::Fenced | Control::ShutdownNow => Target::Fenced,
-            Control::Unfenced => Target::Unfenced,
-            Control::ControlledShutdown => Target::ControlledShutdown,
-        },
-    });
+    let target = match next {
+        Control::Fenced | Control::ShutdownNow => Target::Fenced,
+        Control::Unfenced => Target::Unfenced,
+        Control::ControlledShutdown => Target::ControlledShutdown,
+    };
+    // A broker that is unfenced must not lead where its disk has failed. Kafka elects it there, and nothing would take such
+    // a leadership away again.
+    let transition = (next != current).then(|| Transition::new(state.after(&records), id, target));
     if next == Control::ShutdownNow {
         // The broker stops now, and may register again at once. That registration follows the fencing in the log, so
         // it cannot be committed before the fencing. (Kafka 4 refuses the registration until the session has timed
@@ -246,9 +243,8 @@ pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
             );
             cx.sessions.on_fenced(id);
             // Keep the session until the state shows the broker as fenced, since these records may be rejected.
-            let (state, target) = (state.clone(), Target::Fenced);
             return Outcome {
-                transition: Some(Transition { state, id, target }),
+                transition: Some(Transition::new(state.clone(), id, Target::Fenced)),
                 ..Outcome::split(Vec::new(), true)
             };
         }

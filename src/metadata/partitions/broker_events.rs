@@ -1,7 +1,7 @@
 //! What follows from an event of a broker, such as its failure: the records that change leaders, ISRs and the broker's
 //! registration (`ReplicationControlManager.generateLeaderAndIsrUpdates` and the `handleBroker*` methods).
 
-use std::{fmt::Display, iter};
+use std::fmt::Display;
 
 use super::{LOST, leadership::TopicRules, partition_change::Election};
 use crate::{
@@ -72,7 +72,7 @@ impl<'a> BrokerEvent<'a> {
             ..Default::default()
         };
         // No partition has a broker in both lists.
-        let mut records = Vec::from_iter(self.moves(context, movement, topics.with_isr_member(id)));
+        let mut records = self.moves(context, movement, topics.with_isr_member(id));
         if !is_clean || has_lost_directory {
             records.extend(self.moves(context, movement, topics.with_elr_member(id)));
         }
@@ -95,7 +95,7 @@ impl<'a> BrokerEvent<'a> {
             return Vec::new();
         };
         let (context, movement) = ("handleBrokerUnregistered", Movement::leaving(id));
-        let mut records = Vec::from_iter(self.moves(context, movement, topics.with_isr_member(id)));
+        let mut records = self.moves(context, movement, topics.with_isr_member(id));
         records.extend(self.moves(context, movement, topics.with_elr_member(id)));
         let record = UnregisterBrokerRecord {
             broker_id: id,
@@ -158,14 +158,23 @@ impl<'a> BrokerEvent<'a> {
             Movement::leaving(self.id),
             partitions,
         )
-        .collect()
     }
 
-    /// Returns the leader and ISR changes for `partitions`, and logs their number after the last one. As in Kafka, the log
-    /// message begins with the name of the calling method.
-    pub(super) fn moves(
+    /// Returns the leader and ISR changes for `partitions`, and logs their number.
+    fn moves(
         self,
         context: impl Display,
+        movement: Movement,
+        partitions: impl Iterator<Item = TopicIdPartition>,
+    ) -> Vec<MetadataRecord> {
+        let records = Vec::from_iter(self.changes(movement, partitions));
+        log_changes(context, records.len());
+        records
+    }
+
+    /// Returns the leader and ISR changes for `partitions`.
+    pub(super) fn changes(
+        self,
         movement: Movement,
         partitions: impl Iterator<Item = TopicIdPartition>,
     ) -> impl Iterator<Item = MetadataRecord> {
@@ -174,7 +183,7 @@ impl<'a> BrokerEvent<'a> {
         let joins = move |id: NodeId| movement.joining == Some(id);
         let active = move |id: NodeId| !gone(id) && (joins(id) || state.brokers.is_active(id));
         let mut rules = TopicRules::new(state, self.options);
-        let mut changes = state
+        state
             .topics
             .each(partitions)
             .filter_map(move |(key, partition)| {
@@ -194,19 +203,8 @@ impl<'a> BrokerEvent<'a> {
                     change.ask_again_for_directory(id);
                 }
                 change.isr.retain(|id| !gone(*id));
-                change.build()
-            });
-        let mut count: usize = 0;
-        iter::from_fn(move || {
-            let change = changes.next();
-            match change {
-                Some(_) => count += 1,
-                None if count > 0 => tracing::info!("{context}: changing {count} partition(s)"),
-                None => {}
-            }
-            change.map(MetadataRecord::from)
-        })
-        .fuse()
+                change.build().map(MetadataRecord::from)
+            })
     }
 
     /// Returns a change to the broker's registration, if it is registered.
@@ -216,6 +214,13 @@ impl<'a> BrokerEvent<'a> {
     ) -> Option<MetadataRecord> {
         let broker = self.state.brokers.get(self.id)?;
         Some(registration_change(self.id, broker.epoch, set))
+    }
+}
+
+/// Logs how many partitions an event changes. As in Kafka, `context` is the name of the Java method that handles the event.
+pub(super) fn log_changes(context: impl Display, count: usize) {
+    if count > 0 {
+        tracing::info!("{context}: changing {count} partition(s)");
     }
 }
 

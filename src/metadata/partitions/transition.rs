@@ -1,9 +1,13 @@
 //! A broker is fenced, is unfenced, or begins to shut down. This may change a third of all partitions, so the records are
-//! made one at a time, while the controller writes them.
+//! made in steps, and one at a time while the controller writes them.
 
-use super::broker_events::{BrokerEvent, Movement};
+use super::broker_events::{BrokerEvent, Movement, log_changes};
 use crate::{
-    metadata::{Options, State, brokers::sessions::Sessions, topics::TopicIdPartition},
+    metadata::{
+        Options, State,
+        brokers::sessions::Sessions,
+        topics::{Mark, TopicIdPartition},
+    },
     protocol::{NodeId, Offset, records::MetadataRecord},
 };
 
@@ -22,60 +26,103 @@ pub(crate) enum Target {
     ControlledShutdown,
 }
 
-/// A change of a broker's state, whose records are still to be made.
+/// A change of a broker's state, whose records are still to be made. No other operation may change brokers, topics or
+/// settings until it is finished.
 #[derive(Clone, Debug)]
 pub struct Transition {
-    /// The state before these records.
-    pub(crate) state: State,
-    pub(crate) id: NodeId,
-    pub(crate) target: Target,
+    /// The state before the first step.
+    state: State,
+    id: NodeId,
+    target: Target,
+    next: Next,
+    /// The number of partitions that have changed so far.
+    changed: usize,
+}
+
+/// Where the next step begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Next {
+    Start,
+    Partition(TopicIdPartition),
+    Finished,
 }
 
 impl Transition {
-    /// Returns the records. A broker leads only while its registration says that it may: the registration changes after the
-    /// partitions if the broker is fenced, and before them otherwise.
-    pub fn records<'a>(&'a self, options: &'a Options) -> impl Iterator<Item = MetadataRecord> {
-        let Transition { state, id, target } = self;
-        let (id, topics) = (*id, &state.topics);
+    pub(crate) fn new(state: State, id: NodeId, target: Target) -> Transition {
+        Transition {
+            state,
+            id,
+            target,
+            next: Next::Start,
+            changed: 0,
+        }
+    }
+
+    /// Returns the records for the next [`Options::partitions_per_step`] partitions. A broker leads only while its
+    /// registration says that it may: the registration changes after the partitions if the broker is fenced, and before
+    /// them otherwise.
+    pub fn step<'a>(&'a mut self, options: &'a Options) -> impl Iterator<Item = MetadataRecord> {
+        let is_first = self.next == Next::Start;
+        let partitions = self.take_partitions(options.partitions_per_step);
+        let (state, id) = (&self.state, self.id);
         let event = BrokerEvent { state, options, id };
-        let (before, context, after) = match target {
+        let (movement, before, after) = match self.target {
             Target::Fenced => {
                 let fence = event.registration_change(|change| change.fenced = FENCE);
-                (None, "handleBrokerFenced".to_owned(), fence)
+                (Movement::leaving(id), None, fence)
             }
             Target::Unfenced => {
                 let unfence = event.registration_change(|change| change.fenced = UNFENCE);
-                (unfence, "handleBrokerUnfenced".to_owned(), None)
+                (Movement::joining(id), unfence, None)
             }
             Target::ControlledShutdown => {
                 let begin = event.registration_change(|change| {
                     change.in_controlled_shutdown = IN_CONTROLLED_SHUTDOWN;
                 });
-                let has_begun = state
-                    .brokers
-                    .get(id)
-                    .is_some_and(|it| it.in_controlled_shutdown);
-                (
-                    begin.filter(|_| !has_begun),
-                    format!("enterControlledShutdown[{id}]"),
-                    None,
-                )
+                let broker = state.brokers.get(id);
+                let has_begun = broker.is_some_and(|it| it.in_controlled_shutdown);
+                (Movement::leaving(id), begin.filter(|_| !has_begun), None)
             }
         };
-        let (movement, partitions): (_, Box<dyn Iterator<Item = TopicIdPartition>>) = match target {
-            Target::Unfenced => (Movement::joining(id), Box::new(topics.without_leader())),
-            Target::Fenced | Target::ControlledShutdown => {
-                (Movement::leaving(id), Box::new(topics.with_isr_member(id)))
-            }
-        };
-        let moves = event.moves(context, movement, partitions);
-        before.into_iter().chain(moves).chain(after)
+        let before = before.filter(|_| is_first);
+        let after = after.filter(|_| self.is_finished());
+        let changed = &mut self.changed;
+        let changes = event.changes(movement, partitions.into_iter());
+        let changes = changes.inspect(|_| *changed += 1);
+        before.into_iter().chain(changes).chain(after)
     }
 
-    /// Must be called when the records have their offsets, which end at `end`.
+    /// Returns the partitions of the next step, and remembers where the step after it begins.
+    fn take_partitions(&mut self, count: usize) -> Vec<TopicIdPartition> {
+        let first = match self.next {
+            Next::Start => TopicIdPartition::default(),
+            Next::Partition(first) => first,
+            Next::Finished => unreachable!("a finished transition has no step"),
+        };
+        let mark = match self.target {
+            Target::Unfenced => Mark::Leaderless,
+            Target::Fenced | Target::ControlledShutdown => Mark::InIsr(self.id),
+        };
+        let mut remaining = self.state.topics.marked_from(mark, first);
+        let partitions = remaining.by_ref().take(count).collect();
+        self.next = remaining.next().map_or(Next::Finished, Next::Partition);
+        partitions
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.next == Next::Finished
+    }
+
+    /// Must be called when the records of the last step have their offsets, which end at `end`.
     pub fn on_written(&self, sessions: &mut Sessions, end: Offset) {
-        if self.target == Target::ControlledShutdown {
-            sessions.on_controlled_shutdown(self.id, end.plus(-1));
-        }
+        let context = match self.target {
+            Target::Fenced => "handleBrokerFenced".to_owned(),
+            Target::Unfenced => "handleBrokerUnfenced".to_owned(),
+            Target::ControlledShutdown => {
+                sessions.on_controlled_shutdown(self.id, end.plus(-1));
+                format!("enterControlledShutdown[{}]", self.id)
+            }
+        };
+        log_changes(context, self.changed);
     }
 }

@@ -7,7 +7,7 @@ use crate::{
 
 /// A property by which partitions are looked up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Mark {
+pub(in crate::metadata) enum Mark {
     InIsr(NodeId),
     InElr(NodeId),
     LedBy(NodeId),

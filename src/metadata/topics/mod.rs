@@ -20,7 +20,8 @@ use std::{collections::BTreeSet, iter, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
 
-use self::{counts::Counts, mark::Mark, topic::Topic};
+pub(super) use self::mark::Mark;
+use self::{counts::Counts, topic::Topic};
 use super::partitions::Partition;
 use crate::protocol::{NodeId, Uuid, features::MetadataVersion, records::*};
 
@@ -166,10 +167,23 @@ impl Topics {
     }
 
     fn with(&self, mark: Mark) -> impl Iterator<Item = TopicIdPartition> {
-        let topics = self.marked.range((mark, Uuid::ZERO)..);
+        self.marked_from(mark, TopicIdPartition::default())
+    }
+
+    /// Returns the partitions with a mark, in order, and leaves out those before `first`.
+    pub(super) fn marked_from(
+        &self,
+        mark: Mark,
+        first: TopicIdPartition,
+    ) -> impl Iterator<Item = TopicIdPartition> {
+        let topics = self.marked.range((mark, first.topic_id)..);
         let topics = topics.take_while(move |(other, _)| *other == mark);
         topics.flat_map(move |(_, topic_id)| {
-            let marked = self.topics[topic_id].with(mark);
+            let first_id = match *topic_id == first.topic_id {
+                true => first.partition_id,
+                false => 0,
+            };
+            let marked = self.topics[topic_id].marked_from(mark, first_id);
             marked.map(|partition_id| TopicIdPartition {
                 topic_id: *topic_id,
                 partition_id,

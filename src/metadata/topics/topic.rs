@@ -41,12 +41,14 @@ impl Topic {
         })
     }
 
-    /// Returns the numbers of the partitions with a mark, in order.
-    pub fn with(&self, mark: Mark) -> impl Iterator<Item = i32> {
-        self.chunks.iter().flat_map(move |(first, chunk)| {
+    /// Returns the numbers of the partitions with a mark, in order, and leaves out those below `first_id`.
+    pub fn marked_from(&self, mark: Mark, first_id: i32) -> impl Iterator<Item = i32> {
+        let chunks = self.chunks.range(locate(first_id).0..);
+        let ids = chunks.flat_map(move |(first, chunk)| {
             let marked = (0..chunk.end()).filter(move |index| chunk.has(*index, mark));
             marked.map(move |index| first + index as i32)
-        })
+        });
+        ids.skip_while(move |id| *id < first_id)
     }
 
     /// Returns the highest partition number plus one.

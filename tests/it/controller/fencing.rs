@@ -34,9 +34,9 @@ fn look(state: &State, sessions: &mut Sessions, time: Time) -> (Vec<MetadataReco
         api_version: 0,
         access: Access::Internal,
     };
-    let outcome = fence_stale(state, &mut cx);
-    let transition = outcome.transition.iter();
-    let records = transition.flat_map(|transition| transition.records(cx.options));
+    let mut outcome = fence_stale(state, &mut cx);
+    let transition = outcome.transition.iter_mut();
+    let records = transition.flat_map(|transition| transition.step(cx.options));
     (records.collect(), outcome.response)
 }
 

@@ -111,6 +111,8 @@ enum Transit {
         id: RequestId,
         outcome: Result<Response, SendError>,
     },
+    /// A node continues a large operation after the messages that are on their way.
+    Resume(NodeId),
 }
 
 impl Quorum {
@@ -240,6 +242,11 @@ impl Quorum {
         for other in self.ids() {
             self.give(other, |controller, now| controller.on_disconnect(now, id));
         }
+    }
+
+    /// Makes a node give up its leadership, as it does when it is stopped.
+    pub fn hand_over(&mut self, id: NodeId) {
+        self.give(id, Controller::shutdown);
     }
 
     /// Waits for an active controller, and returns its id.
@@ -414,6 +421,7 @@ impl Quorum {
                     controller.on_response(now, from, id, outcome)
                 });
             }
+            Transit::Resume(id) => self.give(id, Controller::on_resume),
         }
         true
     }
@@ -565,6 +573,10 @@ impl Io for NodeIo<'_> {
             id,
             request,
         });
+    }
+
+    fn resume_later(&mut self) {
+        self.quorum.in_transit.push_back(Transit::Resume(self.id));
     }
 
     fn reply(&mut self, token: Token, response: Response) {

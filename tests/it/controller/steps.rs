@@ -1,0 +1,138 @@
+//! Changes of a broker's state that take several steps.
+
+use kraftd::{
+    protocol::{
+        ErrorCode, NodeId,
+        api::Response,
+        messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
+        records::MetadataRecord,
+    },
+    raft::Token,
+};
+
+use crate::{
+    broker::{Broker, create_topic, topic, topic_errors},
+    quorum::Quorum,
+};
+
+const PARTITIONS_OF_A_TOPIC: i32 = 70;
+const PARTITIONS: usize = 2 * PARTITIONS_OF_A_TOPIC as usize;
+
+/// Returns three controllers, and the first of two brokers. Both have a replica of every partition.
+fn cluster(partitions_per_step: usize) -> (Quorum, Broker) {
+    let mut quorum = Quorum::with(3, |settings| {
+        settings.metadata.partitions_per_step = partitions_per_step;
+    });
+    let first = Broker::start(11, &mut quorum);
+    Broker::start(12, &mut quorum);
+    for name in ["a", "b"] {
+        let created = create_topic(&mut quorum, name, PARTITIONS_OF_A_TOPIC, 2);
+        assert_eq!(created.error_code, ErrorCode::NONE);
+    }
+    (quorum, first)
+}
+
+fn ask_for_fencing(quorum: &mut Quorum, broker: &Broker) -> Token {
+    let heartbeat = BrokerHeartbeatRequest {
+        want_fence: true,
+        ..broker.heartbeat(quorum)
+    };
+    let active = quorum.active();
+    quorum.send(active, 2, heartbeat)
+}
+
+fn heartbeat_response(quorum: &mut Quorum, token: Token) -> BrokerHeartbeatResponse {
+    match quorum.answer(token) {
+        Response::BrokerHeartbeat(response) => response,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Returns the number of ISRs that the broker is in, according to the committed records of a controller.
+fn isr_count(quorum: &Quorum, controller: NodeId, broker: &Broker) -> usize {
+    let topics = &quorum.node(controller).stable_state().topics;
+    topics.with_isr_member(broker.id).count()
+}
+
+#[test]
+fn the_records_do_not_depend_on_the_size_of_the_steps() {
+    let records = |partitions_per_step: usize| -> Vec<MetadataRecord> {
+        let (mut quorum, first) = cluster(partitions_per_step);
+        let active = quorum.active();
+        let before = quorum.records(active).len();
+        let leave = BrokerHeartbeatRequest {
+            want_shut_down: true,
+            ..first.heartbeat(&mut quorum)
+        };
+        let token = quorum.send(active, 2, leave);
+        assert!(!heartbeat_response(&mut quorum, token).should_shut_down);
+        assert_eq!(isr_count(&quorum, active, &first), 0);
+        // Both sessions time out, and the second broker comes back.
+        quorum.run_for(20_000);
+        let mut second = Broker::new(12);
+        let brokers = &quorum.node(active).stable_state().brokers;
+        second.epoch = brokers.get(second.id).expect("registered").epoch;
+        second.unfence(&mut quorum);
+        let records = quorum.records(active).into_iter().skip(before);
+        let records = records.map(|(_, record)| record);
+        records.filter(|it| it.name() != "NoOp").collect()
+    };
+    let in_one_step = records(PARTITIONS);
+    assert_eq!(in_one_step.len(), 3 * PARTITIONS + 4);
+    for partitions_per_step in [1, 7, 64, 70, PARTITIONS - 1] {
+        assert_eq!(records(partitions_per_step), in_one_step);
+    }
+}
+
+#[test]
+fn the_first_steps_are_committed_before_the_last_is_written() {
+    let (mut quorum, broker) = cluster(5);
+    let active = quorum.active();
+    let token = ask_for_fencing(&mut quorum, &broker);
+    quorum.run_until("a step is committed", |quorum| {
+        (isr_count(quorum, active, &broker) < PARTITIONS).then_some(())
+    });
+    assert!(quorum.node(active).is_between_steps());
+    assert!(quorum.answered(token).is_none());
+    assert!(heartbeat_response(&mut quorum, token).is_fenced);
+    assert_eq!(isr_count(&quorum, active, &broker), 0);
+}
+
+#[test]
+fn a_write_waits_for_the_last_step() {
+    let (mut quorum, broker) = cluster(5);
+    let active = quorum.active();
+    ask_for_fencing(&mut quorum, &broker);
+    let token = quorum.send(active, 7, topic("late", 4, 2));
+    assert_eq!(topic_errors(&quorum.answer(token)), [ErrorCode::NONE]);
+    assert_eq!(isr_count(&quorum, active, &broker), 0);
+}
+
+#[test]
+fn the_next_controller_finishes_an_interrupted_fencing() {
+    let (mut quorum, broker) = cluster(5);
+    let first = quorum.active();
+    ask_for_fencing(&mut quorum, &broker);
+    quorum.run_until("a step is committed", |quorum| {
+        (isr_count(quorum, first, &broker) < PARTITIONS).then_some(())
+    });
+    quorum.kill(first);
+    let second = quorum.active();
+    assert!((1..PARTITIONS).contains(&isr_count(&quorum, second, &broker)));
+    let token = ask_for_fencing(&mut quorum, &broker);
+    assert!(heartbeat_response(&mut quorum, token).is_fenced);
+    assert_eq!(isr_count(&quorum, second, &broker), 0);
+}
+
+#[test]
+fn a_controller_that_hands_over_between_steps_answers_every_request() {
+    let (mut quorum, broker) = cluster(5);
+    let active = quorum.active();
+    let fencing = ask_for_fencing(&mut quorum, &broker);
+    let waiting = quorum.send(active, 7, topic("late", 4, 2));
+    quorum.hand_over(active);
+    let refused = heartbeat_response(&mut quorum, fencing);
+    assert_eq!(refused.error_code, ErrorCode::NOT_CONTROLLER);
+    let refused = topic_errors(&quorum.answer(waiting));
+    assert_eq!(refused, [ErrorCode::NOT_CONTROLLER]);
+}
