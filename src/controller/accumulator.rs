@@ -46,6 +46,63 @@ struct Staged {
     state: State,
 }
 
+/// The records of one operation, replayed and encoded. They have no effect until they are added.
+pub(super) struct Draft {
+    /// The state after the records so far.
+    state: State,
+    batcher: Batcher,
+    staged: Vec<Staged>,
+    /// Whether all records must be in one batch.
+    atomic: bool,
+}
+
+impl Draft {
+    pub(super) fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Appends a record. After an error, the draft must be dropped.
+    pub(super) fn push(&mut self, record: &MetadataRecord) -> Result<(), ApiError> {
+        if !self.atomic && begins_transaction(record) {
+            self.end_batch();
+        }
+        let (offset, version) = (
+            self.batcher.next_offset(),
+            self.state.record_version(record),
+        );
+        if let Some(full) = self.batcher.push(record, version).map_err(internal_error)? {
+            if self.atomic && full.count() as usize == MAX_RECORDS_PER_USER_OP {
+                return Err(ApiError::excessive());
+            }
+            self.stage(full);
+        }
+        self.state.replay(offset, record).map_err(internal_error)
+    }
+
+    fn end_batch(&mut self) {
+        if let Some(batch) = self.batcher.finish() {
+            self.stage(batch);
+        }
+    }
+
+    fn stage(&mut self, batch: RecordBatch) {
+        let state = self.state.clone();
+        self.staged.push(Staged { batch, state });
+    }
+
+    fn finish(mut self) -> Result<Vec<Staged>, ApiError> {
+        self.end_batch();
+        if self.atomic && self.staged.len() > 1 {
+            let message = format!(
+                "The records of the operation take more than the {MAX_BATCH_BYTES} bytes that \
+                 can take effect together. Split it into smaller ones."
+            );
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
+        }
+        Ok(self.staged)
+    }
+}
+
 impl Accumulator {
     pub(super) fn new(epoch: Epoch, linger_ms: Option<u64>) -> Accumulator {
         Accumulator {
@@ -69,44 +126,19 @@ impl Accumulator {
         staged.unwrap_or(log_end)
     }
 
+    /// Begins an operation whose first record gets the offset `start`, and follows the state `newest`.
+    pub(super) fn draft(&self, now: Now, newest: State, start: Offset, atomic: bool) -> Draft {
+        Draft {
+            state: newest,
+            batcher: Batcher::new(LIMITS, start, self.epoch, now.wall_clock_ms),
+            staged: Vec::new(),
+            atomic,
+        }
+    }
+
     /// Adds the records of one operation. In case of an error, none of them is added.
-    pub(super) fn add(
-        &mut self,
-        now: Now,
-        base: &State,
-        base_offset: Offset,
-        records: impl Iterator<Item = MetadataRecord>,
-        atomic: bool,
-    ) -> Result<(), ApiError> {
-        if atomic && records.size_hint().0 > MAX_RECORDS_PER_USER_OP {
-            return Err(ApiError::excessive());
-        }
-        let mut state = base.clone();
-        let mut batcher = Batcher::new(LIMITS, base_offset, self.epoch, now.wall_clock_ms);
-        let mut staged = Vec::new();
-        let mut stage = |batch: Option<RecordBatch>, state: &State| {
-            if let Some(batch) = batch {
-                let state = state.clone();
-                staged.push(Staged { batch, state });
-            }
-        };
-        for record in records {
-            if !atomic && begins_transaction(&record) {
-                stage(batcher.finish(), &state);
-            }
-            let offset = batcher.next_offset();
-            let full = batcher.push(&record, state.record_version(&record));
-            stage(full.map_err(internal_error)?, &state);
-            state.replay(offset, &record).map_err(internal_error)?;
-        }
-        stage(batcher.finish(), &state);
-        if atomic && staged.len() > 1 {
-            let message = format!(
-                "The records of the operation take more than the {MAX_BATCH_BYTES} bytes that \
-                 can take effect together. Split it into smaller ones."
-            );
-            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
-        }
+    pub(super) fn add(&mut self, now: Now, draft: Draft) -> Result<(), ApiError> {
+        let mut staged = draft.finish()?;
         if self.staged.is_empty() && !staged.is_empty() {
             self.due = Some(now.time.plus_ms(self.linger_ms.unwrap_or(0)));
         }
@@ -210,7 +242,9 @@ mod tests {
     ) -> Result<(), ErrorCode> {
         let base = accumulator.newest().cloned().unwrap_or_default();
         let next = accumulator.next_offset(Offset(5));
-        let added = accumulator.add(Now::default(), &base, next, records.into_iter(), atomic);
+        let mut draft = accumulator.draft(Now::default(), base, next, atomic);
+        let pushed = records.iter().try_for_each(|record| draft.push(record));
+        let added = pushed.and_then(|()| accumulator.add(Now::default(), draft));
         added.map_err(|error| error.code)
     }
 

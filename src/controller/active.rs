@@ -2,7 +2,7 @@
 
 use super::{
     Controller, Effect,
-    accumulator::Accumulator,
+    accumulator::{Accumulator, Draft},
     apis::Write,
     caller::{Caller, ReplyTo},
     decisions::Decisions,
@@ -66,20 +66,29 @@ impl Active {
         self.deferred.is_full() || self.unfinished.as_ref().is_some_and(Unfinished::is_full)
     }
 
-    /// Adds records after the newest state, and returns their end offset. `log_end` is the current end of the log.
-    pub(super) fn add(
-        &mut self,
+    /// Begins an operation after all earlier ones. `log_end` is the current end of the log.
+    pub(super) fn draft(
+        &self,
         now: Now,
         replayed: &Replayed,
         log_end: Offset,
-        records: impl Iterator<Item = MetadataRecord>,
         atomic: bool,
-        decisions: &mut Decisions,
-    ) -> Result<Offset, ApiError> {
+    ) -> Draft {
+        // States share their containers, so a clone costs almost nothing.
         let newest = self.newest(replayed).clone();
         let start = self.accumulator.next_offset(log_end);
-        let records = records.inspect(|record| decisions.look_at(&newest, record));
-        self.accumulator.add(now, &newest, start, records, atomic)?;
+        self.accumulator.draft(now, newest, start, atomic)
+    }
+
+    /// Takes the records of a draft for the log, and returns their end offset.
+    pub(super) fn add(
+        &mut self,
+        now: Now,
+        draft: Draft,
+        log_end: Offset,
+    ) -> Result<Offset, ApiError> {
+        let start = self.accumulator.next_offset(log_end);
+        self.accumulator.add(now, draft)?;
         let end = self.accumulator.next_offset(log_end);
         if end > start {
             self.periodic.appended(now);
@@ -233,7 +242,6 @@ impl Controller {
             let message = wrong_controller(self.leader);
             return Err(ApiError::new(ErrorCode::NOT_CONTROLLER, message));
         };
-        // States share their containers, so a clone costs almost nothing.
         let newest = active.newest(&self.replayed).clone();
         let next_offset = active.accumulator.next_offset(self.raft.end_offset());
         let outcome = operation(
@@ -259,18 +267,17 @@ impl Controller {
             response,
         } = outcome;
         let minimum = sessions::newest_minimum(next_offset, &records);
-        let first_step = transition.as_mut();
-        let first_step = first_step.map(|it| it.step(&self.options.metadata));
-        let records = records.into_iter().chain(first_step.into_iter().flatten());
         let (log_end, mut decisions) = (self.raft.end_offset(), Decisions::default());
-        let end_offset = active.add(
-            now,
-            &self.replayed,
-            log_end,
-            records,
-            atomic,
-            &mut decisions,
-        )?;
+        let mut draft = active.draft(now, &self.replayed, log_end, atomic);
+        let mut write = |record: &MetadataRecord| {
+            decisions.look_at(draft.state(), record);
+            draft.push(record)
+        };
+        records.iter().try_for_each(&mut write)?;
+        if let Some(transition) = &mut transition {
+            transition.step(&self.options.metadata, write)?;
+        }
+        let end_offset = active.add(now, draft, log_end)?;
         if let Some(offset) = minimum {
             active.sessions.on_minimum(offset);
         }

@@ -122,11 +122,11 @@ fn difference(before: &Partition, change: &PartitionChangeRecord) -> String {
         let ids: Vec<String> = ids.iter().map(NodeId::to_string).collect();
         format!("[{}]", ids.join(", "))
     };
-    let isr = change.isr.as_deref().unwrap_or(&before.isr);
+    let isr = change.isr.as_deref().unwrap_or(before.isr);
     let leader = before.leader.unwrap_or(NodeId::NONE);
     format!(
         "isr: {} -> {}, leader: {leader} -> {}, leaderEpoch: {} -> {}",
-        ids(&before.isr),
+        ids(before.isr),
         ids(isr),
         change.leader,
         before.leader_epoch,

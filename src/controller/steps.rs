@@ -84,9 +84,13 @@ impl Controller {
             decisions,
             ..
         } = &mut unfinished;
-        let records = transition.step(&self.options.metadata);
         let log_end = self.raft.end_offset();
-        let written = active.add(now, &self.replayed, log_end, records, false, decisions);
+        let mut draft = active.draft(now, &self.replayed, log_end, false);
+        let drafted = transition.step(&self.options.metadata, |record| {
+            decisions.look_at(draft.state(), record);
+            draft.push(record)
+        });
+        let written = drafted.and_then(|()| active.add(now, draft, log_end));
         if written.is_ok() && !transition.is_finished() {
             active.unfinished = Some(unfinished);
             return self.effects.push_back(Effect::Resume);

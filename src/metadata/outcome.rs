@@ -13,7 +13,10 @@ use super::{
     State,
     access::{Access, mutation_quota::MutationCounts},
     brokers::sessions::Sessions,
-    partitions::{eligibility, transition::Transition},
+    partitions::{
+        eligibility,
+        transition::{PARTITIONS_PER_STEP, Transition},
+    },
 };
 use crate::{
     protocol::{
@@ -84,7 +87,7 @@ impl Default for Options {
             authorizer: None,
             tokens: None,
             mutation_burst_seconds: 11.0,
-            partitions_per_step: MAX_RECORDS_PER_USER_OP - 1,
+            partitions_per_step: PARTITIONS_PER_STEP,
         }
     }
 }

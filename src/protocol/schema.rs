@@ -142,7 +142,7 @@ impl Field {
     }
 
     /// Writes an untagged field. If a tagged field must be sent, its number is added to `tagged`.
-    #[inline]
+    #[inline(always)]
     pub fn write<T: Wire + PartialEq>(
         &self,
         value: &T,

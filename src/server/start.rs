@@ -440,7 +440,7 @@ fn options(
             authorizer: config.authorizer.clone().map(Arc::new),
             tokens: config.tokens.clone(),
             mutation_burst_seconds: config.mutation_burst_seconds,
-            partitions_per_step: metadata::MAX_RECORDS_PER_USER_OP - 1,
+            partitions_per_step: metadata::partitions::transition::PARTITIONS_PER_STEP,
         },
         listeners: registered.collect(),
         periodic: PeriodicOptions {

@@ -158,7 +158,7 @@ fn least_in_sync(cluster: &Cluster, partition: usize, to: &[i32]) -> usize {
     })
 }
 
-fn partitions(cluster: &Cluster) -> Vec<(TopicIdPartition, Partition)> {
+fn partitions(cluster: &Cluster) -> Vec<(TopicIdPartition, Partition<'_>)> {
     Cluster::partitions(cluster.world.state())
 }
 
@@ -202,7 +202,8 @@ fn recover(cluster: &mut Cluster) {
         cluster.play("restart-controller");
         cluster.wait(2);
     }
-    for (key, partition) in partitions(cluster) {
+    let state = cluster.world.state().clone();
+    for (key, partition) in Cluster::partitions(&state) {
         let holders = cluster.world.state().holders(key);
         let Some(holders) = holders else { continue };
         let context = format!("{holders:?}\n{partition:?}\n{}", cluster.script);

@@ -3,6 +3,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use kraftd::metadata::partitions::transition::PARTITIONS_PER_STEP;
+
 use crate::{
     attempt, bugs::PlantedBug, clients::Heartbeats, for_each_seed, nemesis::Fault, plan::Plan,
     world::Outcome,
@@ -394,6 +396,7 @@ fn finds_a_broker_fenced_while_its_heartbeat_waits() {
         let plan = Plan {
             record_us: 300,
             huge_one_in: 2,
+            partitions_per_step: PARTITIONS_PER_STEP,
             ..overloaded(seed)
         };
         plan.with(Fault::Rush, 2_000)

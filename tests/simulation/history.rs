@@ -18,6 +18,8 @@ use kraftd::{
     },
 };
 
+use testing::kept_partition::KeptPartition;
+
 use crate::messages::Messages;
 
 /// A broker process, as its registration record names it.
@@ -31,7 +33,7 @@ pub struct Registered {
 #[derive(Debug)]
 struct Version {
     at: Offset,
-    partition: Partition,
+    partition: KeptPartition,
 }
 
 /// Where everything is in the committed log, and what clients were told about it.
@@ -174,15 +176,16 @@ impl History {
 
     fn on_partition(&mut self, state: &State, at: Offset, id: TopicIdPartition) {
         let partition = &state.topics.partition(id).expect("it was just written");
-        let known = |epoch| Some(&self.versions.get(&(id, epoch))?.partition);
+        let known = |epoch| Some(self.versions.get(&(id, epoch))?.partition.get());
         // A ClearElr record changes only partitions that have eligible replicas.
-        if known(partition.partition_epoch) != Some(partition) {
+        if known(partition.partition_epoch) != Some(*partition) {
             let before = known(partition.partition_epoch - 1);
-            self.messages.on_partition(state, id, before, partition);
+            self.messages
+                .on_partition(state, id, before.as_ref(), partition);
         }
         let version = Version {
             at,
-            partition: partition.clone(),
+            partition: KeptPartition::of(*partition),
         };
         self.versions
             .insert((id, partition.partition_epoch), version);
@@ -313,7 +316,7 @@ impl History {
         };
         let version = self.versions.get(&(id, told.partition_epoch));
         let same = version.is_some_and(|version| {
-            let known = &version.partition;
+            let known = version.partition.get();
             (known.leader, known.leader_epoch) == (told.leader_id.known(), told.leader_epoch)
                 && known.isr[..] == told.isr[..]
         });
@@ -349,7 +352,7 @@ impl History {
                     known.leader.is_none() || directory.is_none_or(|id| id == told.id)
                 };
                 assert!(
-                    versions.any(|(_, version)| lies_there(&version.partition)),
+                    versions.any(|(_, version)| lies_there(&version.partition.get())),
                     "{id:?} on {broker} was told to be in {}, and never was",
                     told.id
                 );
@@ -367,7 +370,7 @@ impl History {
         (leader_epoch, partition_epoch): (Epoch, i32),
     ) {
         let is_newer = |version: &Version| match told.error_code {
-            ErrorCode::FENCED_LEADER_EPOCH => version.partition.leader_epoch > leader_epoch,
+            ErrorCode::FENCED_LEADER_EPOCH => version.partition.get().leader_epoch > leader_epoch,
             _ => true,
         };
         let dropped = [

@@ -14,6 +14,8 @@ use kraftd::{
     },
 };
 
+use testing::kept_partition::KeptPartition;
+
 use crate::{
     coverage::{Coverage, Mark},
     history::History,
@@ -206,7 +208,7 @@ impl Touched {
 
 /// What a record is about to change, as it was before.
 struct Before {
-    partition: Option<(TopicIdPartition, Option<Partition>)>,
+    partition: Option<(TopicIdPartition, Option<KeptPartition>)>,
     broker: Option<(Uuid, BrokerEpoch)>,
     /// The broker whose directories may change, and its directories before that.
     directories: Option<(NodeId, Vec<Uuid>)>,
@@ -235,7 +237,7 @@ impl Before {
         };
         let directories = |id| Some((id, state.brokers.get(id)?.directories.clone()));
         Before {
-            partition: id.map(|id| (id, state.topics.partition(id))),
+            partition: id.map(|id| (id, state.topics.partition(id).map(KeptPartition::of))),
             broker: broker.map(|broker| (broker.incarnation_id, broker.epoch)),
             directories: disks_of.and_then(directories),
             next_producer_id: state.producer_ids.next(),
@@ -245,7 +247,7 @@ impl Before {
     /// Checks that the record has only changed what it may change.
     fn check(self, record: &MetadataRecord, after: &State) {
         if let Some((id, old)) = self.partition {
-            check_partition(id, old, after);
+            check_partition(id, old.as_ref().map(KeptPartition::get), after);
         }
         if let Some((id, directories)) = self.directories {
             check_lost_directories(id, &directories, after);

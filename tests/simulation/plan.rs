@@ -3,7 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use kraftd::{controller::PeriodicOptions, protocol::features::MetadataVersion};
+use kraftd::{
+    controller::PeriodicOptions, metadata::partitions::transition::PARTITIONS_PER_STEP,
+    protocol::features::MetadataVersion,
+};
 use rand::{Rng, SeedableRng, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
@@ -92,6 +95,7 @@ impl Plan {
     pub fn of_seed(seed: u64) -> Plan {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let election_timeout_ms = rng.random_range(100..=1000);
+        let has_tiny_steps = seed % 4 == 3;
         let mut faults = BTreeMap::new();
         for (fault, every_ms) in Fault::ALL {
             let every_ms = rng.random_range(every_ms.clone());
@@ -130,7 +134,8 @@ impl Plan {
             more_observers: [0, 0, 0, 10][rng.random_range(0..4)],
             heartbeats: Heartbeats::AtLeastEverySecond,
             calm_brokers: false,
-            huge_one_in: 30,
+            // In tiny steps, a huge topic would keep the controller busy for most of the run.
+            huge_one_in: if has_tiny_steps { u32::MAX } else { 30 },
             lose_one_in,
             repeat_one_in,
             delay_one_in,
@@ -149,7 +154,11 @@ impl Plan {
                 ..Default::default()
             },
             append_linger_ms: [None, None, Some(5), Some(50)][rng.random_range(0..4)],
-            partitions_per_step: [10_000, 10_000, 10_000, 5][seed as usize % 4],
+            partitions_per_step: if has_tiny_steps {
+                5
+            } else {
+                PARTITIONS_PER_STEP
+            },
             metadata_version: match rng.random_bool(0.6) {
                 true => MetadataVersion::LATEST_PRODUCTION,
                 false => any_metadata_version(&mut rng),

@@ -34,7 +34,7 @@ pub fn propose_isr(
     let other = *other.choose(rng)?;
     // The broker may not have read the last change yet.
     let is_late = rng.random_ratio(1, 20);
-    let mut isr = partition.isr.clone();
+    let mut isr = partition.isr.to_vec();
     match isr.contains(&other) {
         true => isr.retain(|member| *member != other),
         false => isr.push(other),

@@ -1,6 +1,8 @@
 //! A quorum with very many partitions gets more requests than it can handle. No live broker may be fenced, and every
 //! request must be answered.
 
+use kraftd::metadata::partitions::transition::PARTITIONS_PER_STEP;
+
 use crate::{
     clients::Heartbeats, coverage::Mark, for_each_seed, nemesis::Fault, plan::Plan, seeds,
     world::World,
@@ -28,6 +30,7 @@ fn run(seed: u64) -> usize {
         calm_brokers: true,
         heartbeats: Heartbeats::All,
         huge_one_in: 2,
+        partitions_per_step: PARTITIONS_PER_STEP,
         lose_one_in: None,
         crash_one_in: None,
         ..Plan::with_controllers(seed)

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::{
+    controller::Controller,
     protocol::{
         BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
     },
@@ -180,10 +181,12 @@ impl World {
         self.watch_candidate(id);
         let (time, session_ms) = (self.now, self.plan.session_timeout_ms);
         let node = self.node(id);
+        let controller = node.core.as_ref().and_then(Core::controller);
+        let is_between_steps = controller.is_some_and(Controller::is_between_steps);
         let (now, watch) = (node.now(time).time, &mut node.watch);
         // The controller may attribute a pause of this length to its own process, and then gives every broker a new
-        // session.
-        if now.ms_since(watch.last_input) * 8 > session_ms * 3 {
+        // session. Between the steps of a large operation, writes and periodic tasks wait as they do in a pause.
+        if now.ms_since(watch.last_input) * 8 > session_ms * 3 || is_between_steps {
             watch.awake_since = now;
         }
         watch.last_input = now;

@@ -76,36 +76,38 @@ fn alter(
     let mut change = leadership::change(state, cx, key, partition);
     change.isr = isr.iter().map(|(id, _)| *id).collect();
     change.leader_recovery_state = recovery;
-    let mut current = Partition::clone(partition);
-    if let Some(record) = change.build() {
-        let leader = record.leader;
-        let is_removed = leader != broker_id && leader != NO_LEADER_CHANGE;
-        if (is_removed || has_eligible(partition, &record)) && !cx.sessions.knows_minimum(broker_id)
-        {
-            // The leader uses the new ISR when it gets the response, and may not know a new, larger min.insync.replicas
-            // yet. It could acknowledge messages that the replicas outside lack. It will propose the ISR again. One that
-            // is removed returns to its former ISR while it reads the change of the minimum, and could do the same.
-            return Err(ErrorCode::OPERATION_NOT_ATTEMPTED);
-        }
-        current = partition
-            .merge(&record)
-            .map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
-        records.push(record.into());
-        // The change completed a reassignment that removed the sender. Until it reads that, it waits for every replica that
-        // has reached the end of its log lately (`maybeIncrementLeaderHW`). docs/DIFFERENCES.md names the case that remains.
-        if is_removed {
-            return Err(ErrorCode::NEW_LEADER_ELECTED);
-        }
+    let Some(record) = change.build() else {
+        return Ok(describe(key, partition));
+    };
+    let leader = record.leader;
+    let is_removed = leader != broker_id && leader != NO_LEADER_CHANGE;
+    if (is_removed || has_eligible(partition, &record)) && !cx.sessions.knows_minimum(broker_id) {
+        // The leader uses the new ISR when it gets the response, and may not know a new, larger min.insync.replicas
+        // yet. It could acknowledge messages that the replicas outside lack. It will propose the ISR again. One that
+        // is removed returns to its former ISR while it reads the change of the minimum, and could do the same.
+        return Err(ErrorCode::OPERATION_NOT_ATTEMPTED);
     }
-    Ok(ResponsePartitionData {
-        partition_index: asked.partition_index,
-        leader_id: current.leader.unwrap_or(NodeId::NONE),
-        leader_epoch: current.leader_epoch,
-        isr: current.isr.to_vec(),
-        leader_recovery_state: current.leader_recovery_state.code(),
-        partition_epoch: current.partition_epoch,
+    let changed = partition.merge(&record);
+    let changed = describe(key, &changed.map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?);
+    records.push(record.into());
+    // The change completed a reassignment that removed the sender. Until it reads that, it waits for every replica that
+    // has reached the end of its log lately (`maybeIncrementLeaderHW`). docs/DIFFERENCES.md names the case that remains.
+    match is_removed {
+        true => Err(ErrorCode::NEW_LEADER_ELECTED),
+        false => Ok(changed),
+    }
+}
+
+fn describe(key: TopicIdPartition, partition: &Partition) -> ResponsePartitionData {
+    ResponsePartitionData {
+        partition_index: key.partition_id,
+        leader_id: partition.leader.unwrap_or(NodeId::NONE),
+        leader_epoch: partition.leader_epoch,
+        isr: partition.isr.to_vec(),
+        leader_recovery_state: partition.leader_recovery_state.code(),
+        partition_epoch: partition.partition_epoch,
         ..Default::default()
-    })
+    }
 }
 
 /// Returns the proposed members and their broker epochs, which requests have from version 3 on (KIP-903).
@@ -205,5 +207,5 @@ fn renew_directories(
 /// Whether a partition has eligible replicas after a change.
 fn has_eligible(partition: &Partition, record: &PartitionChangeRecord) -> bool {
     let changed = record.eligible_leader_replicas.as_deref();
-    !changed.unwrap_or(&partition.elr).is_empty()
+    !changed.unwrap_or(partition.elr).is_empty()
 }

@@ -3,17 +3,25 @@
 
 use std::fmt::Display;
 
-use super::{LOST, leadership::TopicRules, partition_change::Election};
+use super::{
+    LOST, Partition,
+    leadership::{Rules, TopicRules},
+    partition_change::Election,
+    usual,
+};
 use crate::{
     metadata::{Options, State, topics::TopicIdPartition},
     protocol::{
         BrokerEpoch, NodeId, Uuid,
-        records::{BrokerRegistrationChangeRecord, MetadataRecord, UnregisterBrokerRecord},
+        records::{
+            BrokerRegistrationChangeRecord, MetadataRecord, PartitionChangeRecord,
+            UnregisterBrokerRecord,
+        },
     },
 };
 
 /// How a broker's event affects its replicas.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct Movement {
     /// A broker that leaves all ISRs and gives up its leaderships.
     leaving: Option<NodeId>,
@@ -167,44 +175,61 @@ impl<'a> BrokerEvent<'a> {
         movement: Movement,
         partitions: impl Iterator<Item = TopicIdPartition>,
     ) -> Vec<MetadataRecord> {
-        let records = Vec::from_iter(self.changes(movement, partitions));
+        let mut rules = TopicRules::new(self.state, self.options);
+        let change = |(key, partition): (TopicIdPartition, Partition)| {
+            self.change(rules.of(key.topic_id), movement, key, &partition)
+        };
+        let records = Vec::from_iter(self.state.topics.each(partitions).filter_map(change));
         log_changes(context, records.len());
         records
     }
 
-    /// Returns the leader and ISR changes for `partitions`.
-    pub(super) fn changes(
+    /// Returns the record for one partition, or `None` if it stays as it is.
+    #[inline]
+    pub(super) fn change(
         self,
+        rules: Rules,
         movement: Movement,
-        partitions: impl Iterator<Item = TopicIdPartition>,
-    ) -> impl Iterator<Item = MetadataRecord> {
+        key: TopicIdPartition,
+        partition: &Partition,
+    ) -> Option<MetadataRecord> {
+        if movement == Movement::leaving(self.id)
+            && let Some(leader) = usual::next_leader(self.state, rules.min_isr, partition, self.id)
+        {
+            return Some(usual::record(self.state, key, partition, self.id, leader).into());
+        }
+        self.any_change(rules, movement, key, partition)
+            .map(MetadataRecord::from)
+    }
+
+    /// As [`BrokerEvent::change`], without the shortcut for the usual case.
+    pub(super) fn any_change(
+        self,
+        rules: Rules,
+        movement: Movement,
+        key: TopicIdPartition,
+        partition: &Partition,
+    ) -> Option<PartitionChangeRecord> {
         let state = self.state;
         let gone = move |id: NodeId| movement.leaving == Some(id) || movement.unclean == Some(id);
         let joins = move |id: NodeId| movement.joining == Some(id);
         let active = move |id: NodeId| !gone(id) && (joins(id) || state.brokers.is_active(id));
-        let mut rules = TopicRules::new(state, self.options);
-        state
-            .topics
-            .each(partitions)
-            .filter_map(move |(key, partition)| {
-                let rules = rules.of(key.topic_id);
-                let mut change = rules.change(state, key, &partition, active);
-                change.incomplete_replica = movement.unclean;
-                if let Some(id) = movement.without_directory
-                    && partition.is_directory_unreported(id)
-                {
-                    change.new_directories.push((id, LOST));
-                }
-                // An empty replica of this broker may lead now. A report from before had no effect.
-                if let Some(id) = movement.joining
-                    && change.election == Election::Unclean
-                    && state.are_all_directories_missing(key)
-                {
-                    change.ask_again_for_directory(id);
-                }
-                change.isr.retain(|id| !gone(*id));
-                change.build().map(MetadataRecord::from)
-            })
+        let mut change = rules.change(state, key, partition, active);
+        change.incomplete_replica = movement.unclean;
+        if let Some(id) = movement.without_directory
+            && partition.is_directory_unreported(id)
+        {
+            change.new_directories.push((id, LOST));
+        }
+        // An empty replica of this broker may lead now. A report from before had no effect.
+        if let Some(id) = movement.joining
+            && change.election == Election::Unclean
+            && state.are_all_directories_missing(key)
+        {
+            change.ask_again_for_directory(id);
+        }
+        change.isr.retain(|id| !gone(*id));
+        change.build()
     }
 
     /// Returns a change to the broker's registration, if it is registered.

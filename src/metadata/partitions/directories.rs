@@ -98,8 +98,8 @@ pub fn assign_replicas_to_dirs(
 /// their old replicas only when they start.
 pub(crate) fn ask_for_unreported(state: &State, id: NodeId, records: &mut Vec<MetadataRecord>) {
     for (key, partition) in state.topics.each(state.topics.unreported_by(id)) {
-        let replicas = partition.replicas.iter().zip(&partition.directories);
-        let directories = replicas.map(|(replica, directory)| match *directory {
+        let replicas = partition.replicas.iter().zip(partition.directories());
+        let directories = replicas.map(|(replica, directory)| match directory {
             MIGRATING if *replica == id => ASKED,
             other => other,
         });

@@ -112,11 +112,11 @@ fn result(partition_id: i32, error: Option<ApiError>) -> PartitionResult {
 }
 
 /// Finds a partition by its name (`ReplicationControlManager.electLeader`).
-fn find(
-    state: &State,
+fn find<'a>(
+    state: &'a State,
     topic: &str,
     partition_id: i32,
-) -> Result<(TopicIdPartition, Partition), ApiError> {
+) -> Result<(TopicIdPartition, Partition<'a>), ApiError> {
     let unknown = |what: String| {
         let message = format!("No such {what}");
         ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message)

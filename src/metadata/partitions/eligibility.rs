@@ -89,8 +89,8 @@ fn restore(key: TopicIdPartition, partition: &Partition) -> Option<MetadataRecor
     let record = PartitionChangeRecord {
         topic_id: key.topic_id,
         partition_id: key.partition_id,
-        eligible_leader_replicas: list(&partition.elr),
-        last_known_elr: list(&partition.last_known_elr),
+        eligible_leader_replicas: list(partition.elr),
+        last_known_elr: list(partition.last_known_elr),
         ..Default::default()
     };
     let has_any = record.eligible_leader_replicas.is_some() || record.last_known_elr.is_some();

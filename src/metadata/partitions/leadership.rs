@@ -12,8 +12,8 @@ use crate::{
 /// The settings of a topic that affect changes to its partitions.
 #[derive(Clone, Copy)]
 pub(super) struct Rules {
-    min_isr: usize,
-    election: Election,
+    pub min_isr: usize,
+    pub election: Election,
 }
 
 impl Rules {

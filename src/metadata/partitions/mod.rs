@@ -10,9 +10,11 @@ pub mod offline;
 pub mod partition_change;
 pub mod reassignments;
 pub mod transition;
+mod usual;
 
-use smallvec::{SmallVec, smallvec};
-use thin_vec::ThinVec;
+use std::iter;
+
+use smallvec::SmallVec;
 
 use crate::protocol::{
     Epoch, NodeId, Uuid,
@@ -64,59 +66,38 @@ impl LeaderRecoveryState {
     }
 }
 
-/// A list of brokers that is rarely empty. Up to four are stored inline.
+/// A list of brokers. Up to four are stored inline.
 pub type Replicas = SmallVec<[NodeId; 4]>;
 
-/// A list of brokers that is empty in most partitions. It is stored as a single pointer.
-pub type FewReplicas = ThinVec<NodeId>;
-
-/// A partition as of the newest record. Topics store their partitions more compactly, and return copies in this form.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Partition {
+/// A partition as of the newest record. Its lists are borrowed from its topic, or from a record.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Partition<'a> {
     /// The preferred leader comes first.
-    pub replicas: Replicas,
-    /// The directory of each replica on its broker, in the order of `replicas`.
-    pub directories: SmallVec<[Uuid; 3]>,
-    pub isr: Replicas,
-    pub removing_replicas: FewReplicas,
-    pub adding_replicas: FewReplicas,
+    pub replicas: &'a [NodeId],
+    /// See [`Partition::directories`]. Empty if all are [`MIGRATING`].
+    pub(super) directories: &'a [Uuid],
+    pub isr: &'a [NodeId],
+    pub removing_replicas: &'a [NodeId],
+    pub adding_replicas: &'a [NodeId],
     /// Replicas outside the ISR that still have all acknowledged messages (KIP-966).
-    pub elr: FewReplicas,
-    pub last_known_elr: FewReplicas,
+    pub elr: &'a [NodeId],
+    pub last_known_elr: &'a [NodeId],
     pub leader: Option<NodeId>,
     pub leader_recovery_state: LeaderRecoveryState,
     pub leader_epoch: Epoch,
     pub partition_epoch: i32,
 }
 
-impl Partition {
-    /// Returns a newly created partition, whose leader is the first member of the ISR.
-    pub fn new(replicas: Vec<NodeId>, directories: Vec<Uuid>, isr: Vec<NodeId>) -> Partition {
-        let leader = isr.first().copied();
-        let leader_epoch = Epoch(0);
-        Partition {
-            replicas: replicas.into(),
-            directories: directories.into(),
-            isr: isr.into(),
-            leader,
-            leader_epoch,
-            ..Default::default()
-        }
-    }
-
-    pub(super) fn of_record(record: &PartitionRecord) -> Result<Partition, String> {
-        let directories = match record.directories.is_empty() {
-            true => smallvec![MIGRATING; record.replicas.len()],
-            false => SmallVec::from_slice(&record.directories),
-        };
+impl<'a> Partition<'a> {
+    pub fn of_record(record: &'a PartitionRecord) -> Result<Partition<'a>, String> {
         let partition = Partition {
-            replicas: SmallVec::from_slice(&record.replicas),
-            directories,
-            isr: SmallVec::from_slice(&record.isr),
-            removing_replicas: few(&record.removing_replicas),
-            adding_replicas: few(&record.adding_replicas),
-            elr: few(or(&record.eligible_leader_replicas, &[])),
-            last_known_elr: few(or(&record.last_known_elr, &[])),
+            replicas: &record.replicas,
+            directories: unless_migrating(&record.directories),
+            isr: &record.isr,
+            removing_replicas: &record.removing_replicas,
+            adding_replicas: &record.adding_replicas,
+            elr: or(&record.eligible_leader_replicas, &[]),
+            last_known_elr: or(&record.last_known_elr, &[]),
             leader: record.leader.known(),
             leader_recovery_state: recovery_state(record.leader_recovery_state)?,
             leader_epoch: record.leader_epoch,
@@ -133,9 +114,8 @@ impl Partition {
         partition_id: i32,
         version: MetadataVersion,
     ) -> PartitionRecord {
-        let some = |ids: &FewReplicas| {
-            (version.is_elr_supported() && !ids.is_empty()).then(|| ids.to_vec())
-        };
+        let some =
+            |ids: &[NodeId]| (version.is_elr_supported() && !ids.is_empty()).then(|| ids.to_vec());
         PartitionRecord {
             partition_id,
             topic_id,
@@ -148,32 +128,28 @@ impl Partition {
             leader_epoch: self.leader_epoch,
             partition_epoch: self.partition_epoch,
             directories: match version.is_directory_assignment_supported() {
-                true => self.directories.to_vec(),
+                true => self.directories().collect(),
                 false => Vec::new(),
             },
-            eligible_leader_replicas: some(&self.elr),
-            last_known_elr: some(&self.last_known_elr),
+            eligible_leader_replicas: some(self.elr),
+            last_known_elr: some(self.last_known_elr),
             ..Default::default()
         }
     }
 
     /// Returns this partition after a change (`PartitionRegistration.merge`).
-    pub fn merge(&self, change: &PartitionChangeRecord) -> Result<Partition, String> {
+    pub fn merge(&self, change: &'a PartitionChangeRecord) -> Result<Partition<'a>, String> {
+        let directories = change.directories.as_deref();
         let mut next = Partition {
-            replicas: SmallVec::from_slice(or(&change.replicas, &self.replicas)),
-            directories: SmallVec::from_slice(or(&change.directories, &self.directories)),
-            isr: SmallVec::from_slice(or(&change.isr, &self.isr)),
-            removing_replicas: few(or(&change.removing_replicas, &self.removing_replicas)),
-            adding_replicas: few(or(&change.adding_replicas, &self.adding_replicas)),
-            elr: few(or(&change.eligible_leader_replicas, &self.elr)),
-            last_known_elr: few(or(&change.last_known_elr, &self.last_known_elr)),
+            replicas: or(&change.replicas, self.replicas),
+            directories: directories.map_or(self.directories, unless_migrating),
+            isr: or(&change.isr, self.isr),
+            removing_replicas: or(&change.removing_replicas, self.removing_replicas),
+            adding_replicas: or(&change.adding_replicas, self.adding_replicas),
+            elr: or(&change.eligible_leader_replicas, self.elr),
+            last_known_elr: or(&change.last_known_elr, self.last_known_elr),
             ..*self
         };
-        // The list of directories is missing from the record if it stays the same, even if the replicas change. Before
-        // metadata.version 3.7 it is always missing.
-        if next.directories.iter().all(|id| *id == MIGRATING) {
-            next.directories.resize(next.replicas.len(), MIGRATING);
-        }
         if change.leader != NO_LEADER_CHANGE {
             next.leader = change.leader.known();
             next.leader_epoch = Epoch(self.leader_epoch.0 + 1);
@@ -189,12 +165,15 @@ impl Partition {
     /// Checks conditions that the rest of the code relies on.
     fn check(&self) -> Result<(), String> {
         let (replicas, directories) = (self.replicas.len(), self.directories.len());
-        if replicas != directories {
+        if replicas == 0 {
+            return Err("a partition without replicas".to_owned());
+        }
+        if directories != 0 && directories != replicas {
             return Err(format!(
                 "{replicas} replicas with {directories} directories"
             ));
         }
-        for members in [&self.replicas[..], &self.isr, &self.elr] {
+        for members in [self.replicas, self.isr, self.elr] {
             let repeats = |(index, id): (usize, &NodeId)| members[..index].contains(id);
             if members.iter().enumerate().any(repeats) {
                 return Err(format!("a broker twice in {members:?}"));
@@ -203,26 +182,26 @@ impl Partition {
         Ok(())
     }
 
+    /// Returns the directory of each replica on its broker, in the order of the replicas.
+    pub fn directories(&self) -> impl Iterator<Item = Uuid> + use<'a> {
+        let listed = self.directories.iter().copied();
+        listed
+            .chain(iter::repeat(MIGRATING))
+            .take(self.replicas.len())
+    }
+
     /// Returns the directory of a broker's replica, or `None` if the broker has no replica.
     pub fn directory(&self, broker: NodeId) -> Option<Uuid> {
         let index = self
             .replicas
             .iter()
             .position(|replica| *replica == broker)?;
-        self.directories.get(index).copied()
+        Some(self.directories.get(index).copied().unwrap_or(MIGRATING))
     }
 
     /// Whether the broker has a replica, but has not reported its directory.
     pub fn is_directory_unreported(&self, broker: NodeId) -> bool {
         self.directory(broker).is_some_and(is_unreported)
-    }
-
-    /// Whether both partitions have the same replicas in the same directories, and the same reassignment.
-    pub fn is_assigned_as(&self, other: &Partition) -> bool {
-        self.replicas == other.replicas
-            && self.directories == other.directories
-            && self.removing_replicas == other.removing_replicas
-            && self.adding_replicas == other.adding_replicas
     }
 
     pub fn has_preferred_leader(&self) -> bool {
@@ -235,18 +214,18 @@ impl Partition {
 
     /// Returns the intended number of replicas. During a reassignment the partition temporarily has more (KIP-860).
     pub fn replication_factor(&self) -> usize {
-        let leaving = &self.removing_replicas;
+        let leaving = self.removing_replicas;
         let stay = self.replicas.iter().filter(|id| !leaving.contains(id));
         stay.count()
     }
 }
 
-/// Copies a list that is usually empty.
-#[inline]
-pub(super) fn few(ids: &[NodeId]) -> FewReplicas {
-    match ids.is_empty() {
-        true => FewReplicas::new(),
-        false => ids.into(),
+/// Returns no directories if all are [`MIGRATING`]. Such a list fits any number of replicas, so records need not repeat it
+/// when the replicas change. Before metadata.version 3.7, records have no directories.
+pub(super) fn unless_migrating(directories: &[Uuid]) -> &[Uuid] {
+    match directories.iter().all(|id| *id == MIGRATING) {
+        true => &[],
+        false => directories,
     }
 }
 

@@ -53,7 +53,7 @@ impl State {
             return None;
         }
         let is_missing = |id: &NodeId| self.missing_directory(partition, *id).is_some();
-        let mut complete = [&partition.isr[..], &partition.elr].concat();
+        let mut complete = [partition.isr, partition.elr].concat();
         if complete.iter().all(is_missing) {
             let last_known = partition.last_known_elr.iter();
             complete.extend(last_known.filter(|id| !partition.elr.contains(id)));

@@ -32,8 +32,8 @@
 use smallvec::SmallVec;
 
 use super::{
-    ASKED, FewReplicas, LOST, LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition,
-    Replicas, UNASSIGNED,
+    ASKED, LOST, LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition, Replicas,
+    UNASSIGNED,
 };
 use crate::{
     metadata::{State, topics::TopicIdPartition},
@@ -56,7 +56,7 @@ pub enum Election {
 pub struct PartitionChange<'a> {
     state: &'a State,
     key: TopicIdPartition,
-    partition: &'a Partition,
+    partition: &'a Partition<'a>,
     /// Whether a broker can lead: it is active, and the directory of its replica is online.
     is_acceptable_leader: Box<dyn Fn(NodeId) -> bool + 'a>,
     /// `min.insync.replicas` of the topic.
@@ -64,14 +64,14 @@ pub struct PartitionChange<'a> {
     pub election: Election,
     pub isr: Replicas,
     pub replicas: Replicas,
-    pub removing_replicas: FewReplicas,
-    pub adding_replicas: FewReplicas,
+    pub removing_replicas: Replicas,
+    pub adding_replicas: Replicas,
     pub leader_recovery_state: LeaderRecoveryState,
     /// A replica that may lack acknowledged messages, because its broker was killed or has recreated it.
     pub incomplete_replica: Option<NodeId>,
     /// The replicas that move to another directory, and that directory.
     pub new_directories: Vec<(NodeId, Uuid)>,
-    elr: FewReplicas,
+    elr: Replicas,
     /// Whether the record lists the directories even if they stay the same, which makes brokers report them.
     asks_for_directories: bool,
 }
@@ -80,15 +80,15 @@ impl<'a> PartitionChange<'a> {
     pub fn new(
         state: &'a State,
         key: TopicIdPartition,
-        partition: &'a Partition,
+        partition: &'a Partition<'a>,
         min_isr: usize,
         is_acceptable_leader: impl Fn(NodeId) -> bool + 'a,
     ) -> PartitionChange<'a> {
         // While the feature is off, the ELR is not updated as the leader acknowledges messages (rule 1).
         let still_eligible = state.features.is_elr_enabled() || partition.leader.is_none();
         let elr = match still_eligible {
-            true => partition.elr.clone(),
-            false => FewReplicas::new(),
+            true => SmallVec::from_slice(partition.elr),
+            false => Replicas::new(),
         };
         PartitionChange {
             state,
@@ -97,10 +97,10 @@ impl<'a> PartitionChange<'a> {
             is_acceptable_leader: Box::new(is_acceptable_leader),
             min_isr,
             election: Election::Online,
-            isr: SmallVec::from_slice(&partition.isr),
-            replicas: SmallVec::from_slice(&partition.replicas),
-            removing_replicas: partition.removing_replicas.clone(),
-            adding_replicas: partition.adding_replicas.clone(),
+            isr: SmallVec::from_slice(partition.isr),
+            replicas: SmallVec::from_slice(partition.replicas),
+            removing_replicas: SmallVec::from_slice(partition.removing_replicas),
+            adding_replicas: SmallVec::from_slice(partition.adding_replicas),
             leader_recovery_state: partition.leader_recovery_state,
             incomplete_replica: None,
             new_directories: Vec::new(),
@@ -141,8 +141,7 @@ impl<'a> PartitionChange<'a> {
         }
         let replicas = &self.replicas;
         self.elr.retain(|id| replicas.contains(id));
-        if record.leader == NO_LEADER_CHANGE && !includes(&self.replicas, &self.partition.replicas)
-        {
+        if record.leader == NO_LEADER_CHANGE && !includes(&self.replicas, self.partition.replicas) {
             // A removed replica must stop serving, and learns that from a new leader epoch.
             record.leader = self.leader_as_it_is();
         }
@@ -150,7 +149,7 @@ impl<'a> PartitionChange<'a> {
             self.elr.clear();
         }
         self.ask_for_missing_replicas(&record);
-        if self.elr != self.partition.elr {
+        if self.elr[..] != *self.partition.elr {
             record.eligible_leader_replicas = Some(self.elr.to_vec());
         }
         self.set_isr(&mut record);
@@ -200,14 +199,16 @@ impl<'a> PartitionChange<'a> {
     /// Finds the complete replicas outside the ISR (KIP-966). The election that follows may still move one of them
     /// into the ISR.
     fn find_eligible(&mut self) {
-        if self.is_elr_enabled() {
-            self.elr.extend_from_slice(&self.partition.isr);
+        let (isr, replicas, incomplete) = (&self.isr, &self.replicas, self.incomplete_replica);
+        let is_eligible =
+            |id: &NodeId| replicas.contains(id) && !isr.contains(id) && incomplete != Some(*id);
+        self.elr.retain(|id| is_eligible(id));
+        if self.state.features.is_elr_enabled() {
+            let former = self.partition.isr.iter().copied();
+            former.filter(is_eligible).for_each(|id| self.elr.push(id));
             self.elr.sort_unstable();
             self.elr.dedup();
         }
-        let (isr, replicas, incomplete) = (&self.isr, &self.replicas, self.incomplete_replica);
-        self.elr
-            .retain(|id| replicas.contains(id) && !isr.contains(id) && incomplete != Some(*id));
     }
 
     fn elect(&mut self, record: &mut PartitionChangeRecord) {
@@ -297,7 +298,7 @@ impl<'a> PartitionChange<'a> {
         if self.partition.leader.is_some() || leader.is_none() {
             return;
         }
-        for id in &self.partition.replicas {
+        for id in self.partition.replicas {
             if self.is_missing(*id) {
                 self.asks_for_directories = true;
                 if leader == Some(*id) {
@@ -318,7 +319,7 @@ impl<'a> PartitionChange<'a> {
     /// Sets the new ISR. Without ELR, the last member stays in the ISR, so that only it can lead again.
     fn set_isr(&self, record: &mut PartitionChangeRecord) {
         let may_be_empty = !self.isr.is_empty() || self.is_elr_enabled();
-        if record.isr.is_none() && may_be_empty && self.isr != self.partition.isr {
+        if record.isr.is_none() && may_be_empty && self.isr[..] != *self.partition.isr {
             record.isr = Some(self.isr.to_vec());
         }
         let version = self.state.metadata_version();
@@ -326,7 +327,7 @@ impl<'a> PartitionChange<'a> {
         let shrinks = record
             .isr
             .as_ref()
-            .is_some_and(|isr| !includes(isr, &self.partition.isr));
+            .is_some_and(|isr| !includes(isr, self.partition.isr));
         if bump && shrinks && record.leader == NO_LEADER_CHANGE {
             record.leader = self.leader_as_it_is();
         }
@@ -335,7 +336,7 @@ impl<'a> PartitionChange<'a> {
     /// Records the newest leader while the partition has none (rule 5). Without the ELR feature this is not needed,
     /// since the last member of the ISR stays there.
     fn set_last_known_leader(&self, record: &mut PartitionChangeRecord) {
-        let known = &self.partition.last_known_elr;
+        let known = self.partition.last_known_elr;
         let isr_is_empty = record.isr.as_ref().is_some_and(Vec::is_empty);
         let newest = match leader_after(self.partition, record) {
             Some(_) => None,
@@ -353,14 +354,15 @@ impl<'a> PartitionChange<'a> {
                 .copied()
                 .min_by_key(|id| self.is_missing(*id)),
         });
-        if newest.as_slice() != &known[..] {
+        if newest.as_slice() != known {
             record.last_known_elr = Some(newest.into_iter().collect());
         }
     }
 
     fn set_assignment(&self, record: &mut PartitionChangeRecord) {
         let version = self.state.metadata_version();
-        if version.is_some_and(|version| version.is_directory_assignment_supported()) {
+        let has_directories = version.is_some_and(|it| it.is_directory_assignment_supported());
+        if has_directories && self.may_change_directories(record) {
             let mut directories: SmallVec<[Uuid; 4]> = self
                 .replicas
                 .iter()
@@ -369,17 +371,25 @@ impl<'a> PartitionChange<'a> {
             let asks = self.ask_for_unreported(record, &mut directories);
             if asks
                 || self.asks_for_directories
-                || directories[..] != self.partition.directories[..]
+                || !self.partition.directories().eq(directories.iter().copied())
             {
                 record.directories = Some(directories.into_vec());
             }
         }
         let changed =
             |target: &[NodeId], current: &[NodeId]| (target != current).then(|| target.to_vec());
-        record.replicas = changed(&self.replicas, &self.partition.replicas);
+        record.replicas = changed(&self.replicas, self.partition.replicas);
         record.removing_replicas =
-            changed(&self.removing_replicas, &self.partition.removing_replicas);
-        record.adding_replicas = changed(&self.adding_replicas, &self.partition.adding_replicas);
+            changed(&self.removing_replicas, self.partition.removing_replicas);
+        record.adding_replicas = changed(&self.adding_replicas, self.partition.adding_replicas);
+    }
+
+    fn may_change_directories(&self, record: &PartitionChangeRecord) -> bool {
+        let isr = record.isr.as_deref().unwrap_or_default();
+        self.asks_for_directories
+            || !self.new_directories.is_empty()
+            || self.replicas[..] != *self.partition.replicas
+            || !includes(self.partition.isr, isr)
     }
 
     /// Makes brokers report where their replicas are that join the ISR, and returns whether there are any to ask. Java's

@@ -126,11 +126,7 @@ fn begin(
 ) -> Option<PartitionChangeRecord> {
     let was_adding = |id: &NodeId| partition.adding_replicas.contains(id);
     let has_messages = |id: &NodeId| {
-        let complete = [
-            &partition.isr[..],
-            &partition.elr,
-            &partition.last_known_elr,
-        ];
+        let complete = [partition.isr, partition.elr, partition.last_known_elr];
         complete.iter().any(|ids| ids.contains(id))
     };
     let is_new = |id: &&NodeId| was_adding(id) || !partition.replicas.contains(id);
@@ -176,13 +172,13 @@ fn cancel(
             .copied()
             .collect()
     };
-    let replicas = without_added(&partition.replicas);
+    let replicas = without_added(partition.replicas);
     let is_there = |id: &NodeId| {
         state.brokers.contains(*id) && state.missing_directory(partition, *id).is_none()
     };
     let can_lead = |id: &&NodeId| is_there(id) && state.brokers.is_active(**id);
     // Without the ELR feature, the last member stays in the ISR even if its disk is gone.
-    let mut isr = without_added(&partition.isr);
+    let mut isr = without_added(partition.isr);
     isr.retain(|id| partition.adding_replicas.is_empty() || is_there(id));
     let unclean = state.unclean_leader_election_enabled(cx.options, topic);
     // Without a leader, the complete replicas are in the ELR, not in the ISR. Kafka looks only in the ISR, and

@@ -1,15 +1,21 @@
 //! A broker is fenced, is unfenced, or begins to shut down. This may change a third of all partitions, so the records are
 //! made in steps, and one at a time while the controller writes them.
 
-use super::broker_events::{BrokerEvent, Movement, log_changes};
+use super::{
+    broker_events::{BrokerEvent, Movement, log_changes},
+    leadership::TopicRules,
+};
 use crate::{
     metadata::{
-        Options, State,
+        MAX_RECORDS_PER_USER_OP, Options, State,
         brokers::sessions::Sessions,
         topics::{Mark, TopicIdPartition},
     },
     protocol::{NodeId, Offset, records::MetadataRecord},
 };
+
+/// The usual size of a step. Together with the change of the registration, its records fit into one batch.
+pub const PARTITIONS_PER_STEP: usize = MAX_RECORDS_PER_USER_OP - 1;
 
 /// Values of `fenced` in a BrokerRegistrationChange record.
 const FENCE: i8 = 1;
@@ -58,10 +64,14 @@ impl Transition {
         }
     }
 
-    /// Returns the records for the next [`Options::partitions_per_step`] partitions. A broker leads only while its
+    /// Calls `write` with each record for the next [`Options::partitions_per_step`] partitions. A broker leads only while its
     /// registration says that it may: the registration changes after the partitions if the broker is fenced, and before
     /// them otherwise.
-    pub fn step<'a>(&'a mut self, options: &'a Options) -> impl Iterator<Item = MetadataRecord> {
+    pub fn step<E>(
+        &mut self,
+        options: &Options,
+        mut write: impl FnMut(&MetadataRecord) -> Result<(), E>,
+    ) -> Result<(), E> {
         let is_first = self.next == Next::Start;
         let partitions = self.take_partitions(options.partitions_per_step);
         let (state, id) = (&self.state, self.id);
@@ -84,12 +94,20 @@ impl Transition {
                 (Movement::leaving(id), begin.filter(|_| !has_begun), None)
             }
         };
-        let before = before.filter(|_| is_first);
-        let after = after.filter(|_| self.is_finished());
-        let changed = &mut self.changed;
-        let changes = event.changes(movement, partitions.into_iter());
-        let changes = changes.inspect(|_| *changed += 1);
-        before.into_iter().chain(changes).chain(after)
+        if let Some(record) = before.filter(|_| is_first) {
+            write(&record)?;
+        }
+        let mut rules = TopicRules::new(state, options);
+        for (key, partition) in state.topics.each(partitions.into_iter()) {
+            if let Some(record) = &event.change(rules.of(key.topic_id), movement, key, &partition) {
+                self.changed += 1;
+                write(record)?;
+            }
+        }
+        match &after {
+            Some(record) if self.is_finished() => write(record),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the partitions of the next step, and remembers where the step after it begins.

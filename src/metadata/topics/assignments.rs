@@ -2,8 +2,11 @@
 //! (`ReplicationControlManager.validateManualPartitionAssignment`).
 
 use crate::{
-    metadata::{ApiError, State, partitions::Partition},
-    protocol::{ErrorCode, NodeId},
+    metadata::{ApiError, State},
+    protocol::{
+        Epoch, ErrorCode, NodeId, Uuid,
+        records::{MetadataRecord, PartitionRecord},
+    },
 };
 
 /// Validates a list of brokers from a request. `factor` is the number of replicas that the other partitions of the
@@ -54,7 +57,7 @@ pub(super) fn assigned(
     state: &State,
     partition_id: i32,
     replicas: &[NodeId],
-) -> Result<Partition, ApiError> {
+) -> Result<PartitionRecord, ApiError> {
     new_partition(state, replicas.to_vec()).ok_or_else(|| {
         let message = format!(
             "All brokers specified in the manual partition assignment for partition {partition_id} \
@@ -65,7 +68,7 @@ pub(super) fn assigned(
 }
 
 /// Returns a new partition on brokers that the controller has chosen.
-pub(super) fn placed(state: &State, replicas: Vec<NodeId>) -> Result<Partition, ApiError> {
+pub(super) fn placed(state: &State, replicas: Vec<NodeId>) -> Result<PartitionRecord, ApiError> {
     new_partition(state, replicas).ok_or_else(|| {
         ApiError::new(
             ErrorCode::INVALID_REPLICATION_FACTOR,
@@ -74,16 +77,46 @@ pub(super) fn placed(state: &State, replicas: Vec<NodeId>) -> Result<Partition, 
     })
 }
 
-/// Returns a new partition. Its ISR consists of the active brokers; if there are none, returns `None`.
-fn new_partition(state: &State, replicas: Vec<NodeId>) -> Option<Partition> {
+/// Returns the record of a new partition, without its ids. Its ISR consists of the active brokers, and the first one leads. If
+/// there are none, returns `None`.
+fn new_partition(state: &State, replicas: Vec<NodeId>) -> Option<PartitionRecord> {
     let isr: Vec<NodeId> = replicas
         .iter()
         .copied()
         .filter(|id| state.brokers.is_active(*id))
         .collect();
+    let version = state.metadata_version();
     let directories = replicas
         .iter()
-        .map(|id| state.brokers.default_directory(*id))
-        .collect();
-    (!isr.is_empty()).then(|| Partition::new(replicas, directories, isr))
+        .map(|id| state.brokers.default_directory(*id));
+    let directories = match version.is_some_and(|it| it.is_directory_assignment_supported()) {
+        true => directories.collect(),
+        false => Vec::new(),
+    };
+    Some(PartitionRecord {
+        leader: *isr.first()?,
+        leader_epoch: Epoch(0),
+        partition_epoch: 0,
+        replicas,
+        isr,
+        directories,
+        ..Default::default()
+    })
+}
+
+/// Gives new partitions the id of their topic, and numbers from `first` on.
+pub(super) fn numbered(
+    topic_id: Uuid,
+    first: i32,
+    partitions: Vec<PartitionRecord>,
+) -> impl Iterator<Item = MetadataRecord> {
+    (first..)
+        .zip(partitions)
+        .map(move |(partition_id, partition)| {
+            MetadataRecord::from(PartitionRecord {
+                topic_id,
+                partition_id,
+                ..partition
+            })
+        })
 }

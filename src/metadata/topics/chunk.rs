@@ -6,12 +6,10 @@
 
 use std::{ops::Range, sync::Arc};
 
-use smallvec::SmallVec;
-
 use super::mark::Mark;
 use crate::{
-    metadata::partitions::{LeaderRecoveryState, Partition, few, is_unreported},
-    protocol::{Epoch, NodeId, Uuid},
+    metadata::partitions::{LeaderRecoveryState, Partition, unless_migrating},
+    protocol::{Epoch, NodeId, Uuid, records::PartitionChangeRecord},
 };
 
 /// Number of partitions per chunk.
@@ -44,13 +42,25 @@ struct Leadership {
     last_known_elr: Lists<NodeId>,
 }
 
+/// The values of a partition that are not lists.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct Leader {
+pub(super) struct Leader {
     /// [`NodeId::NONE`] if the partition has no leader.
     id: NodeId,
     recovery_state: LeaderRecoveryState,
     epoch: Epoch,
     partition_epoch: i32,
+}
+
+impl Leader {
+    pub fn of(partition: &Partition) -> Leader {
+        Leader {
+            id: partition.leader.unwrap_or(NodeId::NONE),
+            recovery_state: partition.leader_recovery_state,
+            epoch: partition.leader_epoch,
+            partition_epoch: partition.partition_epoch,
+        }
+    }
 }
 
 impl Chunk {
@@ -77,18 +87,19 @@ impl Chunk {
         self.leadership.leaders.len()
     }
 
-    pub fn get(&self, index: usize) -> Option<Partition> {
+    #[inline]
+    pub fn get(&self, index: usize) -> Option<Partition<'_>> {
         let (assignments, leadership) = (&*self.assignments, &*self.leadership);
         let replicas = assignments.replicas.get(index);
         let leader = leadership.leaders.get(index)?;
         (!replicas.is_empty()).then(|| Partition {
-            replicas: SmallVec::from_slice(replicas),
-            directories: SmallVec::from_slice(assignments.directories.get(index)),
-            isr: SmallVec::from_slice(leadership.isr.get(index)),
-            removing_replicas: few(assignments.removing_replicas.get(index)),
-            adding_replicas: few(assignments.adding_replicas.get(index)),
-            elr: few(leadership.elr.get(index)),
-            last_known_elr: few(leadership.last_known_elr.get(index)),
+            replicas,
+            directories: assignments.directories.get(index),
+            isr: leadership.isr.get(index),
+            removing_replicas: assignments.removing_replicas.get(index),
+            adding_replicas: assignments.adding_replicas.get(index),
+            elr: leadership.elr.get(index),
+            last_known_elr: leadership.last_known_elr.get(index),
             leader: leader.id.known(),
             leader_recovery_state: leader.recovery_state,
             leader_epoch: leader.epoch,
@@ -96,52 +107,59 @@ impl Chunk {
         })
     }
 
-    /// Returns whether there is a partition with this mark at `index`. Reads only the columns that the mark depends on.
+    /// Returns whether there is a partition with this mark at `index`.
+    #[inline]
     pub fn has(&self, index: usize, mark: Mark) -> bool {
-        let (assignments, leadership) = (&*self.assignments, &*self.leadership);
-        let replicas = || assignments.replicas.get(index);
-        let leader = || leadership.leaders[index].id.known();
         match mark {
-            Mark::InIsr(broker) => leadership.isr.get(index).contains(&broker),
-            Mark::InElr(broker) => leadership.elr.get(index).contains(&broker),
-            Mark::LedBy(broker) => leader() == Some(broker) && !replicas().is_empty(),
-            Mark::Leaderless => leader().is_none() && !replicas().is_empty(),
-            Mark::Imbalanced => replicas().first().is_some_and(|id| leader() != Some(*id)),
-            Mark::Reassigning => {
-                !assignments.removing_replicas.get(index).is_empty()
-                    || !assignments.adding_replicas.get(index).is_empty()
-            }
-            Mark::Unreported(broker) => {
-                let mut placed = replicas().iter().zip(assignments.directories.get(index));
-                placed.any(|(id, directory)| *id == broker && is_unreported(*directory))
-            }
+            // The most frequent question needs only one column.
+            Mark::InIsr(broker) => self.leadership.isr.get(index).contains(&broker),
+            _ => self.get(index).is_some_and(|it| mark.is_on(&it)),
         }
     }
 
-    /// Stores a partition. `before` is the one that it replaces.
-    pub fn set(&mut self, index: usize, before: Option<&Partition>, partition: &Partition) {
-        if before.is_none_or(|before| !before.is_assigned_as(partition)) {
-            let all = Arc::make_mut(&mut self.assignments);
-            all.replicas.set(index, &partition.replicas);
-            all.directories.set(index, &partition.directories);
-            all.removing_replicas
-                .set(index, &partition.removing_replicas);
-            all.adding_replicas.set(index, &partition.adding_replicas);
-        }
+    /// Stores a whole partition.
+    pub fn set(&mut self, index: usize, partition: &Partition) {
+        let all = Arc::make_mut(&mut self.assignments);
+        all.replicas.set(index, partition.replicas);
+        all.directories.set(index, partition.directories);
+        all.removing_replicas
+            .set(index, partition.removing_replicas);
+        all.adding_replicas.set(index, partition.adding_replicas);
         let all = Arc::make_mut(&mut self.leadership);
         if index >= all.leaders.len() {
             all.leaders.resize(index + 1, Leader::default());
         }
-        all.leaders[index] = Leader {
-            id: partition.leader.unwrap_or(NodeId::NONE),
-            recovery_state: partition.leader_recovery_state,
-            epoch: partition.leader_epoch,
-            partition_epoch: partition.partition_epoch,
-        };
-        all.isr.set(index, &partition.isr);
-        all.elr.set(index, &partition.elr);
-        all.last_known_elr.set(index, &partition.last_known_elr);
+        all.leaders[index] = Leader::of(partition);
+        all.isr.set(index, partition.isr);
+        all.elr.set(index, partition.elr);
+        all.last_known_elr.set(index, partition.last_known_elr);
     }
+
+    /// Stores the lists that a record changes, and the other values that the partition has after it.
+    pub fn change(&mut self, index: usize, record: &PartitionChangeRecord, leader: Leader) {
+        if changes_assignment(record) {
+            let all = Arc::make_mut(&mut self.assignments);
+            all.replicas.change(index, &record.replicas);
+            if let Some(directories) = &record.directories {
+                all.directories.set(index, unless_migrating(directories));
+            }
+            all.removing_replicas
+                .change(index, &record.removing_replicas);
+            all.adding_replicas.change(index, &record.adding_replicas);
+        }
+        let all = Arc::make_mut(&mut self.leadership);
+        all.leaders[index] = leader;
+        all.isr.change(index, &record.isr);
+        all.elr.change(index, &record.eligible_leader_replicas);
+        all.last_known_elr.change(index, &record.last_known_elr);
+    }
+}
+
+fn changes_assignment(record: &PartitionChangeRecord) -> bool {
+    record.replicas.is_some()
+        || record.directories.is_some()
+        || record.removing_replicas.is_some()
+        || record.adding_replicas.is_some()
 }
 
 /// One list for each partition, all in one vector.
@@ -161,6 +179,7 @@ impl<T: Copy + Default> Lists<T> {
         }
     }
 
+    #[inline]
     fn get(&self, index: usize) -> &[T] {
         match index < self.ends.len() {
             true => &self.items[self.range(index)],
@@ -168,9 +187,18 @@ impl<T: Copy + Default> Lists<T> {
         }
     }
 
+    #[inline]
     fn range(&self, index: usize) -> Range<usize> {
         let start = index.checked_sub(1).map_or(0, |before| self.ends[before]);
         start as usize..self.ends[index] as usize
+    }
+
+    /// Sets a list if there is a new one.
+    #[inline]
+    fn change(&mut self, index: usize, list: &Option<Vec<T>>) {
+        if let Some(list) = list {
+            self.set(index, list);
+        }
     }
 
     fn set(&mut self, index: usize, list: &[T]) {
@@ -235,16 +263,23 @@ mod tests {
 
     #[test]
     fn a_new_leader_does_not_copy_the_replicas() {
-        let replicas = vec![NodeId(1), NodeId(2)];
-        let before = Partition::new(replicas.clone(), vec![Uuid::ONE; 2], replicas);
-        let mut old = Chunk::default();
-        old.set(3, None, &before);
-        let after = Partition {
-            leader: Some(NodeId(2)),
-            ..before.clone()
+        let replicas = &[NodeId(1), NodeId(2)];
+        let before = Partition {
+            replicas,
+            isr: replicas,
+            leader: Some(NodeId(1)),
+            ..Default::default()
         };
+        let mut old = Chunk::default();
+        old.set(3, &before);
+        let record = PartitionChangeRecord {
+            leader: NodeId(2),
+            isr: Some(vec![NodeId(2)]),
+            ..Default::default()
+        };
+        let after = before.merge(&record).expect("a valid change");
         let mut new = old.clone();
-        new.set(3, Some(&before), &after);
+        new.change(3, &record, Leader::of(&after));
         assert!(Arc::ptr_eq(&old.assignments, &new.assignments));
         assert_eq!((old.get(3), new.get(3)), (Some(before), Some(after)));
         assert_eq!(new.get(2), None, "it is not known yet");

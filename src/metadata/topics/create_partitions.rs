@@ -6,12 +6,11 @@ use super::{
     TopicIdPartition, assignments, create_topics::MAX_PARTITIONS_PER_REQUEST, placement::Placer,
 };
 use crate::{
-    metadata::{
-        ApiError, Cx, Outcome, State, access::mutation_quota::MutationQuota, partitions::Partition,
-    },
+    metadata::{ApiError, Cx, Outcome, State, access::mutation_quota::MutationQuota},
     protocol::{
-        ErrorCode, features::MetadataVersion, messages::create_partitions::*,
-        records::MetadataRecord,
+        ErrorCode,
+        messages::create_partitions::*,
+        records::{MetadataRecord, PartitionRecord},
     },
     security::{Operation, ResourceType},
 };
@@ -128,7 +127,7 @@ fn create(
         .topics
         .partition(first)
         .map_or(0, |partition| partition.replication_factor());
-    let partitions: Vec<Partition> = match &topic.assignments {
+    let partitions: Vec<PartitionRecord> = match &topic.assignments {
         None => {
             let mut placer = Placer::new(state, cx.rng);
             let place = |_| {
@@ -146,8 +145,5 @@ fn create(
             })
             .collect::<Result<_, _>>()?,
     };
-    let version = state.metadata_version().unwrap_or(MetadataVersion::MINIMUM);
-    let record =
-        |(id, partition): (i32, &Partition)| partition.record(topic_id, id, version).into();
-    Ok((current..).zip(&partitions).map(record).collect())
+    Ok(assignments::numbered(topic_id, current, partitions).collect())
 }

@@ -9,13 +9,11 @@ use crate::{
         ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State,
         access::mutation_quota::MutationQuota,
         configs::{self, effective_configs::EffectiveConfig},
-        partitions::Partition,
     },
     protocol::{
         ErrorCode, METADATA_TOPIC, NodeId,
-        features::MetadataVersion,
         messages::create_topics::*,
-        records::{MetadataRecord, TopicRecord},
+        records::{MetadataRecord, PartitionRecord, TopicRecord},
     },
     security::{Operation, ResourceType},
 };
@@ -141,10 +139,9 @@ fn create_topic(
     };
     let mut records = vec![MetadataRecord::from(record)];
     records.extend(config_records);
-    let version = state.metadata_version().unwrap_or(MetadataVersion::MINIMUM);
-    for (partition_id, partition) in (0..).zip(&partitions) {
-        records.push(partition.record(topic_id, partition_id, version).into());
-    }
+    let num_partitions = partitions.len() as i32;
+    let replication_factor = partitions.first().map_or(0, |first| first.replicas.len()) as i16;
+    records.extend(assignments::numbered(topic_id, 0, partitions));
     let result = CreatableTopicResult {
         name: topic.name.clone(),
         topic_id,
@@ -163,8 +160,8 @@ fn create_topic(
         return Ok((result, records));
     }
     let result = CreatableTopicResult {
-        num_partitions: partitions.len() as i32,
-        replication_factor: partitions.first().map_or(0, |first| first.replicas.len()) as i16,
+        num_partitions,
+        replication_factor,
         configs: Some(effective_configs(state, cx, &configs)),
         ..result
     };
@@ -229,7 +226,7 @@ fn place(
     state: &State,
     cx: &mut Cx<'_>,
     topic: &CreatableTopic,
-) -> Result<Vec<Partition>, ApiError> {
+) -> Result<Vec<PartitionRecord>, ApiError> {
     if topic.replication_factor < -1 || topic.replication_factor == 0 {
         return Err(ApiError::new(
             ErrorCode::INVALID_REPLICATION_FACTOR,
@@ -266,7 +263,7 @@ fn place(
 }
 
 /// Creates partitions on the brokers that the request names.
-fn assigned(state: &State, topic: &CreatableTopic) -> Result<Vec<Partition>, ApiError> {
+fn assigned(state: &State, topic: &CreatableTopic) -> Result<Vec<PartitionRecord>, ApiError> {
     for (set, what) in [
         (topic.replication_factor != -1, "replication factor"),
         (topic.num_partitions != -1, "numPartitions"),
@@ -295,7 +292,7 @@ fn assigned(state: &State, topic: &CreatableTopic) -> Result<Vec<Partition>, Api
         .assignments
         .first()
         .map(|first| first.broker_ids.len());
-    let partitions: Vec<(i32, Partition)> = sorted
+    let partitions: Vec<(i32, PartitionRecord)> = sorted
         .into_iter()
         .map(|(index, replicas)| {
             assignments::check(state, replicas, factor)?;

@@ -1,5 +1,7 @@
 //! The properties by which partitions are looked up.
 
+use std::ptr;
+
 use crate::{
     metadata::partitions::{Partition, Replicas},
     protocol::NodeId,
@@ -21,6 +23,20 @@ pub(in crate::metadata) enum Mark {
 }
 
 impl Mark {
+    /// Returns whether a partition has this mark.
+    #[inline]
+    pub fn is_on(self, partition: &Partition) -> bool {
+        match self {
+            Mark::InIsr(broker) => partition.isr.contains(&broker),
+            Mark::InElr(broker) => partition.elr.contains(&broker),
+            Mark::LedBy(broker) => partition.leader == Some(broker),
+            Mark::Leaderless => partition.leader.is_none(),
+            Mark::Imbalanced => !partition.has_preferred_leader(),
+            Mark::Reassigning => partition.is_reassigning(),
+            Mark::Unreported(broker) => partition.is_directory_unreported(broker),
+        }
+    }
+
     /// Calls `changed` for each mark that a partition gains (true) or loses (false). `before` is `None` if it is new.
     pub fn changes(
         before: Option<&Partition>,
@@ -47,9 +63,13 @@ impl Mark {
                 }
             }
         };
-        compare(Mark::InIsr, before.map_or(&[], |it| &it.isr), &after.isr);
-        compare(Mark::InElr, before.map_or(&[], |it| &it.elr), &after.elr);
-        if before.is_none_or(|before| !before.is_assigned_as(after)) {
+        compare(Mark::InIsr, before.map_or(&[], |it| it.isr), after.isr);
+        compare(Mark::InElr, before.map_or(&[], |it| it.elr), after.elr);
+        // Most changes keep these two lists, and then both partitions borrow the same ones.
+        let is_placed_as = |it: &Partition| {
+            ptr::eq(it.replicas, after.replicas) && ptr::eq(it.directories, after.directories)
+        };
+        if !before.is_some_and(is_placed_as) {
             let before = before.map(unreported).unwrap_or_default();
             compare(Mark::Unreported, &before, &unreported(after));
         }

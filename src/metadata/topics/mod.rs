@@ -21,7 +21,10 @@ use std::{collections::BTreeSet, iter, sync::Arc};
 use imbl::{OrdMap, OrdSet};
 
 pub(super) use self::mark::Mark;
-use self::{counts::Counts, topic::Topic};
+use self::{
+    counts::Counts,
+    topic::{Index, Topic},
+};
 use super::partitions::Partition;
 use crate::protocol::{NodeId, Uuid, features::MetadataVersion, records::*};
 
@@ -72,7 +75,7 @@ impl Topics {
         self.ids.iter().map(|(name, id)| (name, *id))
     }
 
-    pub fn partition(&self, key: TopicIdPartition) -> Option<Partition> {
+    pub fn partition(&self, key: TopicIdPartition) -> Option<Partition<'_>> {
         self.topics.get(&key.topic_id)?.partition(key.partition_id)
     }
 
@@ -81,7 +84,7 @@ impl Topics {
     pub fn each(
         &self,
         keys: impl Iterator<Item = TopicIdPartition>,
-    ) -> impl Iterator<Item = (TopicIdPartition, Partition)> {
+    ) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
         let mut last: Option<(Uuid, &Topic)> = None;
         keys.filter_map(move |key| {
             let topic = match last {
@@ -94,7 +97,7 @@ impl Topics {
     }
 
     /// Returns the partitions of a topic, ordered by number.
-    pub fn partitions(&self, topic_id: Uuid) -> impl Iterator<Item = (i32, Partition)> {
+    pub fn partitions(&self, topic_id: Uuid) -> impl Iterator<Item = (i32, Partition<'_>)> {
         let topic = self.topics.get(&topic_id).into_iter();
         topic.flat_map(|topic| topic.partitions())
     }
@@ -224,26 +227,21 @@ impl Topics {
     }
 
     pub(super) fn replay_partition(&mut self, record: &PartitionRecord) -> Result<(), String> {
-        let key = TopicIdPartition {
-            topic_id: record.topic_id,
-            partition_id: record.partition_id,
-        };
-        self.update(key, |_| Partition::of_record(record))
+        let (topic, mut index) = self.topic_mut(record.topic_id)?;
+        let (id, partition) = (record.partition_id, Partition::of_record(record)?);
+        if id < 0 {
+            return Err(format!("{} cannot have a partition {id}", topic.name));
+        }
+        topic.set(id, &partition, &mut index);
+        Ok(())
     }
 
     pub(super) fn replay_partition_change(
         &mut self,
         record: &PartitionChangeRecord,
     ) -> Result<(), String> {
-        let (topic_id, partition_id) = (record.topic_id, record.partition_id);
-        let key = TopicIdPartition {
-            topic_id,
-            partition_id,
-        };
-        self.update(key, |partition| match partition {
-            Some(partition) => partition.merge(record),
-            None => Err(format!("topic {topic_id} has no partition {partition_id}")),
-        })
+        let (topic, mut index) = self.topic_mut(record.topic_id)?;
+        topic.change(record, &mut index)
     }
 
     /// Clears the eligible leader replicas of one topic, or of all topics if the name is empty. As with other
@@ -294,37 +292,15 @@ impl Topics {
         Ok(name.to_string())
     }
 
-    /// Stores the partition that `change` makes of the present one.
-    fn update(
-        &mut self,
-        key: TopicIdPartition,
-        change: impl FnOnce(Option<&Partition>) -> Result<Partition, String>,
-    ) -> Result<(), String> {
-        let TopicIdPartition {
+    fn topic_mut(&mut self, topic_id: Uuid) -> Result<(&mut Topic, Index<'_>), String> {
+        let topic = self.topics.get_mut(&topic_id);
+        let topic = topic.ok_or_else(|| format!("there is no topic with the id {topic_id}"))?;
+        let index = Index {
             topic_id,
-            partition_id,
-        } = key;
-        let topic = self
-            .topics
-            .get_mut(&topic_id)
-            .ok_or_else(|| format!("there is no topic with the id {topic_id}"))?;
-        let before = topic.partition(partition_id);
-        let after = change(before.as_ref())?;
-        if partition_id < 0 || after.replicas.is_empty() {
-            let name = &topic.name;
-            return Err(format!(
-                "partition {partition_id} of {name} has no replicas"
-            ));
-        }
-        let marked = &mut self.marked;
-        Arc::make_mut(topic).replace(partition_id, before.as_ref(), &after, |mark, is_on| {
-            match is_on {
-                true => marked.insert((mark, topic_id)),
-                false => marked.remove(&(mark, topic_id)),
-            };
-        });
-        self.counts.replace(before.as_ref(), &after);
-        Ok(())
+            marked: &mut self.marked,
+            counts: &mut self.counts,
+        };
+        Ok((Arc::make_mut(topic), index))
     }
 
     /// Returns the records that recreate these topics, for a cluster at metadata.version `version`.
@@ -339,10 +315,7 @@ impl Topics {
                 topic_id,
                 ..Default::default()
             };
-            let partitions = topic.partitions();
-            let partitions = partitions.map(move |(partition_id, partition)| {
-                MetadataRecord::from(partition.record(topic_id, partition_id, version))
-            });
+            let partitions = topic.records(topic_id, version).map(MetadataRecord::from);
             iter::once(record.into()).chain(partitions)
         })
     }

@@ -3,11 +3,21 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use imbl::OrdSet;
+
 use super::{
-    chunk::{CHUNK, Chunk},
+    chunk::{CHUNK, Chunk, Leader},
+    counts::Counts,
     mark::Mark,
 };
-use crate::metadata::partitions::Partition;
+use crate::{
+    metadata::partitions::Partition,
+    protocol::{
+        Uuid,
+        features::MetadataVersion,
+        records::{PartitionChangeRecord, PartitionRecord},
+    },
+};
 
 /// A topic with its partitions.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,17 +38,37 @@ impl Topic {
         }
     }
 
-    pub fn partition(&self, id: i32) -> Option<Partition> {
+    pub fn partition(&self, id: i32) -> Option<Partition<'_>> {
         let (first, index) = locate(id);
         self.chunks.get(&first)?.get(index)
     }
 
-    /// Returns the partitions as they are now, ordered by number.
-    pub fn partitions(&self) -> impl Iterator<Item = (i32, Partition)> + use<> {
-        self.chunks.clone().into_iter().flat_map(|(first, chunk)| {
+    /// Returns the partitions, ordered by number.
+    pub fn partitions(&self) -> impl Iterator<Item = (i32, Partition<'_>)> {
+        self.chunks.iter().flat_map(|(first, chunk)| {
             (0..chunk.end())
                 .filter_map(move |index| Some((first + index as i32, chunk.get(index)?)))
         })
+    }
+
+    /// Returns the records that recreate the partitions as they are now. See [`Partition::record`].
+    pub fn records(
+        &self,
+        topic_id: Uuid,
+        version: MetadataVersion,
+    ) -> impl Iterator<Item = PartitionRecord> + use<> {
+        self.chunks
+            .clone()
+            .into_iter()
+            .flat_map(move |(first, chunk)| {
+                (0..chunk.end()).filter_map(move |index| {
+                    Some(
+                        chunk
+                            .get(index)?
+                            .record(topic_id, first + index as i32, version),
+                    )
+                })
+            })
     }
 
     /// Returns the numbers of the partitions with a mark, in order, and leaves out those below `first_id`.
@@ -62,28 +92,58 @@ impl Topic {
         self.marks.iter().copied()
     }
 
-    /// Replaces the partition `before` by `after`. Calls `turned` for every mark that the topic gains or loses.
-    pub fn replace(
-        &mut self,
-        id: i32,
-        before: Option<&Partition>,
-        after: &Partition,
-        mut turned: impl FnMut(Mark, bool),
-    ) {
-        let (first, index) = locate(id);
+    /// Stores a whole partition.
+    pub fn set(&mut self, id: i32, after: &Partition, index: &mut Index) {
+        let (first, place) = locate(id);
         let chunk = self.chunks.entry(first).or_insert_with(|| match first {
             // Most topics have few partitions.
             0 => Chunk::default(),
             _ => Chunk::with_room_for(after),
         });
-        chunk.set(index, before, after);
+        index.replace(&mut self.marks, chunk.get(place).as_ref(), after);
+        chunk.set(place, after);
+    }
+
+    /// Changes a partition. After an error, the topic is as before.
+    pub fn change(
+        &mut self,
+        record: &PartitionChangeRecord,
+        index: &mut Index,
+    ) -> Result<(), String> {
+        let (topic_id, id) = (record.topic_id, record.partition_id);
+        let unknown = || format!("topic {topic_id} has no partition {id}");
+        let (first, place) = locate(id);
+        let chunk = self.chunks.get_mut(&first).ok_or_else(unknown)?;
+        let before = chunk.get(place).ok_or_else(unknown)?;
+        let after = before.merge(record)?;
+        index.replace(&mut self.marks, Some(&before), &after);
+        chunk.change(place, record, Leader::of(&after));
+        Ok(())
+    }
+}
+
+/// What [`Topics`](super::Topics) knows of the partitions of all topics. A topic keeps its own part of it up to date.
+pub(super) struct Index<'a> {
+    pub topic_id: Uuid,
+    pub marked: &'a mut OrdSet<(Mark, Uuid)>,
+    pub counts: &'a mut Counts,
+}
+
+impl Index<'_> {
+    /// Counts the partition `after` instead of `before`. `marks` are those of its topic.
+    #[inline]
+    fn replace(
+        &mut self,
+        marks: &mut Vec<(Mark, u32)>,
+        before: Option<&Partition>,
+        after: &Partition,
+    ) {
+        self.counts.replace(before, after);
         Mark::changes(before, after, |mark, is_on| {
-            let has_turned = match is_on {
-                true => add(&mut self.marks, mark),
-                false => take(&mut self.marks, mark),
-            };
-            if has_turned {
-                turned(mark, is_on);
+            if is_on && add(marks, mark) {
+                self.marked.insert((mark, self.topic_id));
+            } else if !is_on && take(marks, mark) {
+                self.marked.remove(&(mark, self.topic_id));
             }
         });
     }

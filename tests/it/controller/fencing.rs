@@ -1,5 +1,7 @@
 //! Fencing of brokers that have stopped sending heartbeats.
 
+use std::convert::Infallible;
+
 use kraftd::{
     metadata::{
         Cx, Options, State,
@@ -35,9 +37,14 @@ fn look(state: &State, sessions: &mut Sessions, time: Time) -> (Vec<MetadataReco
         access: Access::Internal,
     };
     let mut outcome = fence_stale(state, &mut cx);
-    let transition = outcome.transition.iter_mut();
-    let records = transition.flat_map(|transition| transition.step(cx.options));
-    (records.collect(), outcome.response)
+    let mut records = Vec::new();
+    if let Some(transition) = &mut outcome.transition {
+        let Ok(()) = transition.step::<Infallible>(cx.options, |record| {
+            records.push(record.clone());
+            Ok(())
+        });
+    }
+    (records, outcome.response)
 }
 
 /// The controller may reject the records and try again later. So the session is not over until the broker is fenced

@@ -486,7 +486,6 @@ fn new_partition_leaders_get_a_new_epoch() {
         let mut moved = 0;
         for (_, topic_id) in topics.iter() {
             for (_, partition) in topics.partitions(topic_id) {
-                assert_eq!(partition.directories.len(), partition.replicas.len());
                 // Every leader change is also a partition change.
                 assert!(partition.leader_epoch.0 <= partition.partition_epoch);
                 moved += usize::from(partition.leader_epoch.0 > 0);

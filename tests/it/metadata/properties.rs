@@ -241,7 +241,7 @@ impl Story {
             return;
         };
         assert!(is.leader_epoch > was.leader_epoch, "{context}");
-        let in_sync = [&was.isr[..], &was.elr, &self.claimed];
+        let in_sync = [was.isr, was.elr, &self.claimed];
         if in_sync.iter().any(|ids| ids.contains(&leader)) {
             return;
         }
@@ -289,14 +289,14 @@ impl Story {
     }
 }
 
-fn partition(state: &State, key: TopicIdPartition) -> Partition {
+fn partition(state: &State, key: TopicIdPartition) -> Partition<'_> {
     state
         .topics
         .partition(key)
         .expect("a partition that was changed")
 }
 
-fn partitions(state: &State) -> Vec<(TopicIdPartition, Partition)> {
+fn partitions(state: &State) -> Vec<(TopicIdPartition, Partition<'_>)> {
     let topics = state.topics.iter();
     let all = topics.flat_map(|(_, topic_id)| {
         let partitions = state.topics.partitions(topic_id);
@@ -315,30 +315,25 @@ fn partitions(state: &State) -> Vec<(TopicIdPartition, Partition)> {
 
 fn check_partition(state: &State, key: TopicIdPartition, partition: &Partition, context: &str) {
     let set = |ids: &[NodeId]| ids.iter().copied().collect::<BTreeSet<_>>();
-    for ids in [&partition.replicas[..], &partition.isr, &partition.elr] {
+    for ids in [partition.replicas, partition.isr, partition.elr] {
         assert_eq!(set(ids).len(), ids.len(), "one twice: {context}");
     }
-    let replicas = set(&partition.replicas);
+    let replicas = set(partition.replicas);
     assert!(
-        set(&partition.isr).is_subset(&replicas),
+        set(partition.isr).is_subset(&replicas),
         "ISR beyond the replicas: {context}"
     );
     assert!(
-        set(&partition.adding_replicas).is_subset(&replicas),
+        set(partition.adding_replicas).is_subset(&replicas),
         "{context}"
     );
     assert!(
-        set(&partition.removing_replicas).is_subset(&replicas),
+        set(partition.removing_replicas).is_subset(&replicas),
         "{context}"
     );
     assert!(
-        set(&partition.isr).is_disjoint(&set(&partition.elr)),
+        set(partition.isr).is_disjoint(&set(partition.elr)),
         "in ISR and ELR: {context}"
-    );
-    assert_eq!(
-        partition.directories.len(),
-        partition.replicas.len(),
-        "{context}"
     );
     let count = state.topics.partition_count(key.topic_id);
     assert!(key.partition_id < count, "{context}");

@@ -26,6 +26,8 @@ use kraftd::{
     },
 };
 
+use testing::kept_partition::KeptPartition;
+
 use crate::metadata::support::{Cluster, config, topic};
 
 const KEY: TopicIdPartition = TopicIdPartition {
@@ -110,7 +112,7 @@ fn reassign_of(
     )
 }
 
-fn partition(cluster: &Cluster) -> Partition {
+fn partition(cluster: &Cluster) -> Partition<'_> {
     cluster.state.topics.partition(KEY).expect("the partition")
 }
 
@@ -197,9 +199,9 @@ fn old_replicas_are_removed_when_the_new_ones_are_in_sync() {
     let done = partition(&cluster);
     assert_eq!(
         (done.replicas, done.isr),
-        (ids(&[4, 5, 1]).into(), ids(&[1, 4, 5]).into())
+        (&ids(&[4, 5, 1])[..], &ids(&[1, 4, 5])[..])
     );
-    assert_eq!(done.directories[..], [4, 5, 1].map(directory));
+    assert_eq!(Vec::from_iter(done.directories()), [4, 5, 1].map(directory));
     assert_eq!(
         (done.leader, done.leader_epoch),
         (Some(NodeId(1)), Epoch(1))
@@ -230,14 +232,15 @@ fn removing_replicas_completes_at_once_if_the_rest_is_in_sync() {
     let done = partition(&cluster);
     assert_eq!(
         (done.replicas, done.isr, done.leader),
-        (ids(&[2]).into(), ids(&[2]).into(), Some(NodeId(2)))
+        (&ids(&[2])[..], &ids(&[2])[..], Some(NodeId(2)))
     );
 }
 
 #[test]
 fn a_reassignment_can_be_cancelled() {
     let mut cluster = cluster();
-    let before = partition(&cluster);
+    let before = KeptPartition::of(partition(&cluster));
+    let before = before.get();
     reassign(&mut cluster, Some(&[4, 5]), true);
     in_sync(&mut cluster, &[1, 2, 3, 4]);
     let (_, code, message) = reassign(&mut cluster, None, true);
@@ -285,10 +288,7 @@ fn a_cancellation_that_would_lose_messages_is_rejected() {
     let (_, code, _) = reassign(&mut second, None, true);
     assert_eq!(code, ErrorCode::NONE);
     let after = partition(&second);
-    assert_eq!(
-        (after.isr, after.leader),
-        (ids(&[1]).into(), Some(NodeId(1)))
-    );
+    assert_eq!((after.isr, after.leader), (&ids(&[1])[..], Some(NodeId(1))));
 }
 
 #[test]

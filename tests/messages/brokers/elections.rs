@@ -42,7 +42,7 @@ impl Cluster {
                 self.script
             );
             let replica = self.brokers[&leader].replicas.get(&key);
-            let mut complete = previous.isr.iter().chain(&previous.elr);
+            let mut complete = previous.isr.iter().chain(previous.elr);
             let is_unclean = partition.leader_recovery_state == LeaderRecoveryState::Recovering
                 && self.allows_unclean_elections()
                 && complete.all(|id| *id != NodeId(leader));
@@ -60,7 +60,7 @@ impl Cluster {
                 );
             }
             let has_lost = replica.is_some_and(|replica| replica.has_lost_messages);
-            let complete = previous.isr.iter().chain(&previous.elr);
+            let complete = previous.isr.iter().chain(previous.elr);
             let mut others = complete.filter(|NodeId(id)| *id != leader);
             let is_last = !others.any(|id| self.is_complete(*id, key));
             if has_lost && is_last {

@@ -18,6 +18,8 @@ use kraftd::{
     protocol::{Epoch, Offset, records::MetadataRecord},
 };
 
+use testing::kept_partition::KeptPartition;
+
 use crate::{metadata_world::World, script::Command};
 
 /// Messages by number. Followers share what they copy.
@@ -41,7 +43,7 @@ struct Late {
     state: State,
     applied: Offset,
     /// Partitions that it knows from answers to its own requests.
-    answered: BTreeMap<TopicIdPartition, Partition>,
+    answered: BTreeMap<TopicIdPartition, KeptPartition>,
 }
 
 #[derive(Default)]
@@ -195,10 +197,15 @@ impl Cluster {
     }
 
     /// A partition as a broker knows it.
-    fn partition_known_to(&self, id: i32, key: TopicIdPartition) -> Option<Partition> {
+    fn partition_known_to(&self, id: i32, key: TopicIdPartition) -> Option<KeptPartition> {
         let late = self.brokers[&id].late.as_ref();
         let answered = late.and_then(|late| late.answered.get(&key).cloned());
-        answered.or_else(|| self.metadata(id).topics.partition(key))
+        answered.or_else(|| {
+            self.metadata(id)
+                .topics
+                .partition(key)
+                .map(KeptPartition::of)
+        })
     }
 
     pub fn allows_unclean_elections(&self) -> bool {
@@ -206,7 +213,7 @@ impl Cluster {
         state.unclean_leader_election_enabled(&Default::default(), "a")
     }
 
-    pub fn partitions(state: &State) -> Vec<(TopicIdPartition, Partition)> {
+    pub fn partitions(state: &State) -> Vec<(TopicIdPartition, Partition<'_>)> {
         let topics = state.topics.iter();
         let partitions = topics.flat_map(|(_, topic_id)| {
             let partitions = state.topics.partitions(topic_id);

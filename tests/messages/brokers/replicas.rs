@@ -12,6 +12,8 @@ use kraftd::{
 };
 
 use super::{Cluster, Messages, Replica};
+use testing::kept_partition::KeptPartition;
+
 use crate::metadata_text::Directory;
 
 impl Cluster {
@@ -95,7 +97,8 @@ impl Cluster {
         for id in self.running() {
             let state = self.metadata(id).clone();
             for (key, _) in Cluster::partitions(&state) {
-                let partition = self.partition_known_to(id, key);
+                let known = self.partition_known_to(id, key);
+                let partition = known.as_ref().map(KeptPartition::get);
                 let led = partition.filter(|partition| partition.leader == Some(NodeId(id)));
                 if let Some(partition) = led
                     && self.brokers[&id].serves(key)
@@ -187,7 +190,8 @@ impl Cluster {
 
     /// A leader asks for another ISR: itself and as many of its followers as `keeps` says.
     pub fn propose_isr(&mut self, at: usize, keeps: impl Fn(usize) -> bool) {
-        let partitions = Cluster::partitions(self.world.state());
+        let state = self.world.state().clone();
+        let partitions = Cluster::partitions(&state);
         let Some((key, partition)) = partitions.get(at) else {
             return;
         };
@@ -196,7 +200,7 @@ impl Cluster {
         };
         let known = self.partition_known_to(leader, *key);
         // The controller refuses what is based on an older partition.
-        let epoch = known.as_ref().map(|known| known.partition_epoch);
+        let epoch = known.as_ref().map(|known| known.get().partition_epoch);
         let is_known = epoch == Some(partition.partition_epoch);
         if self.brokers[&leader].is_cut_off() || !self.brokers[&leader].serves(*key) || !is_known {
             return;
@@ -220,13 +224,14 @@ impl Cluster {
             let is_refused = answer.starts_with("INELIGIBLE_REPLICA")
                 || answer.starts_with("OPERATION_NOT_ATTEMPTED");
             let known = match answer.starts_with("leader=") {
-                true => committed,
+                true => committed.map(KeptPartition::of),
                 false if is_refused => None,
-                false => known.map(|mut known| {
+                false => known.as_ref().map(|known| {
+                    let mut known = known.get();
                     let new = proposed.iter().filter(|id| !known.isr.contains(id));
-                    let new: Vec<NodeId> = new.copied().collect();
-                    known.isr.extend(new);
-                    known
+                    let isr: Vec<NodeId> = known.isr.iter().chain(new).copied().collect();
+                    known.isr = &isr;
+                    KeptPartition::of(known)
                 }),
             };
             if let Some((late, known)) = cluster.broker(leader).late.as_mut().zip(known) {
@@ -248,7 +253,7 @@ impl Cluster {
         &mut self,
         id: i32,
         mut known: State,
-        answered: &BTreeMap<TopicIdPartition, Partition>,
+        answered: &BTreeMap<TopicIdPartition, KeptPartition>,
     ) {
         let mut steps = std::mem::take(&mut self.broker(id).first_steps);
         steps.push(self.world.state().clone());
@@ -263,7 +268,7 @@ impl Cluster {
     fn read_at_once(
         &mut self,
         id: i32,
-        answered: &BTreeMap<TopicIdPartition, Partition>,
+        answered: &BTreeMap<TopicIdPartition, KeptPartition>,
         old: &State,
         new: &State,
     ) {
@@ -273,7 +278,7 @@ impl Cluster {
             let led = before.is_some_and(|before| leads(&before) && before != partition);
             let is_newest = answered
                 .get(&key)
-                .is_none_or(|known| known.partition_epoch <= partition.partition_epoch);
+                .is_none_or(|known| known.get().partition_epoch <= partition.partition_epoch);
             if led && is_newest && leads(&partition) && self.brokers[&id].serves(key) {
                 self.write_message(id, key, &partition, old);
             }

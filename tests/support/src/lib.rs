@@ -15,6 +15,7 @@ pub mod client;
 pub mod cluster;
 pub mod helpers;
 pub mod kafka;
+pub mod kept_partition;
 pub mod load;
 pub mod metadata_log;
 pub mod metadata_requests;

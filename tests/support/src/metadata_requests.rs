@@ -207,7 +207,7 @@ impl World {
     fn partition(
         &self,
         TopicPartition(topic, id): &TopicPartition,
-    ) -> Result<(Uuid, Partition), String> {
+    ) -> Result<(Uuid, Partition<'_>), String> {
         let topic_id = self
             .state()
             .topics
