@@ -1,8 +1,9 @@
-//! What a follower asks its leader for: new data about itself in the voters, and with
-//! `controller.quorum.auto.join.enable` to become a voter (KIP-853).
+//! A follower asks its leader to update its entry in the voter set or, with `controller.quorum.auto.join.enable`, to add it
+//! (KIP-853).
 //!
-//! A static voter sends its data to each leader. A Java leader moves the voters into the log only if all of them have said
-//! that they support this. So a voter says that it does not in the cases in which [`super::upgrade`] refuses.
+//! A static voter sends its data to each leader. A Java leader moves the voters into the log only if all of them support
+//! kraft.version 1. A voter reports only kraft.version 0 if it has lost records, or is one of two voters: [`super::upgrade`]
+//! explains why the voters must not be moved then.
 
 use super::{KRAFT_VERSIONS, Raft, role::Role};
 use crate::{
@@ -133,7 +134,7 @@ impl Raft {
         }
     }
 
-    /// Makes a static voter send its data again if a request to this peer has failed, and it is the leader.
+    /// If `peer` is the leader, makes a static voter send its data again.
     pub(super) fn tell_leader_again(&mut self, peer: NodeId) {
         if let Role::Follower(follower) = &mut self.role
             && self.state.leader == Some(peer)
@@ -142,7 +143,7 @@ impl Raft {
         }
     }
 
-    /// Handles the leader's answer. If it was refused, the node asks again later.
+    /// Handles the leader's answer. If the leader refused the request, the node asks again later.
     pub(super) fn on_membership_response(&mut self, from: NodeId, response: &Response) {
         let (error, message) = match response {
             Response::AddRaftVoter(response) => {
@@ -156,7 +157,7 @@ impl Raft {
         };
         self.requests.succeeded(from);
         if self.kraft_version() == 0 {
-            // Leaders before Kafka 4.1 do not take the data of static voters.
+            // Leaders before Kafka 4.1 reject UpdateRaftVoter in a static quorum.
             if !matches!(error, ErrorCode::NONE | ErrorCode::UNSUPPORTED_VERSION) {
                 self.tell_leader_again(from);
             }

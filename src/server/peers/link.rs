@@ -19,7 +19,10 @@ use tokio::{
 };
 use tracing::info;
 
-use super::{LinkContext, PeerAddress, connection::Connection, failure::Failure, silence::Watched};
+use super::{
+    LinkContext, PeerAddress, connection::Connection, delay::Delay, failure::Failure,
+    silence::Watched,
+};
 use crate::{
     controller::RequestId,
     protocol::{
@@ -100,10 +103,7 @@ pub struct Link {
     wrong_addresses: usize,
     /// The address of the last connection.
     connected_to: Option<SocketAddr>,
-    /// How long a packet takes there and back, as the last connection has shown.
-    round_trip: Duration,
-    /// How late responses are on average, beyond the time for which the peer may hold a request.
-    delay: Duration,
+    delay: Delay,
     /// The running lookup of the name, which saves its result in `known`. It may take longer than a request.
     lookup: Option<JoinHandle<io::Result<()>>>,
 }
@@ -114,13 +114,6 @@ fn held(request: &Request) -> Duration {
         Request::Fetch(fetch) => Duration::from_millis(fetch.max_wait_ms.max(0) as u64),
         _ => Duration::ZERO,
     }
-}
-
-/// Returns the average delay after one more response. A single late one counts for little: a peer that was suspended
-/// responds when it resumes, and that says nothing about the connection.
-fn average_delay(average: Duration, newest: Duration) -> Duration {
-    const MAX_RISE: Duration = Duration::from_millis(20);
-    (average * 7 + newest.min(2 * average + MAX_RISE)) / 8
 }
 
 /// Whether a response shows that it comes, or may come, from another node than `peer`.
@@ -160,8 +153,7 @@ impl Link {
             known,
             wrong_addresses: 0,
             connected_to: None,
-            round_trip: Duration::ZERO,
-            delay: Duration::ZERO,
+            delay: Delay::default(),
             lookup: None,
         }
     }
@@ -239,7 +231,9 @@ impl Link {
         } = &*context;
         let held = held(request);
         let patience = context.request_timeout + held;
-        let watched = connection.as_ref().filter(|_| !held.is_zero());
+        // A follower sends no Fetch while it waits for the response to an UpdateRaftVoter.
+        let is_watched = !held.is_zero() || matches!(request, Request::UpdateRaftVoter(_));
+        let watched = connection.as_ref().filter(|_| is_watched);
         let watched = watched
             .zip(self.connected_to)
             .map(|(open, address)| Watched {
@@ -247,7 +241,7 @@ impl Link {
                 address,
                 client_id: self.client_id.clone(),
                 held,
-                delay: self.delay.max(self.round_trip),
+                delay: self.delay.usual(),
                 is_answering: open.is_answering(),
             });
         let silence = async {
@@ -265,7 +259,7 @@ impl Link {
         let (peer, now_ms) = (self.address.id, clock.now().wall_clock_ms);
         let failure = match attempt.unwrap_or(Err(Failure::TimedOut(patience))) {
             Ok(response) => {
-                self.delay = average_delay(self.delay, begun.elapsed().saturating_sub(held));
+                self.delay.on_response(begun.elapsed(), held);
                 peer_responses.answered(peer, now_ms, request, &response);
                 self.reached();
                 if may_come_from_another_node(peer, &response) {
@@ -397,9 +391,7 @@ impl Link {
             let begun = Instant::now();
             match timeout(share, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => {
-                    // If a packet is lost, the kernel repeats it after whole seconds.
-                    let ms = begun.elapsed().as_millis() % 1_000;
-                    self.round_trip = Duration::from_millis(ms as u64);
+                    self.delay.on_connected(begun.elapsed());
                     return Ok(stream);
                 }
                 Ok(Err(error)) => failure = error.into(),
@@ -429,14 +421,6 @@ mod tests {
             request: request.into(),
             since: Instant::now(),
         }
-    }
-
-    #[test]
-    fn the_delay_follows_a_slow_connection_but_not_one_late_response() {
-        let late = Duration::from_millis(600);
-        let after = |count| (0..count).fold(Duration::ZERO, |it, _| average_delay(it, late));
-        assert!(after(1) < late / 100, "{:?}", after(1));
-        assert!(after(30) > late / 2, "{:?}", after(30));
     }
 
     #[test]

@@ -10,6 +10,7 @@
 //! and the next address is tried first.
 
 mod connection;
+mod delay;
 mod failure;
 mod link;
 mod silence;
@@ -132,7 +133,7 @@ impl Peers {
             });
         };
         let link = match request.api_key() {
-            // The next Fetch waits for an UpdateRaftVoter, so that must not wait for another request.
+            // UpdateRaftVoter blocks the next Fetch, so it must not queue on the election link.
             ApiKey::FETCH | ApiKey::FETCH_SNAPSHOT | ApiKey::UPDATE_RAFT_VOTER => {
                 &links.replication
             }

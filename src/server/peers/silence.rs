@@ -2,7 +2,7 @@
 //! Otherwise its followers would learn this only after the fetch timeout.
 //!
 //! A leader answers a Fetch in the time that the request allows, even if there is nothing new. If the response is late, the
-//! leader may still be alive, but busy for a while. Then it answers a question on a new connection.
+//! leader may only be busy. A busy leader still answers ApiVersions on a new connection.
 
 use std::{
     convert::Infallible,
@@ -34,8 +34,7 @@ use crate::{
     server::{inbox::Input, security::Stream},
 };
 
-/// A leader is silent if its response is late by the request timeout divided by this: 400 ms by default, and more if
-/// the connection is slow.
+/// A response may be late by a fifth of the request timeout: 400 ms by default. A slow connection gets more time.
 const PART_OF_REQUEST_TIMEOUT: u32 = 5;
 
 /// A peer from which this node waits for a response.
