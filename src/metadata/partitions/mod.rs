@@ -90,9 +90,9 @@ pub struct Partition<'a> {
 
 impl<'a> Partition<'a> {
     pub fn of_record(record: &'a PartitionRecord) -> Result<Partition<'a>, String> {
-        let partition = Partition {
+        let mut partition = Partition {
             replicas: &record.replicas,
-            directories: unless_migrating(&record.directories),
+            directories: &record.directories,
             isr: &record.isr,
             removing_replicas: &record.removing_replicas,
             adding_replicas: &record.adding_replicas,
@@ -104,6 +104,7 @@ impl<'a> Partition<'a> {
             partition_epoch: record.partition_epoch,
         };
         partition.check()?;
+        partition.directories = unless_migrating(partition.directories);
         Ok(partition)
     }
 

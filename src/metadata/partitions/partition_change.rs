@@ -186,14 +186,21 @@ impl<'a> PartitionChange<'a> {
             includes(&isr, &self.adding_replicas) && (!shrinks || includes(&isr, &replicas));
         // Without the ELR feature, the last leader stays in the ISR while it is down. Its disk may be gone, and then the
         // replicas that are being removed have the only messages.
-        let must_wait = leader_after(self.partition, record).is_none();
-        if replicas.is_empty() || isr.is_empty() || must_wait || !enough {
+        let has_leader = leader_after(self.partition, record).is_some();
+        if !enough || !has_leader || !isr.iter().any(|id| self.can_serve(*id)) {
             return;
         }
         self.replicas = replicas;
         self.isr = isr;
         self.adding_replicas.clear();
         self.removing_replicas.clear();
+    }
+
+    /// Whether a replica can lead, also in the directory to which this change assigns it.
+    fn can_serve(&self, id: NodeId) -> bool {
+        let broker = self.state.brokers.get(id);
+        let is_online = broker.is_some_and(|broker| broker.has_online(self.directory_of(id)));
+        is_online && (self.is_acceptable_leader)(id)
     }
 
     /// Finds the complete replicas outside the ISR (KIP-966). The election that follows may still move one of them

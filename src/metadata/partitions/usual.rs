@@ -1,4 +1,4 @@
-//! A shortcut for the usual change when a broker fails or stops: it leaves the ISR of a healthy partition, and enough
+//! A shortcut for the usual change when a broker fails or stops: the broker leaves the ISR of a healthy partition, and enough
 //! replicas stay. Hundreds of thousands of partitions may change like this at once.
 //!
 //! The rules are in [`partition_change`](super::partition_change). A test checks that the shortcut gives the same records.
@@ -32,7 +32,9 @@ pub(super) fn next_leader(
                 .zip(partition.directory(id))
                 .is_some_and(|(broker, it)| broker.has_online(it))
     };
-    let leader = partition.leader?;
+    let leader = partition
+        .leader
+        .filter(|id| partition.replicas.contains(id))?;
     match can_lead(leader) {
         true => Some(leader),
         false => partition.replicas.iter().copied().find(|id| can_lead(*id)),
@@ -130,7 +132,13 @@ mod tests {
 
     fn any_partition(rng: &mut ChaCha8Rng) -> PartitionRecord {
         let replicas = some(rng, &BROKERS, 0.8);
-        let isr = some(rng, &replicas, 0.8);
+        // A Java controller may have elected a broker that is no replica.
+        let members = if rng.random_bool(0.9) {
+            &replicas[..]
+        } else {
+            &BROKERS
+        };
+        let isr = some(rng, members, 0.8);
         let directory = |id: &NodeId| match rng.random_bool(0.8) {
             true => disk(*id),
             false => [LOST, MIGRATING, UNASSIGNED, Uuid([9; 16])][rng.random_range(0..4)],

@@ -122,7 +122,7 @@ impl Topic {
     }
 }
 
-/// What [`Topics`](super::Topics) knows of the partitions of all topics. A topic keeps its own part of it up to date.
+/// The marks and counts of all topics. The topic with the id `topic_id` keeps its part of them up to date.
 pub(super) struct Index<'a> {
     pub topic_id: Uuid,
     pub marked: &'a mut OrdSet<(Mark, Uuid)>,
