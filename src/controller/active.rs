@@ -1,7 +1,7 @@
 //! What only the active controller does: it turns requests and periodic tasks into records.
 
 use super::{
-    Controller, Effect,
+    Controller,
     accumulator::{Accumulator, Draft},
     apis::Write,
     caller::{Caller, ReplyTo},
@@ -10,7 +10,7 @@ use super::{
     error_response::error_response,
     periodic::{Periodic, Task},
     replayed::Replayed,
-    steps::Unfinished,
+    steps::{Steps, Unfinished},
     wrong_controller,
 };
 use crate::{
@@ -40,7 +40,7 @@ pub(super) struct Active {
     pub(super) accumulator: Accumulator,
     pub(super) deferred: Deferred,
     pub(super) sessions: Sessions,
-    pub(super) unfinished: Option<Unfinished>,
+    pub(super) steps: Steps,
     mutations: MutationCounts,
     periodic: Periodic,
 }
@@ -58,12 +58,12 @@ impl Active {
 
     pub(super) fn deadline(&self) -> Option<Time> {
         let periodic = self.periodic.deadline();
-        let periodic = periodic.filter(|_| self.unfinished.is_none());
+        let periodic = periodic.filter(|_| self.steps.unfinished.is_none());
         self.accumulator.due().into_iter().chain(periodic).min()
     }
 
     fn is_overloaded(&self) -> bool {
-        self.deferred.is_full() || self.unfinished.as_ref().is_some_and(Unfinished::is_full)
+        self.deferred.is_full() || self.steps.is_full()
     }
 
     /// Begins an operation after all earlier ones. `log_end` is the current end of the log.
@@ -80,7 +80,7 @@ impl Active {
         self.accumulator.draft(now, newest, start, atomic)
     }
 
-    /// Takes the records of a draft for the log, and returns their end offset.
+    /// Stages the records of a draft, and returns their end offset.
     pub(super) fn add(
         &mut self,
         now: Now,
@@ -96,7 +96,7 @@ impl Active {
         Ok(end)
     }
 
-    /// Lets a response wait until the log is committed up to its offset. An error waits for all records so far, because it
+    /// Defers a response until its records are committed. An error waits for all records so far, because it
     /// may depend on them.
     pub(super) fn park(
         &mut self,
@@ -146,7 +146,7 @@ impl Controller {
             accumulator: Accumulator::new(epoch, self.options.append_linger_ms),
             deferred: Deferred::default(),
             sessions: Sessions::activate(state, now.time, log_end),
-            unfinished: None,
+            steps: Steps::default(),
             mutations: MutationCounts::default(),
             periodic: Periodic::new(self.options.periodic, session_timeout_ms, now),
         });
@@ -178,8 +178,10 @@ impl Controller {
             let refusal = reply_to.fail(&request, code, &message);
             return self.effects.push_back(refusal);
         }
-        if let Some(unfinished) = self.active.as_mut().and_then(|it| it.unfinished.as_mut()) {
-            return unfinished.hold(caller.clone(), reply_to, request);
+        if let Some(active) = &mut self.active
+            && active.steps.unfinished.is_some()
+        {
+            return active.steps.hold(caller.clone(), reply_to, request);
         }
         let voters = match self.voters_for_log(now, &request) {
             Ok(voters) => voters,
@@ -201,7 +203,7 @@ impl Controller {
         let Some(active) = &mut self.active else {
             unreachable!("only the active controller operates");
         };
-        match (&mut active.unfinished, done) {
+        match (&mut active.steps.unfinished, done) {
             (Some(unfinished), Ok((response, _))) => {
                 unfinished.cause = Some((reply_to, request, response));
             }
@@ -230,7 +232,7 @@ impl Controller {
 
     /// Runs an operation on the newest state, and takes its records. Returns its response, and the offset up to
     /// which the log must be committed before the response may be sent. `client` is `None` if the controller acts by
-    /// itself. Of a large transition, this writes only the first step (see `steps`).
+    /// itself. If a transition is large, this writes only its first step (see `steps`).
     pub(super) fn operate<R>(
         &mut self,
         now: Now,
@@ -283,8 +285,11 @@ impl Controller {
         }
         match transition {
             Some(transition) if !transition.is_finished() => {
-                active.unfinished = Some(Unfinished::new(transition, decisions));
-                self.effects.push_back(Effect::Resume);
+                active.steps.unfinished = Some(Unfinished {
+                    transition,
+                    decisions,
+                    cause: None,
+                });
             }
             finished => {
                 if let Some(transition) = finished {

@@ -35,8 +35,8 @@ pub enum Effect {
         id: OffsetAndEpoch,
         batches: SnapshotBatches,
     },
-    /// The controller has interrupted a large operation. The caller passes on the inputs of the quorum that are waiting, and
-    /// then calls [`Controller::on_resume`](super::Controller::on_resume).
+    /// The controller has paused a large operation. The caller passes on the waiting inputs of the quorum and of brokers,
+    /// and then calls [`Controller::on_resume`](super::Controller::on_resume).
     Resume,
 }
 

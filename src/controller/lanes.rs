@@ -18,7 +18,11 @@ pub enum Lane {
 }
 
 impl Lane {
-    /// Returns the lane of a request. All other inputs of a controller use [`Lane::Quorum`].
+    /// The lane of [`Effect::Resume`](super::Effect::Resume). Voters and brokers begin each connection with ApiVersions, which
+    /// waits in this lane, too. So they can connect during a large operation.
+    pub const OF_RESUME: Lane = Lane::Broker;
+
+    /// Returns the lane of a request. Responses and events of the log use [`Lane::Quorum`].
     pub fn of_request(api_key: ApiKey) -> Lane {
         apis::find(api_key).map_or(Lane::Admin, |api| api.lane)
     }

@@ -471,6 +471,9 @@ impl Controller {
             self.effects
                 .push_back(Effect::WriteSnapshot { id, batches });
         }
+        if let Some(active) = &mut self.active {
+            self.effects.extend(active.steps.ask_to_resume());
+        }
         let lingers = self.active.as_ref().is_some_and(Active::lingers);
         self.recorder.settled(now, &self.raft, lingers);
     }
@@ -583,9 +586,7 @@ impl Controller {
             let message = wrong_controller(leader);
             self.effects
                 .extend(active.deferred.fail(ErrorCode::NOT_CONTROLLER, &message));
-            if let Some(unfinished) = active.unfinished {
-                self.effects.extend(unfinished.fail(&message));
-            }
+            self.effects.extend(active.steps.fail(&message));
         }
         self.leader = leader;
         if leader.is_some() {

@@ -1,9 +1,14 @@
 //! Writes a [`Transition`] in steps, so that the active controller serves the quorum while it changes millions of
 //! partitions. The followers copy one step while the leader makes the next.
 //!
-//! Requests that change metadata wait until the last step is written, and so do periodic tasks. The log therefore has the
-//! records that one large step would give. If another controller takes over in between, it finds the first steps in the log,
-//! and begins the transition again with the remaining partitions.
+//! Requests that change metadata wait until the last step is written, and so do periodic tasks. So the partitions get the same
+//! records as from one large step.
+//!
+//! If another controller takes over in between, the log has only the first steps. That controller fences the broker when it asks
+//! again or its session times out, and continues a shutdown at its next heartbeat. After an unfencing, it elects the missing
+//! leaders at once.
+
+use std::{collections::VecDeque, mem};
 
 use super::{
     Controller, Effect,
@@ -20,41 +25,46 @@ use crate::{
     time::Now,
 };
 
-/// A transition with steps that are not written yet.
-pub(super) struct Unfinished {
-    transition: Transition,
-    decisions: Decisions,
-    /// The request that has caused the transition, with its response. `None` if the controller acts by itself.
-    pub(super) cause: Option<(ReplyTo, Request, Response)>,
-    /// The requests that wait for the last step, oldest first.
-    waiting: Vec<(Caller, ReplyTo, Request)>,
+/// The work that the active controller continues after each [`Effect::Resume`].
+#[derive(Default)]
+pub(super) struct Steps {
+    pub(super) unfinished: Option<Unfinished>,
+    /// The requests that arrived between the steps, oldest first. Each is served in a step of its own.
+    held: VecDeque<(Caller, ReplyTo, Request)>,
+    awaits_resume: bool,
 }
 
-impl Unfinished {
-    /// `decisions` are those of the first step.
-    pub(super) fn new(transition: Transition, decisions: Decisions) -> Unfinished {
-        Unfinished {
-            transition,
-            decisions,
-            cause: None,
-            waiting: Vec::new(),
-        }
-    }
+/// A transition with steps that are not written yet.
+pub(super) struct Unfinished {
+    pub(super) transition: Transition,
+    /// What to log about the steps so far.
+    pub(super) decisions: Decisions,
+    /// The request that has caused the transition, with its response. `None` if the controller acts by itself.
+    pub(super) cause: Option<(ReplyTo, Request, Response)>,
+}
 
+impl Steps {
     pub(super) fn is_full(&self) -> bool {
-        self.waiting.len() >= MAX_DEFERRED_REPLIES
+        self.held.len() >= MAX_DEFERRED_REPLIES
     }
 
     pub(super) fn hold(&mut self, caller: Caller, reply_to: ReplyTo, request: Request) {
-        self.waiting.push((caller, reply_to, request));
+        self.held.push_back((caller, reply_to, request));
+    }
+
+    /// Returns [`Effect::Resume`] if work is left and the controller has not asked to be resumed yet.
+    pub(super) fn ask_to_resume(&mut self) -> Option<Effect> {
+        let has_work = self.unfinished.is_some() || !self.held.is_empty();
+        (has_work && !mem::replace(&mut self.awaits_resume, true)).then_some(Effect::Resume)
     }
 
     /// Answers all requests with an error, because this controller is no longer active.
     pub(super) fn fail(self, message: &str) -> impl Iterator<Item = Effect> {
-        let cause = self.cause.map(|(reply_to, request, _)| (reply_to, request));
-        let waiting = self.waiting.into_iter();
-        let waiting = waiting.map(|(_, reply_to, request)| (reply_to, request));
-        let all = cause.into_iter().chain(waiting);
+        let cause = self.unfinished.and_then(|unfinished| unfinished.cause);
+        let cause = cause.map(|(reply_to, request, _)| (reply_to, request));
+        let held = self.held.into_iter();
+        let held = held.map(|(_, reply_to, request)| (reply_to, request));
+        let all = cause.into_iter().chain(held);
         all.map(|(reply_to, request)| reply_to.fail(&request, ErrorCode::NOT_CONTROLLER, message))
     }
 }
@@ -62,42 +72,46 @@ impl Unfinished {
 impl Controller {
     /// Must be called after each [`Effect::Resume`].
     pub fn on_resume(&mut self, now: Now) {
-        self.write_next_step(now);
+        if let Some(active) = &mut self.active {
+            active.steps.awaits_resume = false;
+            if let Some(unfinished) = active.steps.unfinished.take() {
+                self.write_step(now, unfinished);
+            } else if let Some((caller, reply_to, request)) = active.steps.held.pop_front() {
+                self.recorder.begin(caller.received);
+                self.serve(now, &caller, reply_to, request);
+            }
+        }
         self.settle(now);
     }
 
     /// Returns whether this controller has begun a transition that it has not finished.
     pub fn is_between_steps(&self) -> bool {
         let active = self.active.as_ref();
-        active.is_some_and(|active| active.unfinished.is_some())
+        active.is_some_and(|active| active.steps.unfinished.is_some())
     }
 
-    fn write_next_step(&mut self, now: Now) {
-        let Some(active) = &mut self.active else {
-            return;
-        };
-        let Some(mut unfinished) = active.unfinished.take() else {
-            return;
-        };
-        let Unfinished {
-            transition,
-            decisions,
-            ..
-        } = &mut unfinished;
-        let log_end = self.raft.end_offset();
+    fn write_step(&mut self, now: Now, mut unfinished: Unfinished) {
+        let active = self
+            .active
+            .as_mut()
+            .expect("only the active controller has steps");
+        let (options, log_end) = (&self.options.metadata, self.raft.end_offset());
+        active
+            .sessions
+            .on_awake(now.time, options.session_timeout_ms);
         let mut draft = active.draft(now, &self.replayed, log_end, false);
-        let drafted = transition.step(&self.options.metadata, |record| {
-            decisions.look_at(draft.state(), record);
+        let drafted = unfinished.transition.step(options, |record| {
+            unfinished.decisions.look_at(draft.state(), record);
             draft.push(record)
         });
         let written = drafted.and_then(|()| active.add(now, draft, log_end));
-        if written.is_ok() && !transition.is_finished() {
-            active.unfinished = Some(unfinished);
-            return self.effects.push_back(Effect::Resume);
-        }
         match &written {
+            Ok(_) if !unfinished.transition.is_finished() => {
+                active.steps.unfinished = Some(unfinished);
+                return;
+            }
             Ok(end) => {
-                transition.on_written(&mut active.sessions, *end);
+                unfinished.transition.on_written(&mut active.sessions, *end);
                 unfinished.decisions.log(active.newest(&self.replayed));
             }
             Err(error) => tracing::error!("cannot finish the change of a broker's state: {error}"),
@@ -105,9 +119,6 @@ impl Controller {
         if let Some((reply_to, request, response)) = unfinished.cause {
             let done = written.map(|end| (response, end));
             active.park(reply_to, request, done, log_end);
-        }
-        for (caller, reply_to, request) in unfinished.waiting {
-            self.serve(now, &caller, reply_to, request);
         }
     }
 }

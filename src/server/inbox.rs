@@ -47,7 +47,7 @@ pub enum Input {
         peer: NodeId,
     },
     Log(LogEvent),
-    /// The controller may continue the large operation that it has interrupted.
+    /// The controller may continue the large operation that it has paused.
     Resume,
     /// A request for the state of the quorum, of its brokers and their partitions, and for how many milliseconds the disk
     /// has been busy.
@@ -178,6 +178,7 @@ impl Inbox {
         }
         let lane = match &input {
             Input::Request { request, .. } => Lane::of_request(request.api_key()),
+            Input::Resume => Lane::OF_RESUME,
             _ => Lane::Quorum,
         };
         waiting.lanes.push(lane, Arrived { input, at });

@@ -111,7 +111,7 @@ impl Core {
 
     pub fn on_resume(&mut self, now: Now) {
         match self {
-            Core::Raft(_) => panic!("raft interrupts nothing"),
+            Core::Raft(_) => panic!("raft pauses nothing"),
             Core::Controller(driver) => driver.controller.on_resume(now),
         }
     }

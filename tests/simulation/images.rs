@@ -366,8 +366,17 @@ fn check_directory(before: &State, after: &State, key: TopicIdPartition) -> bool
     };
     let (old, new) = (leader(before), leader(after));
     let is_leaving = |id: NodeId| {
-        let broker = before.brokers.get(id);
-        old == Some(id) && broker.is_some_and(|broker| broker.in_controlled_shutdown)
+        let leaves = |state: &State| {
+            state
+                .brokers
+                .get(id)
+                .is_some_and(|it| it.in_controlled_shutdown)
+        };
+        // With a linger time, the first step shares its batch with earlier changes.
+        match leaves(before) {
+            true => old == Some(id),
+            false => leaves(after),
+        }
     };
     assert!(
         new.is_none_or(|id| serves(id) == Some(true) || is_leaving(id)),

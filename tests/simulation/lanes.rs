@@ -58,6 +58,7 @@ impl World {
         }
         let lane = match &event {
             Event::Request { request, .. } if !one_lane => Lane::of_request(request.api_key()),
+            Event::Resume { .. } => Lane::OF_RESUME,
             _ => Lane::Quorum,
         };
         let id = node.id;

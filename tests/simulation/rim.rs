@@ -479,13 +479,8 @@ impl World {
     }
 
     pub fn on_resume(&mut self, id: NodeId, life: u64) {
-        if self.node(id).life != life {
-            return;
-        }
         self.coverage.reach(Mark::Resumed);
-        self.node(id).watch.resumes = true;
         self.with(id, life, Core::on_resume);
-        self.node(id).watch.resumes = false;
     }
 
     pub fn save_late(&mut self, id: NodeId, life: u64) {

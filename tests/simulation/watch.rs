@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::{
     controller::Controller,
+    driver::contacts::Session,
     protocol::{
         BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
     },
@@ -64,8 +65,8 @@ pub struct Watch {
     /// Its last Fetch to each other voter, and how often it has sent the same one.
     asked: BTreeMap<NodeId, (Asked, u32)>,
     pub leaving: Leaving,
-    /// Whether it is writing a later step of a large operation.
-    pub resumes: bool,
+    /// Between the steps of a large operation: when it began, and when each broker had last been heard from then.
+    pub first_step: Option<(Time, BTreeMap<Session, Time>)>,
     /// The last leader that it knew, and its epoch.
     followed: Option<(Epoch, NodeId)>,
     /// Where its log ended when the process started.
@@ -190,6 +191,9 @@ impl World {
             watch.awake_since = now;
         }
         watch.last_input = now;
+        let first_step = watch.first_step.take();
+        watch.first_step =
+            is_between_steps.then(|| first_step.unwrap_or_else(|| (now, node.heard.clone())));
         let raft = node.core.as_ref().map(Core::raft);
         let end = raft.filter(|raft| raft.is_leader()).map(Raft::end_offset);
         if end.is_none_or(|end| node.committed >= end) || node.committed > watch.committed {

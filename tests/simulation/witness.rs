@@ -185,8 +185,8 @@ impl World {
         );
         if self.plan.controllers && !batch.is_control() && (leads || is_active) {
             let records = batch.metadata_records().expect("our own records");
-            // Lingering records and later steps were decided on earlier.
-            if leads && self.plan.append_linger_ms.is_none() && !node.watch.resumes {
+            // Lingering records were decided on earlier.
+            if leads && self.plan.append_linger_ms.is_none() {
                 self.check_fencing(id, &records);
             }
             if is_active {
@@ -199,7 +199,12 @@ impl World {
     /// for its shutdown.
     fn check_fencing(&mut self, id: NodeId, records: &[(Offset, MetadataRecord)]) {
         let node = &self.nodes[&id];
-        let now = node.now(self.now).time;
+        // The last step has the record, but the decision was made at the first.
+        let first_step = node.watch.first_step.as_ref();
+        let (now, heard) = match first_step {
+            Some((time, heard)) => (*time, heard),
+            None => (node.now(self.now).time, &node.heard),
+        };
         for (_, record) in records {
             let MetadataRecord::BrokerRegistrationChange(change) = record else {
                 continue;
@@ -208,7 +213,7 @@ impl World {
                 continue;
             }
             let session = (change.broker_id, change.broker_epoch);
-            let heard = node.heard.get(&session);
+            let heard = heard.get(&session);
             // The controller knows nothing about the time before it was active, if it has never heard from the
             // broker.
             let since = heard.copied().max(node.watch.active_since);
@@ -227,7 +232,8 @@ impl World {
                 _ => false,
             };
             assert!(
-                !node.inbox.iter().any(is_from) && !node.has_unanswered_heartbeat(session),
+                first_step.is_some()
+                    || !node.inbox.iter().any(is_from) && !node.has_unanswered_heartbeat(session),
                 "{id} fences broker {}, whose heartbeat waits for it",
                 change.broker_id
             );

@@ -15,7 +15,7 @@ pub struct Sessions {
     /// Time of the last heartbeat from each broker, by id and epoch.
     contacts: BTreeMap<(NodeId, BrokerEpoch), Time>,
     progress: BTreeMap<NodeId, Progress>,
-    /// Time of the last check for expired sessions. If it was long ago, this process was paused, not the brokers.
+    /// When this process last noted that it runs. If that was long ago, this process was paused, not the brokers.
     last_check: Option<Time>,
     /// Offset of the newest change of `min.insync.replicas`, or of the last record before this controller became
     /// active.
@@ -73,14 +73,18 @@ impl Sessions {
         self.progress.remove(&id);
     }
 
-    /// Returns the broker with the oldest heartbeat, if that is at least `timeout_ms` ago. After a pause of this
-    /// process, every broker first gets a full session timeout, because heartbeats sent during the pause may still be
-    /// unread.
-    pub(super) fn expired(&mut self, now: Time, timeout_ms: u64) -> Option<(NodeId, BrokerEpoch)> {
+    /// Records that this process runs. If it was paused, every broker gets a full session timeout, because heartbeats sent
+    /// during the pause may still be unread.
+    pub fn on_awake(&mut self, now: Time, timeout_ms: u64) {
         let last_check = self.last_check.replace(now).unwrap_or(now);
         if now.ms_since(last_check) > timeout_ms / 2 {
             self.contacts.values_mut().for_each(|last| *last = now);
         }
+    }
+
+    /// Returns the broker with the oldest heartbeat, if that is at least `timeout_ms` ago.
+    pub(super) fn expired(&mut self, now: Time, timeout_ms: u64) -> Option<(NodeId, BrokerEpoch)> {
+        self.on_awake(now, timeout_ms);
         let (session, last) = self.contacts.iter().min_by_key(|(_, last)| **last)?;
         (now.ms_since(*last) >= timeout_ms).then_some(*session)
     }

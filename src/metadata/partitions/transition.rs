@@ -1,5 +1,5 @@
 //! A broker is fenced, is unfenced, or begins to shut down. This may change a third of all partitions, so the records are
-//! made in steps, and one at a time while the controller writes them.
+//! made in steps.
 
 use super::{
     broker_events::{BrokerEvent, Movement, log_changes},
@@ -14,7 +14,7 @@ use crate::{
     protocol::{NodeId, Offset, records::MetadataRecord},
 };
 
-/// The usual size of a step. Together with the change of the registration, its records fit into one batch.
+/// Partitions per step. Their records and the change of the registration fit into one batch.
 pub const PARTITIONS_PER_STEP: usize = MAX_RECORDS_PER_USER_OP - 1;
 
 /// Values of `fenced` in a BrokerRegistrationChange record.

@@ -136,3 +136,24 @@ fn a_controller_that_hands_over_between_steps_answers_every_request() {
     let refused = topic_errors(&quorum.answer(waiting));
     assert_eq!(refused, [ErrorCode::NOT_CONTROLLER]);
 }
+
+#[test]
+fn a_long_fencing_does_not_renew_the_session_of_another_dead_broker() {
+    let (mut quorum, _) = cluster(5);
+    let active = quorum.active();
+    quorum.node_mut(active).step_ms = 200;
+    let is_fenced = |quorum: &mut Quorum, id: i32| {
+        let brokers = &quorum.node(active).stable_state().brokers;
+        brokers.get(NodeId(id)).expect("registered").fenced
+    };
+    quorum.run_until("one is fenced", |quorum| {
+        (is_fenced(quorum, 11) || is_fenced(quorum, 12)).then_some(())
+    });
+    let first_fenced_at = quorum.now.time;
+    quorum.run_until("both are fenced", |quorum| {
+        (is_fenced(quorum, 11) && is_fenced(quorum, 12)).then_some(())
+    });
+    let fencing_ms = 200 * PARTITIONS as u64 / 5;
+    let took_ms = quorum.now.time.ms_since(first_fenced_at);
+    assert!(took_ms < fencing_ms + 1_000, "{took_ms} ms");
+}

@@ -86,6 +86,8 @@ pub struct Node {
     pub disk_stalls: bool,
     /// While this is set, no other node can reach this one.
     pub is_cut_off: bool,
+    /// How long each later step of a large operation takes.
+    pub step_ms: u64,
     /// All batches that were ever appended here.
     pub appended: Vec<RecordBatch>,
 }
@@ -139,6 +141,7 @@ impl Quorum {
             unsynced: false,
             disk_stalls: false,
             is_cut_off: false,
+            step_ms: 0,
             appended: Vec::new(),
         };
         let ids = (settings.first_id..).take(size as usize).map(NodeId);
@@ -421,7 +424,10 @@ impl Quorum {
                     controller.on_response(now, from, id, outcome)
                 });
             }
-            Transit::Resume(id) => self.give(id, Controller::on_resume),
+            Transit::Resume(id) => {
+                self.set_time(self.now.time.plus_ms(self.nodes[&id].step_ms));
+                self.give(id, Controller::on_resume);
+            }
         }
         true
     }
