@@ -170,7 +170,8 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Completes a reassignment once all new replicas are in sync, together with enough of the others
-    /// (`PartitionReassignmentReplicas.maybeCompleteReassignment`).
+    /// (`PartitionReassignmentReplicas.maybeCompleteReassignment`). The partition must have a leader, and only replicas
+    /// that [can serve](PartitionChange::can_serve) it count as in sync.
     fn complete_reassignment(&mut self, record: &PartitionChangeRecord) {
         if self.adding_replicas.is_empty() && self.removing_replicas.is_empty() {
             return;
@@ -180,14 +181,19 @@ impl<'a> PartitionChange<'a> {
         };
         let replicas = without(&self.replicas, &self.removing_replicas);
         let isr = without(&self.isr, &self.removing_replicas);
+        let in_sync: Replicas = isr
+            .iter()
+            .copied()
+            .filter(|id| self.can_serve(*id))
+            .collect();
         // If the number of replicas shrinks, all that stay must be in sync first. Otherwise the ISR would shrink too.
         let shrinks = self.adding_replicas.len() < self.removing_replicas.len();
-        let enough =
-            includes(&isr, &self.adding_replicas) && (!shrinks || includes(&isr, &replicas));
+        let enough = includes(&in_sync, &self.adding_replicas)
+            && (!shrinks || includes(&in_sync, &replicas));
         // Without the ELR feature, the last leader stays in the ISR while it is down. Its disk may be gone, and then the
         // replicas that are being removed have the only messages.
         let has_leader = leader_after(self.partition, record).is_some();
-        if !enough || !has_leader || !isr.iter().any(|id| self.can_serve(*id)) {
+        if !enough || !has_leader || in_sync.is_empty() {
             return;
         }
         self.replicas = replicas;
@@ -196,9 +202,10 @@ impl<'a> PartitionChange<'a> {
         self.removing_replicas.clear();
     }
 
-    /// Whether a replica can lead, also in the directory to which this change assigns it.
-    fn can_serve(&self, id: NodeId) -> bool {
+    /// Whether a replica can lead, its broker is not shutting down, and its directory is online after this change.
+    pub(super) fn can_serve(&self, id: NodeId) -> bool {
         let broker = self.state.brokers.get(id);
+        let broker = broker.filter(|broker| !broker.in_controlled_shutdown);
         let is_online = broker.is_some_and(|broker| broker.has_online(self.directory_of(id)));
         is_online && (self.is_acceptable_leader)(id)
     }

@@ -1,6 +1,6 @@
 //! AlterPartitionReassignments (45) and ListPartitionReassignments (46): move replicas to other brokers (KIP-455,
 //! `ReplicationControlManager.alterPartitionReassignments`). A reassignment begins here. It is completed by the first
-//! partition change that finds all new replicas in sync.
+//! partition change that finds all new replicas in sync and a remaining one able to lead.
 
 use std::collections::BTreeMap;
 
@@ -132,11 +132,12 @@ fn begin(
     let is_new = |id: &&NodeId| was_adding(id) || !partition.replicas.contains(id);
     let mut adding: Vec<NodeId> = target.iter().filter(is_new).copied().collect();
     adding.sort_unstable();
-    let in_sync = target.iter().filter(|id| partition.isr.contains(id));
+    let is_in_sync = |id: &&NodeId| partition.isr.contains(id) && change.can_serve(**id);
+    let in_sync = target.iter().filter(is_in_sync);
     // Even if the minimum is 1, a second replica in sync must stay.
     let is_safe = in_sync.count() >= minimum.max(2).min(target.len());
     // Without a leader, even an incomplete replica may have the only copy that can be read.
-    let has_leader = partition.leader.is_some();
+    let has_leader = partition.leader.is_some_and(|id| change.can_serve(id));
     let goes_at_once = |id: &NodeId| has_leader && was_adding(id) && (is_safe || !has_messages(id));
     let leaves = |id: &&NodeId| !target.contains(id) && !goes_at_once(id);
     let mut removing: Vec<NodeId> = partition.replicas.iter().filter(leaves).copied().collect();
