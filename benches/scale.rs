@@ -30,9 +30,7 @@ mod support;
 
 /// Numbers of partitions with which kraftd is measured alone.
 const SIZES: [i32; 3] = [10_000, 1_000_000, 10_000_000];
-/// There are more brokers if one would otherwise lead more than [`MAX_LEADERSHIPS`].
 const BROKERS: i32 = 10;
-const MAX_LEADERSHIPS: i32 = 100_000;
 const PARTITIONS_OF_A_TOPIC: i32 = 1_000;
 const REPLICATION: i16 = 3;
 const WRITES: usize = 200;
@@ -100,7 +98,7 @@ fn measure_scrape(partitions: i32) -> f64 {
     let settings = settings
         .with("broker.session.timeout.ms=3600000")
         .with(&format!("kraftd.http.listener={address}"));
-    let mut subject = Subject::new(Cluster::start(&settings), partitions);
+    let mut subject = Subject::new(Cluster::start(&settings));
     subject.create(partitions);
     let scrape = |_| {
         let start = Instant::now();
@@ -126,7 +124,7 @@ struct Subject {
 
 fn measure(name: &str, settings: &Settings, partitions: i32) -> Vec<Figure> {
     eprintln!("{name} with {partitions} partitions");
-    let mut subject = Subject::new(Cluster::start(settings), partitions);
+    let mut subject = Subject::new(Cluster::start(settings));
     subject.create(partitions);
     subject.write_configs();
     subject.weigh();
@@ -146,9 +144,8 @@ fn broker(index: i32) -> i32 {
 }
 
 impl Subject {
-    fn new(cluster: Cluster, partitions: i32) -> Subject {
-        let brokers = BROKERS.max(partitions / MAX_LEADERSHIPS);
-        let epochs = (0..brokers).map(|index| cluster.fake_broker(broker(index)));
+    fn new(cluster: Cluster) -> Subject {
+        let epochs = (0..BROKERS).map(|index| cluster.fake_broker(broker(index)));
         Subject {
             epochs: epochs.collect(),
             cluster,
@@ -264,7 +261,7 @@ impl Subject {
     fn shut_down_a_broker(&mut self) {
         let mut client = self.leader();
         let leave = requests::heartbeat((broker(0), self.epochs[0]), i64::MAX, false, true).into();
-        let stays: Vec<_> = (1..self.epochs.len() as i32)
+        let stays: Vec<_> = (1..BROKERS)
             .map(|index| {
                 let epoch = self.epochs[index as usize];
                 requests::heartbeat((broker(index), epoch), i64::MAX, false, false).into()
