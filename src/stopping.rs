@@ -67,9 +67,9 @@ pub struct Cluster {
     /// Brokers that have announced their shutdown and wait for permission.
     pub leaving_brokers: usize,
     pub has_leader: bool,
-    /// Whether this controller is between the steps of a large operation. If it handed over now, a dead broker would keep
-    /// its remaining leaderships for another session.
-    pub is_between_steps: bool,
+    /// Whether this controller has begun a large operation that is not committed as a whole. If it handed over now, a dead
+    /// broker would keep its remaining leaderships for another session.
+    pub has_uncommitted_steps: bool,
 }
 
 /// What a stopping controller does next.
@@ -145,7 +145,7 @@ impl ControllerStop {
         let change_is_recent = self
             .last_change
             .is_some_and(|change| now < change + TIME_TO_SPREAD);
-        may_announce || may_permit_shutdown || change_is_recent || cluster.is_between_steps
+        may_announce || may_permit_shutdown || change_is_recent || cluster.has_uncommitted_steps
     }
 }
 

@@ -179,7 +179,7 @@ impl Controller {
             return self.effects.push_back(refusal);
         }
         if let Some(active) = &mut self.active
-            && active.steps.unfinished.is_some()
+            && active.steps.has_work()
         {
             return active.steps.hold(caller.clone(), reply_to, request);
         }

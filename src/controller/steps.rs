@@ -2,11 +2,11 @@
 //! partitions. The followers copy one step while the leader makes the next.
 //!
 //! Requests that change metadata wait until the last step is written, and so do periodic tasks. So the partitions get the same
-//! records as from one large step.
+//! records as from one large step. In the server, the reads of administrators wait, too, because their lane comes last.
 //!
-//! If another controller takes over in between, the log has only the first steps. That controller fences the broker when it asks
-//! again or its session times out, and continues a shutdown at its next heartbeat. After an unfencing, it elects the missing
-//! leaders at once.
+//! If another controller takes over in between, the log has only the first steps. A fencing continues when the broker asks for
+//! it again or its new session times out, and a shutdown continues at the broker's next heartbeat. After an unfencing, the new
+//! controller elects the missing leaders by itself.
 
 use std::{collections::VecDeque, mem};
 
@@ -19,7 +19,7 @@ use super::{
 use crate::{
     metadata::partitions::transition::Transition,
     protocol::{
-        ErrorCode,
+        ErrorCode, Offset,
         api::{Request, Response},
     },
     time::Now,
@@ -29,9 +29,11 @@ use crate::{
 #[derive(Default)]
 pub(super) struct Steps {
     pub(super) unfinished: Option<Unfinished>,
-    /// The requests that arrived between the steps, oldest first. Each is served in a step of its own.
+    /// The requests that arrived between the steps, oldest first. Each [`Effect::Resume`] serves one.
     held: VecDeque<(Caller, ReplyTo, Request)>,
     awaits_resume: bool,
+    /// The end offset of the last transition that took several steps.
+    last_end: Offset,
 }
 
 /// A transition with steps that are not written yet.
@@ -48,14 +50,19 @@ impl Steps {
         self.held.len() >= MAX_DEFERRED_REPLIES
     }
 
+    /// Returns whether a new write must be held. It must not overtake older ones: the registration of a broker's dead process
+    /// would replace that of its new one.
+    pub(super) fn has_work(&self) -> bool {
+        self.unfinished.is_some() || !self.held.is_empty()
+    }
+
     pub(super) fn hold(&mut self, caller: Caller, reply_to: ReplyTo, request: Request) {
         self.held.push_back((caller, reply_to, request));
     }
 
     /// Returns [`Effect::Resume`] if work is left and the controller has not asked to be resumed yet.
     pub(super) fn ask_to_resume(&mut self) -> Option<Effect> {
-        let has_work = self.unfinished.is_some() || !self.held.is_empty();
-        (has_work && !mem::replace(&mut self.awaits_resume, true)).then_some(Effect::Resume)
+        (self.has_work() && !mem::replace(&mut self.awaits_resume, true)).then_some(Effect::Resume)
     }
 
     /// Answers all requests with an error, because this controller is no longer active.
@@ -76,9 +83,8 @@ impl Controller {
             active.steps.awaits_resume = false;
             if let Some(unfinished) = active.steps.unfinished.take() {
                 self.write_step(now, unfinished);
-            } else if let Some((caller, reply_to, request)) = active.steps.held.pop_front() {
-                self.recorder.begin(caller.received);
-                self.serve(now, &caller, reply_to, request);
+            } else {
+                self.serve_oldest_held(now);
             }
         }
         self.settle(now);
@@ -88,6 +94,27 @@ impl Controller {
     pub fn is_between_steps(&self) -> bool {
         let active = self.active.as_ref();
         active.is_some_and(|active| active.steps.unfinished.is_some())
+    }
+
+    /// Returns whether a transition of several steps has begun, and is not committed as a whole yet.
+    pub fn has_uncommitted_steps(&self) -> bool {
+        let last_end = self.active.as_ref().map(|active| active.steps.last_end);
+        self.is_between_steps() || last_end.is_some_and(|end| self.stable_end() < end)
+    }
+
+    fn serve_oldest_held(&mut self, now: Now) {
+        // While the others are set aside, this request is not held again.
+        let mut held = mem::take(&mut self.steps().held);
+        if let Some((caller, reply_to, request)) = held.pop_front() {
+            self.recorder.begin(caller.received);
+            self.serve(now, &caller, reply_to, request);
+        }
+        self.steps().held = held;
+    }
+
+    fn steps(&mut self) -> &mut Steps {
+        let active = self.active.as_mut();
+        &mut active.expect("only the active controller has steps").steps
     }
 
     fn write_step(&mut self, now: Now, mut unfinished: Unfinished) {
@@ -111,6 +138,7 @@ impl Controller {
                 return;
             }
             Ok(end) => {
+                active.steps.last_end = *end;
                 unfinished.transition.on_written(&mut active.sessions, *end);
                 unfinished.decisions.log(active.newest(&self.replayed));
             }

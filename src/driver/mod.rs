@@ -156,7 +156,7 @@ impl Driver {
 fn cluster(controller: &Controller) -> Cluster {
     let mut cluster = Cluster {
         has_leader: controller.leader().is_some(),
-        is_between_steps: controller.is_between_steps(),
+        has_uncommitted_steps: controller.has_uncommitted_steps(),
         registered_brokers: controller.stable_state().brokers.iter().count(),
         ..Cluster::default()
     };

@@ -41,7 +41,7 @@ impl World {
                 let active_brokers = command.value("active")?.unwrap_or(0);
                 self.cluster = Cluster {
                     has_leader: command.flag("leader"),
-                    is_between_steps: command.flag("between-steps"),
+                    has_uncommitted_steps: command.flag("uncommitted-steps"),
                     registered_brokers: command.value("registered")?.unwrap_or(active_brokers),
                     active_brokers,
                     leaving_brokers: command.value("leaving")?.unwrap_or(0),
@@ -149,7 +149,7 @@ impl World {
 fn a_controller_always_stops_within_its_time_limit() {
     let clusters = |number: u32| Cluster {
         has_leader: number & 1 != 0,
-        is_between_steps: number == 3,
+        has_uncommitted_steps: number == 3,
         registered_brokers: (number >> 1) as usize,
         active_brokers: (number >> 1) as usize,
         leaving_brokers: (number >> 2) as usize,

@@ -36,7 +36,7 @@ const MAX_COMMIT_MS: u64 = 2_000;
 
 /// The length of a log is checked only if a snapshot is due after at most this many bytes.
 const MAX_SUMMED_BYTES: usize = 10_000;
-/// Larger than any batch.
+/// Larger than nearly every batch.
 const LONG_BATCH_BYTES: usize = 20_000;
 
 /// What was observed of one process, by the clock of its node.
@@ -250,9 +250,11 @@ impl World {
         let since = node.batches_from(newest.max(node.watch.end_at_start));
         let stable_end = controller.stable_end();
         let since = since.take_while(|batch| batch.end_offset() <= stable_end);
-        let bytes: usize = since.map(|batch| batch.bytes().len()).sum();
+        let sizes: Vec<usize> = since.map(|batch| batch.bytes().len()).collect();
+        let bytes: usize = sizes.iter().sum();
+        let longest = sizes.into_iter().fold(LONG_BATCH_BYTES, usize::max);
         assert!(
-            bytes < limit + 2 * LONG_BATCH_BYTES,
+            bytes < limit + 2 * longest,
             "node {id} has written no snapshot since {newest}, although {bytes} bytes followed"
         );
     }

@@ -157,3 +157,30 @@ fn a_long_fencing_does_not_renew_the_session_of_another_dead_broker() {
     let took_ms = quorum.now.time.ms_since(first_fenced_at);
     assert!(took_ms < fencing_ms + 1_000, "{took_ms} ms");
 }
+
+#[test]
+fn the_steps_count_as_uncommitted_until_the_last_one_is_committed() {
+    let (mut quorum, broker) = cluster(5);
+    let active = quorum.active();
+    ask_for_fencing(&mut quorum, &broker);
+    quorum.run_until("all steps are committed", |quorum| {
+        (!quorum.node(active).has_uncommitted_steps()).then_some(())
+    });
+    let brokers = &quorum.node(active).stable_state().brokers;
+    assert!(brokers.get(broker.id).expect("registered").fenced);
+}
+
+#[test]
+fn a_new_write_does_not_overtake_a_held_one() {
+    let (mut quorum, broker) = cluster(5);
+    let active = quorum.active();
+    ask_for_fencing(&mut quorum, &broker);
+    let held = quorum.send(active, 7, topic("late", 1, 1));
+    quorum.run_until("the last step is written", |quorum| {
+        (!quorum.node(active).is_between_steps()).then_some(())
+    });
+    let new = quorum.send(active, 7, topic("late", 1, 1));
+    assert_eq!(topic_errors(&quorum.answer(held)), [ErrorCode::NONE]);
+    let refused = topic_errors(&quorum.answer(new));
+    assert_eq!(refused, [ErrorCode::TOPIC_ALREADY_EXISTS]);
+}
