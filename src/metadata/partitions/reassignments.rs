@@ -187,9 +187,13 @@ fn cancel(
     let is_offline = partition.leader.is_none() && partition.isr.is_empty();
     let is_complete = |id: &NodeId| partition.elr.contains(id) && is_there(id);
     let is_safe = is_offline && replicas.iter().any(is_complete);
-    if isr.is_empty() && !is_offline && state.features.is_elr_enabled() {
-        // The leader is a new replica. An eligible one of the previous replicas takes over.
-        isr.extend(replicas.iter().filter(can_lead).find(|id| is_complete(id)));
+    // If the leader is a new replica or is shutting down, an eligible one of the previous replicas takes over.
+    if !is_offline
+        && state.features.is_elr_enabled()
+        && !isr.iter().any(|id| can_lead(&id))
+        && let Some(eligible) = replicas.iter().filter(can_lead).find(|id| is_complete(id))
+    {
+        isr = vec![*eligible];
     }
     let invalid = |message| ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);
     let partition_id = key.partition_id;
