@@ -130,9 +130,11 @@ fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
             // The answer comes when the node gives up its leadership.
             let answer = client.exchange(1, &write).expect("an answer");
             let end = client.receive(write.api_key(), 1);
-            let connected = TcpStream::connect(("127.0.0.1", site.port));
+            // The listener closes a moment after the connections.
+            let mut tries = (0..20).inspect(|_| thread::sleep(Duration::from_millis(100)));
+            let is_refused = tries.any(|_| TcpStream::connect(("127.0.0.1", site.port)).is_err());
             fs::write(beside(&site, "closed"), "").expect("writes");
-            (format!("{answer:?}"), end.is_err(), connected.is_err())
+            (format!("{answer:?}"), end.is_err(), is_refused)
         });
         let health = scope.spawn(|| {
             wait_until_frozen(&site);
@@ -146,7 +148,7 @@ fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
         assert!(health.contains("the disk has not finished"), "{health}");
         let (answer, has_ended, is_refused) = client.join().expect("no panic");
         assert!(answer.contains("NOT_CONTROLLER"), "{answer}");
-        assert!(has_ended && is_refused);
+        assert_eq!((has_ended, is_refused), (true, true));
         ended
     });
     assert_eq!(code, Some(0), "{said}");

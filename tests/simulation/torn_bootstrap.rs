@@ -1,7 +1,9 @@
 //! A new cluster whose first records take several batches, and whose leaders fail between them. The next leader
 //! aborts the transaction and begins again.
 
-use kraftd::protocol::features::MetadataVersion;
+use kraftd::{
+    metadata::partitions::transition::PARTITIONS_PER_STEP, protocol::features::MetadataVersion,
+};
 
 use crate::{coverage::Mark, for_each_seed, nemesis::Fault, plan::Plan, world::run};
 
@@ -20,6 +22,7 @@ fn plan(seed: u64) -> Plan {
         lose_one_in: None,
         crash_one_in: Some(15),
         record_us: 0,
+        partitions_per_step: PARTITIONS_PER_STEP,
         faults: Default::default(),
         faults_until_ms: 10_000,
         ends_at_ms: 25_000,
