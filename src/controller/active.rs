@@ -23,7 +23,7 @@ use crate::{
             sessions::{self, Sessions},
         },
         features,
-        partitions::elections,
+        partitions::{elections, transition::Transition},
     },
     protocol::{
         Epoch, ErrorCode, Offset,
@@ -94,6 +94,20 @@ impl Active {
             self.periodic.appended(now);
         }
         Ok(end)
+    }
+
+    /// Must be called when the last records of an operation are staged. They end at `end`.
+    pub(super) fn finish(
+        &mut self,
+        replayed: &Replayed,
+        transition: Option<Transition>,
+        decisions: Decisions,
+        end: Offset,
+    ) {
+        if let Some(transition) = transition {
+            transition.on_written(&mut self.sessions, end);
+        }
+        decisions.log(self.newest(replayed));
     }
 
     /// Defers a response until its records are committed. An error waits for all records so far, because it
@@ -291,12 +305,7 @@ impl Controller {
                     cause: None,
                 });
             }
-            finished => {
-                if let Some(transition) = finished {
-                    transition.on_written(&mut active.sessions, end_offset);
-                }
-                decisions.log(active.newest(&self.replayed));
-            }
+            finished => active.finish(&self.replayed, finished, decisions, end_offset),
         }
         self.append_due_batches(now);
         Ok((response, end_offset))

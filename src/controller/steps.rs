@@ -139,8 +139,8 @@ impl Controller {
             }
             Ok(end) => {
                 active.steps.last_end = *end;
-                unfinished.transition.on_written(&mut active.sessions, *end);
-                unfinished.decisions.log(active.newest(&self.replayed));
+                let transition = Some(unfinished.transition);
+                active.finish(&self.replayed, transition, unfinished.decisions, *end);
             }
             Err(error) => tracing::error!("cannot finish the change of a broker's state: {error}"),
         }

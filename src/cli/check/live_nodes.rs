@@ -10,7 +10,10 @@ use crate::{
         quorum::{self, FETCH_VERSION},
     },
     config::{Voter, java_classes, values::Values},
-    metadata::{State, configs::effective_configs::ConfigSource},
+    metadata::{
+        State,
+        configs::{ResourceType, effective_configs::ConfigSource},
+    },
     protocol::{
         Epoch, NodeId, OffsetAndEpoch,
         api::{ApiKey, Response},
@@ -26,9 +29,6 @@ use crate::{
 const API_VERSIONS_VERSION: i16 = 3;
 
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
-
-/// The type of a resource that is a node (`ConfigResource.Type.BROKER`).
-const NODE_RESOURCE: i8 = 4;
 
 /// Set on controllers of Kafka 3.9 until a migration from ZooKeeper is finalized (KIP-866).
 const MIGRATION: &str = "zookeeper.metadata.migration.enable";
@@ -190,7 +190,7 @@ fn api_versions(address: (&str, u16), connector: &Connector) -> Option<ApiVersio
 fn settings(node: &Voter, connector: &Connector) -> Result<Values, String> {
     let request = DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
-            resource_type: NODE_RESOURCE,
+            resource_type: ResourceType::BROKER.0,
             resource_name: node.id.to_string(),
             configuration_keys: None,
             ..Default::default()

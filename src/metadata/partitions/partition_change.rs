@@ -217,7 +217,7 @@ impl<'a> PartitionChange<'a> {
         let is_eligible =
             |id: &NodeId| replicas.contains(id) && !isr.contains(id) && incomplete != Some(*id);
         self.elr.retain(|id| is_eligible(id));
-        if self.state.features.is_elr_enabled() {
+        if self.is_elr_enabled() {
             let former = self.partition.isr.iter().copied();
             former.filter(is_eligible).for_each(|id| self.elr.push(id));
             self.elr.sort_unstable();
@@ -375,8 +375,7 @@ impl<'a> PartitionChange<'a> {
 
     fn set_assignment(&self, record: &mut PartitionChangeRecord) {
         let version = self.state.metadata_version();
-        let has_directories = version.is_some_and(|it| it.is_directory_assignment_supported());
-        if has_directories && self.may_change_directories(record) {
+        if version.is_some_and(|version| version.is_directory_assignment_supported()) {
             let mut directories: SmallVec<[Uuid; 4]> = self
                 .replicas
                 .iter()
@@ -396,14 +395,6 @@ impl<'a> PartitionChange<'a> {
         record.removing_replicas =
             changed(&self.removing_replicas, self.partition.removing_replicas);
         record.adding_replicas = changed(&self.adding_replicas, self.partition.adding_replicas);
-    }
-
-    fn may_change_directories(&self, record: &PartitionChangeRecord) -> bool {
-        let isr = record.isr.as_deref().unwrap_or_default();
-        self.asks_for_directories
-            || !self.new_directories.is_empty()
-            || self.replicas[..] != *self.partition.replicas
-            || !includes(self.partition.isr, isr)
     }
 
     /// Makes brokers report where their replicas are that join the ISR, and returns whether there are any to ask. Java's

@@ -177,7 +177,8 @@ fn cancel(
     let is_there = |id: &NodeId| {
         state.brokers.contains(*id) && state.missing_directory(partition, *id).is_none()
     };
-    let can_lead = |id: &&NodeId| is_there(id) && state.brokers.is_active(**id);
+    let mut change = leadership::change(state, cx, key, partition);
+    let can_lead = |id: &&NodeId| change.can_serve(**id);
     // Without the ELR feature, the last member stays in the ISR even if its disk is gone.
     let mut isr = without_added(partition.isr);
     isr.retain(|id| partition.adding_replicas.is_empty() || is_there(id));
@@ -214,7 +215,6 @@ fn cancel(
         let last_known = leaders.find(|id| partition.last_known_elr.contains(id));
         isr.push(*last_known.unwrap_or(first));
     }
-    let mut change = leadership::change(state, cx, key, partition);
     if unclean {
         change.election = Election::Unclean;
     }
