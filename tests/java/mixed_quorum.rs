@@ -105,6 +105,8 @@ fn share_a_quorum(release: &'static str, voters_in_log: bool) {
     cluster.controllers[JAVA].start();
     wait_for_line(&cluster.controllers[JAVA], "after downloading snapshot");
     cluster.wait_until_caught_up(JAVA);
+    // A log that begins with a snapshot lacks the earlier records. The check must have read them before that node leads.
+    follower.wait_for_a_snapshot();
     if voters_in_log {
         led_by(&mut cluster, 1, |cluster| remove_and_add(cluster, JAVA));
     }
@@ -117,6 +119,7 @@ fn share_a_quorum(release: &'static str, voters_in_log: bool) {
     led_by(&mut cluster, JAVA, |cluster| {
         replace_disk(cluster, release, voters_in_log);
     });
+    follower.wait_for_a_snapshot();
     if voters_in_log {
         led_by(&mut cluster, JAVA, |cluster| remove_and_add(cluster, 1));
     }
