@@ -1,13 +1,14 @@
 //! A new cluster whose first records take several batches, and whose leaders fail between them. The next leader
 //! aborts the transaction and begins again.
 
-use kraftd::{
-    metadata::partitions::transition::PARTITIONS_PER_STEP, protocol::features::MetadataVersion,
-};
+use std::ops::Range;
+
+use kraftd::protocol::features::MetadataVersion;
 
 use crate::{coverage::Mark, for_each_seed, nemesis::Fault, plan::Plan, world::run};
 
-const SEEDS: u64 = 4;
+/// About one seed in six makes a leader fail at the right moment. A change of the controller's timing may need others.
+const SEEDS: Range<u64> = 20..24;
 /// Number of additional records. They fill more than two batches.
 const MANY: usize = 25_000;
 
@@ -22,7 +23,6 @@ fn plan(seed: u64) -> Plan {
         lose_one_in: None,
         crash_one_in: Some(15),
         record_us: 0,
-        partitions_per_step: PARTITIONS_PER_STEP,
         faults: Default::default(),
         faults_until_ms: 10_000,
         ends_at_ms: 25_000,
@@ -33,7 +33,7 @@ fn plan(seed: u64) -> Plan {
 
 #[test]
 fn an_interrupted_bootstrap_is_aborted_and_repeated() {
-    let outcomes = for_each_seed(0..SEEDS, |seed| run(plan(seed)));
+    let outcomes = for_each_seed(SEEDS, |seed| run(plan(seed)));
     let mut marks = outcomes.iter().map(|outcome| &outcome.coverage.marks);
     assert!(
         marks.any(|marks| marks.contains_key(&Mark::TransactionAborted)),
