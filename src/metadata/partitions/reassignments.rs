@@ -29,7 +29,8 @@ use crate::{
     },
 };
 
-/// Alters each partition independently of the others, and puts all records into one batch.
+/// Alters each partition independently of the others, and puts all records into one batch. If the request names a partition
+/// twice, the second change follows the first.
 pub fn alter_partition_reassignments(
     state: &State,
     cx: &mut Cx,
@@ -37,20 +38,27 @@ pub fn alter_partition_reassignments(
 ) -> Result<Outcome<AlterPartitionReassignmentsResponse>, ApiError> {
     let mut records: Vec<MetadataRecord> = Vec::new();
     let mut responses = Vec::new();
+    let mut state = state.clone();
     for topic in &request.topics {
         let mut partitions = Vec::new();
         for wanted in &topic.partitions {
             let allow = request.allow_replication_factor_change;
-            let change = change(state, cx, &topic.name, wanted, allow);
+            let change = change(&state, cx, &topic.name, wanted, allow);
             let error = match change {
                 // Java returns this code for its BoundedListTooLongException here.
                 Ok(Some(_)) if records.len() == MAX_RECORDS_PER_USER_OP => {
                     Some(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, ""))
                 }
-                Ok(record) => {
-                    records.extend(record.map(MetadataRecord::from));
+                Ok(Some(record)) => {
+                    let record = MetadataRecord::from(record);
+                    let offset = cx.next_offset.plus(records.len() as i64);
+                    state.replay(offset, &record).map_err(|error| {
+                        ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string())
+                    })?;
+                    records.push(record);
                     None
                 }
+                Ok(None) => None,
                 Err(error) => Some(error),
             };
             partitions.push(ReassignablePartitionResponse {
@@ -187,7 +195,9 @@ fn cancel(
     // refuses.
     let is_offline = partition.leader.is_none() && partition.isr.is_empty();
     let is_complete = |id: &NodeId| partition.elr.contains(id) && is_there(id);
-    let is_safe = is_offline && replicas.iter().any(is_complete);
+    let awaits_previous = is_offline && replicas.iter().any(is_complete);
+    // A broker that is down may have lost messages that a new replica still has.
+    let is_safe = awaits_previous && !partition.adding_replicas.iter().any(is_complete);
     // If the leader is a new replica or is shutting down, an eligible one of the previous replicas takes over.
     if !is_offline
         && state.features.is_elr_enabled()
@@ -205,9 +215,13 @@ fn cancel(
             invalid(message.to_owned())
         })?;
         if !unclean {
+            let remedy = match awaits_previous {
+                true => " Start the brokers of its eligible replicas, and cancel again.",
+                false => "",
+            };
             return Err(invalid(format!(
                 "Unable to revert partition assignment for {topic}:{partition_id} because it would \
-                 require an unclean leader election."
+                 require an unclean leader election.{remedy}"
             )));
         }
         // The last known leader has the most messages.

@@ -15,6 +15,18 @@ impl Cluster {
             let Some(previous) = before.topics.partition(key) else {
                 continue;
             };
+            // In an outage, nothing shows which of the eligible replicas have survived.
+            let is_deleted = |id: &&NodeId| {
+                !partition.replicas.contains(id)
+                    && before.missing_directory(&previous, **id).is_none()
+            };
+            let deleted = previous.elr.iter().find(is_deleted);
+            assert!(
+                partition.leader.is_some() || deleted.is_none(),
+                "partition {} has no leader, and loses the eligible replica {deleted:?}\n{}",
+                key.partition_id,
+                self.script
+            );
             // A cancelled reassignment may go back to replicas that lack messages, too.
             if self.allows_unclean_elections() && previous != partition {
                 self.losses.insert(key);
