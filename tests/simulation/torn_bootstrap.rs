@@ -1,14 +1,12 @@
 //! A new cluster whose first records take several batches, and whose leaders fail between them. The next leader
 //! aborts the transaction and begins again.
 
-use std::ops::Range;
-
 use kraftd::protocol::features::MetadataVersion;
 
-use crate::{coverage::Mark, for_each_seed, nemesis::Fault, plan::Plan, world::run};
+use crate::{THREADS, coverage::Mark, for_each_seed, nemesis::Fault, plan::Plan, world::run};
 
-/// About one seed in six makes a leader fail at the right moment. A change of the controller's timing may need others.
-const SEEDS: Range<u64> = 20..24;
+/// About one seed in six makes a leader fail at the right moment. The test ends when it has run such a seed.
+const MAX_SEEDS: u64 = 60;
 /// Number of additional records. They fill more than two batches.
 const MANY: usize = 25_000;
 
@@ -33,10 +31,12 @@ fn plan(seed: u64) -> Plan {
 
 #[test]
 fn an_interrupted_bootstrap_is_aborted_and_repeated() {
-    let outcomes = for_each_seed(SEEDS, |seed| run(plan(seed)));
-    let mut marks = outcomes.iter().map(|outcome| &outcome.coverage.marks);
-    assert!(
-        marks.any(|marks| marks.contains_key(&Mark::TransactionAborted)),
-        "no leader fell among them"
-    );
+    let has_aborted = |seed: u64| {
+        let marks = run(plan(seed)).coverage.marks;
+        marks.contains_key(&Mark::TransactionAborted)
+    };
+    let firsts = (0..MAX_SEEDS).step_by(THREADS);
+    let mut aborts =
+        firsts.flat_map(|first| for_each_seed(first..first + THREADS as u64, has_aborted));
+    assert!(aborts.any(|it| it), "no leader failed during the bootstrap");
 }
