@@ -11,10 +11,14 @@ use bytes::Bytes;
 
 pub type Result<T> = std::result::Result<T, Malformed>;
 
-/// Describes bytes that are invalid, or a value that a version cannot express, and the field in which it was found.
+/// Describes bytes that are invalid, or a value that a version cannot express, and the field in which it was found. The
+/// details are boxed to keep every [`Result`] small.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Malformed {
-    kind: Box<str>,
+pub struct Malformed(Box<Details>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Details {
+    what: String,
     /// The names of the fields, innermost first.
     path: Vec<&'static str>,
     unsupported_version: bool,
@@ -22,56 +26,55 @@ pub struct Malformed {
 
 impl Malformed {
     /// `what` is printed after the path of the field.
+    #[cold]
     pub fn new(what: impl Into<String>) -> Malformed {
-        Malformed {
-            kind: what.into().into_boxed_str(),
+        Malformed(Box::new(Details {
+            what: what.into(),
             path: Vec::new(),
             unsupported_version: false,
-        }
+        }))
     }
 
     /// Returns the error for a version that a message does not have.
+    #[cold]
     pub fn unsupported_version(version: i16, min: i16, max: i16) -> Malformed {
-        let what = format!("version {version} is not one of {min} to {max}");
-        Malformed {
-            unsupported_version: true,
-            ..Malformed::new(what)
-        }
+        Malformed::of_version(format!("version {version} is not one of {min} to {max}"))
     }
 
     /// Returns the error for a field that has a value and must not be dropped, but does not exist in this version.
+    #[cold]
     pub fn not_in_version(version: i16) -> Malformed {
         let what = format!("has a value, but version {version} has no such field");
-        Malformed {
-            unsupported_version: true,
-            ..Malformed::new(what)
-        }
+        Malformed::of_version(what)
+    }
+
+    fn of_version(what: String) -> Malformed {
+        let mut error = Malformed::new(what);
+        error.0.unsupported_version = true;
+        error
     }
 
     /// Returns whether another version of the message would have worked.
     pub fn is_unsupported_version(&self) -> bool {
-        self.unsupported_version
+        self.0.unsupported_version
     }
 
     /// Adds the name of the struct around the field.
+    #[cold]
     #[must_use]
     pub fn within(mut self, name: &'static str) -> Malformed {
-        self.path.push(name);
+        self.0.path.push(name);
         self
     }
 }
 
 impl fmt::Display for Malformed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (depth, name) in self.path.iter().rev().enumerate() {
+        let Details { what, path, .. } = &*self.0;
+        for (depth, name) in path.iter().rev().enumerate() {
             write!(f, "{}{name}", if depth == 0 { "" } else { "." })?;
         }
-        write!(
-            f,
-            "{}{}",
-            if self.path.is_empty() { "" } else { ": " },
-            self.kind
-        )
+        write!(f, "{}{what}", if path.is_empty() { "" } else { ": " })
     }
 }
 
@@ -446,6 +449,7 @@ impl Writer {
         self.bytes.pop();
     }
 
+    #[inline]
     pub(super) fn length(
         &mut self,
         length: Option<usize>,
