@@ -48,7 +48,10 @@ impl Decisions {
             topic_id: change.topic_id,
             partition_id: change.partition_id,
         };
-        if change.leader == NO_LEADER_CHANGE {
+        // After an unclean election, the leader is the only member of the ISR.
+        let has_followers = change.isr.as_ref().is_some_and(|isr| isr.len() > 1);
+        let is_clean_election = has_followers && change.leader != NodeId::NONE;
+        if change.leader == NO_LEADER_CHANGE || is_clean_election {
             return;
         }
         let Some(before) = state.topics.partition(key) else {

@@ -11,7 +11,7 @@ use crate::{
     protocol::{
         Offset,
         record_batch::RecordBatch,
-        records::{AbortTransactionRecord, ClearElrRecord, MetadataRecord, RemoveTopicRecord},
+        records::{AbortTransactionRecord, ClearElrRecord, RemoveTopicRecord},
     },
     time::{Now, Time},
 };
@@ -35,12 +35,11 @@ pub(super) struct PostponedReplay {
 
 /// Whether a batch has a record that may change or free any number of partitions.
 fn has_slow_record(batch: &RecordBatch) -> bool {
-    let slow: [MetadataRecord; 3] = [
-        ClearElrRecord::default().into(),
-        RemoveTopicRecord::default().into(),
-        AbortTransactionRecord::default().into(),
+    let slow = [
+        ClearElrRecord::KEY,
+        RemoveTopicRecord::KEY,
+        AbortTransactionRecord::KEY,
     ];
-    let slow = slow.map(|record| record.key());
     !batch.is_control() && batch.record_keys().any(|key| slow.contains(&key))
 }
 
@@ -92,7 +91,10 @@ impl PostponedReplay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::{Epoch, NodeId, records::PartitionRecord};
+    use crate::protocol::{
+        Epoch, NodeId,
+        records::{MetadataRecord, PartitionRecord},
+    };
 
     /// Returns the state after a batch with so many bytes was fetched and committed.
     fn after(bytes: usize) -> PostponedReplay {

@@ -89,6 +89,11 @@ macro_rules! metadata_records {
         }
 
         $(
+            impl $Record {
+                /// The number of this type in the log.
+                pub const KEY: u32 = $key;
+            }
+
             impl From<$Record> for MetadataRecord {
                 fn from(body: $Record) -> MetadataRecord {
                     MetadataRecord::$Variant(body)

@@ -1,13 +1,13 @@
 //! What follows from an event of a broker, such as its failure: the records that change leaders, ISRs and the broker's
 //! registration (`ReplicationControlManager.generateLeaderAndIsrUpdates` and the `handleBroker*` methods).
 
-use std::fmt::Display;
+use std::{convert::Infallible, fmt::Display};
 
 use super::{
     LOST, Partition,
     leadership::{Rules, TopicRules},
     partition_change::Election,
-    usual,
+    usual::Shortcut,
 };
 use crate::{
     metadata::{Options, State, topics::TopicIdPartition},
@@ -175,35 +175,40 @@ impl<'a> BrokerEvent<'a> {
         movement: Movement,
         partitions: impl Iterator<Item = TopicIdPartition>,
     ) -> Vec<MetadataRecord> {
-        let mut rules = TopicRules::new(self.state, self.options);
-        let change = |(key, partition): (TopicIdPartition, Partition)| {
-            self.change(rules.of(key.topic_id), movement, key, &partition)
-        };
-        let records = Vec::from_iter(self.state.topics.each(partitions).filter_map(change));
-        log_changes(context, records.len());
+        let (partitions, mut records) = (self.state.topics.each(partitions), Vec::new());
+        let Ok(count) = self.write_changes(movement, partitions, |record| {
+            records.push(record.clone());
+            Ok::<(), Infallible>(())
+        });
+        log_changes(context, count);
         records
     }
 
-    /// Returns the record for one partition, or `None` if it stays as it is.
-    #[inline]
-    pub(super) fn change(
+    /// Calls `write` with the record of each partition that changes. Returns the number of records.
+    pub(super) fn write_changes<E>(
         self,
-        rules: Rules,
         movement: Movement,
-        key: TopicIdPartition,
-        partition: &Partition,
-    ) -> Option<MetadataRecord> {
-        if movement == Movement::leaving(self.id)
-            && let Some(leader) = usual::next_leader(self.state, rules.min_isr, partition, self.id)
-        {
-            return Some(usual::record(self.state, key, partition, self.id, leader).into());
-        }
-        self.any_change(rules, movement, key, partition)
-            .map(MetadataRecord::from)
+        mut partitions: impl Iterator<Item = (TopicIdPartition, Partition<'a>)>,
+        mut write: impl FnMut(&MetadataRecord) -> Result<(), E>,
+    ) -> Result<usize, E> {
+        let mut rules = TopicRules::new(self.state, self.options);
+        let mut shortcut = Shortcut::new(self.state, self.id);
+        let only_leaves = movement == Movement::leaving(self.id);
+        partitions.try_fold(0, |count, (key, partition)| {
+            let rules = rules.of(key.topic_id);
+            if only_leaves && let Some(record) = shortcut.change(rules.min_isr, key, &partition) {
+                write(record)?;
+            } else if let Some(record) = self.change(rules, movement, key, &partition) {
+                write(&record.into())?;
+            } else {
+                return Ok(count);
+            }
+            Ok(count + 1)
+        })
     }
 
-    /// As [`BrokerEvent::change`], without the shortcut for the usual case.
-    pub(super) fn any_change(
+    /// Returns the record for one partition, or `None` if it stays as it is.
+    pub(super) fn change(
         self,
         rules: Rules,
         movement: Movement,

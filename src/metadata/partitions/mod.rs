@@ -103,7 +103,10 @@ impl<'a> Partition<'a> {
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,
         };
-        partition.check()?;
+        partition.check_replicas()?;
+        for members in [partition.replicas, partition.isr, partition.elr] {
+            check_no_duplicates(members)?;
+        }
         partition.directories = unless_migrating(partition.directories);
         Ok(partition)
     }
@@ -139,6 +142,7 @@ impl<'a> Partition<'a> {
     }
 
     /// Returns this partition after a change (`PartitionRegistration.merge`).
+    #[inline]
     pub fn merge(&self, change: &'a PartitionChangeRecord) -> Result<Partition<'a>, String> {
         let directories = change.directories.as_deref();
         let mut next = Partition {
@@ -159,12 +163,21 @@ impl<'a> Partition<'a> {
             next.leader_recovery_state = recovery_state(change.leader_recovery_state)?;
         }
         next.partition_epoch += 1;
-        next.check()?;
+        next.check_replicas()?;
+        // The other lists were checked when they were stored.
+        for members in [
+            &change.replicas,
+            &change.isr,
+            &change.eligible_leader_replicas,
+        ] {
+            members.as_deref().map_or(Ok(()), check_no_duplicates)?;
+        }
         Ok(next)
     }
 
-    /// Checks conditions that the rest of the code relies on.
-    fn check(&self) -> Result<(), String> {
+    /// Checks that there are replicas, with one directory each or with none at all.
+    #[inline]
+    fn check_replicas(&self) -> Result<(), String> {
         let (replicas, directories) = (self.replicas.len(), self.directories.len());
         if replicas == 0 {
             return Err("a partition without replicas".to_owned());
@@ -173,12 +186,6 @@ impl<'a> Partition<'a> {
             return Err(format!(
                 "{replicas} replicas with {directories} directories"
             ));
-        }
-        for members in [self.replicas, self.isr, self.elr] {
-            let repeats = |(index, id): (usize, &NodeId)| members[..index].contains(id);
-            if members.iter().enumerate().any(repeats) {
-                return Err(format!("a broker twice in {members:?}"));
-            }
         }
         Ok(())
     }
@@ -218,6 +225,14 @@ impl<'a> Partition<'a> {
         let leaving = self.removing_replicas;
         let stay = self.replicas.iter().filter(|id| !leaving.contains(id));
         stay.count()
+    }
+}
+
+fn check_no_duplicates(members: &[NodeId]) -> Result<(), String> {
+    let repeats = |(index, id): (usize, &NodeId)| members[..index].contains(id);
+    match members.iter().enumerate().any(repeats) {
+        true => Err(format!("a broker twice in {members:?}")),
+        false => Ok(()),
     }
 }
 

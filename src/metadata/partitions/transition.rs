@@ -1,10 +1,7 @@
 //! A broker is fenced, is unfenced, or begins to shut down. This may change a third of all partitions, so the records are
 //! made in steps.
 
-use super::{
-    broker_events::{BrokerEvent, Movement, log_changes},
-    leadership::TopicRules,
-};
+use super::broker_events::{BrokerEvent, Movement, log_changes};
 use crate::{
     metadata::{
         MAX_RECORDS_PER_USER_OP, Options, State,
@@ -72,8 +69,11 @@ impl Transition {
         options: &Options,
         mut write: impl FnMut(&MetadataRecord) -> Result<(), E>,
     ) -> Result<(), E> {
-        let is_first = self.next == Next::Start;
-        let partitions = self.take_partitions(options.partitions_per_step);
+        let first = match self.next {
+            Next::Start => TopicIdPartition::default(),
+            Next::Partition(first) => first,
+            Next::Finished => unreachable!("a finished transition has no step"),
+        };
         let (state, id) = (&self.state, self.id);
         let event = BrokerEvent { state, options, id };
         let (movement, before, after) = match self.target {
@@ -94,37 +94,24 @@ impl Transition {
                 (Movement::leaving(id), begin.filter(|_| !has_begun), None)
             }
         };
-        if let Some(record) = before.filter(|_| is_first) {
+        if let Some(record) = before.filter(|_| self.next == Next::Start) {
             write(&record)?;
         }
-        let mut rules = TopicRules::new(state, options);
-        for (key, partition) in state.topics.each(partitions.into_iter()) {
-            if let Some(record) = &event.change(rules.of(key.topic_id), movement, key, &partition) {
-                self.changed += 1;
-                write(record)?;
-            }
-        }
+        let mark = match self.target {
+            Target::Unfenced => Mark::Leaderless,
+            Target::Fenced | Target::ControlledShutdown => Mark::InIsr(id),
+        };
+        let mut remaining = state.topics.marked_from(mark, first);
+        let partitions = remaining.by_ref().take(options.partitions_per_step);
+        self.changed += event.write_changes(movement, partitions, &mut write)?;
+        self.next = match remaining.next() {
+            Some((key, _)) => Next::Partition(key),
+            None => Next::Finished,
+        };
         match &after {
             Some(record) if self.is_finished() => write(record),
             _ => Ok(()),
         }
-    }
-
-    /// Returns the partitions of the next step, and remembers where the step after it begins.
-    fn take_partitions(&mut self, count: usize) -> Vec<TopicIdPartition> {
-        let first = match self.next {
-            Next::Start => TopicIdPartition::default(),
-            Next::Partition(first) => first,
-            Next::Finished => unreachable!("a finished transition has no step"),
-        };
-        let mark = match self.target {
-            Target::Unfenced => Mark::Leaderless,
-            Target::Fenced | Target::ControlledShutdown => Mark::InIsr(self.id),
-        };
-        let mut remaining = self.state.topics.marked_from(mark, first);
-        let partitions = remaining.by_ref().take(count).collect();
-        self.next = remaining.next().map_or(Next::Finished, Next::Partition);
-        partitions
     }
 
     pub fn is_finished(&self) -> bool {

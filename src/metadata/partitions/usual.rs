@@ -6,63 +6,80 @@
 use super::{NO_LEADER_CHANGE, Partition};
 use crate::{
     metadata::{State, topics::TopicIdPartition},
-    protocol::{NodeId, records::PartitionChangeRecord},
+    protocol::{
+        NodeId,
+        records::{MetadataRecord, PartitionChangeRecord},
+    },
 };
 
-/// Returns the leader after the broker `leaving` has left the ISR, or `None` if this is not the usual case.
-#[inline]
-pub(super) fn next_leader(
-    state: &State,
-    min_isr: usize,
-    partition: &Partition,
+/// Makes the records with which the broker `leaving` leaves the ISRs of healthy partitions.
+pub(super) struct Shortcut<'a> {
+    state: &'a State,
     leaving: NodeId,
-) -> Option<NodeId> {
-    let is_healthy = !partition.is_reassigning()
-        && partition.elr.is_empty()
-        && partition.last_known_elr.is_empty();
-    let enough_stay = partition.isr.len() > min_isr.min(partition.replicas.len());
-    if !is_healthy || !enough_stay || !partition.isr.contains(&leaving) {
-        return None;
-    }
-    let can_lead = |id: NodeId| {
-        let broker = || state.brokers.get(id).filter(|broker| broker.is_active());
-        id != leaving
-            && partition.isr.contains(&id)
-            && broker()
-                .zip(partition.directory(id))
-                .is_some_and(|(broker, it)| broker.has_online(it))
-    };
-    let leader = partition
-        .leader
-        .filter(|id| partition.replicas.contains(id))?;
-    match can_lead(leader) {
-        true => Some(leader),
-        false => partition.replicas.iter().copied().find(|id| can_lead(*id)),
-    }
+    /// Whether a leader gets a new epoch when its ISR shrinks.
+    bumps_epoch: bool,
+    /// The last record. The next one reuses its memory.
+    record: MetadataRecord,
 }
 
-/// Returns the record of the usual case. `leader` is the result of [`next_leader`].
-#[inline]
-pub(super) fn record(
-    state: &State,
-    key: TopicIdPartition,
-    partition: &Partition,
-    leaving: NodeId,
-    leader: NodeId,
-) -> PartitionChangeRecord {
-    let mut isr = Vec::with_capacity(partition.isr.len());
-    isr.extend(partition.isr.iter().filter(|id| **id != leaving));
-    let version = state.metadata_version();
-    let bump = version.is_some_and(|it| it.is_leader_epoch_bump_required_on_isr_shrink());
-    PartitionChangeRecord {
-        topic_id: key.topic_id,
-        partition_id: key.partition_id,
-        isr: Some(isr),
-        leader: match bump || partition.leader != Some(leader) {
+impl<'a> Shortcut<'a> {
+    pub fn new(state: &'a State, leaving: NodeId) -> Shortcut<'a> {
+        let version = state.metadata_version();
+        Shortcut {
+            state,
+            leaving,
+            bumps_epoch: version.is_some_and(|it| it.is_leader_epoch_bump_required_on_isr_shrink()),
+            record: PartitionChangeRecord::default().into(),
+        }
+    }
+
+    /// Returns the record for a partition, or `None` if this is not the usual case.
+    #[inline]
+    pub fn change(
+        &mut self,
+        min_isr: usize,
+        key: TopicIdPartition,
+        partition: &Partition,
+    ) -> Option<&MetadataRecord> {
+        let leader = self.next_leader(min_isr, partition)?;
+        let MetadataRecord::PartitionChange(record) = &mut self.record else {
+            unreachable!("the record keeps its type");
+        };
+        (record.topic_id, record.partition_id) = (key.topic_id, key.partition_id);
+        record.leader = match self.bumps_epoch || partition.leader != Some(leader) {
             true => leader,
             false => NO_LEADER_CHANGE,
-        },
-        ..Default::default()
+        };
+        let isr = record.isr.get_or_insert_default();
+        isr.clear();
+        isr.extend(partition.isr.iter().filter(|id| **id != self.leaving));
+        Some(&self.record)
+    }
+
+    #[inline]
+    fn next_leader(&self, min_isr: usize, partition: &Partition) -> Option<NodeId> {
+        let is_healthy = !partition.is_reassigning()
+            && partition.elr.is_empty()
+            && partition.last_known_elr.is_empty();
+        let enough_stay = partition.isr.len() > min_isr.min(partition.replicas.len());
+        if !is_healthy || !enough_stay || !partition.isr.contains(&self.leaving) {
+            return None;
+        }
+        let can_lead = |id: NodeId| {
+            let broker = || self.state.brokers.get(id).filter(|it| it.is_active());
+            id != self.leaving
+                && partition.isr.contains(&id)
+                && broker()
+                    .zip(partition.directory(id))
+                    .is_some_and(|(broker, it)| broker.has_online(it))
+        };
+        let leader = partition
+            .leader
+            .filter(|id| partition.replicas.contains(id))?;
+        match can_lead(leader) {
+            true => Some(leader),
+            false => partition.replicas.iter().copied().find(|id| can_lead(*id)),
+        }
     }
 }
 
@@ -88,7 +105,7 @@ mod tests {
         protocol::{
             Uuid,
             features::{ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION},
-            records::{FeatureLevelRecord, MetadataRecord, PartitionRecord, RegisterBrokerRecord},
+            records::{FeatureLevelRecord, PartitionRecord, RegisterBrokerRecord},
         },
     };
 
@@ -175,11 +192,15 @@ mod tests {
                 min_isr: rng.random_range(0..=4),
                 election: [Election::Online, Election::Unclean][rng.random_range(0..2)],
             };
-            if let Some(leader) = next_leader(state, rules.min_isr, partition, id) {
+            if let Some(shortcut) = Shortcut::new(state, id).change(rules.min_isr, key, partition) {
                 let event = BrokerEvent { state, options, id };
-                let general = event.any_change(rules, Movement::leaving(id), key, partition);
-                let shortcut = record(state, key, partition, id, leader);
-                assert_eq!(Some(shortcut), general, "{partition:?} in {state:?}");
+                let general = event.change(rules, Movement::leaving(id), key, partition);
+                let general = general.map(MetadataRecord::from);
+                assert_eq!(
+                    Some(shortcut),
+                    general.as_ref(),
+                    "{partition:?} in {state:?}"
+                );
                 shortcuts += 1;
             }
         }

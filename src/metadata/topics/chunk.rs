@@ -4,7 +4,7 @@
 //! chunk, but replicas and directories do not. So these two groups of columns are shared separately, and the first one
 //! takes only 32 bytes per partition.
 
-use std::{ops::Range, sync::Arc};
+use std::{iter, ops::Range, sync::Arc};
 
 use super::mark::Mark;
 use crate::{
@@ -12,8 +12,8 @@ use crate::{
     protocol::{Epoch, NodeId, Uuid, records::PartitionChangeRecord},
 };
 
-/// Number of partitions per chunk.
-pub(super) const CHUNK: usize = 64;
+/// Number of partitions per chunk. [`Chunk::marked`] keeps one bit for each in a `u64`.
+pub(super) const CHUNK: usize = u64::BITS as usize;
 
 /// No room is reserved in advance for more replicas than this.
 const USUAL_REPLICAS: usize = 5;
@@ -87,12 +87,16 @@ impl Chunk {
         self.leadership.leaders.len()
     }
 
-    #[inline]
+    // A caller that has this inlined reads only the columns that it needs, and does not copy the result.
+    #[inline(always)]
     pub fn get(&self, index: usize) -> Option<Partition<'_>> {
         let (assignments, leadership) = (&*self.assignments, &*self.leadership);
         let replicas = assignments.replicas.get(index);
         let leader = leadership.leaders.get(index)?;
-        (!replicas.is_empty()).then(|| Partition {
+        if replicas.is_empty() {
+            return None;
+        }
+        Some(Partition {
             replicas,
             directories: assignments.directories.get(index),
             isr: leadership.isr.get(index),
@@ -107,14 +111,20 @@ impl Chunk {
         })
     }
 
-    /// Returns whether there is a partition with this mark at `index`.
-    #[inline]
-    pub fn has(&self, index: usize, mark: Mark) -> bool {
-        match mark {
+    /// Returns the indexes of the partitions with this mark, in order.
+    pub fn marked(&self, mark: Mark) -> impl Iterator<Item = usize> + use<> {
+        let add = |bits: u64, index: usize| bits | (1 << index);
+        let is_marked = |index: &usize| self.get(*index).is_some_and(|it| mark.is_on(&it));
+        let mut bits = match mark {
             // The most frequent question needs only one column.
-            Mark::InIsr(broker) => self.leadership.isr.get(index).contains(&broker),
-            _ => self.get(index).is_some_and(|it| mark.is_on(&it)),
-        }
+            Mark::InIsr(broker) => self.leadership.isr.containing(broker).fold(0, add),
+            _ => (0..self.end()).filter(is_marked).fold(0, add),
+        };
+        iter::from_fn(move || {
+            let index = (bits != 0).then_some(bits.trailing_zeros())?;
+            bits ^= 1 << index;
+            Some(index as usize)
+        })
     }
 
     /// Stores a whole partition.
@@ -171,7 +181,7 @@ struct Lists<T> {
     items: Vec<T>,
 }
 
-impl<T: Copy + Default> Lists<T> {
+impl<T: Copy + Default + PartialEq> Lists<T> {
     fn with_room_for(length: usize) -> Lists<T> {
         Lists {
             ends: Vec::with_capacity(CHUNK),
@@ -191,6 +201,12 @@ impl<T: Copy + Default> Lists<T> {
     fn range(&self, index: usize) -> Range<usize> {
         let start = index.checked_sub(1).map_or(0, |before| self.ends[before]);
         start as usize..self.ends[index] as usize
+    }
+
+    /// Returns the index of a list for each time that it contains an item.
+    fn containing(&self, item: T) -> impl Iterator<Item = usize> {
+        let places = (0..).zip(&self.items).filter(move |(_, it)| **it == item);
+        places.map(|(place, _)| self.ends.partition_point(|end| *end <= place))
     }
 
     /// Sets a list if there is a new one.
@@ -256,6 +272,12 @@ mod tests {
             for (index, list) in expected.iter().enumerate() {
                 prop_assert_eq!(lists.get(index), list);
                 in_order.set(index, list);
+                for item in list {
+                    let with_it = (0..CHUNK).filter(|index| expected[*index].contains(item));
+                    let mut found = Vec::from_iter(lists.containing(*item));
+                    found.dedup();
+                    prop_assert_eq!(found, Vec::from_iter(with_it));
+                }
             }
             prop_assert_eq!(lists, in_order);
         }
@@ -283,6 +305,8 @@ mod tests {
         assert!(Arc::ptr_eq(&old.assignments, &new.assignments));
         assert_eq!((old.get(3), new.get(3)), (Some(before), Some(after)));
         assert_eq!(new.get(2), None, "it is not known yet");
-        assert!(!new.has(2, Mark::LedBy(NodeId(0))) && !new.has(2, Mark::Leaderless));
+        let marked = |mark| Vec::from_iter(new.marked(mark));
+        assert_eq!(marked(Mark::InIsr(NodeId(2))), [3]);
+        assert!(marked(Mark::LedBy(NodeId(0))).is_empty() && marked(Mark::Leaderless).is_empty());
     }
 }

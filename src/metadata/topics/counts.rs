@@ -34,6 +34,7 @@ impl Eq for Elections {}
 
 impl Counts {
     /// Updates the numbers after a partition was created or changed. `before` is the partition before that.
+    #[inline]
     pub(super) fn replace(&mut self, before: Option<&Partition>, after: &Partition) {
         if let Some(before) = before {
             self.offline -= u64::from(before.leader.is_none());

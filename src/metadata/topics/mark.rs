@@ -38,6 +38,7 @@ impl Mark {
     }
 
     /// Calls `changed` for each mark that a partition gains (true) or loses (false). `before` is `None` if it is new.
+    #[inline]
     pub fn changes(
         before: Option<&Partition>,
         after: &Partition,

@@ -170,7 +170,8 @@ impl Topics {
     }
 
     fn with(&self, mark: Mark) -> impl Iterator<Item = TopicIdPartition> {
-        self.marked_from(mark, TopicIdPartition::default())
+        let marked = self.marked_from(mark, TopicIdPartition::default());
+        marked.map(|(key, _)| key)
     }
 
     /// Returns the partitions with a mark, in order, and leaves out those before `first`.
@@ -178,7 +179,7 @@ impl Topics {
         &self,
         mark: Mark,
         first: TopicIdPartition,
-    ) -> impl Iterator<Item = TopicIdPartition> {
+    ) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
         let topics = self.marked.range((mark, first.topic_id)..);
         let topics = topics.take_while(move |(other, _)| *other == mark);
         topics.flat_map(move |(_, topic_id)| {
@@ -187,9 +188,12 @@ impl Topics {
                 false => 0,
             };
             let marked = self.topics[topic_id].marked_from(mark, first_id);
-            marked.map(|partition_id| TopicIdPartition {
-                topic_id: *topic_id,
-                partition_id,
+            marked.map(|(partition_id, partition)| {
+                let key = TopicIdPartition {
+                    topic_id: *topic_id,
+                    partition_id,
+                };
+                (key, partition)
             })
         })
     }

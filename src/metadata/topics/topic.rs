@@ -71,14 +71,18 @@ impl Topic {
             })
     }
 
-    /// Returns the numbers of the partitions with a mark, in order, and leaves out those below `first_id`.
-    pub fn marked_from(&self, mark: Mark, first_id: i32) -> impl Iterator<Item = i32> {
+    /// Returns the partitions with a mark, in order, and leaves out those below `first_id`.
+    pub fn marked_from(
+        &self,
+        mark: Mark,
+        first_id: i32,
+    ) -> impl Iterator<Item = (i32, Partition<'_>)> {
         let chunks = self.chunks.range(locate(first_id).0..);
-        let ids = chunks.flat_map(move |(first, chunk)| {
-            let marked = (0..chunk.end()).filter(move |index| chunk.has(*index, mark));
-            marked.map(move |index| first + index as i32)
-        });
-        ids.skip_while(move |id| *id < first_id)
+        chunks.flat_map(move |(first, chunk)| {
+            let wanted = move |index: &usize| first + *index as i32 >= first_id;
+            let indexes = chunk.marked(mark).filter(wanted);
+            indexes.filter_map(move |index| Some((first + index as i32, chunk.get(index)?)))
+        })
     }
 
     /// Returns the highest partition number plus one.
