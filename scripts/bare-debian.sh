@@ -1,6 +1,6 @@
 #!/bin/sh
 # Tests the tarball on a Debian with nothing else installed, in network and process namespaces of its own. Debian comes
-# from the sources that apt uses. Needs root, and takes a minute. Arguments are passed to scripts/package.sh.
+# from the sources that apt uses. Needs root, and takes a minute after the build. Arguments are passed to scripts/package.sh.
 set -eu
 cd "$(dirname "$0")/.."
 if [ "$(id -u)" != 0 ]; then

@@ -38,8 +38,8 @@ done
 if [ -z "$binary" ]; then
     scripts/setup.sh --musl
     target=$(uname -m)-unknown-linux-musl
-    cargo build --release --locked --target "$target"
-    binary=target/$target/release/kraftd
+    cargo build --profile dist --locked --target "$target"
+    binary=target/$target/dist/kraftd
 fi
 libraries=$(readelf --dynamic "$binary")
 if echo "$libraries" | grep NEEDED >&2; then
