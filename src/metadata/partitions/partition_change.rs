@@ -366,7 +366,7 @@ impl<'a> PartitionChange<'a> {
                 .elr
                 .iter()
                 .copied()
-                .min_by_key(|id| self.is_missing(*id)),
+                .min_by_key(|id| (self.is_missing(*id), !self.state.brokers.contains(*id))),
         });
         if newest.as_slice() != known {
             record.last_known_elr = Some(newest.into_iter().collect());

@@ -194,13 +194,14 @@ fn cancel(
     // Without a leader, the complete replicas are in the ELR, not in the ISR. Kafka looks only in the ISR, and
     // refuses.
     let is_offline = partition.leader.is_none() && partition.isr.is_empty();
-    let is_complete = |id: &NodeId| partition.elr.contains(id) && is_there(id);
+    let is_complete =
+        |id: &NodeId| (partition.isr.contains(id) || partition.elr.contains(id)) && is_there(id);
     let awaits_previous = is_offline && replicas.iter().any(is_complete);
     // A broker that is down may have lost messages that a new replica still has.
-    let is_safe = awaits_previous && !partition.adding_replicas.iter().any(is_complete);
-    // If the leader is a new replica or is shutting down, an eligible one of the previous replicas takes over.
-    if !is_offline
-        && state.features.is_elr_enabled()
+    let deletes_complete = partition.adding_replicas.iter().any(is_complete);
+    let is_safe = awaits_previous && !deletes_complete;
+    // If no previous replica in the ISR can lead, an eligible one takes over.
+    if state.features.is_elr_enabled()
         && !isr.iter().any(|id| can_lead(&id))
         && let Some(eligible) = replicas.iter().filter(can_lead).find(|id| is_complete(id))
     {
@@ -215,8 +216,9 @@ fn cancel(
             invalid(message.to_owned())
         })?;
         if !unclean {
-            let remedy = match awaits_previous {
-                true => " Start the brokers of its eligible replicas, and cancel again.",
+            let may_go_back = assignments::check(state, &replicas, None).is_ok();
+            let remedy = match awaits_previous && may_go_back {
+                true => " Reassign the partition to its previous replicas instead.",
                 false => "",
             };
             return Err(invalid(format!(
@@ -238,7 +240,7 @@ fn cancel(
     change.adding_replicas.clear();
     let record = change.build();
     // Without a leader, a replica that lacks messages would stay in the ISR, and be elected later as if it had them.
-    let needs_leader = loses_messages || partition.leader.is_some();
+    let needs_leader = loses_messages || deletes_complete || partition.leader.is_some();
     let has_no_leader = |record| leader_after(partition, record).is_none();
     if needs_leader && record.as_ref().is_some_and(has_no_leader) {
         return Err(invalid(format!(

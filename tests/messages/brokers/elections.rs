@@ -18,11 +18,14 @@ impl Cluster {
             // In an outage, nothing shows which of the eligible replicas have survived.
             let is_deleted = |id: &&NodeId| {
                 !partition.replicas.contains(id)
+                    && before.brokers.contains(**id)
                     && before.missing_directory(&previous, **id).is_none()
             };
             let deleted = previous.elr.iter().find(is_deleted);
+            // Between two records, the partition may have had a leader.
+            let is_one_record = partition.partition_epoch == previous.partition_epoch + 1;
             assert!(
-                partition.leader.is_some() || deleted.is_none(),
+                partition.leader.is_some() || deleted.is_none() || !is_one_record,
                 "partition {} has no leader, and loses the eligible replica {deleted:?}\n{}",
                 key.partition_id,
                 self.script
