@@ -9,11 +9,12 @@ use std::{
     time::Duration,
 };
 
-use kraftd::protocol::messages::describe_quorum::{self, DescribeQuorumRequest};
+use kraftd::protocol::NodeId;
 use tempfile::TempDir;
 
 use testing::{
     client::Client,
+    cluster::describe_quorum,
     process::{Process, free_port, run_to_end, tail, wait_for},
 };
 
@@ -179,20 +180,9 @@ impl Site {
 
     /// Returns the high watermark that the node reports if it is the leader.
     fn high_watermark(&self) -> Option<i64> {
-        let request = DescribeQuorumRequest {
-            topics: vec![describe_quorum::RequestTopicData {
-                topic_name: "__cluster_metadata".to_owned(),
-                partitions: vec![describe_quorum::RequestPartitionData::default()],
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        let answer = Client::connect(self.port).ok()?.call(2, request).ok()?;
-        let partition = answer.topics.first()?.partitions.first()?;
-        partition
-            .error_code
-            .is_ok()
-            .then_some(partition.high_watermark.0)
+        let mut client = Client::connect(self.port).ok()?;
+        let quorum = describe_quorum(&mut client, NodeId(self.id as i32))?;
+        Some(quorum.high_watermark.0)
     }
 
     /// Starts the node, and checks that it fails with exactly this message and changes nothing. In the message,
