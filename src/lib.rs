@@ -12,6 +12,10 @@ pub mod console;
 
 pub mod protocol;
 
+pub mod stored;
+
+pub mod properties;
+
 pub mod keys;
 
 pub mod security;

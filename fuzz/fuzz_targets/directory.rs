@@ -22,16 +22,14 @@ use kraftd::{
         engine::EngineLog,
         ensemble::Ensemble,
         meta_properties::{self, MetaProperties},
-        reader,
-        snapshot_file,
+        reader, snapshot_file,
     },
     metadata::activation::default_bootstrap,
     protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
-        features::MetadataVersion,
-        quorum_state::{QuorumState, Standing},
+        Epoch, NodeId, Offset, OffsetAndEpoch, Uuid, features::MetadataVersion,
         record_batch::RecordBatch,
     },
+    stored::{QuorumState, Standing},
 };
 use libfuzzer_sys::fuzz_target;
 
@@ -94,8 +92,12 @@ fn start(dir: &Path) -> Result<Standing, LogError> {
     let properties = Ensemble::load(dir, &[]).verify(NODE)?;
     bootstrap::read(dir)?;
     let directory_id = properties.directory_id.unwrap_or(DIRECTORY);
-    let (mut log, found) =
-        EngineLog::open_sized(MetadataDirectory::open(dir)?, NODE, directory_id, FILE_BYTES)?;
+    let (mut log, found) = EngineLog::open_sized(
+        MetadataDirectory::open(dir)?,
+        NODE,
+        directory_id,
+        FILE_BYTES,
+    )?;
     let batches = log.read(found.start.offset, usize::MAX)?;
     let begins = found.start == SNAPSHOT && sound_batches().starts_with(&batches);
     assert!(begins, "other records than were written: {found:?}");
@@ -113,7 +115,11 @@ fn dump(dir: &Path) -> Result<(), LogError> {
     if let Some(log) = reader::open(&reader::metadata_directory(dir))? {
         let sound = sound_batches();
         for (at, found) in log.enumerate() {
-            assert_eq!(Some(&found?), sound.get(at), "another record than was written");
+            assert_eq!(
+                Some(&found?),
+                sound.get(at),
+                "another record than was written"
+            );
         }
     }
     Ok(())

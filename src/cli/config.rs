@@ -11,7 +11,7 @@ use crate::{
     config::values::Origin,
     console::{complain, say},
     keys::broker_keys::{BROKER_KEYS, Usage},
-    protocol::properties,
+    properties,
 };
 
 #[derive(clap::Args)]

@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::Problem;
-use crate::{keys::broker_keys::BrokerKey, protocol::properties};
+use crate::{keys::broker_keys::BrokerKey, properties};
 
 /// Size limit of a configuration file. The file of a node has a few KB; certificates in it may add some hundred KB.
 const MAX_BYTES: u64 = 1 << 20;

@@ -8,7 +8,7 @@
 use std::{collections::BTreeMap, fs, io};
 
 use super::Problem;
-use crate::protocol::properties;
+use crate::properties;
 
 pub const CONTAINER_SWITCH: &str = "KRAFTD_CONTAINER";
 /// The id of a process whose environment a command uses instead of its own.

@@ -15,7 +15,7 @@ use std::{
 use regex::Regex;
 
 use super::{Environment, Problem, Warning};
-use crate::{keys::config_defs::trim, protocol::properties};
+use crate::{keys::config_defs::trim, properties};
 
 pub const PROVIDERS: &str = "config.providers";
 /// Stands in the warning about a variable that no provider knows.

@@ -16,7 +16,7 @@ use crate::{
         broker_keys::{BROKER_KEYS, BrokerKey, REQUIRED},
         config_defs::{ConfigKey, Value, trim},
     },
-    protocol::properties,
+    properties,
 };
 
 /// Printed instead of a value that came from a config provider. Kafka prints it instead of passwords.

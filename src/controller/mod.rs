@@ -65,9 +65,9 @@ use crate::{
         api::{ApiKey, Request, Response},
         messages::controller_registration,
         record_batch::RecordBatch,
-        recovered::Recovered,
     },
     raft::{self, DiskJob, Raft, SendError, Token, VoterSet},
+    stored::Recovered,
     time::{Now, Time},
 };
 

@@ -17,10 +17,10 @@ use crate::{
     protocol::{
         Offset, OffsetAndEpoch,
         control_records::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord},
-        kept_snapshot::KeptSnapshot,
         record_batch::{MAX_SNAPSHOT_BATCH_BYTES, RecordBatch},
         records::MetadataRecord,
     },
+    stored::KeptSnapshot,
     time::{Now, Time},
 };
 

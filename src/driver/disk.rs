@@ -226,11 +226,12 @@ mod tests {
     use crate::{
         log::memory::MemoryLog,
         protocol::{
-            Epoch, NodeId, QuorumState,
+            Epoch, NodeId,
             messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData},
             record_batch::RecordBatch,
             records::{MetadataRecord, PartitionRecord},
         },
+        stored::QuorumState,
     };
 
     const NOW: Time = Time(1_000_000);

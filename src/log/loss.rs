@@ -1,8 +1,11 @@
 //! How a node goes on that has lost something, if the quorum keeps its voters in the log. `raft/amnesia.rs` says why.
 
-use crate::protocol::{
-    QuorumState, ReplicaKey,
-    control_records::{self, ControlRecord, Voter},
+use crate::{
+    protocol::{
+        ReplicaKey,
+        control_records::{self, ControlRecord, Voter},
+    },
+    stored::QuorumState,
 };
 
 /// Returns the keys of the newest voters in these records, in order.

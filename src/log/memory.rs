@@ -12,12 +12,12 @@ use super::{
     loss::{GoesOn, Loss, newest_voters},
     part_sizes, replaces_log,
 };
-use crate::protocol::{
-    NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
-    control_records::ControlRecord,
-    kept_snapshot::{self, KeptSnapshot},
-    quorum_state::{QuorumState, Standing},
-    record_batch::RecordBatch,
+use crate::{
+    protocol::{
+        NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, control_records::ControlRecord,
+        record_batch::RecordBatch,
+    },
+    stored::{KeptSnapshot, QuorumState, Standing, kept_snapshot},
 };
 
 /// The path that errors contain.

@@ -11,7 +11,10 @@ use super::{
     LogError,
     durable::{self, EVERYONE},
 };
-use crate::protocol::{NodeId, Uuid, properties};
+use crate::{
+    properties,
+    protocol::{NodeId, Uuid},
+};
 
 const FILE_NAME: &str = "meta.properties";
 

@@ -39,9 +39,10 @@ use std::{
 use rustix::io::Errno;
 use thiserror::Error;
 
-pub use crate::protocol::recovered::Recovered;
-use crate::protocol::{
-    Epoch, Offset, OffsetAndEpoch, quorum_state::QuorumState, record_batch::RecordBatch,
+pub use crate::stored::Recovered;
+use crate::{
+    protocol::{Epoch, Offset, OffsetAndEpoch, record_batch::RecordBatch},
+    stored::QuorumState,
 };
 
 /// An error of the log. Every error except [`LogError::SnapshotNotFound`] ends the process.

@@ -20,11 +20,13 @@ use super::{
     LogError, directory,
     durable::{self, OWNER_ONLY},
 };
-use crate::protocol::{
-    Epoch, Offset, OffsetAndEpoch,
-    control_records::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord},
-    kept_snapshot,
-    record_batch::{MAX_SNAPSHOT_BATCH_BYTES, RecordBatch},
+use crate::{
+    protocol::{
+        Epoch, Offset, OffsetAndEpoch,
+        control_records::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord},
+        record_batch::{MAX_SNAPSHOT_BATCH_BYTES, RecordBatch},
+    },
+    stored::kept_snapshot,
 };
 
 const SUFFIX: &str = ".checkpoint";

@@ -25,9 +25,9 @@ use super::{
     durable::{self, OWNER_ONLY},
     kafka::state_files,
 };
-use crate::protocol::{
-    Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
-    quorum_state::{QuorumState, Standing},
+use crate::{
+    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid},
+    stored::{QuorumState, Standing},
 };
 
 const COPY_BYTES: usize = 4096;

@@ -11,7 +11,7 @@
 //! A message is declared once for all its versions: the range of versions, the first flexible one, and
 //! one line for each field with its type, its default, and the versions that have it. This table
 //! generates the struct, its default values, the encoder and the decoder. It also generates a
-//! description, which tests/java compares with the schemas and serializers of three Kafka releases. A new
+//! description, which tests/java compares with the schemas and serializers of four Kafka releases. A new
 //! version of an API needs a line in its file in [`messages`]. A new API needs a file there, and a line
 //! in [`api`]. A new record needs a table and a line in [`records`].
 
@@ -23,14 +23,10 @@ pub mod frame;
 pub mod header;
 pub mod ids;
 pub mod json;
-pub mod kept_snapshot;
 pub mod messages;
-pub mod properties;
 pub mod quorum_answer;
-pub mod quorum_state;
 pub mod record_batch;
 pub mod records;
-pub mod recovered;
 pub mod schema;
 pub mod types;
 pub mod wire;
@@ -39,4 +35,3 @@ pub use error_code::ErrorCode;
 pub use ids::{
     BrokerEpoch, Epoch, METADATA_TOPIC, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
 };
-pub use quorum_state::QuorumState;

@@ -139,7 +139,8 @@ use super::{
     role::{LeaderEnd, Role},
 };
 use crate::{
-    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, QuorumState, quorum_state::Standing},
+    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch},
+    stored::{QuorumState, Standing},
     time::{Now, Time},
 };
 

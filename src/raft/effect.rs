@@ -3,11 +3,14 @@
 use bytes::Bytes;
 
 use super::{RequestId, Token};
-use crate::protocol::{
-    Epoch, NodeId, Offset, OffsetAndEpoch, QuorumState,
-    api::{Request, Response},
-    messages::{fetch::FetchResponse, fetch_snapshot::FetchSnapshotResponse},
-    record_batch::RecordBatch,
+use crate::{
+    protocol::{
+        Epoch, NodeId, Offset, OffsetAndEpoch,
+        api::{Request, Response},
+        messages::{fetch::FetchResponse, fetch_snapshot::FetchSnapshotResponse},
+        record_batch::RecordBatch,
+    },
+    stored::QuorumState,
 };
 
 /// An action that the caller must perform. Effects must be performed strictly in order.

@@ -2,7 +2,10 @@
 //! stops before it can do further damage. The simulator checks the invariants between nodes.
 
 use super::{Raft, role::Role};
-use crate::protocol::{Offset, QuorumState, quorum_state::Standing};
+use crate::{
+    protocol::Offset,
+    stored::{QuorumState, Standing},
+};
 
 /// The state after the previous input.
 #[derive(Clone, Debug, Default)]

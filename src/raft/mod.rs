@@ -49,9 +49,10 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::{
     protocol::{
-        Epoch, METADATA_TOPIC, NodeId, Offset, OffsetAndEpoch, QuorumState, ReplicaKey, Uuid,
-        api::Request, quorum_state::Standing, record_batch::RecordBatch, recovered::Recovered,
+        Epoch, METADATA_TOPIC, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, api::Request,
+        record_batch::RecordBatch,
     },
+    stored::{QuorumState, Recovered, Standing},
     time::{Now, Time},
 };
 

@@ -1,5 +1,5 @@
 //! The six roles of a voter and their data. The epoch, the vote and the leader outlive a role, so they are in
-//! the [`QuorumState`](crate::protocol::QuorumState).
+//! the [`QuorumState`](crate::stored::QuorumState).
 
 use std::collections::{BTreeMap, BTreeSet};
 

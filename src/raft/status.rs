@@ -9,7 +9,8 @@ use super::{
     role::{Ballots, LeaderLoss, Role},
 };
 use crate::{
-    protocol::{Epoch, NodeId, Offset, ReplicaKey, quorum_state::Standing},
+    protocol::{Epoch, NodeId, Offset, ReplicaKey},
+    stored::Standing,
     time::Time,
 };
 

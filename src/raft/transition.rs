@@ -11,11 +11,11 @@ use super::{
 };
 use crate::{
     protocol::{
-        Epoch, ErrorCode, NodeId, Offset, QuorumState, ReplicaKey,
+        Epoch, ErrorCode, NodeId, Offset, ReplicaKey,
         control_records::{ControlRecord, LeaderChangeMessage, LeaderChangeVoter},
-        quorum_state::Standing,
         record_batch::RecordBatch,
     },
+    stored::{QuorumState, Standing},
     time::Now,
 };
 

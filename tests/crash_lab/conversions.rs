@@ -7,10 +7,10 @@ use kraftd::{
     log::{Log, LogError, Recovered, directory::MetadataDirectory, engine::EngineLog, kafka},
     protocol::{
         Epoch, NodeId, Offset, Uuid,
-        quorum_state::{QuorumState, Standing},
         record_batch::RecordBatch,
         records::{MetadataRecord, NoOpRecord},
     },
+    stored::{QuorumState, Standing},
 };
 
 use super::{lock_exclusive, outcomes, traced};

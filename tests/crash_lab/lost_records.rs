@@ -14,10 +14,10 @@ use kraftd::{
     protocol::{
         Epoch, NodeId, Offset, ReplicaKey, Uuid,
         control_records::{ControlRecord, KRaftVersionRecord, Voter, VotersRecord},
-        quorum_state::{QuorumState, Standing},
         record_batch::RecordBatch,
         records::{ConfigRecord, MetadataRecord, ProducerIdsRecord},
     },
+    stored::{QuorumState, Standing},
 };
 
 use super::{lock_exclusive, outcomes, traced};

@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use kraftd::protocol::quorum_state::Standing;
+use kraftd::stored::Standing;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tempfile::TempDir;

@@ -14,10 +14,10 @@ use kraftd::{
     },
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
-        quorum_state::{QuorumState, Standing},
         record_batch::RecordBatch,
         records::{ConfigRecord, MetadataRecord},
     },
+    stored::{QuorumState, Standing},
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -7,7 +7,7 @@ use kraftd::{
         broker_keys::{BROKER_KEYS, BrokerKey, UpdateMode},
         config_defs::ConfigType,
     },
-    protocol::properties,
+    properties,
 };
 use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;

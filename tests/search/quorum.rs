@@ -13,8 +13,9 @@ use std::{
 
 use kraftd::{
     log::memory::MemoryLog,
-    protocol::{Epoch, NodeId, Offset, quorum_state::Standing},
+    protocol::{Epoch, NodeId, Offset},
     raft::{Raft, SendError, majority},
+    stored::Standing,
 };
 
 use crate::{

@@ -8,8 +8,9 @@ use kraftd::{
         Log, LogError,
         memory::{Damage, MemoryLog},
     },
-    protocol::{NodeId, Offset, OffsetAndEpoch, quorum_state::Standing},
+    protocol::{NodeId, Offset, OffsetAndEpoch},
     raft::DiskJob,
+    stored::Standing,
 };
 use rand::{Rng, seq::IndexedRandom};
 

@@ -10,11 +10,9 @@ use kraftd::{
         contacts::{Contacts, Session},
     },
     log::{Recovered, memory::MemoryLog},
-    protocol::{
-        NodeId, Offset, OffsetAndEpoch, QuorumState, Uuid, api::Request, quorum_state::Standing,
-        record_batch::RecordBatch,
-    },
+    protocol::{NodeId, Offset, OffsetAndEpoch, Uuid, api::Request, record_batch::RecordBatch},
     raft::{DiskJob, Raft, Token},
+    stored::{QuorumState, Standing},
     time::{Now, Time},
 };
 

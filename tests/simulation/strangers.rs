@@ -3,7 +3,7 @@
 
 use kraftd::{
     protocol::{
-        Epoch, NodeId, Offset, QuorumState,
+        Epoch, NodeId, Offset,
         api::Request,
         messages::{
             begin_quorum_epoch::{self as begin, BeginQuorumEpochRequest},
@@ -14,6 +14,7 @@ use kraftd::{
         },
     },
     raft::{Raft, TOPIC, TOPIC_ID, Token},
+    stored::QuorumState,
 };
 use rand::Rng;
 

@@ -3,11 +3,12 @@
 use kraftd::{
     controller::RequestId,
     protocol::{
-        NodeId, OffsetAndEpoch, QuorumState,
+        NodeId, OffsetAndEpoch,
         api::{Request, Response},
         wire::{Reader, Writer},
     },
     raft::{SendError, Token},
+    stored::QuorumState,
     time::Time,
 };
 

@@ -21,7 +21,8 @@ use crate::{
     config::Voter,
     console::{self, complain, say},
     log::{directory, meta_properties},
-    protocol::{NodeId, properties},
+    properties,
+    protocol::NodeId,
     server::{listener, signals::Startup},
 };
 

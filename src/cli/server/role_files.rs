@@ -14,7 +14,8 @@ use crate::{
         listeners::Listener,
     },
     log::meta_properties::{self, MetaProperties},
-    protocol::{NodeId, properties},
+    properties,
+    protocol::NodeId,
 };
 
 /// Both files. The broker needs its own id, because controllers and brokers share one range of ids. It also

@@ -54,8 +54,9 @@ use super::{
     snapshot_file,
     voter_state::VoterState,
 };
-use crate::protocol::{
-    Epoch, Offset, OffsetAndEpoch, quorum_state::QuorumState, record_batch::RecordBatch,
+use crate::{
+    protocol::{Epoch, Offset, OffsetAndEpoch, record_batch::RecordBatch},
+    stored::QuorumState,
 };
 pub(super) use create::create;
 use entry::Entries;

@@ -30,8 +30,9 @@ use crate::{
     },
     protocol::{
         NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, control_records::ControlRecord,
-        kept_snapshot::KeptSnapshot, quorum_state::Standing, record_batch::RecordBatch,
+        record_batch::RecordBatch,
     },
+    stored::{KeptSnapshot, Standing},
 };
 
 /// Size at which the engine begins a new file. Files are small because a start reads all of them,

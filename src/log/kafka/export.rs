@@ -13,9 +13,8 @@ use crate::{
         engine::{self, EngineLog},
         switch::{Replaced, Switch, finish_interrupted, share_first_voters, share_snapshots},
     },
-    protocol::{
-        NodeId, Offset, OffsetAndEpoch, Uuid, quorum_state::Standing, record_batch::RecordBatch,
-    },
+    protocol::{NodeId, Offset, OffsetAndEpoch, Uuid, record_batch::RecordBatch},
+    stored::Standing,
 };
 
 const READ_BYTES: usize = 4 << 20;

@@ -18,9 +18,9 @@ use crate::{
     protocol::{
         Epoch, Offset, OffsetAndEpoch,
         control_records::ControlRecord,
-        quorum_state::{QuorumState, Standing},
         record_batch::{MAX_SNAPSHOT_BATCH_BYTES, RecordBatch},
     },
+    stored::{QuorumState, Standing},
 };
 
 /// What a Java controller has left, as far as kraftd takes it over.

@@ -15,7 +15,8 @@ use crate::{
         Epochs, LogError,
         durable::{self, OWNER_ONLY},
     },
-    protocol::{Epoch, NodeId, Offset, ReplicaKey, Uuid, quorum_state::QuorumState},
+    protocol::{Epoch, NodeId, Offset, ReplicaKey, Uuid},
+    stored::QuorumState,
 };
 
 pub(in crate::log) const QUORUM_STATE: &str = "quorum-state";

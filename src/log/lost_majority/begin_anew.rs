@@ -19,10 +19,10 @@ use crate::{
     protocol::{
         Epoch, Offset, OffsetAndEpoch, ReplicaKey,
         control_records::ControlRecord,
-        quorum_state::{QuorumState, Standing},
         record_batch::RecordBatch,
         records::{AbortTransactionRecord, MetadataRecord, ProducerIdsRecord},
     },
+    stored::{QuorumState, Standing},
 };
 
 /// The lost voters may have used this many epochs of which the survivors know nothing.

@@ -21,10 +21,10 @@ use crate::{
     protocol::{
         Epoch, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
         control_records::{ControlRecord, VotersRecord},
-        quorum_state::{QuorumState, Standing},
         record_batch::RecordBatch,
         records::MetadataRecord,
     },
+    stored::{QuorumState, Standing},
 };
 
 /// The part of a log that can be read.

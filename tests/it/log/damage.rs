@@ -5,11 +5,8 @@ use std::{fs, os::unix::fs::FileExt, panic, path::Path, thread};
 
 use kraftd::{
     log::{Log, LogError, Recovered, engine::EngineLog},
-    protocol::{
-        Epoch, NodeId, Offset, Uuid,
-        quorum_state::{QuorumState, Standing},
-        record_batch::RecordBatch,
-    },
+    protocol::{Epoch, NodeId, Offset, Uuid, record_batch::RecordBatch},
+    stored::{QuorumState, Standing},
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -7,10 +7,8 @@ use kraftd::{
     log::{
         Log, LogError, Recovered, directory::MetadataDirectory, engine::EngineLog, snapshot_file,
     },
-    protocol::{
-        Epoch, NodeId, Offset, Uuid,
-        quorum_state::{QuorumState, Standing},
-    },
+    protocol::{Epoch, NodeId, Offset, Uuid},
+    stored::{QuorumState, Standing},
 };
 
 use super::support::{BIG_BATCH_RECORDS, batch, big_batch, open_log, snapshot, snapshot_id};

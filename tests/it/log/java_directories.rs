@@ -23,9 +23,9 @@ use kraftd::{
             ControlRecord, KRaftVersionRecord, SnapshotFooterRecord, SnapshotHeaderRecord, Voter,
             VotersRecord,
         },
-        quorum_state::{QuorumState, Standing},
         record_batch::RecordBatch,
     },
+    stored::{QuorumState, Standing},
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -6,11 +6,8 @@ use std::{panic, path::PathBuf, thread};
 use bytes::Bytes;
 use kraftd::{
     log::{Log, Recovered, engine::EngineLog, memory::MemoryLog, snapshot_file},
-    protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
-        quorum_state::{QuorumState, Standing},
-        record_batch::RecordBatch,
-    },
+    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, Uuid, record_batch::RecordBatch},
+    stored::{QuorumState, Standing},
 };
 use proptest::prelude::*;
 use rand::SeedableRng;

@@ -7,15 +7,15 @@ use kraftd::{
     controller::{RequestId, SnapshotBatches},
     driver::{self, Io},
     protocol::{
-        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, QuorumState, Uuid,
+        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, Uuid,
         api::{Request, Response},
         messages::{
             begin_quorum_epoch as begin, fetch, fetch_snapshot, update_raft_voter as update,
             vote::{self, VoteRequest},
         },
-        recovered::Recovered,
     },
     raft::{self, DiskJob, Endpoint, Options, Raft, SnapshotRead, Token, VoterSet},
+    stored::{QuorumState, Recovered},
     time::{Now, Time},
 };
 use rand::SeedableRng;

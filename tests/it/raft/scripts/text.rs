@@ -8,15 +8,15 @@ use std::{
 
 use kraftd::{
     protocol::{
-        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, QuorumState,
+        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
         control_records::{ControlRecord, VotersRecord},
         messages::{fetch, fetch_snapshot},
-        quorum_state::Standing,
         record_batch::RecordBatch,
         records::MetadataRecord,
     },
     raft::{Raft, SendError},
+    stored::{QuorumState, Standing},
 };
 use tracing::{
     Event, Level, Subscriber,

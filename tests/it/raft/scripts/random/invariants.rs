@@ -7,10 +7,10 @@ use kraftd::{
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
         control_records::{ControlRecord, Voter},
-        quorum_state::Standing,
         record_batch::RecordBatch,
     },
     raft::{Raft, majority},
+    stored::Standing,
 };
 
 use super::super::world::{Node, World, without_unsynced};

@@ -1,8 +1,9 @@
 //! Lost disks: which loss the quorum must survive now, and how the disk is lost.
 
 use kraftd::{
-    protocol::{NodeId, Offset, ReplicaKey, quorum_state::Standing},
+    protocol::{NodeId, Offset, ReplicaKey},
     raft::majority,
+    stored::Standing,
 };
 use rand::{Rng, seq::IndexedRandom};
 

@@ -1,8 +1,9 @@
 //! What an administrator does with the voters, in the order that docs/OPERATIONS.md asks for.
 
 use kraftd::{
-    protocol::{NodeId, ReplicaKey, quorum_state::Standing},
+    protocol::{NodeId, ReplicaKey},
     raft::{Raft, majority},
+    stored::Standing,
 };
 use rand::Rng;
 

@@ -1,6 +1,6 @@
 //! What the retention rules must know about a snapshot: its size and its age.
 
-use super::{control_records::ControlRecord, record_batch::RecordBatch};
+use crate::protocol::{control_records::ControlRecord, record_batch::RecordBatch};
 
 /// A complete snapshot on a node's disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,12 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    control_records::ControlRecord,
-    ids::{Epoch, Offset, OffsetAndEpoch, Uuid},
-    kept_snapshot::KeptSnapshot,
-    quorum_state::QuorumState,
-};
+use super::{KeptSnapshot, QuorumState};
+use crate::protocol::{Epoch, Offset, OffsetAndEpoch, Uuid, control_records::ControlRecord};
 
 /// The state that a start recovers from the disk. All of it is durable.
 #[derive(Clone, Debug, Default)]

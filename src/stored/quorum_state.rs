@@ -1,6 +1,6 @@
 //! What a voter must not forget, even if its log is damaged.
 
-use super::ids::{Epoch, NodeId, ReplicaKey};
+use crate::protocol::{Epoch, NodeId, ReplicaKey};
 
 /// The content of Kafka's file `quorum-state` (`QuorumStateData`), and whether the log can be trusted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

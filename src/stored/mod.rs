@@ -1,0 +1,10 @@
+//! Describes what a node has on its disk, as values. `log` reads and writes them; `raft` and `controller` decide with
+//! them. They lie here because these modules must not import each other.
+
+pub mod kept_snapshot;
+mod quorum_state;
+mod recovered;
+
+pub use kept_snapshot::KeptSnapshot;
+pub use quorum_state::{QuorumState, Standing};
+pub use recovered::Recovered;
