@@ -5,7 +5,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 page=$PWD/docs/BUG-BANK.md
-bugs=$PWD/tests/simulation/core_bugs
+bugs=$PWD/tests/core/simulation/core_bugs
 copy=target/bug-bank
 parts="bin config benches src tests Cargo.lock Cargo.toml rust-toolchain.toml"
 mkdir -p $copy

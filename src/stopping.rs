@@ -1,6 +1,6 @@
 //! The rules of a graceful shutdown: when a process that was told to stop may exit, and when it must.
 //!
-//! The code is pure, so that the scripts in `tests/it/scripts/stopping` can test every case. The driver of a
+//! The code is pure, so that the scripts in `tests/core/scripts/stopping` can test every case. The driver of a
 //! controller (`driver/mod.rs`) and the supervisor of several processes (`cli/server/supervisor.rs`) pass in what
 //! they observe, and act on the result.
 //!

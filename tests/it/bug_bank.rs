@@ -14,7 +14,7 @@ fn read(path: &str) -> String {
 
 /// Returns the patches, by the names of their bugs.
 fn patches() -> BTreeMap<String, String> {
-    let folder = "tests/simulation/core_bugs";
+    let folder = "tests/core/simulation/core_bugs";
     let entries = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder));
     let names = entries.expect("the patches").filter_map(|entry| {
         let name = entry.expect("a folder entry").file_name();
@@ -79,7 +79,7 @@ fn every_patch_fits() {
 
 #[test]
 fn every_bug_has_a_row_in_the_docs() {
-    let bugs = read("tests/simulation/bugs.rs");
+    let bugs = read("tests/core/simulation/bugs.rs");
     let variants = bugs.split("pub enum PlantedBug {\n").nth(1);
     let variants = variants.and_then(|rest| rest.split("\n}").next());
     let variants = variants.expect("the planted bugs").lines();
@@ -102,9 +102,11 @@ fn every_bug_has_a_row_in_the_docs() {
         "simulation/core_bank",
         "search/spaces",
         "messages/bank",
-        "it/raft/scripts/random/bank",
+        "raft/scripts/random/bank",
     ];
-    let tests = tests.map(|name| read(&format!("tests/{name}.rs"))).concat();
+    let tests = tests
+        .map(|name| read(&format!("tests/core/{name}.rs")))
+        .concat();
     for bug in built_in {
         let names = [format!("PlantedBug::{bug},"), format!("\"{bug}\"")];
         assert!(names.iter().any(|name| tests.contains(name)), "{bug}");

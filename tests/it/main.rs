@@ -1,4 +1,4 @@
-//! All tests that need neither Java nor a simulated cluster, in one binary. Their folders are those of `src`.
+//! Tests with real files and processes: the commands, the configuration, the log and the server.
 
 mod cli {
     mod cluster_command;
@@ -26,17 +26,6 @@ mod config {
     mod start;
 }
 
-mod controller {
-    mod access;
-    mod api_document;
-    pub mod envelope;
-    mod fencing;
-    mod measurements;
-    mod never_emits;
-    mod steps;
-    mod whole;
-}
-
 mod log {
     mod damage;
     mod engine;
@@ -44,21 +33,6 @@ mod log {
     mod model;
     mod secrets;
     pub mod support;
-}
-
-mod metadata {
-    mod configs;
-    mod features;
-    mod image;
-    mod properties;
-    mod reassignments;
-    mod scripts;
-    pub mod support;
-}
-
-mod raft {
-    mod alone;
-    mod scripts;
 }
 
 mod server {
@@ -73,7 +47,8 @@ mod server {
 }
 
 mod bug_bank;
-mod stopping_scripts;
+mod mistakes;
+mod stopping;
 mod tidy;
 
-use testing::{broker, metadata_world, programs, quorum, script};
+use testing::programs;

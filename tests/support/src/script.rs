@@ -1,4 +1,4 @@
-//! Golden scripts: scenarios as text, in folders below `tests/it/scripts`. A line that is not indented is a command,
+//! Golden scripts: scenarios as text, in folders below `tests/core/scripts`. A line that is not indented is a command,
 //! and the indented lines below it are its outcome. Lines that begin with `#` are comments.
 //!
 //! ```text
@@ -122,7 +122,7 @@ pub fn check<World>(
     play: impl Fn(&mut World, &mut Command) -> Result<String, String>,
 ) {
     LazyLock::force(&LISTENER);
-    let root = repository("tests/it/scripts");
+    let root = repository("tests/core/scripts");
     let entries = fs::read_dir(root.join(folder)).expect("the folder of the scripts");
     let paths: BTreeSet<_> = entries.map(|entry| entry.expect("a file").path()).collect();
     assert!(!paths.is_empty(), "there are scripts");

@@ -1,0 +1,34 @@
+//! Tests of the deterministic core. They start no process, and a seed or a script determines each run.
+
+mod controller {
+    mod access;
+    mod api_document;
+    pub mod envelope;
+    mod fencing;
+    mod measurements;
+    mod never_emits;
+    mod steps;
+    mod whole;
+}
+
+mod metadata {
+    mod configs;
+    mod features;
+    mod image;
+    mod properties;
+    mod reassignments;
+    mod scripts;
+    pub mod support;
+}
+
+mod raft {
+    mod alone;
+    mod scripts;
+}
+
+mod messages;
+mod search;
+mod simulation;
+mod stopping_scripts;
+
+use testing::{broker, metadata_world, quorum, script};

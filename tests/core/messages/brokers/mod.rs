@@ -1,0 +1,230 @@
+//! Brokers as far as their messages go: which of them holds which acknowledged message, on which disk, while golden-script
+//! commands move a real controller. A broker does what Java's do: it follows the metadata, tells where its replicas are,
+//! and acknowledges a message when all of the ISR have it and they are enough.
+
+mod elections;
+mod lives;
+mod replicas;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use imbl::OrdSet;
+use kraftd::{
+    metadata::{
+        State,
+        partitions::{MIGRATING, Partition},
+        topics::TopicIdPartition,
+    },
+    protocol::{Epoch, Offset, records::MetadataRecord},
+};
+
+use testing::kept_partition::KeptPartition;
+
+use crate::messages::{metadata_world::World, script::Command};
+
+/// Messages by number. Followers share what they copy.
+type Messages = OrdSet<u32>;
+
+/// A broker's copy of a partition.
+struct Replica {
+    disk: char,
+    messages: Messages,
+    /// The broker has made it while the partition had no leader, and it has copied nothing since.
+    is_blank: bool,
+    /// Its broker does not say that it ended in order, and it has copied nothing since. The controller must take it for one
+    /// that lacks messages.
+    is_uncertain: bool,
+    /// It does lack some: they were not on the disk yet.
+    has_lost_messages: bool,
+}
+
+/// What a broker knows that reads the metadata late. Its requests reach the controller all the same.
+struct Late {
+    state: State,
+    applied: Offset,
+    /// Partitions that it knows from answers to its own requests.
+    answered: BTreeMap<TopicIdPartition, KeptPartition>,
+}
+
+#[derive(Default)]
+pub struct Broker {
+    pub is_running: bool,
+    /// It was allowed to stop, and will say so when it starts again.
+    was_stopped_in_order: bool,
+    /// Letters of the disks that it is to start with.
+    pub disks: Vec<char>,
+    /// Fails since this start: replicas on it are not served.
+    pub failed_disk: Option<char>,
+    /// What it knew when it lost the controllers.
+    old_metadata: Option<State>,
+    late: Option<Late>,
+    /// What it will know first when it reads on: the metadata before each later metadata transaction.
+    first_steps: Vec<State>,
+    replicas: BTreeMap<TopicIdPartition, Replica>,
+    /// The partitions that it knows, and whether it has a replica of each.
+    known: BTreeMap<TopicIdPartition, bool>,
+    /// Partitions whose directories the log has listed since it last read the metadata.
+    listed: BTreeSet<TopicIdPartition>,
+    /// The newest epoch in which it has led each partition.
+    led: BTreeMap<TopicIdPartition, Epoch>,
+}
+
+impl Broker {
+    pub fn is_cut_off(&self) -> bool {
+        self.old_metadata.is_some()
+    }
+
+    fn reads_metadata(&self) -> bool {
+        self.is_running && self.old_metadata.is_none() && self.late.is_none()
+    }
+
+    fn serves(&self, key: TopicIdPartition) -> bool {
+        let replica = self.replicas.get(&key);
+        self.is_running && replica.is_some_and(|replica| Some(replica.disk) != self.failed_disk)
+    }
+}
+
+/// The controller, its brokers, and what was acknowledged.
+pub struct Cluster {
+    pub world: World,
+    pub brokers: BTreeMap<i32, Broker>,
+    acknowledged: BTreeMap<TopicIdPartition, Messages>,
+    last_message: u32,
+    next_disk: char,
+    /// An administrator has asked for an unclean election: the next leaders may lack messages.
+    pub may_lose_messages: bool,
+    /// Partitions whose next leader may lack messages, since no better replica was left, or the topic allows it.
+    losses: BTreeSet<TopicIdPartition>,
+    /// The epochs of those leaders. What a former leader acknowledges later is lost, too.
+    lossy_epochs: BTreeMap<TopicIdPartition, Epoch>,
+    /// All that happened, as a golden script with comments.
+    pub script: String,
+}
+
+impl Cluster {
+    /// Brokers 1 to `count`; the first two have two disks each.
+    pub fn new(count: i32, setup: &str) -> Cluster {
+        let mut cluster = Cluster {
+            world: World::default(),
+            brokers: BTreeMap::new(),
+            acknowledged: BTreeMap::new(),
+            last_message: 0,
+            next_disk: 'b',
+            may_lose_messages: false,
+            losses: BTreeSet::new(),
+            lossy_epochs: BTreeMap::new(),
+            script: String::new(),
+        };
+        if !setup.is_empty() {
+            cluster.play(setup);
+        }
+        for id in 1..=count {
+            let disks = if id <= 2 { vec!['a', 'b'] } else { vec!['a'] };
+            let broker = Broker {
+                disks,
+                ..Default::default()
+            };
+            cluster.brokers.insert(id, broker);
+            cluster.start(id);
+        }
+        cluster
+    }
+
+    pub fn note(&mut self, event: &str) {
+        self.script += &format!("# {event}\n");
+    }
+
+    /// Plays a command, and lets the brokers do what follows from it.
+    pub fn play(&mut self, line: &str) -> String {
+        self.play_then(line, |_, _| {})
+    }
+
+    /// As [`Cluster::play`]. `then` comes after the answer, and before the brokers go on.
+    fn play_then(&mut self, line: &str, then: impl FnOnce(&mut Cluster, &str)) -> String {
+        let line = line.trim_end();
+        self.script += &format!("{line}\n");
+        let (before, end) = (self.world.state().clone(), self.world.state_end());
+        let answer = self.world.play(&mut Command::parse(line));
+        let answer = answer.unwrap_or_else(|mistake| mistake);
+        assert!(!answer.contains("UNKNOWN_SERVER_ERROR"), "{}", self.script);
+        self.on_records(before.clone(), end);
+        self.judge_elections(&before);
+        then(self, &answer);
+        self.read_metadata();
+        self.write_messages();
+        answer
+    }
+
+    /// Notes what the records from `end` on mean for brokers that read them later. `state` is that before them.
+    fn on_records(&mut self, mut state: State, end: Offset) {
+        for (offset, record, _) in self.world.records_from(end) {
+            if let MetadataRecord::BeginTransaction(_) = record {
+                let behind = self.brokers.values_mut();
+                let behind = behind.filter(|broker| broker.is_running && !broker.reads_metadata());
+                behind.for_each(|broker| broker.first_steps.push(state.clone()));
+            }
+            if let MetadataRecord::PartitionChange(change) = &record
+                && let Some(directories) = &change.directories
+                && directories.iter().any(|directory| *directory != MIGRATING)
+            {
+                let key = TopicIdPartition {
+                    topic_id: change.topic_id,
+                    partition_id: change.partition_id,
+                };
+                let brokers = self.brokers.values_mut();
+                brokers.for_each(|broker| _ = broker.listed.insert(key));
+            }
+            let replayed = state.replay(offset, &record);
+            replayed.expect("a record of the log");
+        }
+    }
+
+    fn broker(&mut self, id: i32) -> &mut Broker {
+        self.brokers.get_mut(&id).expect("a broker")
+    }
+
+    fn running(&self) -> Vec<i32> {
+        let running = self.brokers.iter().filter(|(_, broker)| broker.is_running);
+        running.map(|(id, _)| *id).collect()
+    }
+
+    /// What a broker knows: all, unless it is cut off from the controllers, or reads late.
+    fn metadata(&self, id: i32) -> &State {
+        let broker = &self.brokers[&id];
+        let late = broker.late.as_ref().map(|late| &late.state);
+        let old = broker.old_metadata.as_ref().or(late);
+        old.unwrap_or(self.world.state())
+    }
+
+    /// A partition as a broker knows it.
+    fn partition_known_to(&self, id: i32, key: TopicIdPartition) -> Option<KeptPartition> {
+        let late = self.brokers[&id].late.as_ref();
+        let answered = late.and_then(|late| late.answered.get(&key).cloned());
+        answered.or_else(|| {
+            self.metadata(id)
+                .topics
+                .partition(key)
+                .map(KeptPartition::of)
+        })
+    }
+
+    pub fn allows_unclean_elections(&self) -> bool {
+        let state = self.world.state();
+        state.unclean_leader_election_enabled(&Default::default(), "a")
+    }
+
+    pub fn partitions(state: &State) -> Vec<(TopicIdPartition, Partition<'_>)> {
+        let topics = state.topics.iter();
+        let partitions = topics.flat_map(|(_, topic_id)| {
+            let partitions = state.topics.partitions(topic_id);
+            partitions.map(move |(partition_id, partition)| {
+                let key = TopicIdPartition {
+                    topic_id,
+                    partition_id,
+                };
+                (key, partition)
+            })
+        });
+        partitions.collect()
+    }
+}

@@ -1,0 +1,262 @@
+//! No leader lacks an acknowledged message, whatever happens to brokers, disks, replicas and settings, unless an
+//! administrator asks for an unclean election. When all is well again, every partition has a leader that can have one. A
+//! failure prints the history as a golden script.
+
+use std::env;
+
+use kraftd::{
+    metadata::{partitions::Partition, topics::TopicIdPartition},
+    protocol::NodeId,
+};
+use proptest::{prelude::*, sample};
+
+use crate::messages::brokers::Cluster;
+
+const BROKERS: i32 = 4;
+/// Each history is played to this many partitions at most.
+const PARTITIONS: usize = 3;
+
+#[derive(Clone, Debug)]
+pub enum Event {
+    Kill(i32),
+    /// The broker loses so many messages that were not on its disk yet.
+    CutPower {
+        broker: i32,
+        lost: usize,
+    },
+    Stop(i32),
+    Start(i32),
+    Wait(u32),
+    CutOff(i32),
+    /// The broker reads the metadata late, and with it new settings.
+    FallBehind(i32),
+    Reconnect,
+    FailDisk(i32),
+    TakeDisk {
+        broker: i32,
+        is_replaced: bool,
+    },
+    /// The leader of a partition keeps these of its followers in sync, one bit each.
+    ProposeIsr {
+        partition: usize,
+        kept: u8,
+    },
+    Reassign {
+        partition: usize,
+        to: Vec<i32>,
+    },
+    Command(&'static str),
+}
+
+fn event() -> impl Strategy<Value = Event> {
+    let broker = || 1..=BROKERS;
+    let partition = || 0..PARTITIONS;
+    let some_brokers = || sample::subsequence(vec![1, 2, 3, 4], 1..=3).prop_shuffle();
+    prop_oneof![
+        4 => broker().prop_map(Event::Kill),
+        2 => (broker(), 1..4usize).prop_map(|(broker, lost)| Event::CutPower { broker, lost }),
+        4 => broker().prop_map(Event::Stop),
+        10 => broker().prop_map(Event::Start),
+        6 => sample::select(vec![4, 12]).prop_map(Event::Wait),
+        3 => broker().prop_map(Event::CutOff),
+        3 => broker().prop_map(Event::FallBehind),
+        4 => Just(Event::Reconnect),
+        3 => (1..3i32).prop_map(Event::FailDisk),
+        3 => (broker(), any::<bool>())
+            .prop_map(|(broker, is_replaced)| Event::TakeDisk { broker, is_replaced }),
+        6 => (partition(), any::<u8>())
+            .prop_map(|(partition, kept)| Event::ProposeIsr { partition, kept }),
+        8 => partition().prop_map(|partition| Event::ProposeIsr { partition, kept: u8::MAX }),
+        6 => (partition(), some_brokers())
+            .prop_map(|(partition, to)| Event::Reassign { partition, to }),
+        12 => sample::select(vec![
+            "restart-controller",
+            "alter-config topic/a min.insync.replicas=1",
+            "alter-config topic/a min.insync.replicas=2",
+            "alter-config topic/a min.insync.replicas=3",
+            "alter-config broker/ min.insync.replicas=2",
+            "alter-config topic/a unclean.leader.election.enable=true",
+            "alter-config topic/a unclean.leader.election.enable=false",
+            "update-feature metadata.version=4.3",
+            "update-feature eligible.leader.replicas.version=1",
+            "update-feature eligible.leader.replicas.version=0 downgrade",
+            "create-partitions a count=3",
+            "elect-leaders preferred",
+            "reassign a-0=cancel",
+            "reassign a-1=cancel",
+            "unregister 1",
+            "unregister 4",
+        ]).prop_map(Event::Command),
+    ]
+}
+
+/// How eligible replicas are kept at first: always, not now, and not known yet.
+fn setup() -> impl Strategy<Value = &'static str> {
+    sample::select(vec![
+        "",
+        "update-feature eligible.leader.replicas.version=0 downgrade",
+        "cluster metadata.version=3.9",
+        "cluster metadata.version=3.6",
+    ])
+}
+
+/// How eligible replicas are kept at first, and all that happens then.
+pub type History = (&'static str, Vec<Event>);
+
+pub fn history() -> impl Strategy<Value = History> {
+    (setup(), prop::collection::vec(event(), 1..70))
+}
+
+fn apply_event(cluster: &mut Cluster, event: Event) {
+    match event {
+        Event::Kill(id) => cluster.kill(id),
+        Event::CutPower { broker, lost } => cluster.cut_power(broker, lost),
+        Event::Stop(id) => cluster.stop(id),
+        Event::Start(id) => cluster.start(id),
+        Event::Wait(seconds) => cluster.wait(seconds),
+        Event::CutOff(id) => cluster.cut_off(id),
+        Event::FallBehind(id) => cluster.fall_behind(id),
+        Event::Reconnect => cluster.reconnect(),
+        Event::FailDisk(id) => cluster.fail_disk(id),
+        Event::TakeDisk {
+            broker,
+            is_replaced,
+        } => cluster.take_disk(broker, is_replaced),
+        Event::ProposeIsr { partition, kept } => {
+            cluster.propose_isr(partition, |follower| kept >> follower & 1 == 1);
+        }
+        Event::Reassign { partition, to } => {
+            let least = least_in_sync(cluster, partition, &to);
+            let to: Vec<String> = to.iter().map(i32::to_string).collect();
+            cluster.play(&format!("reassign a-{partition}={}", to.join(",")));
+            let now = partitions(cluster).into_iter().nth(partition);
+            let in_sync = now.map_or(0, |(_, now)| now.isr.len());
+            assert!(in_sync >= least, "too few in sync\n{}", cluster.script);
+        }
+        Event::Command(line) => {
+            let unregistered = line.strip_prefix("unregister ");
+            let unregistered = unregistered.and_then(|id| id.parse().ok());
+            if unregistered.is_none_or(|id: i32| !cluster.brokers[&id].is_running) {
+                cluster.play(line);
+            }
+        }
+    }
+}
+
+/// A reassignment that goes back to earlier replicas keeps two in sync, even if these are new ones.
+fn least_in_sync(cluster: &Cluster, partition: usize, to: &[i32]) -> usize {
+    let before = partitions(cluster).into_iter().nth(partition);
+    before.map_or(0, |(_, before)| {
+        let is_old = |id: &i32| {
+            let id = NodeId(*id);
+            before.replicas.contains(&id) && !before.adding_replicas.contains(&id)
+        };
+        match to.iter().all(is_old) {
+            true => before.isr.len().min(to.len()).min(2),
+            false => 0,
+        }
+    })
+}
+
+fn partitions(cluster: &Cluster) -> Vec<(TopicIdPartition, Partition<'_>)> {
+    Cluster::partitions(cluster.world.state())
+}
+
+/// All registered brokers run, and the topic allows losses: a partition has a leader unless all of its brokers are gone.
+fn check_without_unregistered(cluster: &mut Cluster) {
+    cluster.play("restart-controller");
+    cluster.wait(2);
+    let brokers = cluster.world.state().brokers.clone();
+    for (key, partition) in partitions(cluster) {
+        let has_broker = partition.replicas.iter().any(|id| brokers.is_active(*id));
+        assert!(
+            partition.leader.is_some() || !has_broker,
+            "no leader, although one could lead: {key:?} {partition:?}\n{}",
+            cluster.script
+        );
+    }
+}
+
+/// All brokers run, with disks that work. What has no leader now has lost the disk of a replica.
+fn recover(cluster: &mut Cluster) {
+    cluster.reconnect();
+    for id in 1..=BROKERS {
+        if cluster.brokers[&id].failed_disk.is_some() {
+            cluster.kill(id);
+        }
+    }
+    let state = cluster.world.state().clone();
+    for id in (1..=BROKERS).filter(|id| state.brokers.contains(NodeId(*id))) {
+        cluster.start(id);
+    }
+    cluster.wait(12);
+    if cluster.allows_unclean_elections() {
+        check_without_unregistered(cluster);
+    }
+    for id in 1..=BROKERS {
+        cluster.start(id);
+    }
+    cluster.wait(12);
+    if cluster.allows_unclean_elections() {
+        // A new controller looks at once for leaders that are missing.
+        cluster.play("restart-controller");
+        cluster.wait(2);
+    }
+    let state = cluster.world.state().clone();
+    for (key, partition) in Cluster::partitions(&state) {
+        let holders = cluster.world.state().holders(key);
+        let Some(holders) = holders else { continue };
+        let context = format!("{holders:?}\n{partition:?}\n{}", cluster.script);
+        let is_lost = holders.awaited.is_empty()
+            && !holders.without_directory.is_empty()
+            && !cluster.allows_unclean_elections();
+        assert!(is_lost, "no leader, although one could lead: {context}");
+        cluster.may_lose_messages = true;
+        let elected = cluster.play(&format!("elect-leaders unclean a-{}", key.partition_id));
+        assert!(elected.contains("ok"), "{elected}{context}");
+        cluster.may_lose_messages = false;
+    }
+    for id in 1..=BROKERS {
+        let is_active = cluster.world.state().brokers.is_active(NodeId(id));
+        assert!(is_active, "broker {id} stays fenced\n{}", cluster.script);
+    }
+    // Every replica catches up, and what moves arrives.
+    for partition in [0, 1, 2, 0, 1, 2] {
+        cluster.propose_isr(partition, |_| true);
+    }
+    for (key, partition) in partitions(cluster) {
+        let is_whole = partition.leader.is_some()
+            && !partition.is_reassigning()
+            && partition.isr.len() == partition.replicas.len();
+        assert!(is_whole, "{key:?} {partition:?}\n{}", cluster.script);
+    }
+}
+
+/// Plays a history to a new cluster. Panics where a leader lacks a message, or where one is missing in the end.
+pub fn play((setup, events): History) {
+    let mut cluster = Cluster::new(BROKERS, setup);
+    cluster.play("create-topic a replicas=1,2,3;2,3,1 min.insync.replicas=2");
+    for event in events {
+        apply_event(&mut cluster, event);
+    }
+    recover(&mut cluster);
+}
+
+fn wanted() -> u32 {
+    let wanted = env::var("HISTORIES").ok();
+    wanted.and_then(|count| count.parse().ok()).unwrap_or(300)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: wanted(),
+        failure_persistence: None,
+        ..Default::default()
+    })]
+
+    /// `HISTORIES=100000 cargo test --release --test messages no_leader_lacks` plays more of them.
+    #[test]
+    fn no_leader_lacks_an_acknowledged_message(history in history()) {
+        play(history);
+    }
+}

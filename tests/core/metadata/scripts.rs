@@ -1,0 +1,35 @@
+//! Runs the scripts in `scripts/metadata`. They show the requests of brokers and clients, the controller's responses,
+//! and the records that it writes. Each script covers one topic, and names the Kafka classes whose rules it follows.
+
+use std::{fs, path::Path};
+
+use crate::{metadata_world::World, script};
+
+#[test]
+fn metadata_scripts() {
+    script::check("metadata", World::default, World::play);
+}
+
+/// The last cell of each row in the table of differences from Kafka must name an existing script or test file.
+#[test]
+fn differences_from_kafka_are_shown_by_scripts() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let table = fs::read_to_string(root.join("docs/DIFFERENCES.md")).expect("the table");
+    let rows = table.lines().filter(|line| line.starts_with("| "));
+    let rows: Vec<&str> = rows.filter(|row| !row.starts_with("| what ")).collect();
+    assert!(rows.len() > 10, "{rows:?}");
+    for row in rows {
+        let cells = row.trim_end_matches('|').rsplit('|');
+        let named: Vec<&str> = cells.take(1).flat_map(|cell| cell.split('`')).collect();
+        let named = named.into_iter().skip(1).step_by(2);
+        let paths = named.map(|name| match name.contains('/') {
+            true => root.join(name),
+            false => root.join(format!("tests/core/scripts/metadata/{name}.txt")),
+        });
+        let paths: Vec<_> = paths.collect();
+        assert!(!paths.is_empty(), "no script shows: {row}");
+        for path in paths {
+            assert!(path.exists(), "{} is not there: {row}", path.display());
+        }
+    }
+}

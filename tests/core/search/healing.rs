@@ -1,0 +1,74 @@
+//! Checks that a quorum recovers from whatever has happened, once all nodes run and every message arrives.
+
+use std::sync::Arc;
+
+use kraftd::protocol::NodeId;
+
+use crate::search::{
+    quorum::Quorum,
+    step::{Left, Step},
+};
+
+/// The quorum must recover within this many rounds, in each of which the timers of the nodes fire.
+const ROUNDS: usize = 20;
+/// The leader's timers fire in one in this many rounds. It then resigns, because it seems to have heard from no other
+/// voter.
+const LEADER_WAITS_ONE_IN: usize = 5;
+/// Far more steps than can follow from one.
+const MAX_STEPS: usize = 10_000;
+
+impl Quorum {
+    /// Handles everything in flight, and lets time pass until every voter votes and a new record is committed.
+    pub fn check_healing(&self) -> Result<(), String> {
+        let mut quorum = self.clone();
+        quorum.left = Left::NOTHING;
+        quorum.names.clear();
+        // In each round the timers of all nodes fire, so another node may well be elected.
+        Arc::make_mut(&mut quorum.setting).keeps_leader = false;
+        quorum.settle()?;
+        for round in 1..=ROUNDS {
+            for id in quorum.nodes.keys().copied().collect::<Vec<NodeId>>() {
+                if !quorum.leads(id) || round % LEADER_WAITS_ONE_IN == 0 {
+                    quorum.left.waits = 1;
+                    quorum.take(&Step::Wait(id))?;
+                    quorum.settle()?;
+                }
+            }
+            if quorum.is_well()? {
+                return Ok(());
+            }
+        }
+        Err(format!("it does not get well again: {}", quorum.roles()))
+    }
+
+    /// Takes steps until none is left.
+    fn settle(&mut self) -> Result<(), String> {
+        for _ in 0..MAX_STEPS {
+            let Some(step) = self.steps().pop() else {
+                return Ok(());
+            };
+            self.take(&step)?;
+        }
+        Err(format!("it does not come to rest: {}", self.roles()))
+    }
+
+    fn leads(&self, id: NodeId) -> bool {
+        let raft = self.nodes[&id].raft.as_ref();
+        raft.is_some_and(|raft| raft.is_leader())
+    }
+
+    fn is_well(&mut self) -> Result<bool, String> {
+        let mut rafts = self.nodes.values().filter_map(|node| node.raft.as_ref());
+        let all_vote = rafts.all(|raft| raft.amnesia().is_none());
+        let leaders = self.nodes.keys().filter(|id| self.leads(**id));
+        let leaders: Vec<NodeId> = leaders.copied().collect();
+        let [leader] = leaders[..] else {
+            return Ok(false);
+        };
+        let before = self.committed();
+        self.left.proposals = 1;
+        self.take(&Step::Propose(leader))?;
+        self.settle()?;
+        Ok(all_vote && self.committed() > before)
+    }
+}

@@ -1,0 +1,302 @@
+//! Checks what a node must do in time: a leader without a majority resigns, silent brokers are fenced, requests are
+//! answered, and no node wakes up or sends the same request again and again without need.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kraftd::{
+    controller::Controller,
+    driver::contacts::Session,
+    protocol::{
+        BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
+    },
+    raft::{Raft, Role},
+    time::Time,
+};
+
+use crate::simulation::{
+    core::Core,
+    leaving::Leaving,
+    world::{OLD_NODE, World},
+};
+
+/// A timer that fires more often than this in a second is never reset.
+const MAX_WAKES: u32 = 2_000;
+/// A node that sends the same Fetch to a voter more often than this in a second neither waits nor is made to wait.
+const MAX_VAIN_FETCHES: u32 = 100;
+/// A silent broker is fenced within two session timeouts and this many milliseconds, if the controller never stood
+/// still meanwhile.
+const SLACK_MS: u64 = 1_000;
+
+/// Every request is answered within this many milliseconds, if the node never stood still meanwhile.
+const MAX_ANSWER_MS: u64 = 10_000;
+
+/// A leader that has had something to commit for this long, and has committed nothing, is cut off in a way that it
+/// cannot notice.
+const MAX_COMMIT_MS: u64 = 2_000;
+
+/// The length of a log is checked only if a snapshot is due after at most this many bytes.
+const MAX_SUMMED_BYTES: usize = 10_000;
+/// Larger than nearly every batch.
+const LONG_BATCH_BYTES: usize = 20_000;
+
+/// What was observed of one process, by the clock of its node.
+#[derive(Default)]
+pub struct Watch {
+    /// When a Fetch of each other voter last arrived.
+    fetched: BTreeMap<NodeId, Time>,
+    leads_since: Option<(Epoch, Time)>,
+    /// Unless this is set, the node never goes from leading one epoch to leading another within one input: the only
+    /// voter of a quorum simply stays leader (KAFKA-16144).
+    pub was_asked_to_resign: bool,
+    /// Since when it is the active controller.
+    pub active_since: Option<Time>,
+    /// Since when it has had inputs without a long pause.
+    awake_since: Time,
+    last_input: Time,
+    /// When it last committed something or had nothing to commit, how far it has committed, and since when it has
+    /// been able to answer in time.
+    committed_at: Time,
+    committed: Offset,
+    able_since: Time,
+    /// Epochs of brokers that it has fenced or replaced while it has been active, and not unfenced since.
+    pub ended: BTreeSet<BrokerEpoch>,
+    /// The last second in which its timer fired, and how often it did.
+    wakes: (u64, u32),
+    /// Its last Fetch to each other voter, and how often it has sent the same one.
+    asked: BTreeMap<NodeId, (Asked, u32)>,
+    pub leaving: Leaving,
+    /// Between the steps of a large operation: when it began, and when each broker had last been heard from then.
+    pub first_step: Option<(Time, BTreeMap<Session, Time>)>,
+    /// The last leader that it knew, and its epoch.
+    followed: Option<(Epoch, NodeId)>,
+    /// Where its log ended when the process started.
+    pub end_at_start: Offset,
+}
+
+/// What a Fetch asks for, and the second in which it was sent.
+#[derive(Clone, Copy, PartialEq)]
+struct Asked {
+    second: u64,
+    epoch: Epoch,
+    from: OffsetAndEpoch,
+    high_watermark: Offset,
+}
+
+impl World {
+    /// Notes when a Fetch or FetchSnapshot has arrived.
+    pub fn watch_request(&mut self, id: NodeId, from: NodeId, request: &Request) {
+        if let Request::Fetch(_) | Request::FetchSnapshot(_) = request {
+            let time = self.now;
+            let node = self.node(id);
+            let now = node.now(time).time;
+            node.watch.fetched.insert(from, now);
+        }
+    }
+
+    /// The node's timer has fired. Checks that it does not do so all the time.
+    pub fn watch_wake(&mut self, id: NodeId) {
+        let time = self.now;
+        let node = self.node(id);
+        let second = node.now(time).time.0 / 1_000_000;
+        let (last, count) = node.watch.wakes;
+        let count = if last == second { count + 1 } else { 1 };
+        node.watch.wakes = (second, count);
+        assert!(count <= MAX_WAKES, "node {id} wakes up all the time");
+    }
+
+    /// Checks that a node does not send the same Fetch to another voter all the time.
+    pub fn watch_fetch(&mut self, id: NodeId, to: NodeId, request: &Request) {
+        let Request::Fetch(fetch) = request else {
+            return;
+        };
+        let partition = &fetch.topics[0].partitions[0];
+        let time = self.now;
+        let node = self.node(id);
+        let asks = Asked {
+            second: node.now(time).time.0 / 1_000_000,
+            epoch: partition.current_leader_epoch,
+            from: OffsetAndEpoch {
+                epoch: partition.last_fetched_epoch,
+                offset: partition.fetch_offset,
+            },
+            high_watermark: partition.high_watermark,
+        };
+        let (asked, times) = node.watch.asked.entry(to).or_insert((asks, 0));
+        *times = if *asked == asks { *times + 1 } else { 1 };
+        *asked = asks;
+        assert!(
+            *times <= MAX_VAIN_FETCHES,
+            "node {id} asks {to} for the same all the time"
+        );
+    }
+
+    /// Notes which broker epochs end with the records of the active controller.
+    pub fn watch_append(&mut self, id: NodeId, records: &[(Offset, MetadataRecord)]) {
+        let node = self.nodes.get_mut(&id).expect("a node");
+        for (_, record) in records {
+            let ended = match record {
+                // It may fall silent again.
+                MetadataRecord::BrokerRegistrationChange(change) if change.fenced == -1 => {
+                    node.watch.ended.remove(&change.broker_epoch);
+                    None
+                }
+                MetadataRecord::BrokerRegistrationChange(change) if change.fenced == 1 => {
+                    Some(change.broker_epoch)
+                }
+                MetadataRecord::RegisterBroker(new) => {
+                    let state = node.core.as_ref().and_then(Core::stable_state);
+                    let known = state.and_then(|state| state.brokers.get(new.broker_id));
+                    known.map(|known| known.epoch)
+                }
+                _ => None,
+            };
+            node.watch.ended.extend(ended);
+        }
+    }
+
+    /// Checks that no voter stands for election against a healthy leader if the only fault is that connections break.
+    /// Voters of Kafka 3.9 may, because they have no pre-votes.
+    fn watch_candidate(&mut self, id: NodeId) {
+        let node = &self.nodes[&id];
+        let Some(raft) = node.raft() else { return };
+        let followed = node.watch.followed;
+        let (epoch, leader) = (raft.epoch(), raft.quorum_state().leader);
+        if let (Role::Candidate(_), Some((before, leader))) = (raft.role(), followed)
+            && epoch.0 == before.0 + 1
+            && self.plan.only_resets()
+            && id != OLD_NODE
+            && leader != OLD_NODE
+        {
+            let leads = self.nodes[&leader].raft().is_some_and(Raft::is_leader);
+            assert!(
+                !leads,
+                "{id} stands for election, and leader {leader} is well"
+            );
+        }
+        let watch = &mut self.node(id).watch;
+        watch.followed = leader.map(|leader| (epoch, leader)).or(watch.followed);
+    }
+
+    /// Checks the time limits of a node after each of its inputs.
+    pub fn watch_input(&mut self, id: NodeId) {
+        self.watch_candidate(id);
+        let (time, session_ms) = (self.now, self.plan.session_timeout_ms);
+        let node = self.node(id);
+        let controller = node.core.as_ref().and_then(Core::controller);
+        let is_between_steps = controller.is_some_and(Controller::is_between_steps);
+        let (now, watch) = (node.now(time).time, &mut node.watch);
+        // The controller may attribute a pause of this length to its own process, and then gives every broker a new
+        // session. Between the steps of a large operation, writes and periodic tasks wait as they do in a pause.
+        if now.ms_since(watch.last_input) * 8 > session_ms * 3 || is_between_steps {
+            watch.awake_since = now;
+        }
+        watch.last_input = now;
+        let first_step = watch.first_step.take();
+        watch.first_step =
+            is_between_steps.then(|| first_step.unwrap_or_else(|| (now, node.heard.clone())));
+        let raft = node.core.as_ref().map(Core::raft);
+        let end = raft.filter(|raft| raft.is_leader()).map(Raft::end_offset);
+        if end.is_none_or(|end| node.committed >= end) || node.committed > watch.committed {
+            watch.committed_at = now;
+        }
+        watch.committed = node.committed;
+        // If a leader hears its followers but they do not hear it, its clients must wait as long as that lasts.
+        if now.ms_since(watch.committed_at) > MAX_COMMIT_MS {
+            watch.able_since = now;
+        }
+        if let Some((asker, at)) = node.askers.values().next() {
+            let waits_ms = now.ms_since(watch.awake_since.max(watch.able_since).max(*at));
+            assert!(
+                waits_ms <= MAX_ANSWER_MS,
+                "{id} has not answered {} for {waits_ms} ms",
+                asker.node
+            );
+        }
+        let leads = node.raft().filter(|raft| raft.is_leader()).map(Raft::epoch);
+        match leads {
+            Some(epoch) => {
+                let known = self.node(id).watch.leads_since;
+                let before = known.map_or(epoch, |(before, _)| before);
+                assert!(
+                    before == epoch || self.node(id).watch.was_asked_to_resign,
+                    "{id} led epoch {before} and leads {epoch}, and nobody asked it to resign"
+                );
+                let since = known.filter(|(known, _)| *known == epoch);
+                let since = since.map_or(now, |(_, since)| since);
+                self.node(id).watch.leads_since = Some((epoch, since));
+                self.check_quorum(id, now, since);
+                self.check_sessions(id, now);
+            }
+            None => self.node(id).watch.leads_since = None,
+        }
+    }
+
+    /// Checks that a snapshot is written in time, so that the log does not grow for ever (KAFKA-14300). One long
+    /// batch may make it due, and another may arrive while it is written. A new process begins anew with a snapshot that the
+    /// last one was writing when it was killed.
+    pub fn check_log_length(&self, id: NodeId) {
+        let (node, limit) = (&self.nodes[&id], self.plan.snapshot_bytes as usize);
+        let Some(controller) = node.core.as_ref().and_then(Core::controller) else {
+            return;
+        };
+        if limit > MAX_SUMMED_BYTES || controller.stable_state().metadata_version().is_none() {
+            return;
+        }
+        let newest = node
+            .disk
+            .log
+            .newest_snapshot()
+            .map_or(Offset(0), |id| id.offset);
+        let since = node.batches_from(newest.max(node.watch.end_at_start));
+        let stable_end = controller.stable_end();
+        let since = since.take_while(|batch| batch.end_offset() <= stable_end);
+        let sizes: Vec<usize> = since.map(|batch| batch.bytes().len()).collect();
+        let bytes: usize = sizes.iter().sum();
+        let longest = sizes.into_iter().fold(LONG_BATCH_BYTES, usize::max);
+        assert!(
+            bytes < limit + 2 * longest,
+            "node {id} has written no snapshot since {newest}, although {bytes} bytes followed"
+        );
+    }
+
+    /// Checks that a leader resigns when it has not heard from a majority for one and a half fetch timeouts
+    /// (KAFKA-15489).
+    fn check_quorum(&self, id: NodeId, now: Time, since: Time) {
+        let watch = &self.nodes[&id].watch;
+        let others = self.nodes.keys().filter(|other| **other != id);
+        let seen = others.map(|other| watch.fetched.get(other).map_or(since, |at| since.max(*at)));
+        let mut seen: Vec<Time> = seen.collect();
+        seen.sort_unstable_by(|a, b| b.cmp(a));
+        let Some(needed) = seen.len().div_ceil(2).checked_sub(1) else {
+            return;
+        };
+        let alone_ms = now.ms_since(seen[needed]);
+        let limit_ms = self.plan.fetch_timeout_ms * 3 / 2;
+        assert!(
+            alone_ms <= limit_ms,
+            "{id} still leads, and a majority was silent for {alone_ms} ms of {limit_ms}"
+        );
+    }
+
+    /// Checks that the active controller fences brokers that have been silent for too long (KAFKA-18138).
+    fn check_sessions(&self, id: NodeId, now: Time) {
+        let node = &self.nodes[&id];
+        let controller = node.core.as_ref().and_then(Core::controller);
+        let (Some(active_since), Some(controller)) = (node.watch.active_since, controller) else {
+            return;
+        };
+        let begun = active_since.max(node.watch.awake_since);
+        let limit_ms = 2 * self.plan.session_timeout_ms + SLACK_MS;
+        let brokers = controller.stable_state().brokers.iter();
+        for (broker, known) in brokers.filter(|(_, known)| !known.fenced) {
+            let heard = node.heard.get(&(broker, known.epoch)).copied();
+            let silent_ms = now.ms_since(heard.unwrap_or_default().max(begun));
+            let is_excused = node.watch.ended.contains(&known.epoch)
+                || node.has_unanswered_heartbeat((broker, known.epoch));
+            assert!(
+                silent_ms <= limit_ms || is_excused,
+                "{id} has not fenced broker {broker}, which is silent for {silent_ms} ms"
+            );
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! Shows the checker, after every event, what a node has become and what it writes.
+
+use kraftd::{
+    protocol::{NodeId, Offset, api::Request, record_batch::RecordBatch, records::MetadataRecord},
+    raft::Raft,
+};
+
+use crate::simulation::{
+    bugs::PlantedBug,
+    core::Core,
+    coverage::Mark,
+    disks::is_sound,
+    node::Node,
+    world::{Event, World},
+};
+
+/// After one in this many changes of a node's state all of it is compared, otherwise only what has changed.
+const COMPARED_ONE_IN: u64 = 1_000;
+
+impl World {
+    /// Notes and checks what a node has become.
+    pub fn observe(&mut self, id: NodeId) {
+        let node = self.nodes.get_mut(&id).expect("a node");
+        let Some(raft) = node.core.as_ref().map(Core::raft) else {
+            return;
+        };
+        let (epoch, leads, end) = (raft.epoch(), raft.is_leader(), raft.end_offset());
+        let role = raft.role().name();
+        let (voted, amnesiac) = (raft.quorum_state().voted, raft.amnesia().is_some());
+        assert_eq!(node.end(), end, "raft knows the log");
+        if !self.plan.has(PlantedBug::VoteNotSaved) {
+            let saved = node.disk.log.saved_quorum_state();
+            assert_eq!(raft.quorum_state(), saved, "saved as it is");
+        }
+        let became_leader = leads && !node.was_leader;
+        let became_amnesiac = amnesiac && !node.was_amnesiac;
+        let recovered = !amnesiac && node.was_amnesiac;
+        node.was_leader = leads;
+        node.was_amnesiac = amnesiac;
+        let resigned = role == "resigned" && node.was_role != "resigned";
+        node.was_role = role;
+        node.has_resigned |= resigned;
+        let stable_end = node.core.as_ref().and_then(Core::stable_end);
+        let stable_moved = stable_end > node.was_stable;
+        node.was_stable = stable_end;
+        let marks = [
+            (became_amnesiac, Mark::Amnesiac),
+            (recovered, Mark::Recovered),
+            (resigned, Mark::Resigned),
+            (became_leader, Mark::Elected),
+        ];
+        let reached = marks.into_iter().filter(|(reached, _)| *reached);
+        reached.for_each(|(_, mark)| self.coverage.reach(mark));
+        if recovered {
+            self.check_voters();
+        }
+        if stable_moved {
+            self.compare_image(id);
+        }
+        if let Some(candidate) = voted {
+            self.checker.on_vote(id, epoch, candidate);
+        }
+        if became_leader {
+            self.checker.on_leader(&self.nodes[&id], epoch);
+        }
+        self.observe_high_watermark(id);
+        self.note(end.0 as u64 ^ (epoch.0 as u64) << 32);
+        if leads && self.plan.has(PlantedBug::OldEpochCommittedByCounting) {
+            self.commit_by_counting(id);
+        }
+    }
+
+    pub fn observe_high_watermark(&mut self, id: NodeId) {
+        let node = self.node(id);
+        let known = node.raft().and_then(Raft::high_watermark);
+        let high_watermark = known.unwrap_or(Offset(0));
+        if high_watermark > std::mem::replace(&mut node.committed, high_watermark) {
+            self.on_high_watermark(id, high_watermark);
+        }
+    }
+
+    /// Takes everything that a majority has on disk for committed, as the planted bug does.
+    fn commit_by_counting(&mut self, id: NodeId) {
+        let ours = &self.nodes[&id];
+        let common_end = |theirs: &Node| {
+            let pairs = ours.batches().zip(theirs.disk.log.batches());
+            let equal = pairs.take_while(|(a, b)| a.bytes() == b.bytes() && a.epoch() == b.epoch());
+            let last = equal.last().map(|(batch, _)| batch.end_offset());
+            last.map_or(Offset(0), |end| end.min(theirs.disk.log.synced_end()))
+        };
+        let mut ends: Vec<Offset> = self.nodes.values().map(common_end).collect();
+        ends.sort_unstable();
+        let on_a_majority = ends[(ends.len() - 1) / 2];
+        if on_a_majority > self.checker.committed_end() {
+            self.on_high_watermark(id, on_a_majority);
+        }
+    }
+
+    fn on_high_watermark(&mut self, id: NodeId, high_watermark: Offset) {
+        self.note(high_watermark.0 as u64);
+        let node = &self.nodes[&id];
+        if let Some(leader) = node.raft().filter(|raft| raft.is_leader()) {
+            self.checker.on_count(node, leader.epoch(), high_watermark);
+        }
+        for batch in self
+            .checker
+            .on_high_watermark(node, high_watermark, &mut self.coverage)
+        {
+            let lacks = |node: &&Node| !(node.may_have_lost(&batch) || node.holds(&batch));
+            let (size, voters) = self.voters_of(node);
+            let holders = size - voters.into_iter().filter(lacks).count();
+            let mut nodes = self.nodes.values();
+            if nodes.any(|node| node.disk.log.is_worn() && node.core.is_none()) {
+                self.coverage.reach(Mark::CommittedBesideWornDisk);
+            }
+            assert!(
+                holders > size / 2,
+                "{} is called committed, but only {holders} disks have it",
+                batch.base_offset()
+            );
+        }
+        self.check_voters();
+        if self.checker.committed_end() > self.healed_at {
+            self.owes_commit = None;
+        }
+        let compared = high_watermark.min(self.checker.committed_end());
+        self.node(id).compared = compared;
+    }
+
+    /// Checks that no majority can elect a leader without the last committed record, whatever happens next. Voters
+    /// that know that they have lost something do not vote, so they do not count.
+    fn check_voters(&self) {
+        let Some(last) = self
+            .checker
+            .last_committed()
+            .filter(|_| self.plan.bug.is_none())
+        else {
+            return;
+        };
+        let lacks = |node: &&Node| is_sound(node) && !node.holds(last);
+        for candidate in self.nodes.values().filter(lacks) {
+            let (size, voters) = self.voters_of(candidate);
+            let lacking = voters.into_iter().filter(lacks);
+            let lacking: Vec<i32> = lacking.map(|node| node.id.0).collect();
+            assert!(
+                lacking.len() <= size / 2,
+                "{lacking:?} can elect {} without {}, which is committed",
+                candidate.id,
+                last.base_offset()
+            );
+        }
+    }
+
+    /// Checks that the state that a node serves is the one that the log produces.
+    pub fn compare_image(&mut self, id: NodeId) {
+        self.state_moves += 1;
+        // With thousands of settings, a full comparison takes as long as thousands of events.
+        let one_in = COMPARED_ONE_IN + self.plan.more_bootstrap as u64;
+        let in_full = self.state_moves.is_multiple_of(one_in);
+        let node = &self.nodes[&id];
+        let Some(controller) = node.core.as_ref().and_then(Core::controller) else {
+            return;
+        };
+        let (ours, at) = (controller.stable_state(), controller.stable_end());
+        if at == Offset(0) {
+            return;
+        }
+        let since = node.agreed_at.filter(|_| !in_full);
+        let agrees = self.checker.images.agrees(ours, since, at);
+        assert_eq!(
+            agrees,
+            Some(true),
+            "node {id} has another state at {at} than the log; it was equal at {since:?}"
+        );
+        self.coverage.reach(Mark::ImageCompared);
+        self.node(id).agreed_at = Some(at);
+    }
+
+    /// Checks the records that an active controller writes.
+    pub fn check_appended_records(&mut self, id: NodeId, batch: &RecordBatch) {
+        let node = &self.nodes[&id];
+        let (leads, is_active) = (
+            node.raft().is_some_and(Raft::is_leader),
+            node.watch.active_since.is_some(),
+        );
+        if self.plan.controllers && !batch.is_control() && (leads || is_active) {
+            let records = batch.metadata_records().expect("our own records");
+            // Lingering records were decided on earlier.
+            if leads && self.plan.append_linger_ms.is_none() {
+                self.check_fencing(id, &records);
+            }
+            if is_active {
+                self.watch_append(id, &records);
+            }
+        }
+    }
+
+    /// Checks that a leader fences a broker only after a whole session without a heartbeat, or if the broker asked
+    /// for its shutdown.
+    fn check_fencing(&mut self, id: NodeId, records: &[(Offset, MetadataRecord)]) {
+        let node = &self.nodes[&id];
+        // The last step has the record, but the decision was made at the first.
+        let first_step = node.watch.first_step.as_ref();
+        let (now, heard) = match first_step {
+            Some((time, heard)) => (*time, heard),
+            None => (node.now(self.now).time, &node.heard),
+        };
+        for (_, record) in records {
+            let MetadataRecord::BrokerRegistrationChange(change) = record else {
+                continue;
+            };
+            if change.fenced != 1 || self.checker.history.may_be_fenced(change.broker_epoch) {
+                continue;
+            }
+            let session = (change.broker_id, change.broker_epoch);
+            let heard = heard.get(&session);
+            // The controller knows nothing about the time before it was active, if it has never heard from the
+            // broker.
+            let since = heard.copied().max(node.watch.active_since);
+            let silent_ms = since.map_or(0, |since| now.ms_since(since));
+            let timeout_ms = self.plan.session_timeout_ms;
+            assert!(
+                silent_ms >= timeout_ms,
+                "{id} fences broker {}, heard from {silent_ms} ms ago",
+                change.broker_id
+            );
+            let is_from = |event: &Event| match event {
+                Event::Request {
+                    request: Request::BrokerHeartbeat(beat),
+                    ..
+                } => (beat.broker_id, beat.broker_epoch) == session,
+                _ => false,
+            };
+            assert!(
+                first_step.is_some()
+                    || !node.inbox.iter().any(is_from) && !node.has_unanswered_heartbeat(session),
+                "{id} fences broker {}, whose heartbeat waits for it",
+                change.broker_id
+            );
+        }
+    }
+}
