@@ -4,6 +4,8 @@
 
 pub mod time;
 
+pub mod words;
+
 pub mod meters;
 
 pub mod stopping;
