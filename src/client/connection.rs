@@ -23,33 +23,30 @@ use crate::{
         wire::{Malformed, Reader},
     },
     security::sasl::{LogIn, Login},
-    server::{
-        Trouble, random_text,
-        security::{refusal, tls::client_config},
-    },
+    transport::{PeerError, random_text, tls::client_config, tls_error},
 };
 
 /// Larger than any response that a tool asks for.
-const MAX_ANSWER_BYTES: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
-/// How much longer a controller may take if it uses TLS or the client has to log in. Both take several round trips, and
+/// Added to the timeout if the connection uses TLS or SASL. Both take several round trips, and
 /// SCRAM hashes the password thousands of times.
-const TIME_FOR_SECURITY: Duration = Duration::from_millis(250);
+const HANDSHAKE_ALLOWANCE: Duration = Duration::from_millis(250);
 
-/// Why there is no response.
+/// Why a request failed.
 #[derive(Clone, Debug, Error)]
 #[error("{reason}")]
 pub struct RequestError {
-    pub trouble: Trouble,
+    pub kind: PeerError,
     pub reason: String,
     /// Whether the request was not sent because the host name was still being looked up.
     pub slow_lookup: bool,
 }
 
 impl RequestError {
-    pub fn new(trouble: Trouble, reason: impl ToString) -> RequestError {
+    pub fn new(kind: PeerError, reason: impl ToString) -> RequestError {
         RequestError {
-            trouble,
+            kind,
             reason: reason.to_string(),
             slow_lookup: false,
         }
@@ -58,22 +55,24 @@ impl RequestError {
 
 impl From<io::Error> for RequestError {
     fn from(error: io::Error) -> RequestError {
-        if let Some(reason) = refusal::explain(&error) {
-            return RequestError::new(Trouble::Tls, reason);
+        if let Some(reason) = tls_error::explain(&error) {
+            return RequestError::new(PeerError::Tls, reason);
         }
         let reason = match error.kind() {
             // The operating system's message for a timeout of a socket would not help.
-            io::ErrorKind::WouldBlock => "no answer in time".to_owned(),
-            io::ErrorKind::UnexpectedEof => "the connection was closed".to_owned(),
+            io::ErrorKind::WouldBlock => "timed out waiting for a response".to_owned(),
+            io::ErrorKind::UnexpectedEof => {
+                "the connection was closed before a response arrived".to_owned()
+            }
             _ => error.to_string(),
         };
-        RequestError::new(Trouble::of(&error), reason)
+        RequestError::new(PeerError::of(&error), reason)
     }
 }
 
 impl From<Malformed> for RequestError {
     fn from(error: Malformed) -> RequestError {
-        RequestError::new(Trouble::NotKafka, error)
+        RequestError::new(PeerError::NotKafka, error)
     }
 }
 
@@ -81,24 +80,24 @@ impl From<Malformed> for RequestError {
 #[derive(Clone, Default)]
 pub struct Connector {
     /// Limits the time for each address, and later for each response.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// `None` if they do not use TLS. Otherwise the certificates, or why they cannot be used.
     tls: Option<Result<Arc<ClientConfig>, String>>,
-    /// `None` if they serve everyone. Otherwise what to log in with, or why that is unknown.
+    /// `None` if they do not use SASL. Otherwise the credentials, or why they cannot be read.
     login: Option<Result<Arc<Login>, String>>,
 }
 
 impl Connector {
-    /// Connects without a log-in.
-    pub fn new(patience: Duration) -> Connector {
+    /// Returns a connector without TLS and SASL.
+    pub fn new(timeout: Duration) -> Connector {
         Connector {
-            patience,
+            timeout,
             ..Connector::default()
         }
     }
 
-    /// Connects like the node of this file.
-    pub fn of(identity: &Identity, patience: Duration) -> Connector {
+    /// Returns a connector with the TLS and SASL settings of a node.
+    pub fn of(identity: &Identity, timeout: Duration) -> Connector {
         let login = login_of(identity).transpose();
         let login = login.map(|login| login.map(Arc::new).map_err(|problem| problem.message));
         let tls = Tls::to_controllers(identity).transpose();
@@ -106,29 +105,29 @@ impl Connector {
             Ok(settings) => client_config(&settings).map_err(|problem| problem.on_one_line()),
             Err(error) => Err(error.to_string()),
         });
-        let more = match (&login, &tls) {
+        let allowance = match (&login, &tls) {
             (None, None) => Duration::ZERO,
-            _ => TIME_FOR_SECURITY,
+            _ => HANDSHAKE_ALLOWANCE,
         };
         Connector {
-            patience: patience + more,
+            timeout: timeout + allowance,
             tls,
             login,
         }
     }
 
-    /// Connects like a node, or without a log-in if there is none.
-    pub fn like(node: Option<&Identity>, patience: Duration) -> Connector {
+    /// Returns a connector with the security settings of the node, if there is one.
+    pub fn like(node: Option<&Identity>, timeout: Duration) -> Connector {
         match node {
-            Some(identity) => Connector::of(identity, patience),
-            None => Connector::new(patience),
+            Some(identity) => Connector::of(identity, timeout),
+            None => Connector::new(timeout),
         }
     }
 
-    /// Connects like the node of a file, or without a log-in if none is named.
-    pub fn of_file(file: Option<&Path>, patience: Duration) -> Result<Connector, ConfigError> {
+    /// Returns a connector with the security settings in the configuration file, if there is one.
+    pub fn of_file(file: Option<&Path>, timeout: Duration) -> Result<Connector, ConfigError> {
         let identity = file.map(|file| Identity::load(file, &[])).transpose()?;
-        Ok(Connector::like(identity.as_ref(), patience))
+        Ok(Connector::like(identity.as_ref(), timeout))
     }
 
     /// Connects to the first of a host's addresses that accepts.
@@ -137,19 +136,19 @@ impl Connector {
         host: &str,
         addresses: &[SocketAddr],
     ) -> Result<Client, RequestError> {
-        let socket = open(addresses, self.patience)?;
+        let socket = open(addresses, self.timeout)?;
         let stream = match &self.tls {
             None => Stream::Plain(socket),
             Some(Ok(config)) => Stream::tls(socket, host, config)?,
-            Some(Err(reason)) => return Err(RequestError::new(Trouble::Tls, reason)),
+            Some(Err(reason)) => return Err(RequestError::new(PeerError::Tls, reason)),
         };
         let mut client = Client {
             stream,
             received: BytesMut::new(),
         };
         if let Some(login) = &self.login {
-            let failed = |reason: &String| RequestError::new(Trouble::LogIn, reason);
-            client.log_in(login.clone().map_err(|reason| failed(&reason))?)?;
+            let failed = |reason: &String| RequestError::new(PeerError::Authentication, reason);
+            client.authenticate(login.clone().map_err(|reason| failed(&reason))?)?;
         }
         Ok(client)
     }
@@ -164,12 +163,10 @@ impl Connector {
         address: (&str, u16),
         request: &Request,
         version: i16,
-    ) -> Result<Response, String> {
-        let answer = self.connect(address).and_then(|mut client| {
-            client.send(request, version)?;
-            client.receive(request.api_key(), version)
-        });
-        answer.map_err(|unanswered| unanswered.reason)
+    ) -> Result<Response, RequestError> {
+        let mut client = self.connect(address)?;
+        client.send(request, version)?;
+        client.receive(request.api_key(), version)
     }
 }
 
@@ -180,11 +177,11 @@ pub struct Client {
 }
 
 impl Client {
-    fn log_in(&mut self, login: Arc<Login>) -> Result<(), RequestError> {
-        let refused = |reason| RequestError::new(Trouble::LogIn, reason);
-        let mut log_in = LogIn::new(login, random_text());
+    fn authenticate(&mut self, login: Arc<Login>) -> Result<(), RequestError> {
+        let refused = |reason| RequestError::new(PeerError::Authentication, reason);
+        let mut exchange = LogIn::new(login, random_text());
         let mut response = None;
-        while let Some((request, version)) = log_in.next(response).map_err(refused)? {
+        while let Some((request, version)) = exchange.next(response).map_err(refused)? {
             self.send(&request, version)?;
             response = Some(self.receive(request.api_key(), version)?);
         }
@@ -199,15 +196,15 @@ impl Client {
     /// Waits for the response to the oldest request that has none yet.
     pub fn receive(&mut self, key: ApiKey, version: i16) -> Result<Response, RequestError> {
         loop {
-            if let Some(answer) = frame::split(&mut self.received, MAX_ANSWER_BYTES)? {
-                let mut reader = Reader::new(&answer);
+            if let Some(response) = frame::split(&mut self.received, MAX_RESPONSE_BYTES)? {
+                let mut reader = Reader::new(&response);
                 ResponseHeader::decode(&mut reader, key.response_header_version(version))?;
                 return Ok(Response::decode(key, version, &mut reader)?);
             }
-            let mut piece = [0; 8192];
-            match self.stream.read(&mut piece) {
+            let mut chunk = [0; 8192];
+            match self.stream.read(&mut chunk) {
                 Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
-                Ok(count) => self.received.extend_from_slice(&piece[..count]),
+                Ok(count) => self.received.extend_from_slice(&chunk[..count]),
                 // A signal, for example that a terminal window was resized, must not end the request.
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error.into()),
@@ -216,13 +213,13 @@ impl Client {
     }
 }
 
-fn open(addresses: &[SocketAddr], patience: Duration) -> io::Result<TcpStream> {
-    let mut failure = io::Error::other("the name has no address");
+fn open(addresses: &[SocketAddr], timeout: Duration) -> io::Result<TcpStream> {
+    let mut failure = io::Error::other("the host name resolves to no address");
     for address in addresses {
-        match TcpStream::connect_timeout(address, patience) {
+        match TcpStream::connect_timeout(address, timeout) {
             Ok(socket) => {
                 socket.set_nodelay(true)?;
-                socket.set_read_timeout(Some(patience))?;
+                socket.set_read_timeout(Some(timeout))?;
                 return Ok(socket);
             }
             Err(error) => failure = error,
@@ -235,6 +232,6 @@ fn open(addresses: &[SocketAddr], patience: Duration) -> io::Result<TcpStream> {
 pub fn resolve(address: (&str, u16)) -> Result<Vec<SocketAddr>, RequestError> {
     match address.to_socket_addrs() {
         Ok(addresses) => Ok(addresses.collect()),
-        Err(error) => Err(RequestError::new(Trouble::UnknownName, error)),
+        Err(error) => Err(RequestError::new(PeerError::UnknownName, error)),
     }
 }

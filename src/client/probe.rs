@@ -17,7 +17,7 @@ use crate::{
             fetch::FetchResponse,
         },
     },
-    server::Trouble,
+    transport::PeerError,
 };
 
 /// Supported by kraftd, and by Kafka since version 3.9.
@@ -25,7 +25,7 @@ const DESCRIBE_CLUSTER_VERSION: i16 = 1;
 /// The `EndpointType` of controllers.
 const CONTROLLERS: i8 = 2;
 
-/// What a voter answered.
+/// A voter's view of the quorum.
 #[derive(Clone, Debug, Default)]
 pub struct Probe {
     /// `None` if the node has no metadata yet.
@@ -41,56 +41,56 @@ pub struct Probe {
 
 pub type Probed = Result<Probe, RequestError>;
 
-/// Asks all voters. Takes no longer than the patience of the connector.
+/// Asks all voters. Takes no longer than the timeout of the connector.
 pub fn all(voters: &[Voter], cluster_id: Option<&str>, connector: &Connector) -> Vec<Probed> {
     enum Step {
         Resolved,
         Done(Probed),
     }
-    let (started, patience) = (Instant::now(), connector.patience);
-    let (said, steps) = mpsc::channel();
-    for (at, voter) in voters.iter().cloned().enumerate() {
-        let (said, cluster_id) = (said.clone(), cluster_id.map(str::to_owned));
+    let (started, timeout) = (Instant::now(), connector.timeout);
+    let (sender, steps) = mpsc::channel();
+    for (index, voter) in voters.iter().cloned().enumerate() {
+        let (sender, cluster_id) = (sender.clone(), cluster_id.map(str::to_owned));
         let connector = connector.clone();
         // The thread is abandoned if it takes too long, because the operating system sets no
         // time limit for looking up names.
-        let ended = said.clone();
+        let on_failure = sender.clone();
         let ask = move || {
             let addresses = connection::resolve((&voter.host, voter.port));
-            let _waiting = said.send((at, Step::Resolved));
+            let _ignored = sender.send((index, Step::Resolved));
             let probed = addresses
                 .and_then(|addresses| connector.connect_any(&voter.host, &addresses))
                 .and_then(|mut client| probe(&mut client, cluster_id));
-            let _waiting = said.send((at, Step::Done(probed)));
+            let _ignored = sender.send((index, Step::Done(probed)));
         };
         if let Err(error) = thread::Builder::new().spawn(ask) {
-            let reason = format!("cannot start a thread to ask it: {error}");
-            let failed = Err(RequestError::new(Trouble::Other, reason));
-            let _waiting = ended.send((at, Step::Done(failed)));
+            let reason = format!("cannot start a thread for the request: {error}");
+            let failed = Err(RequestError::new(PeerError::Other, reason));
+            let _ignored = on_failure.send((index, Step::Done(failed)));
         }
     }
-    let within = format!("within {} ms", patience.as_millis());
+    let timeout_ms = timeout.as_millis();
     let unresolved = RequestError {
         slow_lookup: true,
         ..RequestError::new(
-            Trouble::TimedOut,
-            format!("its name was not looked up {within}"),
+            PeerError::TimedOut,
+            format!("the name lookup took longer than {timeout_ms} ms"),
         )
     };
     let mut probed: Vec<Probed> = voters.iter().map(|_| Err(unresolved.clone())).collect();
     let mut waiting = voters.len();
     while waiting > 0 {
-        let left = patience.saturating_sub(started.elapsed());
+        let left = timeout.saturating_sub(started.elapsed());
         match steps.recv_timeout(left) {
-            Ok((at, Step::Resolved)) => {
-                let reason = format!("no answer {within}");
-                probed[at] = Err(RequestError::new(Trouble::TimedOut, reason));
+            Ok((index, Step::Resolved)) => {
+                let reason = format!("no response within {timeout_ms} ms");
+                probed[index] = Err(RequestError::new(PeerError::TimedOut, reason));
             }
-            Ok((at, Step::Done(done))) => {
-                probed[at] = done;
+            Ok((index, Step::Done(done))) => {
+                probed[index] = done;
                 waiting -= 1;
             }
-            Err(_late) => break,
+            Err(_timed_out) => break,
         }
     }
     probed
@@ -100,10 +100,10 @@ pub fn all(voters: &[Voter], cluster_id: Option<&str>, connector: &Connector) ->
 fn probe(client: &mut Client, cluster_id: Option<String>) -> Probed {
     // There is never a leader in epoch 0. So the response to a Fetch in this epoch contains
     // only the current leader and its epoch.
-    let who_leads = quorum::fetch_request(Epoch(0), OffsetAndEpoch::default(), cluster_id);
-    let questions: [(Request, i16); 3] = [
-        (who_leads, FETCH_VERSION),
-        (quorum::question(), quorum::VERSION),
+    let find_leader = quorum::fetch_request(Epoch(0), OffsetAndEpoch::default(), cluster_id);
+    let requests: [(Request, i16); 3] = [
+        (find_leader, FETCH_VERSION),
+        (quorum::describe_request(), quorum::VERSION),
         (
             DescribeClusterRequest {
                 endpoint_type: CONTROLLERS,
@@ -113,19 +113,19 @@ fn probe(client: &mut Client, cluster_id: Option<String>) -> Probed {
             DESCRIBE_CLUSTER_VERSION,
         ),
     ];
-    for (request, version) in &questions {
+    for (request, version) in &requests {
         client.send(request, *version)?;
     }
     let mut probe = Probe::default();
-    for (request, version) in &questions {
+    for (request, version) in &requests {
         match client.receive(request.api_key(), *version)? {
-            Response::Fetch(answer) => probe.take_leader(answer),
-            Response::DescribeQuorum(answer) => {
-                let mut partitions = answer.topics.into_iter().flat_map(|it| it.partitions);
+            Response::Fetch(response) => probe.take_leader(response),
+            Response::DescribeQuorum(response) => {
+                let mut partitions = response.topics.into_iter().flat_map(|it| it.partitions);
                 probe.quorum = partitions.next().filter(|it| it.error_code.is_ok());
             }
-            Response::DescribeCluster(answer) if answer.error_code.is_ok() => {
-                probe.cluster_id = Some(answer.cluster_id);
+            Response::DescribeCluster(response) if response.error_code.is_ok() => {
+                probe.cluster_id = Some(response.cluster_id);
             }
             // A controller does not return the cluster id before the metadata has a version
             // in which controllers register.
@@ -136,9 +136,9 @@ fn probe(client: &mut Client, cluster_id: Option<String>) -> Probed {
 }
 
 impl Probe {
-    fn take_leader(&mut self, answer: FetchResponse) {
-        self.is_foreign = answer.error_code == ErrorCode::INCONSISTENT_CLUSTER_ID;
-        let mut partitions = answer.responses.into_iter().flat_map(|it| it.partitions);
+    fn take_leader(&mut self, response: FetchResponse) {
+        self.is_foreign = response.error_code == ErrorCode::INCONSISTENT_CLUSTER_ID;
+        let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
         if let Some(partition) = partitions.next() {
             self.leader = partition.current_leader.leader_id.known();
             self.epoch = partition.current_leader.leader_epoch.known();

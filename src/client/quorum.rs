@@ -1,7 +1,7 @@
 //! Requests about a quorum: its leader and the progress of all replicas (DescribeQuorum), and
 //! the content of its log (Fetch).
 
-use super::connection::Connector;
+use super::connection::{Connector, RequestError};
 use crate::{
     config::Voter,
     protocol::{
@@ -15,6 +15,7 @@ use crate::{
             fetch::{FetchPartition, FetchRequest, FetchTopic},
         },
     },
+    transport::PeerError,
 };
 
 /// Supported by kraftd, and by Kafka since version 3.9.
@@ -25,7 +26,7 @@ pub const FETCH_VERSION: i16 = 17;
 const FETCH_BYTES: i32 = 1 << 20;
 
 /// Returns a DescribeQuorum request.
-pub fn question() -> Request {
+pub fn describe_request() -> Request {
     let topic = RequestTopicData {
         topic_name: METADATA_TOPIC.to_owned(),
         partitions: vec![RequestPartitionData::default()],
@@ -62,12 +63,12 @@ pub fn fetch_request(epoch: Epoch, from: OffsetAndEpoch, cluster_id: Option<Stri
 /// Returns the voters in the log, if one of these controllers is the leader.
 pub fn voters_in_log(servers: &[(String, u16)], connector: &Connector) -> Vec<Voter> {
     let of_leader = |(host, port): &(String, u16)| {
-        let answer = ask((host, *port), connector).ok()?;
-        let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
+        let response = ask((host, *port), connector).ok()?;
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let voters = partitions.flat_map(|partition| &partition.current_voters);
         let voters = voters.filter_map(|voter| {
             let id = voter.replica_id;
-            let node = answer.nodes.iter().find(|node| node.node_id == id)?;
+            let node = response.nodes.iter().find(|node| node.node_id == id)?;
             let listener = node.listeners.first()?;
             Some(Voter {
                 id,
@@ -80,23 +81,33 @@ pub fn voters_in_log(servers: &[(String, u16)], connector: &Connector) -> Vec<Vo
     servers.iter().find_map(of_leader).unwrap_or_default()
 }
 
-fn ask(address: (&str, u16), connector: &Connector) -> Result<DescribeQuorumResponse, String> {
-    match connector.ask(address, &question(), VERSION)? {
-        Response::DescribeQuorum(answer) => Ok(answer),
-        _ => Err("it answers with something else than was asked".to_owned()),
+fn ask(
+    address: (&str, u16),
+    connector: &Connector,
+) -> Result<DescribeQuorumResponse, RequestError> {
+    match connector.ask(address, &describe_request(), VERSION)? {
+        Response::DescribeQuorum(response) => Ok(response),
+        _ => Err(RequestError::new(
+            PeerError::NotKafka,
+            "unexpected response type",
+        )),
     }
 }
 
-/// Asks one controller for the state of its quorum. The error says why there is no response.
+/// Asks one controller for the state of its quorum.
 pub fn describe(
     address: (&str, u16),
     connector: &Connector,
-) -> Result<ResponsePartitionData, String> {
-    let answer = ask(address, connector)?;
-    let mut partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
-    partitions
-        .next()
-        .ok_or_else(|| format!("it answers with {}", answer.error_code))
+) -> Result<ResponsePartitionData, RequestError> {
+    let response = ask(address, connector)?;
+    let mut partitions = response
+        .topics
+        .into_iter()
+        .flat_map(|topic| topic.partitions);
+    partitions.next().ok_or_else(|| {
+        let reason = format!("DescribeQuorum failed with {}", response.error_code);
+        RequestError::new(PeerError::Other, reason)
+    })
 }
 
 /// Returns whether one of these controllers is the leader, and a majority follows it.

@@ -1,9 +1,9 @@
 //! Copies the committed log of a running quorum from its leader, as an observer does: the snapshot that the log
 //! continues, then the log, up to the high watermark at the time of the request.
 
-use bytes::Bytes;
-
 use std::time::Duration;
+
+use bytes::Bytes;
 
 use super::{
     connection::{Client, Connector, RequestError},
@@ -22,17 +22,17 @@ use crate::{
         },
         record_batch::RecordBatch,
     },
-    server::Trouble,
+    transport::PeerError,
 };
 
-/// Served by Kafka 3.9 and later, as by us.
+/// Supported by kraftd, and by Kafka since version 3.9.
 const FETCH_SNAPSHOT_VERSION: i16 = 1;
 
 /// How long to wait for a controller while its log is read.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What is asked for at once.
-const PIECE_BYTES: i32 = 1 << 20;
+/// Maximum number of bytes in a FetchSnapshot response.
+const CHUNK_BYTES: i32 = 1 << 20;
 
 /// A connection to the leader.
 pub struct RemoteLog {
@@ -54,7 +54,7 @@ pub fn address(text: &str) -> Option<(&str, u16)> {
 }
 
 impl RemoteLog {
-    /// Finds the leader by way of any controller. Also returns the snapshot that the log continues, if there is one.
+    /// Finds the leader through any controller. Also returns the snapshot that the log continues, if there is one.
     pub fn open(
         address: (&str, u16),
         connector: &Connector,
@@ -65,27 +65,27 @@ impl RemoteLog {
         Ok((log, snapshot))
     }
 
-    /// Finds the leader by way of any controller, to read on from `at`.
+    /// Finds the leader through any controller, to continue reading at `at`.
     pub fn open_at(
         address: (&str, u16),
         at: OffsetAndEpoch,
         connector: &Connector,
     ) -> Result<RemoteLog, RequestError> {
         let mut client = connector.connect(address)?;
-        let answer = fetch(&mut client, Epoch(0), OffsetAndEpoch::default())?;
-        let endpoints = answer.node_endpoints.clone();
-        let partition = first_partition(answer)?;
+        let response = fetch(&mut client, Epoch(0), OffsetAndEpoch::default())?;
+        let endpoints = response.node_endpoints.clone();
+        let partition = first_partition(response)?;
         if let ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION =
             partition.error_code
         {
-            let reason = "it does not serve the metadata log. If this is a broker, name the listener of a controller";
-            return Err(RequestError::new(Trouble::Other, reason));
+            let reason = "the node does not serve the metadata log. If it is a broker, use the address of a \
+                          controller listener instead";
+            return Err(RequestError::new(PeerError::Other, reason));
         }
         let leader = partition.current_leader;
         if leader.leader_id.known().is_none() {
-            let reason =
-                "it knows no leader; `kraftd dump DIRECTORY` shows the log of a node without one";
-            return Err(RequestError::new(Trouble::Other, reason));
+            let reason = "the controller knows no leader. To read the log without a leader, run `kraftd dump DIRECTORY`";
+            return Err(RequestError::new(PeerError::Other, reason));
         }
         if let Some(endpoint) = endpoints.iter().find(|it| it.node_id == leader.leader_id) {
             let port = u16::try_from(endpoint.port).unwrap_or_default();
@@ -93,7 +93,9 @@ impl RemoteLog {
             client = connector
                 .connect((host, port))
                 .map_err(|error| RequestError {
-                    reason: format!("its leader, controller {id} at {host}:{port}: {error}"),
+                    reason: format!(
+                        "cannot connect to the leader, controller {id} at {host}:{port}: {error}"
+                    ),
                     ..error
                 })?;
         }
@@ -106,7 +108,7 @@ impl RemoteLog {
         })
     }
 
-    /// Moves the end to the present high watermark. Returns the snapshot that has to be read first, if the leader does
+    /// Moves the end to the current high watermark. Returns the snapshot that has to be read first, if the leader does
     /// not have the records from here on, or if nothing was read yet.
     pub fn extend(&mut self) -> Result<Option<OffsetAndEpoch>, RequestError> {
         let next = self.fetch()?;
@@ -115,17 +117,17 @@ impl RemoteLog {
         Ok(snapshot_id(&next.snapshot_id))
     }
 
-    /// Returns the newest snapshot of the leader. The log is read on from where it was.
+    /// Returns the newest snapshot of the leader. The position in the log does not change.
     pub fn newest_snapshot(&mut self) -> Result<Option<OffsetAndEpoch>, RequestError> {
         let zero = OffsetAndEpoch::default();
         let first = first_partition(fetch(&mut self.client, self.epoch, zero)?)?;
-        refuse(first.error_code)?;
+        check_error(first.error_code)?;
         Ok(snapshot_id(&first.snapshot_id))
     }
 
     fn fetch(&mut self) -> Result<PartitionData, RequestError> {
         let partition = first_partition(fetch(&mut self.client, self.epoch, self.at)?)?;
-        refuse(partition.error_code)?;
+        check_error(partition.error_code)?;
         Ok(partition)
     }
 
@@ -135,13 +137,16 @@ impl RemoteLog {
         }
         let mut batch = RecordBatch::split_off(&mut self.fetched)?;
         if batch.is_none() {
-            // What was cut off at the end comes again.
+            // The next fetch returns the batch that was cut off.
             self.fetched = self.fetch()?.records.unwrap_or_default();
             batch = RecordBatch::split_off(&mut self.fetched)?;
         }
         let Some(batch) = batch else {
-            let reason = format!("it sends nothing from offset {} on", self.at.offset);
-            return Err(RequestError::new(Trouble::Other, reason));
+            let reason = format!(
+                "the leader returned no records at offset {}",
+                self.at.offset
+            );
+            return Err(RequestError::new(PeerError::Other, reason));
         };
         self.at = OffsetAndEpoch {
             epoch: batch.epoch(),
@@ -150,7 +155,7 @@ impl RemoteLog {
         Ok(Some(batch).filter(|batch| batch.end_offset() <= self.end))
     }
 
-    /// The batches of a snapshot.
+    /// Returns the batches of a snapshot.
     pub fn snapshot(
         &mut self,
         id: OffsetAndEpoch,
@@ -163,33 +168,34 @@ impl RemoteLog {
                     Err(error) => return Some(Err(error.into())),
                     Ok(None) if is_complete && rest.is_empty() => return None,
                     Ok(None) if is_complete => {
-                        let reason = format!("snapshot {id} ends within a batch");
+                        let reason = format!("snapshot {id} ends in the middle of a batch");
                         rest.clear();
-                        return Some(Err(RequestError::new(Trouble::Other, reason)));
+                        return Some(Err(RequestError::new(PeerError::Other, reason)));
                     }
                     Ok(None) => {}
                 }
-                let piece = match self.snapshot_piece(id, position) {
-                    Ok(piece) => piece,
+                let chunk = match self.snapshot_chunk(id, position) {
+                    Ok(chunk) => chunk,
                     Err(error) => {
                         is_complete = true;
                         return Some(Err(error));
                     }
                 };
-                position += piece.unaligned_records.len() as i64;
-                is_complete = position >= piece.size;
-                if piece.unaligned_records.is_empty() && !is_complete {
+                position += chunk.unaligned_records.len() as i64;
+                is_complete = position >= chunk.size;
+                if chunk.unaligned_records.is_empty() && !is_complete {
                     (is_complete, rest) = (true, Bytes::new());
-                    let size = piece.size;
-                    let reason = format!("it sends {position} of {size} bytes of snapshot {id}");
-                    return Some(Err(RequestError::new(Trouble::Other, reason)));
+                    let size = chunk.size;
+                    let reason =
+                        format!("the leader sent only {position} of {size} bytes of snapshot {id}");
+                    return Some(Err(RequestError::new(PeerError::Other, reason)));
                 }
-                rest = [rest.as_ref(), &piece.unaligned_records].concat().into();
+                rest = [rest.as_ref(), &chunk.unaligned_records].concat().into();
             }
         })
     }
 
-    fn snapshot_piece(
+    fn snapshot_chunk(
         &mut self,
         id: OffsetAndEpoch,
         position: i64,
@@ -205,7 +211,7 @@ impl RemoteLog {
             ..Default::default()
         };
         let request = FetchSnapshotRequest {
-            max_bytes: PIECE_BYTES,
+            max_bytes: CHUNK_BYTES,
             topics: vec![RequestTopicSnapshot {
                 name: METADATA_TOPIC.to_owned(),
                 partitions: vec![partition],
@@ -215,16 +221,16 @@ impl RemoteLog {
         };
         let request = Request::from(request);
         self.client.send(&request, FETCH_SNAPSHOT_VERSION)?;
-        let answer = self
+        let response = self
             .client
             .receive(request.api_key(), FETCH_SNAPSHOT_VERSION)?;
-        let Response::FetchSnapshot(answer) = answer else {
-            unreachable!("an answer is decoded as that of its request");
+        let Response::FetchSnapshot(response) = response else {
+            unreachable!("a response is decoded with the API key of its request");
         };
-        refuse(answer.error_code)?;
-        let mut partitions = answer.topics.into_iter().flat_map(|it| it.partitions);
-        let partition = partitions.next().ok_or_else(empty)?;
-        refuse(partition.error_code)?;
+        check_error(response.error_code)?;
+        let mut partitions = response.topics.into_iter().flat_map(|it| it.partitions);
+        let partition = partitions.next().ok_or_else(missing_partition)?;
+        check_error(partition.error_code)?;
         Ok(partition)
     }
 }
@@ -245,8 +251,8 @@ fn fetch(
     let request = quorum::fetch_request(epoch, from, None);
     client.send(&request, FETCH_VERSION)?;
     match client.receive(request.api_key(), FETCH_VERSION)? {
-        Response::Fetch(answer) => Ok(answer),
-        _ => unreachable!("an answer is decoded as that of its request"),
+        Response::Fetch(response) => Ok(response),
+        _ => unreachable!("a response is decoded with the API key of its request"),
     }
 }
 
@@ -258,27 +264,30 @@ fn snapshot_id(id: &SnapshotId) -> Option<OffsetAndEpoch> {
     Some(id).filter(|id| id.offset.known().is_some())
 }
 
-fn first_partition(answer: FetchResponse) -> Result<PartitionData, RequestError> {
-    refuse(answer.error_code)?;
-    let mut partitions = answer.responses.into_iter().flat_map(|it| it.partitions);
-    partitions.next().ok_or_else(empty)
+fn first_partition(response: FetchResponse) -> Result<PartitionData, RequestError> {
+    check_error(response.error_code)?;
+    let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
+    partitions.next().ok_or_else(missing_partition)
 }
 
-fn empty() -> RequestError {
-    RequestError::new(Trouble::Other, "it answers without the metadata log")
+fn missing_partition() -> RequestError {
+    RequestError::new(
+        PeerError::Other,
+        "the response does not contain the metadata log",
+    )
 }
 
-fn refuse(error: ErrorCode) -> Result<(), RequestError> {
+fn check_error(error: ErrorCode) -> Result<(), RequestError> {
     match error {
         ErrorCode::NONE => Ok(()),
         ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH => {
-            let reason = "the node no longer leads. Ask again; while there is no leader, which kraftd status \
-                          says, name the directory of a node instead";
-            Err(RequestError::new(Trouble::Other, reason))
+            let reason = "the controller is no longer the leader. Try again. If kraftd status shows no \
+                          leader, pass the directory of a node instead of an address";
+            Err(RequestError::new(PeerError::Other, reason))
         }
         error => {
-            let reason = format!("it answers with {error}: {}", error.message());
-            Err(RequestError::new(Trouble::Other, reason))
+            let reason = format!("the request failed with {error}: {}", error.message());
+            Err(RequestError::new(PeerError::Other, reason))
         }
     }
 }

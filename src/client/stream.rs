@@ -1,4 +1,4 @@
-//! The bytes of a connection, however the listener protects them.
+//! A blocking connection with or without TLS.
 
 use std::{
     io::{self, Read, Write},
@@ -8,7 +8,7 @@ use std::{
 
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
-use crate::server::security::tls::server_name;
+use crate::transport::tls::server_name;
 
 /// An open connection to a controller.
 pub enum Stream {
@@ -17,7 +17,7 @@ pub enum Stream {
 }
 
 impl Stream {
-    /// Protects a connection to this host by TLS. The handshake comes with the first request.
+    /// Wraps a connection to this host in TLS. The first request performs the handshake.
     pub fn tls(socket: TcpStream, host: &str, config: &Arc<ClientConfig>) -> io::Result<Stream> {
         let name = server_name(host, || socket.peer_addr())?;
         let connection = ClientConnection::new(config.clone(), name).map_err(io::Error::other)?;
@@ -25,8 +25,9 @@ impl Stream {
     }
 }
 
-/// If a controller has ended a connection, it may have sent the reason just before. A failed write hides this.
-fn with_reason(
+/// Returns the TLS alert that the controller sent before it closed the connection, if any, or else `error`. A failed write
+/// hides the alert.
+fn prefer_alert(
     error: io::Error,
     stream: &mut StreamOwned<ClientConnection, TcpStream>,
 ) -> io::Error {
@@ -49,7 +50,7 @@ impl Read for Stream {
             Stream::Plain(stream) => stream.read(buffer),
             Stream::Tls(stream) => stream
                 .read(buffer)
-                .map_err(|error| with_reason(error, stream)),
+                .map_err(|error| prefer_alert(error, stream)),
         }
     }
 }
@@ -60,7 +61,7 @@ impl Write for Stream {
             Stream::Plain(stream) => stream.write(bytes),
             Stream::Tls(stream) => stream
                 .write(bytes)
-                .map_err(|error| with_reason(error, stream)),
+                .map_err(|error| prefer_alert(error, stream)),
         }
     }
 

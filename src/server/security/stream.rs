@@ -1,4 +1,4 @@
-//! The bytes of a connection, however the listener protects them.
+//! A connection with or without TLS.
 
 use std::{
     io,
@@ -12,8 +12,8 @@ use tokio::{
 };
 use tokio_rustls::TlsStream;
 
-/// An open connection to a client or to another controller. To learn that the other side has closed it, read: there is
-/// no other way that works with every protocol.
+/// An open connection to a client or to another controller. Only a read detects, with every security protocol, that
+/// the peer has closed it.
 pub enum Stream {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),

@@ -119,7 +119,7 @@ impl Controllers {
     pub fn refusal(&self, connector: &Connector) -> String {
         let voter = &self.identity(0, &[]).voters[0];
         let answer = quorum::describe((&voter.host, voter.port), connector);
-        answer.expect_err("a refusal")
+        answer.expect_err("a refusal").reason
     }
 
     /// Runs `kraftd status` with the file of the first controller.

@@ -83,13 +83,13 @@ fn controllers_and_tools_use_certificates() {
     for (keystore, client, server) in [
         (
             "foreign.pem",
-            "it does not trust the authority of this node's certificate",
-            "its certificate is not signed by an authority in the truststore of this node",
+            "the peer does not trust the issuer of this node's certificate",
+            "the peer's certificate is not signed by an authority in the truststore of this node",
         ),
         (
             "",
-            "it demands a certificate, and this node has none",
-            "it has no certificate, which ssl.client.auth=required demands",
+            "the peer requires a certificate, but this node has none",
+            "the peer sent no certificate, but ssl.client.auth is set to required",
         ),
     ] {
         let refusal = controllers.refusal(&connector_with(&controllers, keystore));
@@ -107,7 +107,7 @@ fn controllers_and_tools_use_certificates() {
     let mut client = TcpStream::connect(("localhost", port)).expect("connects");
     let describe_cluster = [0, 0, 0, 14, 0, 60, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 2, 0];
     client.write_all(&describe_cluster).expect("sends");
-    controllers.wait_for_log("it does not use TLS");
+    controllers.wait_for_log("the peer does not use TLS");
     assert!(!controllers.log().contains("secret"));
 }
 
@@ -178,7 +178,7 @@ fn a_replaced_keystore_is_reloaded() {
     kept.expect("the same time");
     wait_until("the new certificate", || {
         !controllers.answers(&client)
-            && refusal().contains("its certificate is not signed by an authority")
+            && refusal().contains("the peer's certificate is not signed by an authority")
     });
     replace("renewed.pem");
     wait_until("the next certificate", || controllers.answers(&client));
@@ -227,7 +227,7 @@ fn invalid_tls_settings_are_reported() {
         ),
         (
             "ssl.provider=BCFIPS",
-            "ssl.provider=BCFIPS selects a part of Java, which kraftd cannot run",
+            "ssl.provider=BCFIPS selects a Java component, which kraftd cannot run",
         ),
         (
             "ssl.principal.mapping.rules=RULE:a",

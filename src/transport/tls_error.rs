@@ -1,4 +1,4 @@
-//! Explains why TLS could not protect a connection. The explanations are about the other side ("it").
+//! Explains TLS errors to operators.
 
 use std::io;
 
@@ -9,12 +9,14 @@ pub fn explain(error: &io::Error) -> Option<String> {
     let error: &Error = error.get_ref()?.downcast_ref()?;
     Some(match error {
         Error::NoCertificatesPresented => {
-            "it has no certificate, which ssl.client.auth=required demands".to_owned()
+            "the peer sent no certificate, but ssl.client.auth is set to required".to_owned()
         }
-        Error::InvalidCertificate(error) => certificate(error),
-        Error::AlertReceived(alert) => refusal(*alert),
+        Error::InvalidCertificate(error) => {
+            format!("the peer's certificate {}", certificate_problem(error))
+        }
+        Error::AlertReceived(alert) => explain_alert(*alert),
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "it does not use TLS. Is its security.protocol PLAINTEXT?".to_owned()
+            "the peer does not use TLS. Check whether its security.protocol is PLAINTEXT".to_owned()
         }
         Error::PeerIncompatible(_) => NOTHING_IN_COMMON.to_owned(),
         Error::General(text) => text.clone(),
@@ -22,12 +24,12 @@ pub fn explain(error: &io::Error) -> Option<String> {
     })
 }
 
-const NOTHING_IN_COMMON: &str = "it has no TLS version or cipher suite in common with this node \
+const NOTHING_IN_COMMON: &str = "the peer has no TLS version or cipher suite in common with this node \
                                  (ssl.enabled.protocols, ssl.cipher.suites)";
 
-/// Explains what is wrong with a certificate.
-pub fn certificate(error: &CertificateError) -> String {
-    let why = match error {
+/// Returns what is wrong with a certificate, as the rest of a sentence that begins with "the certificate".
+pub(super) fn certificate_problem(error: &CertificateError) -> String {
+    match error {
         CertificateError::UnknownIssuer => {
             "is not signed by an authority in the truststore of this node".to_owned()
         }
@@ -35,50 +37,57 @@ pub fn certificate(error: &CertificateError) -> String {
             "has expired".to_owned()
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "is not valid yet. Are the clocks right?".to_owned()
+            "is not valid yet. Check the clocks of both hosts".to_owned()
         }
         CertificateError::NotValidForNameContext {
             expected,
             presented,
         } => format!(
-            "is not for {}, but for {}",
+            "is not valid for {}, only for {}",
             expected.to_str(),
             presented.join(", ")
         ),
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "is not meant for this (extended key usage)".to_owned()
+            "does not allow this use (see its extended key usage)".to_owned()
         }
-        other if format!("{other:?}").contains("UnsupportedCertVersion") => {
-            "has version 1. Have it signed with extensions, such as a subject alternative name"
+        _ if matches!(webpki_error(error), Some(webpki::Error::UnsupportedCertVersion)) => {
+            "is an X.509 version 1 certificate. Issue it again with extensions, such as a subject alternative name"
                 .to_owned()
         }
         // `openssl req -x509` makes such certificates.
-        other if format!("{other:?}").contains("CaUsedAsEndEntity") => {
-            "is that of an authority (CA:TRUE). Add it to the truststore of this node, or have one signed with CA:FALSE"
+        _ if matches!(webpki_error(error), Some(webpki::Error::CaUsedAsEndEntity)) => {
+            "is a CA certificate (CA:TRUE). Add it to the truststore of this node, or issue one with CA:FALSE"
                 .to_owned()
         }
-        other => format!("cannot be accepted: {other}"),
-    };
-    format!("its certificate {why}")
+        other => format!("was rejected: {other}"),
+    }
 }
 
-/// Explains why the other side has ended the connection.
-fn refusal(alert: AlertDescription) -> String {
+/// Returns the error of the certificate library, if rustls has no variant of its own for it.
+fn webpki_error(error: &CertificateError) -> Option<&webpki::Error> {
+    match error {
+        CertificateError::Other(other) => other.0.downcast_ref(),
+        _ => None,
+    }
+}
+
+/// Explains why the peer closed the connection.
+fn explain_alert(alert: AlertDescription) -> String {
     let why = match alert {
-        AlertDescription::CertificateRequired => "demands a certificate, and this node has none",
-        AlertDescription::UnknownCA => "does not trust the authority of this node's certificate",
-        AlertDescription::CertificateExpired => "says that this node's certificate has expired",
+        AlertDescription::CertificateRequired => "requires a certificate, but this node has none",
+        AlertDescription::UnknownCA => "does not trust the issuer of this node's certificate",
+        AlertDescription::CertificateExpired => "reports that this node's certificate has expired",
         AlertDescription::BadCertificate
         | AlertDescription::CertificateUnknown
         | AlertDescription::UnsupportedCertificate
         | AlertDescription::CertificateRevoked
-        | AlertDescription::AccessDenied => "refuses this node's certificate",
+        | AlertDescription::AccessDenied => "rejected this node's certificate",
         AlertDescription::HandshakeFailure | AlertDescription::ProtocolVersion => {
             return NOTHING_IN_COMMON.to_owned();
         }
-        other => return format!("it has ended the connection with the TLS alert {other:?}"),
+        other => return format!("the peer closed the connection with the TLS alert {other:?}"),
     };
-    format!("it {why}")
+    format!("the peer {why}")
 }
 
 #[cfg(test)]
@@ -100,24 +109,24 @@ mod tests {
     #[test]
     fn a_self_signed_certificate_is_explained() {
         let mut authorities = RootCertStore::empty();
-        let authority = certificate_in(include_str!("../../../tests/certificates/authority.pem"));
+        let authority = certificate_in(include_str!("../../tests/certificates/authority.pem"));
         authorities.add(authority).expect("an authority");
         #[expect(deprecated, reason = "the same provider as in servers")]
         let provider = ring::default_provider();
-        let stranger = certificate_in(include_str!("../../../tests/certificates/stranger.pem"));
-        let refused = verify_server_cert_signed_by_trust_anchor(
+        let stranger = certificate_in(include_str!("../../tests/certificates/stranger.pem"));
+        let verified = verify_server_cert_signed_by_trust_anchor(
             &ParsedCertificate::try_from(&stranger).expect("a certificate"),
             &authorities,
             &[],
             UnixTime::now(),
             provider.signature_verification_algorithms.all,
         );
-        let error = io::Error::other(refused.expect_err("it is in no truststore"));
+        let error = io::Error::other(verified.expect_err("it is in no truststore"));
         assert_eq!(
             explain(&error).as_deref(),
             Some(
-                "its certificate is that of an authority (CA:TRUE). Add it to the truststore of this node, or have one \
-                 signed with CA:FALSE"
+                "the peer's certificate is a CA certificate (CA:TRUE). Add it to the truststore of this node, or issue \
+                 one with CA:FALSE"
             )
         );
     }

@@ -1,5 +1,5 @@
-//! Which certificates a node accepts. The rules are those of rustls, but two more are accepted, as in Java: a certificate
-//! that is itself in the truststore, and a server certificate with the name of its host in the common name alone.
+//! Verifies certificates by the rules of rustls. Like Java, it also accepts a certificate that is itself in the
+//! truststore, and a server certificate that has the host name only in its common name.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use crate::{
     security::{certificate, keystore::Certificates},
 };
 
-/// Returns the certificates of a truststore as authorities, which sign others.
+/// Returns the certificates of a truststore as certificate authorities.
 fn authorities(certificates: &Certificates) -> Result<RootCertStore, Error> {
     let mut authorities = RootCertStore::empty();
     for certificate in certificates {
@@ -108,7 +108,7 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// Returns what verifies the certificates of clients.
+/// Returns the verifier for client certificates.
 pub fn client_verifier(
     settings: &Tls,
     certificates: Certificates,
@@ -149,12 +149,11 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match self.certificates.contains(end_entity) {
-            true => Ok(ClientCertVerified::assertion()),
-            false => self
-                .by_authority
-                .verify_client_cert(end_entity, intermediates, now),
+        if self.certificates.contains(end_entity) {
+            return Ok(ClientCertVerified::assertion());
         }
+        self.by_authority
+            .verify_client_cert(end_entity, intermediates, now)
     }
 
     fn verify_tls12_signature(
