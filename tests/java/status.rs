@@ -91,7 +91,10 @@ fn every_node_reports_the_leader_and_the_lag_of_all_voters() {
         }
         let shown = status(node, PATIENT);
         assert!(shown.status.success(), "{shown:?}");
-        let head = format!("{leader_id} leads epoch {}, high watermark ", leader.epoch);
+        let head = format!(
+            "leader {leader_id}, epoch {}, high watermark ",
+            leader.epoch
+        );
         assert!(text(&shown).contains(&head), "{}", text(&shown));
     }
     // If the timeout is too short, `kraftd status` must not report a problem of a leader from which the others fetch.
@@ -143,16 +146,16 @@ fn two_unreachable_voters_are_reported_with_the_reason() {
     println!("in {took:?}");
     let shown = status(node, PATIENT);
     let said = text(&shown);
-    assert_eq!(shown.status.code(), Some(1), "nobody leads");
+    assert_eq!(shown.status.code(), Some(1), "there is no leader");
     for told in [
-        "no leader; 1 of 3 voters can be counted on, 2 are needed",
-        "No voter can lead: 1 of 3 voters can be counted on, and 2 are needed.\n  Bring back 1 of: 2, 3.",
+        "no leader; 1 of 3 voters available, 2 needed",
+        "No leader can be elected: 1 of 3 voters available, 2 needed.\n  Bring back at least 1 of voters 2 and 3.",
         &format!(
-            "Controller 2 (127.0.0.1:{}) does not answer: connection refused",
+            "Controller 2 (127.0.0.1:{}) is unavailable: connection refused",
             cluster.controllers[1].port
         ),
         &format!(
-            "Controller 3 (127.0.0.1:{}) does not answer: no answer in time",
+            "Controller 3 (127.0.0.1:{}) is unavailable: timed out",
             cluster.controllers[2].port
         ),
     ] {
@@ -163,11 +166,11 @@ fn two_unreachable_voters_are_reported_with_the_reason() {
     let said = text(&shown);
     assert_eq!(shown.status.code(), Some(1));
     assert!(
-        said.contains("Node 2 does not run: no process answers at "),
+        said.contains("Node 2 is not running: no process is listening on "),
         "{said}"
     );
     assert!(
-        said.contains("no leader; 1 of 3 voters can be counted on"),
+        said.contains("no leader; 1 of 3 voters available"),
         "{said}"
     );
     kill_process(stopped, Signal::CONT).expect("a signal to our child");
@@ -185,9 +188,9 @@ fn a_name_that_does_not_resolve_is_reported() {
     fs::write(node.properties(), properties.replace(&named, unknown)).expect("writes");
     let shown = status(node, PATIENT);
     let said = text(&shown);
-    let told = "Controller 2 (controller-2.invalid:9093) does not answer: name does not resolve";
+    let told = "Controller 2 (controller-2.invalid:9093) is unavailable: name does not resolve";
     assert!(said.contains(told), "{said}");
-    assert!(said.contains("Node 1 does not run"), "{said}");
+    assert!(said.contains("Node 1 is not running"), "{said}");
 }
 
 #[test]
@@ -207,7 +210,7 @@ fn a_voter_of_another_cluster_is_reported_with_both_ids() {
         let (ours, theirs) = (ids[index], ids[1 - index]);
         let port = cluster.controllers[1 - index].port;
         let told = format!(
-            "Controller {other} (127.0.0.1:{port}) belongs to another cluster: to {theirs}, and this is {ours}."
+            "Controller {other} (127.0.0.1:{port}) belongs to another cluster: its cluster id is {theirs}, but this node's is {ours}."
         );
         let said = wait_for("the other cluster to be told", TIMEOUT, || {
             let said = text(&status(&cluster.controllers[index], PATIENT));
@@ -218,7 +221,7 @@ fn a_voter_of_another_cluster_is_reported_with_both_ids() {
             }
         });
         assert!(
-            said.contains("no leader; 1 of 2 voters can be counted on"),
+            said.contains("no leader; 1 of 2 voters available"),
             "{said}"
         );
     }
@@ -235,8 +238,8 @@ fn status_works_on_a_leader_with_an_unreachable_address() {
         &[PATIENT, &["--override", &nowhere]].concat(),
     ));
     for told in [
-        "1 leads epoch 1, high watermark ",
-        "Node 1 runs, but cannot be reached at its own address 127.0.0.1:",
+        "leader 1, epoch 1, high watermark ",
+        "Node 1 is running, but is unreachable at its own address 127.0.0.1:",
         "Node 1, kraftd ",
         "leader in epoch 1, voted for 1.",
     ] {

@@ -1,34 +1,80 @@
 //! Decides whether a node is healthy and whether it is ready, and if not, why.
 //!
 //! A node is healthy while its controller thread and its disk work. A supervisor may restart it otherwise. It is ready
-//! while it takes part in the quorum, and has everything that is committed: then the next node can be restarted.
+//! while it takes part in the quorum, and is caught up. A rolling restart can then continue with the next node.
 
 use std::time::{Duration, Instant};
 
+use thiserror::Error;
+
 use crate::{
     controller::Measurements,
-    protocol::Offset,
+    protocol::{Epoch, NodeId, Offset},
     raft::StandingStatus,
-    server::metrics::{LoadNumbers, Source},
+    server::{
+        load::LoadNumbers,
+        metrics::{Source, longest_write},
+    },
 };
 
-/// How long the disk may take for a write. Usually it takes milliseconds.
-const DISK_PATIENCE: Duration = Duration::from_secs(3);
-/// How long the controller thread may work without a pause. Changes of very many partitions take a second or two.
-const CONTROLLER_PATIENCE: Duration = Duration::from_secs(5);
-/// How long to wait for the controller thread. Probes of Kubernetes give up after a second.
-const ANSWER_PATIENCE: Duration = Duration::from_millis(800);
-/// How long ago a ready voter may have had everything that is committed.
-const LAG_PATIENCE: Duration = Duration::from_secs(5);
-/// How long a ready leader may be without requests from a majority. Followers fetch at least every 500 ms. A leader resigns
-/// only after 1.5 fetch timeouts, but it cannot commit in the meantime.
-const MAJORITY_PATIENCE: Duration = Duration::from_secs(2);
+/// The longest disk write of a healthy node. A write usually takes milliseconds.
+const MAX_DISK_WAIT: Duration = Duration::from_secs(3);
+/// The longest that the controller thread of a healthy node works without a pause. A change of very many partitions takes
+/// a second or two.
+const MAX_BUSY_TIME: Duration = Duration::from_secs(5);
+/// How long to wait for the controller thread. Kubernetes probes time out after a second.
+const MEASURE_TIMEOUT: Duration = Duration::from_millis(800);
+/// The longest time since a ready voter was last caught up.
+const MAX_LAG: Duration = Duration::from_secs(5);
+/// The longest time since a majority last fetched from a ready leader. Followers fetch at least every 500 ms. A leader
+/// resigns only after 1.5 fetch timeouts, but it cannot commit in the meantime.
+const MAX_TIME_WITHOUT_MAJORITY: Duration = Duration::from_secs(2);
 
-/// What a check is based on.
+/// Why a node is not healthy or not ready. The text is the body of the HTTP response.
+#[derive(Debug, PartialEq, Eq, Error)]
+pub enum Failure {
+    #[error("the disk is stalled: no write has completed for {}", seconds(*.0))]
+    DiskStalled(Duration),
+    #[error("the controller thread has been busy for {}", seconds(*.0))]
+    Busy(Duration),
+    #[error("this node is stopping")]
+    Stopping,
+    #[error("this voter may have lost records, and does not vote until it has caught up: {0}")]
+    LostRecords(String),
+    #[error(
+        "this controller has a new directory id. Remove the voter with the old directory id, and add this controller"
+    )]
+    NewDirectory,
+    #[error("this controller is not a voter. Add it with kafka-metadata-quorum.sh add-controller")]
+    NotVoter,
+    #[error("leader {leader} of epoch {epoch} is not responding to this voter ({role})")]
+    LeaderSilent {
+        leader: NodeId,
+        epoch: Epoch,
+        role: String,
+    },
+    #[error("this voter knows no leader in epoch {epoch} ({role})")]
+    NoLeader { epoch: Epoch, role: String },
+    #[error(
+        "this leader cannot commit: no majority of the voters has fetched from it for {}",
+        seconds(MAX_TIME_WITHOUT_MAJORITY)
+    )]
+    NoMajority,
+    #[error("this voter was last caught up {} ago. Its log ends at offset {end}", seconds(*.since))]
+    Lagging { since: Duration, end: Offset },
+    #[error("this leader has not committed any record in epoch {0} yet")]
+    NothingCommitted(Epoch),
+    #[error("this voter has not replicated any records yet")]
+    EmptyLog,
+    #[error("this voter is catching up with the leader. Its log ends at offset {0}")]
+    CatchingUp(Offset),
+}
+
+/// The measurements on which a check is based.
 pub struct Checkup {
     /// `None` if the controller thread has not answered in time.
     pub measured: Option<Measurements>,
-    /// How long its answer was awaited. A stopping node refuses at once.
+    /// How long the check waited for the controller thread. A stopping node refuses at once.
     waited: Duration,
     pub load: LoadNumbers,
     /// How long the controller thread has been waiting for its disk.
@@ -38,7 +84,7 @@ pub struct Checkup {
 impl Checkup {
     pub async fn of(source: &Source) -> Checkup {
         let asked = Instant::now();
-        let measured = source.measure(ANSWER_PATIENCE).await;
+        let measured = source.measure(MEASURE_TIMEOUT).await;
         Checkup {
             measured,
             waited: asked.elapsed(),
@@ -47,96 +93,66 @@ impl Checkup {
         }
     }
 
-    /// Returns an error with the reason if the process or its disk does not work.
-    pub fn health(&self) -> Result<(), String> {
+    /// Fails if the controller thread or the disk is stalled.
+    pub fn health(&self) -> Result<(), Failure> {
         let disk_wait = longest_write(self.measured.as_ref(), self.disk_wait);
-        let busy_for = self.load.busy_for;
-        if disk_wait > DISK_PATIENCE {
-            return Err(format!(
-                "the disk has not finished a write for {}",
-                seconds(disk_wait)
-            ));
+        if disk_wait > MAX_DISK_WAIT {
+            return Err(Failure::DiskStalled(disk_wait));
         }
-        if busy_for > CONTROLLER_PATIENCE {
-            return Err(busy(busy_for));
+        if self.load.busy_for > MAX_BUSY_TIME {
+            return Err(Failure::Busy(self.load.busy_for));
         }
         Ok(())
     }
 
-    /// Returns an error with the reason if the node is not healthy, not in the quorum, or not caught up.
-    pub fn readiness(&self) -> Result<(), String> {
+    /// Fails if the node is not healthy, not in the quorum, or not caught up.
+    pub fn readiness(&self) -> Result<(), Failure> {
         self.health()?;
         match &self.measured {
             Some(measured) => readiness(measured),
-            None if self.waited < ANSWER_PATIENCE => Err("this node is stopping".to_owned()),
-            None => Err(busy(self.load.busy_for.max(self.waited))),
+            None if self.waited < MEASURE_TIMEOUT => Err(Failure::Stopping),
+            None => Err(Failure::Busy(self.load.busy_for.max(self.waited))),
         }
     }
 }
 
-/// Returns how long the disk has been busy with one write. `disk_wait` is how long the controller thread has been waiting for
-/// it, which it does not do when records are written.
-pub fn longest_write(measured: Option<&Measurements>, disk_wait: Duration) -> Duration {
-    let busy_ms = measured.and_then(|measured| measured.disk_busy_ms);
-    disk_wait.max(Duration::from_millis(busy_ms.unwrap_or_default()))
-}
-
-/// Returns an error with the reason if this voter is not in the quorum, or not caught up.
-pub fn readiness(measured: &Measurements) -> Result<(), String> {
+/// Fails if this voter is not in the quorum, or not caught up.
+pub fn readiness(measured: &Measurements) -> Result<(), Failure> {
     let quorum = &measured.quorum;
+    let (epoch, end) = (quorum.epoch, quorum.log_end_offset);
     if let StandingStatus::Amnesiac { why, .. } = &quorum.standing {
-        return Err(format!(
-            "this voter does not vote before it has copied what the quorum has: {why}"
-        ));
+        return Err(Failure::LostRecords(why.clone()));
     }
     if quorum.is_replaced {
-        return Err(
-            "this controller has a new directory id, and the voter with its old one must be replaced by it".to_owned(),
-        );
+        return Err(Failure::NewDirectory);
     }
     if quorum.role == "observer" {
-        return Err(
-            "this controller is no voter. Add it with kafka-metadata-quorum.sh add-controller"
-                .to_owned(),
-        );
+        return Err(Failure::NotVoter);
     }
     if !quorum.hears_leader {
-        let (role, epoch) = (&quorum.role, quorum.epoch);
+        let role = quorum.role.clone();
         return Err(match quorum.leader_id {
-            Some(leader) => {
-                format!("leader {leader} of epoch {epoch} does not answer this voter ({role})")
-            }
-            None => format!("this voter knows no leader in epoch {epoch} ({role})"),
+            Some(leader) => Failure::LeaderSilent {
+                leader,
+                epoch,
+                role,
+            },
+            None => Failure::NoLeader { epoch, role },
         });
     }
-    let end = quorum.log_end_offset;
     let without_majority = measured.majority_ms_ago.map(Duration::from_millis);
     match measured.caught_up_ms_ago.map(Duration::from_millis) {
-        Some(Duration::ZERO) if without_majority > Some(MAJORITY_PATIENCE) => Err(format!(
-            "this leader cannot commit: no majority of the voters has fetched from it for {}",
-            seconds(MAJORITY_PATIENCE)
-        )),
-        Some(ago) if ago <= LAG_PATIENCE => Ok(()),
-        Some(ago) => Err(format!(
-            "this voter last had everything that is committed {} ago, and its log ends at offset {end}",
-            seconds(ago)
-        )),
-        None if quorum.leader_id.is_some() && quorum.role == "leader" => Err(format!(
-            "this leader has not committed anything in epoch {} yet",
-            quorum.epoch
-        )),
-        None if end == Offset(0) => Err("this voter has not copied anything yet".to_owned()),
-        None => Err(format!(
-            "this voter is copying what was committed without it, and has the records up to offset {end}"
-        )),
+        Some(Duration::ZERO) if without_majority > Some(MAX_TIME_WITHOUT_MAJORITY) => {
+            Err(Failure::NoMajority)
+        }
+        Some(since) if since <= MAX_LAG => Ok(()),
+        Some(since) => Err(Failure::Lagging { since, end }),
+        None if quorum.leader_id.is_some() && quorum.role == "leader" => {
+            Err(Failure::NothingCommitted(epoch))
+        }
+        None if end == Offset(0) => Err(Failure::EmptyLog),
+        None => Err(Failure::CatchingUp(end)),
     }
-}
-
-fn busy(duration: Duration) -> String {
-    format!(
-        "the controller thread has been busy for {}",
-        seconds(duration)
-    )
 }
 
 fn seconds(duration: Duration) -> String {

@@ -19,6 +19,7 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
+use thiserror::Error;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::Semaphore,
@@ -26,24 +27,26 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 
-pub use self::page::Reporter;
-use self::{health::Checkup, page::Reports};
+use self::{
+    health::{Checkup, Failure},
+    page::ReportCache,
+};
 use super::{listener, metrics};
-use crate::config::HttpListener;
+use crate::{config::HttpListener, status::Reporter};
 
 /// Further connections are closed at once.
 const MAX_CONNECTIONS: usize = 32;
 /// How long a connection may take, from its first byte to the end of the answer.
-const MAX_TIME: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client may take to send its request. Idle connections must not keep health checks out.
-const REQUEST_TIME: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum size of a request, which has no body. This is the least that the HTTP library allows.
 const MAX_REQUEST_BYTES: usize = 8 << 10;
 /// How long to wait after an error before accepting again.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-/// How long the page waits for the numbers of the controller thread.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// How long the page waits for the measurements of the controller thread.
+const MEASURE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What the page may load: its own style, script and icon, and data from this node.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; \
@@ -51,72 +54,80 @@ const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
+/// The HTTP listener cannot be bound.
+#[derive(Debug, Error)]
+#[error(
+    "cannot listen on kraftd.http.listener={address}: {cause}. Use an address of this machine and a free port."
+)]
+pub struct BindError {
+    address: String,
+    cause: io::Error,
+}
+
 /// Binds the addresses of the listener.
-pub fn bind(address: &HttpListener) -> Result<Vec<StdTcpListener>, String> {
-    listener::bind_all(&address.host, address.port).map_err(|error| {
-        format!(
-            "kraftd.http.listener={address} cannot be served: {error}. Write an address of this machine and a port that no \
-             other program uses."
-        )
+pub fn bind(address: &HttpListener) -> Result<Vec<StdTcpListener>, BindError> {
+    listener::bind_all(&address.host, address.port).map_err(|cause| BindError {
+        address: address.to_string(),
+        cause,
     })
 }
 
-/// What is needed to answer requests.
+/// The state that all connections share.
 struct Site {
     source: metrics::Source,
-    reports: Reports,
+    reports: ReportCache,
 }
 
 /// Starts to serve connections. `reporter` makes the report that the page shows.
 pub async fn serve(listeners: Vec<StdTcpListener>, source: metrics::Source, reporter: Reporter) {
-    let reports = Reports::new(reporter);
+    let reports = ReportCache::new(reporter);
     let site = Arc::new(Site { source, reports });
-    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     for listener in listeners {
         match TcpListener::from_std(listener) {
             Ok(listener) => {
-                let (site, places) = (site.clone(), places.clone());
-                tokio::spawn(accept(listener, places, site));
+                let (site, slots) = (site.clone(), slots.clone());
+                tokio::spawn(accept(listener, slots, site));
             }
             Err(error) => warn!("cannot serve HTTP: {error}"),
         }
     }
 }
 
-async fn accept(listener: TcpListener, places: Arc<Semaphore>, site: Arc<Site>) {
+async fn accept(listener: TcpListener, slots: Arc<Semaphore>, site: Arc<Site>) {
     if let Ok(address) = listener.local_addr() {
-        info!("serving a page, metrics and health checks at http://{address}/");
+        info!("serving the status page, metrics and health checks at http://{address}/");
     }
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
-                let Ok(place) = places.clone().try_acquire_owned() else {
+                let Ok(slot) = slots.clone().try_acquire_owned() else {
                     continue;
                 };
                 let site = site.clone();
                 tokio::spawn(async move {
-                    let served = timeout(MAX_TIME, converse(stream, site)).await;
+                    let served = timeout(CONNECTION_TIMEOUT, serve_connection(stream, site)).await;
                     debug!("HTTP connection ended: {served:?}");
-                    drop(place);
+                    drop(slot);
                 });
             }
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => {
                 debug!("cannot accept HTTP connections: {error}");
-                sleep(PAUSE).await;
+                sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
 }
 
-async fn converse(stream: TcpStream, site: Arc<Site>) -> hyper::Result<()> {
+async fn serve_connection(stream: TcpStream, site: Arc<Site>) -> hyper::Result<()> {
     let answer = |request: Request<Incoming>| {
         let site = site.clone();
         async move { Ok::<_, Infallible>(answer(&request, &site).await) }
     };
     http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(REQUEST_TIME)
+        .header_read_timeout(REQUEST_TIMEOUT)
         .keep_alive(false)
         // Some clients close their side after the request, for example `nc -N`.
         .half_close(true)
@@ -127,7 +138,7 @@ async fn converse(stream: TcpStream, site: Arc<Site>) -> hyper::Result<()> {
 
 async fn answer(request: &Request<Incoming>, site: &Site) -> Response<Full<Bytes>> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
-        let text = "Only GET and HEAD are served.\n";
+        let text = "Only GET and HEAD requests are supported.\n";
         let mut refusal = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, text);
         let allowed = HeaderValue::from_static("GET, HEAD");
         refusal.headers_mut().insert(ALLOW, allowed);
@@ -142,10 +153,13 @@ async fn answer(request: &Request<Incoming>, site: &Site) -> Response<Full<Bytes
             page
         }
         "/status.json" => {
-            let measured = source.measure(PATIENCE).await;
+            let measured = source.measure(MEASURE_TIMEOUT).await;
             match site.reports.json(measured.as_ref()).await {
                 Ok(json) => response(StatusCode::OK, "application/json", json),
-                Err(reason) => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, reason + "\n"),
+                Err(error) => {
+                    let text = format!("cannot create the status report: {error}\n");
+                    response(StatusCode::SERVICE_UNAVAILABLE, TEXT, text)
+                }
             }
         }
         "/metrics" => {
@@ -153,20 +167,25 @@ async fn answer(request: &Request<Incoming>, site: &Site) -> Response<Full<Bytes
             const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
             response(StatusCode::OK, METRICS, source.text().await)
         }
-        "/healthz" => verdict(Checkup::of(source).await.health()),
-        "/readyz" => verdict(Checkup::of(source).await.readiness()),
+        "/healthz" => check_response(Checkup::of(source).await.health()),
+        "/readyz" => check_response(Checkup::of(source).await.readiness()),
         _ => {
-            const PATHS: &str = "There are /, /status.json, /metrics, /healthz and /readyz.\n";
+            const PATHS: &str =
+                "Not found. The paths are /, /status.json, /metrics, /healthz and /readyz.\n";
             response(StatusCode::NOT_FOUND, TEXT, PATHS)
         }
     }
 }
 
 /// Answers a health check. The body has the reason of a failure.
-fn verdict(checked: Result<(), String>) -> Response<Full<Bytes>> {
+fn check_response(checked: Result<(), Failure>) -> Response<Full<Bytes>> {
     match checked {
         Ok(()) => response(StatusCode::OK, TEXT, "ok\n"),
-        Err(reason) => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, reason + "\n"),
+        Err(failure) => response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            TEXT,
+            format!("{failure}\n"),
+        ),
     }
 }
 

@@ -7,62 +7,75 @@ use std::{
 };
 
 use serde_json::{Value, json};
-use tokio::{sync::Mutex, task::spawn_blocking};
+use tokio::{
+    sync::Mutex,
+    task::{JoinError, spawn_blocking},
+};
 
-use crate::{controller::Measurements, meters::Point};
+use crate::{
+    controller::Measurements,
+    meters::Point,
+    status::{Report, Reporter},
+};
 
 pub const HTML: &str = include_str!("page.html");
 
-/// Returns the report of `kraftd status`. It asks the other controllers, and blocks until they have answered.
-pub type Reporter = Box<dyn Fn() -> Value + Send + Sync>;
+/// How long a report is cached. The other controllers get one query in this time, however many pages are open.
+const MAX_AGE: Duration = Duration::from_secs(1);
+/// How long to wait for the voters. The page refreshes every two seconds, so it can wait longer than `kraftd status`.
+const TIMEOUT: Duration = Duration::from_millis(300);
 
-/// How long a report is shown before the next one is made. However many pages are open, the other controllers are asked
-/// once in this time.
-const FRESH: Duration = Duration::from_secs(1);
-
-pub struct Reports {
-    make: Arc<Reporter>,
-    last: Arc<Mutex<Option<(Instant, Value)>>>,
+pub struct ReportCache {
+    reporter: Arc<Reporter>,
+    last: Arc<Mutex<Option<Cached>>>,
 }
 
-impl Reports {
-    pub fn new(make: Reporter) -> Reports {
-        Reports {
-            make: Arc::new(make),
+struct Cached {
+    created: Instant,
+    report: Arc<Report>,
+}
+
+impl ReportCache {
+    pub fn new(reporter: Reporter) -> ReportCache {
+        ReportCache {
+            reporter: Arc::new(reporter),
             last: Arc::default(),
         }
     }
 
-    /// Returns the data of the page as JSON. Fails if no report can be made.
-    pub async fn json(&self, measured: Option<&Measurements>) -> Result<String, String> {
+    /// Returns the data of the page as JSON.
+    pub async fn json(&self, measured: Option<&Measurements>) -> Result<String, JoinError> {
         let report = self.report().await?;
         let commits = measured.map(|measured| &measured.recent_commits);
         let commits: Vec<Value> = commits.into_iter().flatten().map(point).collect();
         let leaders = measured.map(|measured| measured.last_leaders.as_slice());
         let data = json!({
-            "report": report,
+            "report": &*report,
             "leaders": leaders.unwrap_or_default(),
             "commits": commits,
         });
         Ok(data.to_string())
     }
 
-    /// Returns the last report if it is fresh, or else makes one. Other callers wait for it.
-    async fn report(&self) -> Result<Value, String> {
+    /// Returns the cached report, or creates one if it is stale. Other callers wait for it.
+    async fn report(&self) -> Result<Arc<Report>, JoinError> {
         let mut last = self.last.clone().lock_owned().await;
-        if let Some((made, report)) = &*last
-            && made.elapsed() < FRESH
+        if let Some(cached) = &*last
+            && cached.created.elapsed() < MAX_AGE
         {
-            return Ok(report.clone());
+            return Ok(cached.report.clone());
         }
-        let make = self.make.clone();
-        // This keeps the lock until it has ended. If a disk hangs, that may be long after the caller has given up.
-        let report = spawn_blocking(move || {
-            let report = make();
-            *last = Some((Instant::now(), report.clone()));
+        let reporter = self.reporter.clone();
+        // The task holds the lock until it ends. If a disk is stalled, that may be long after the caller has timed out.
+        let task = spawn_blocking(move || {
+            let report = Arc::new(reporter.report(TIMEOUT));
+            *last = Some(Cached {
+                created: Instant::now(),
+                report: report.clone(),
+            });
             report
         });
-        report.await.map_err(|error| error.to_string())
+        task.await
     }
 }
 

@@ -21,7 +21,7 @@ fn status_names_its_configuration_file() {
     let read = node.home().join(FILE).display().to_string();
     let (code, said) = status(node.home(), &[FILE]);
     assert_eq!(code, Some(1), "it does not run");
-    let told = format!("1 is needed.\nThe voters are those in {read}.\n");
+    let told = format!("1 needed.\nThe voters are listed in {read}.\n");
     assert!(said.contains(&told), "{said}");
     let (_, said) = status(node.home(), &["--json", FILE]);
     let report: serde_json::Value = serde_json::from_str(&said).expect("a JSON object");
@@ -41,9 +41,9 @@ fn status_uses_the_file_of_the_running_server_by_default() {
     let read = node.home().join(FILE).display().to_string();
     for dir in [node.home(), Path::new("/")] {
         let (_, said) = status(dir, &["--timeout", "5000"]);
-        let alone = said.contains(&format!("The voters are those in {read}.\n"));
-        let among_others =
-            said.starts_with("several kraftd servers run here") && said.contains(&read);
+        let alone = said.contains(&format!("The voters are listed in {read}.\n"));
+        let among_others = said.starts_with("several kraftd servers are running on this machine")
+            && said.contains(&read);
         assert!(alone || among_others, "{said}");
     }
 }

@@ -5,6 +5,7 @@ use std::{
     io::{Read, Write},
     net::TcpStream,
     process::{Child, Command, Output, Stdio},
+    time::Duration,
 };
 
 use crate::cli::home::{CLUSTER_ID, free_ports, text, wait_until};
@@ -52,20 +53,23 @@ fn a_single_voter_is_healthy_before_its_name_resolves() {
         said = text(&status.stdout);
         status.status.code() == Some(0)
     });
-    let headline = "; 1 of 1 voter can be counted on, 1 is needed.";
+    let headline = "; 1 of 1 voter available, 1 needed.";
     assert!(said.contains(headline), "{said}");
-    let told =
-        format!("! Node 1 runs, but cannot be reached at its own address kafka-0.invalid:{port}: ");
+    let told = format!(
+        "! Node 1 is running, but is unreachable at its own address kafka-0.invalid:{port}: "
+    );
     assert!(said.contains(&told), "{said}");
     assert!(said.contains("publishNotReadyAddresses: true"), "{said}");
 
     // This client got the address of the controller by mistake. It sends Metadata, version 0, for all topics.
     let mut client = TcpStream::connect(("127.0.0.1", port)).expect("connects");
+    client
+        .set_read_timeout(Some(Duration::from_secs(30)))
+        .expect("a timeout");
     let request = b"\0\0\0\x0e\0\x03\0\0\0\0\0\x01\xff\xff\0\0\0\0";
     client.write_all(request).expect("asks");
     assert_eq!(client.read(&mut [0]).expect("an end"), 0);
-    let told =
-        "Metadata (key 3) is not served by controllers: clients belong to the brokers' listeners";
+    let told = "Metadata (key 3) is not served by controllers: clients must connect to a broker";
     wait_until("what became of the client", || {
         fs::read_to_string(&log).is_ok_and(|log| log.contains(told))
     });

@@ -13,7 +13,7 @@ pub const TAB: &str = "\u{e004}";
 pub const ENTER: &str = "\u{e007}";
 
 /// Enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Chromium must not contact any other host by itself.
 const ARGUMENTS: &[&str] = &[
@@ -53,12 +53,12 @@ impl Browser {
             .proxy(None)
             .http_status_as_error(false);
         let mut browser = Browser {
-            agent: config.timeout_global(Some(PATIENCE)).build().into(),
+            agent: config.timeout_global(Some(TIMEOUT)).build().into(),
             url: format!("http://127.0.0.1:{port}"),
             _driver: driver,
             _folder: folder,
         };
-        wait_for("chromedriver", PATIENCE, || {
+        wait_for("chromedriver", TIMEOUT, || {
             let status = browser.agent.get(format!("{}/status", browser.url)).call();
             status.map_err(|error| error.to_string())
         });
@@ -120,12 +120,11 @@ impl Browser {
     /// Waits until an element shows this text.
     #[track_caller]
     pub fn wait_for_text(&self, selector: &str, text: &str) {
-        wait_for(&format!("`{text}` in {selector}"), PATIENCE, || match self
-            .text(selector)
-            .contains(text)
-        {
-            true => Ok(()),
-            false => Err(self.text("body")),
+        wait_for(&format!("`{text}` in {selector}"), TIMEOUT, || {
+            match self.text(selector).contains(text) {
+                true => Ok(()),
+                false => Err(self.text("body")),
+            }
         });
     }
 

@@ -303,7 +303,7 @@ fn errors_explain_an_invalid_http_listener() {
         ),
         (
             "kraftd.http.listener=localhost:0\n".to_owned(),
-            "the port is no number from 1 to 65535",
+            "the port must be a number from 1 to 65535",
         ),
         (
             "kraftd.metrics.dialect=datadog\n".to_owned(),
@@ -315,7 +315,9 @@ fn errors_explain_an_invalid_http_listener() {
         ),
         (
             format!("kraftd.http.listener=127.0.0.1:{taken}\n"),
-            "cannot be served: Address already in use",
+            &format!(
+                "cannot listen on kraftd.http.listener=127.0.0.1:{taken}: Address already in use"
+            ),
         ),
     ] {
         let node = home::Node::new(306, FILE, "controller", "");

@@ -50,7 +50,10 @@ fn the_page_works_in_a_browser() {
     cluster.controllers[second].kill();
     browser.set_screen(1200, 600, false);
     browser.set_colours("dark");
-    browser.wait_for_text("#headline", "Nothing can be written.\nThere is no leader.");
+    browser.wait_for_text(
+        "#headline",
+        "The quorum cannot commit changes.\nThere is no leader.",
+    );
     screenshot(&browser, "no-leader");
     shows_markup_as_text(&browser);
 
@@ -64,21 +67,21 @@ fn the_page_works_in_a_browser() {
     println!("ok: nothing in the console, and no requests but {requests:?}");
 
     cluster.controllers[leader].kill();
-    browser.wait_for_text("#headline", "This node has not answered since");
+    browser.wait_for_text("#headline", "This node has not responded since");
     println!("ok: {:?}", browser.text("#headline"));
 }
 
 fn shows_a_healthy_quorum(browser: &Browser, leader: usize) {
     browser.wait_for_text("#headline", "3 of 3");
     let headline = browser.text("#headline");
-    let start = format!("The cluster works.\nController {leader} leads");
+    let start = format!("The quorum is healthy.\nController {leader} is the leader");
     assert!(headline.starts_with(&start), "{headline}");
     assert_eq!(browser.text("#findings"), "");
     let states = browser.run(
         "return [...document.querySelectorAll('#voters .state')].map(it => it.innerText).sort()",
     );
     assert_eq!(states, json!(["follower", "follower", "leader"]));
-    browser.wait_for_text("#latency-text", "Newest median");
+    browser.wait_for_text("#latency-text", "Latest median");
     assert_eq!(
         browser.run("return document.querySelector('#latency .median').checkVisibility()"),
         true

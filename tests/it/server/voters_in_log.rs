@@ -100,6 +100,6 @@ fn a_voter_keeps_the_host_that_the_log_has() {
     observer.start();
     wait_until("a reason why it is not ready", || {
         let answer = get(http, "/readyz");
-        answer.contains(" 503 ") && answer.contains("this controller is no voter")
+        answer.contains(" 503 ") && answer.contains("this controller is not a voter")
     });
 }

@@ -1,23 +1,23 @@
 //! Formats the text of `kraftd status`: the leader, a line for each voter and observer, what the local node
 //! reports about itself, and the problems found.
 
-use std::{fmt::Write, io};
+use std::fmt::Write;
 
-use terminal_size::{Width, terminal_size_of};
-
-use super::{ReplicaReport, Report, VoterReport};
+use super::{
+    node::{NodeStatus, PeerAnswer, PeerStatus},
+    report::{ReplicaReport, Report, VoterReport},
+};
 use crate::{
-    cli::check::counted,
-    protocol::NodeId,
     raft::StandingStatus,
-    server::{PeerAnswer, PeerStatus, status::NodeStatus},
+    words::{counted, listed},
 };
 
-pub fn text(report: &Report) -> String {
+/// Formats the report, without wrapping its lines.
+pub fn format(report: &Report) -> String {
     let mut text = headline(report) + "\n\n";
     text += &table(report);
     if let Some(node) = &report.node {
-        let _ = write!(text, "\n{}", of_itself(node));
+        let _ = write!(text, "\n{}", local_node(node));
     }
     for finding in &report.findings {
         let _ = write!(text, "\n! {}\n  {}\n", finding.what, finding.remedy);
@@ -25,16 +25,8 @@ pub fn text(report: &Report) -> String {
     text
 }
 
-/// Wraps lines at the width of the terminal. Output to a file or a pipe is not wrapped, so that scripts can
-/// parse it.
-pub fn for_terminal(text: &str) -> String {
-    match terminal_size_of(io::stdout()) {
-        Some((Width(columns), _)) => broken(text, columns.into()),
-        None => text.to_owned(),
-    }
-}
-
-fn broken(text: &str, columns: usize) -> String {
+/// Wraps the lines of a formatted report at this width.
+pub fn wrap(text: &str, columns: usize) -> String {
     /// Continuation lines of a table row are aligned behind the column of ids.
     const CELLS: &str = "      ";
     let fill = |line: &str| {
@@ -55,41 +47,46 @@ fn headline(report: &Report) -> String {
         Some(id) => format!("Cluster {id}"),
         None => "This cluster".to_owned(),
     };
-    let led = match &report.leader {
+    let leader = match &report.leader {
         Some(leader) => {
-            let (id, epoch) = (leader.id, leader.epoch);
             let committed = match leader.high_watermark {
                 Some(high_watermark) => format!("high watermark {high_watermark}"),
-                None => "nothing is committed in it yet".to_owned(),
+                None => "nothing committed in this epoch yet".to_owned(),
             };
-            format!("{id} leads epoch {epoch}, {committed}")
+            format!("leader {}, epoch {}, {committed}", leader.id, leader.epoch)
         }
         None => "no leader".to_owned(),
     };
-    let (usable, all, majority) = (report.usable, report.voters.len(), report.majority);
-    let voters = counted(all, "voter");
-    let needed = if majority == 1 {
-        "is needed"
+    let source = if report.has_voters_in_log {
+        "stored in the metadata log (kraft.version 1)".to_owned()
     } else {
-        "are needed"
+        format!("listed in {}", report.file)
     };
-    let place = match report.has_voters_in_log {
-        true => "in the log (kraft.version 1)".to_owned(),
-        false => format!("those in {}", report.file),
-    };
-    format!(
-        "{cluster}: {led}; {usable} of {voters} can be counted on, {majority} {needed}.\n\
-         The voters are {place}."
-    )
+    let availability = availability(report);
+    format!("{cluster}: {leader}; {availability}.\nThe voters are {source}.")
+}
+
+/// Returns a text like `2 of 3 voters available, 2 needed`.
+pub(super) fn availability(report: &Report) -> String {
+    let voters = counted(report.voters.len(), "voter");
+    let (usable, majority) = (report.usable, report.majority);
+    format!("{usable} of {voters} available, {majority} needed")
 }
 
 fn table(report: &Report) -> String {
-    let heard_by = match &report.node {
-        Some(node) => format!("LAST ANSWER TO NODE {}", node.node_id),
+    let last_title = match &report.node {
+        Some(node) => format!("LAST RESPONSE TO NODE {}", node.node_id),
         None => String::new(),
     };
     let titles = [
-        "NODE", "ADDRESS", "STATE", "EPOCH", "LEADER", "LOG END", "LAG", &heard_by,
+        "NODE",
+        "ADDRESS",
+        "STATE",
+        "EPOCH",
+        "LEADER",
+        "LOG END",
+        "LAG",
+        &last_title,
     ];
     let mut rows = vec![titles.map(str::to_owned)];
     let voters = report.voters.iter();
@@ -123,17 +120,17 @@ fn voter_row(voter: &VoterReport, report: &Report) -> [String; 8] {
     [
         voter.id.to_string(),
         voter.address(),
-        voter.state.clone(),
+        voter.state.to_string(),
         or_dash(voter.epoch),
         or_dash(voter.leader_id),
         or_dash(voter.replica.log_end_offset),
         or_dash(voter.replica.lag),
-        match &voter.heard {
-            Some(heard) if let Some(at_ms) = fetched_since(voter, heard, report) => {
+        match &voter.peer_status {
+            Some(peer) if let Some(at_ms) = fetched_since(voter, peer, report) => {
                 format!("fetched {}", ago(report.now_ms, at_ms))
             }
-            Some(heard) => heard_text(heard, report.now_ms),
-            None if is_here => "(it runs here)".to_owned(),
+            Some(peer) => peer_text(peer, report.now_ms),
+            None if is_here => "(this node)".to_owned(),
             None => String::new(),
         },
     ]
@@ -141,14 +138,14 @@ fn voter_row(voter: &VoterReport, report: &Report) -> [String; 8] {
 
 /// Returns when the voter last fetched from the leader, if the leader is the local node and has not contacted
 /// the voter since.
-fn fetched_since(voter: &VoterReport, heard: &PeerStatus, report: &Report) -> Option<i64> {
+fn fetched_since(voter: &VoterReport, peer: &PeerStatus, report: &Report) -> Option<i64> {
     let leader = report.leader.as_ref().map(|leader| leader.id);
     report
         .node
         .as_ref()
         .filter(|node| Some(node.node_id) == leader)?;
-    let answered = heard.last_answer().map(|(_, answer)| answer.at_ms);
-    let failed = heard.last_failure.as_ref().map(|failure| failure.at_ms);
+    let answered = peer.last_response().map(|(_, answer)| answer.at_ms);
+    let failed = peer.last_failure.as_ref().map(|failure| failure.at_ms);
     let fetched = voter.replica.last_fetch_ms;
     fetched.filter(|_| fetched >= answered.max(failed))
 }
@@ -171,98 +168,89 @@ fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or("-".to_owned(), |value| value.to_string())
 }
 
-fn heard_text(heard: &PeerStatus, now_ms: i64) -> String {
-    let answer = heard.last_answer();
+fn peer_text(peer: &PeerStatus, now_ms: i64) -> String {
+    let answer = peer.last_response();
     let answer =
-        answer.map(|(api, it)| format!("{}, {}", answer_text(api, it), ago(now_ms, it.at_ms)));
-    let failure = heard.last_failure.as_ref().map(|failure| {
-        let (trouble, attempts) = (failure.trouble, failure.attempts);
-        let since = span(now_ms - failure.since_ms);
-        let times = match attempts {
-            1 => "once".to_owned(),
-            attempts => format!("{attempts} times"),
-        };
-        format!("{trouble} for {since} (asked {times})")
+        answer.map(|(api, it)| format!("{}, {}", response_text(api, it), ago(now_ms, it.at_ms)));
+    let failure = peer.last_failure.as_ref().map(|failure| {
+        let duration = span(now_ms - failure.since_ms);
+        let attempts = counted(failure.attempts, "attempt");
+        format!("{} for {duration} ({attempts})", failure.kind)
     });
     match (answer, failure) {
-        (None, None) => "not asked yet".to_owned(),
+        (None, None) => "no request sent yet".to_owned(),
         (Some(text), None) | (None, Some(text)) => text,
         (Some(answer), Some(failure)) => format!("{answer}; {failure}"),
     }
 }
 
-/// Summarizes an answer.
-pub fn answer_text(api: &str, answer: &PeerAnswer) -> String {
+/// Summarizes a response.
+pub(super) fn response_text(api: &str, answer: &PeerAnswer) -> String {
     let api = match answer.pre_vote {
         Some(true) => "pre-vote",
         Some(false) => "vote",
         None => api,
     };
-    let said = match (answer.error.as_str(), answer.vote_granted) {
+    let result = match (answer.error.as_str(), answer.vote_granted) {
         ("NONE", Some(true)) => "granted",
-        ("NONE", Some(false)) => "not granted",
-        ("NONE", None) => "done",
+        ("NONE", Some(false)) => "rejected",
+        ("NONE", None) => "ok",
         (error, _) => error,
     };
-    let leads = match (answer.leader_id, answer.leader_epoch) {
-        (Some(leader), Some(epoch)) => format!(" ({leader} leads epoch {epoch})"),
+    let leader = match (answer.leader_id, answer.leader_epoch) {
+        (Some(leader), Some(epoch)) => format!(" (leader {leader}, epoch {epoch})"),
         (None, Some(epoch)) => format!(" (no leader in epoch {epoch})"),
         (_, None) => String::new(),
     };
-    format!("{api}: {said}{leads}")
+    format!("{api}: {result}{leader}")
 }
 
-fn of_itself(node: &NodeStatus) -> String {
+fn local_node(node: &NodeStatus) -> String {
     let quorum = &node.quorum;
     let up = span(node.now_ms - node.started_ms);
     let voted = match quorum.voted_id {
         Some(id) => format!("voted for {id}"),
-        None => "gave no vote".to_owned(),
+        None => "has not voted".to_owned(),
     };
     let mut text = format!(
         "Node {}, kraftd {}, up {up}: {} in epoch {}, {voted}.\n",
         node.node_id, node.version, quorum.role, quorum.epoch
     );
     let (start, end) = (quorum.log_start_offset, quorum.log_end_offset);
-    let known = quorum
+    let high_watermark = quorum
         .high_watermark
-        .map_or("not known".to_owned(), |it| it.to_string());
+        .map_or("unknown".to_owned(), |offset| offset.to_string());
     let _ = writeln!(
         text,
-        "Its log reaches from {start} to {end} (epoch {}), on disk to {}; high watermark {known}.",
+        "Log: start offset {start}, end offset {end} (epoch {}), durable up to {}, high watermark {high_watermark}.",
         quorum.log_end_epoch, quorum.durable_end_offset
     );
     if !quorum.granted.is_empty() {
-        let (granted, refused) = (ids(&quorum.granted), ids(&quorum.refused));
-        let _ = writeln!(text, "Votes for it: {granted}; against it: {refused}.");
+        let (granted, rejected) = (listed(&quorum.granted), listed(&quorum.refused));
+        let _ = writeln!(
+            text,
+            "Election: vote granted by {granted}, rejected by {rejected}."
+        );
     }
     match &quorum.standing {
         StandingStatus::Sound => {}
-        StandingStatus::Blank => text += "Its disk is blank: it votes among the equally blank.\n",
+        StandingStatus::Blank => {
+            text += "This node started with an empty log, so it votes only for candidates with an empty log.\n";
+        }
         StandingStatus::Amnesiac { why, .. } => {
-            let _ = writeln!(text, "It does not vote: {why}.");
+            let _ = writeln!(text, "This node does not vote: {why}.");
         }
     }
     text
 }
 
-/// Formats a list of ids: `1, 2`.
-pub fn ids(ids: &[NodeId]) -> String {
-    match ids {
-        [] => "none".to_owned(),
-        ids => {
-            let ids: Vec<String> = ids.iter().map(NodeId::to_string).collect();
-            ids.join(", ")
-        }
-    }
-}
-
+/// Formats the time since `then_ms`: `3 s ago`.
 pub fn ago(now_ms: i64, then_ms: i64) -> String {
     format!("{} ago", span(now_ms - then_ms))
 }
 
 /// Formats a duration with a suitable unit.
-pub fn span(ms: i64) -> String {
+pub(super) fn span(ms: i64) -> String {
     let seconds = ms.max(0) / 1000;
     match seconds {
         0 => format!("{} ms", ms.max(0)),
@@ -282,7 +270,7 @@ mod tests {
         let text = "NODE  ADDRESS\n2     kafka-2:9093  Fetch: done, 10 s ago\n\n! There is no leader.\n  Ask again soon.";
         let expected = "NODE  ADDRESS\n2     kafka-2:9093\n      Fetch: done, 10 s\n      ago\n\n! There is no leader.\n  Ask \
                         again soon.";
-        assert_eq!(broken(text, 24), expected);
-        assert_eq!(broken(text, 80), text);
+        assert_eq!(wrap(text, 24), expected);
+        assert_eq!(wrap(text, 80), text);
     }
 }
