@@ -6,17 +6,24 @@
 
 use std::collections::BTreeMap;
 
+/// A `\u` that is not followed by four hexadecimal digits. The format has no other syntax error. The message is Java's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: Malformed \\uxxxx encoding.")]
+pub struct ParseError {
+    pub line: usize,
+}
+
 /// Decodes the bytes of a file as ISO-8859-1, which Java does with every file.
 pub fn latin_1(bytes: &[u8]) -> String {
     bytes.iter().copied().map(char::from).collect()
 }
 
 /// Parses keys and values. If a key occurs twice, the last value counts. Blanks at the end of a value are kept.
-pub fn parse(text: &str) -> Result<BTreeMap<String, String>, String> {
+pub fn parse(text: &str) -> Result<BTreeMap<String, String>, ParseError> {
     let mut found = BTreeMap::new();
     for (number, line) in logical_lines(text) {
         let (key, value) = split(&line);
-        let plain = |text| unescape(text).map_err(|what| format!("line {number}: {what}"));
+        let plain = |text| unescape(text).ok_or(ParseError { line: number });
         found.insert(plain(key)?, plain(value)?);
     }
     Ok(found)
@@ -55,11 +62,12 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
         }
         let (number, mut whole) = begun.unwrap_or((index + 1, String::new()));
         let backslashes = line.len() - line.trim_end_matches('\\').len();
-        let goes_on = backslashes % 2 == 1;
-        whole.push_str(&line[..line.len() - usize::from(goes_on)]);
-        match goes_on {
-            true => joined = Some((number, whole)),
-            false => lines.push((number, whole)),
+        let is_continued = backslashes % 2 == 1;
+        whole.push_str(&line[..line.len() - usize::from(is_continued)]);
+        if is_continued {
+            joined = Some((number, whole))
+        } else {
+            lines.push((number, whole))
         }
     }
     lines.extend(joined);
@@ -80,7 +88,8 @@ fn split(line: &str) -> (&str, &str) {
     (key, value.trim_start_matches(is_blank))
 }
 
-fn unescape(text: &str) -> Result<String, &'static str> {
+/// Replaces the escapes. Returns `None` if one is malformed.
+fn unescape(text: &str) -> Option<String> {
     // Java's characters have 16 bits, so a character beyond them is written as two escapes.
     let mut units = Vec::new();
     let mut letters = text.chars();
@@ -89,7 +98,7 @@ fn unescape(text: &str) -> Result<String, &'static str> {
             '\\' => match letters.next() {
                 Some('u') => {
                     let digits: String = letters.by_ref().take(4).collect();
-                    units.push(hexadecimal(&digits).ok_or("Malformed \\uxxxx encoding.")?);
+                    units.push(hexadecimal(&digits)?);
                     continue;
                 }
                 Some('t') => '\t',
@@ -103,7 +112,7 @@ fn unescape(text: &str) -> Result<String, &'static str> {
         };
         units.extend_from_slice(plain.encode_utf16(&mut [0; 2]));
     }
-    Ok(String::from_utf16_lossy(&units))
+    Some(String::from_utf16_lossy(&units))
 }
 
 fn hexadecimal(digits: &str) -> Option<u16> {

@@ -17,7 +17,7 @@ pub fn authorizer(values: &Values) -> Result<Option<Authorizer>, Problem> {
         let problem = Problem::new(format!("{SUPER_USERS}: {message}"));
         values.shown(
             SUPER_USERS,
-            problem.hint("write User:NAME, with semicolons between several"),
+            problem.hint("write User:NAME, and separate several users with semicolons"),
         )
     })?;
     let everyone = values.text("allow.everyone.if.no.acl.found");
@@ -46,8 +46,8 @@ pub fn tokens(values: &Values) -> Result<Option<TokenOptions>, Problem> {
     }))
 }
 
-/// Returns warnings about settings of the authorizer with which the quorum hardly works. `node` is the name that other
-/// controllers and brokers have on the first of these listeners.
+/// Returns warnings about settings of the authorizer that would keep the quorum from working. `node` is the principal
+/// of other controllers and brokers on the first of these listeners.
 pub fn warnings(
     values: &Values,
     listeners: &[&str],
@@ -57,32 +57,29 @@ pub fn warnings(
         return Ok(Vec::new());
     };
     let mut warnings = Vec::new();
-    let mut warn = |key: &str, text: String| {
-        let key = key.to_owned();
-        warnings.push(Warning { key, text });
-    };
     if let Some(node) = node
         && !authorizer.super_users.contains(node)
     {
-        let who = match *node == Principal::anonymous() {
-            true => "which is the name of every client without authentication",
-            false => "which is the name of this node",
+        let whose = if *node == Principal::anonymous() {
+            "every unauthenticated client"
+        } else {
+            "this node"
         };
         let text = format!(
-            "{SUPER_USERS} does not have {node}, {who}. The controllers refuse brokers and each other, and cannot elect \
-             a leader"
+            "{SUPER_USERS} does not include {node}, the principal of {whose}. The controllers will refuse brokers and each \
+             other, and cannot elect a leader. Add it to {SUPER_USERS}"
         );
-        warn(SUPER_USERS, text);
+        warnings.push(Warning::new(SUPER_USERS, text));
     }
     let early = values.list(EARLY_START)?;
     let is_late = |listener: &&&str| !early.iter().any(|name| name.eq_ignore_ascii_case(listener));
     let late = listeners.iter().find(is_late);
     if let Some(listener) = late.filter(|_| values.is_set(EARLY_START)) {
         let text = format!(
-            "{EARLY_START} does not have {listener}. It opens early all the same: the controllers need it to elect a \
-             leader, and cannot read the ACLs before that"
+            "{EARLY_START} does not include {listener}. This listener starts early anyway: the controllers need it to elect \
+             a leader, and cannot read the ACLs before that"
         );
-        warn(EARLY_START, text);
+        warnings.push(Warning::new(EARLY_START, text));
     }
     Ok(warnings)
 }

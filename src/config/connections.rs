@@ -76,22 +76,23 @@ fn overrides(values: &Values) -> Result<Vec<(String, usize)>, Problem> {
         .map(|(host, _)| host.as_str())
         .filter(|host| !is_host(host))
         .collect();
-    match wrong.is_empty() {
-        true => Ok(parsed),
-        false => Err(values.shown(
+    if wrong.is_empty() {
+        Ok(parsed)
+    } else {
+        Err(values.shown(
             OVERRIDES,
             Problem::new(format!(
                 "{OVERRIDES} contains invalid addresses : {}",
                 wrong.join(",")
             )),
-        )),
+        ))
     }
 }
 
 /// Parses `host:number`. The host may be an IPv6 address (`Csv.parseCsvMap`). A negative number counts as zero.
 fn parse_entry(entry: &str) -> Result<(String, usize), Problem> {
     const FORM: &str =
-        "write host:number, several with commas between them: 10.0.0.5:20,kafka-4:100";
+        "write host:number, and separate entries with commas: 10.0.0.5:20,kafka-4:100";
     let Some((host, number)) = entry.rsplit_once(':') else {
         let message = format!("Error parsing configuration property '{OVERRIDES}': {entry}");
         return Err(Problem::new(message).hint(FORM));

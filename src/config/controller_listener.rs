@@ -1,5 +1,5 @@
 //! The listeners of a controller. A quorum has several while it changes to another security protocol: first every node gets
-//! both listeners, then the nodes go over to the new one, and then the old one is removed.
+//! both listeners, then the nodes switch to the new one, and then the old one is removed.
 
 use super::{
     ConfigError, Endpoints, Identity, Principal, Problem, Sasl,
@@ -21,7 +21,7 @@ pub struct ControllerListener {
     pub is_host_guessed: bool,
     /// `None` if the listener does not use TLS.
     pub tls: Option<Tls>,
-    /// `None` if clients do not log in.
+    /// `None` if clients do not authenticate with SASL.
     pub sasl: Option<Sasl>,
 }
 
@@ -88,12 +88,13 @@ fn no_listener() -> Problem {
 /// Refuses a limit for one of several listeners, because their clients share one limit.
 fn refuse_own_limit(identity: &Identity, listener: &Listener) -> Result<(), Problem> {
     let key = own_key(&listener.name, MAX_CONNECTIONS);
-    match identity.values.is_set(&key) {
-        false => Ok(()),
-        true => Err(Problem::new(format!(
+    if identity.values.is_set(&key) {
+        Err(Problem::new(format!(
             "{key} limits one of several controller listeners, and kraftd has only one limit for all of them"
         ))
-        .hint(format!("set {MAX_CONNECTIONS} instead"))),
+        .hint(format!("set {MAX_CONNECTIONS} instead")))
+    } else {
+        Ok(())
     }
 }
 

@@ -1,6 +1,6 @@
-//! The text encoding of `.properties` files. Java reads every byte as ISO-8859-1, whatever encoding the editor
-//! used. A file that Java could not read either is refused, and the error names the cause. A value that Java
-//! reads differently from what was typed gets a warning.
+//! The text encoding of `.properties` files. Java decodes them as ISO-8859-1, whatever encoding the editor used, and so
+//! does kraftd. This module finds the values that are therefore read differently than they were typed, and makes
+//! invisible characters visible in messages.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,10 +9,9 @@ use std::{
     path::Path,
 };
 
-use super::Problem;
 use crate::{keys::broker_keys::BrokerKey, properties};
 
-/// Size limit of a configuration file. The file of a node has a few KB; certificates in it may add some hundred KB.
+/// The maximum size of a configuration file. A typical file has a few KB, or a few hundred KB with certificates.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// Some editors write this character at the beginning of a file.
@@ -23,45 +22,23 @@ pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let file = File::open(path)?;
     file.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    match bytes.len() as u64 > MAX_BYTES {
-        true => Err(io::Error::new(
+    if bytes.len() as u64 > MAX_BYTES {
+        Err(io::Error::new(
             ErrorKind::FileTooLarge,
             "it is larger than 1 MiB, the limit for a configuration file",
-        )),
-        false => Ok(bytes),
+        ))
+    } else {
+        Ok(bytes)
     }
 }
 
-/// Refuses bytes that are not text in an encoding compatible with ASCII.
-pub fn check_encoding(path: &Path, bytes: &[u8]) -> Result<(), Problem> {
-    let zeros = bytes.iter().filter(|byte| **byte == 0).count();
-    let has_mark = bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff");
-    // If ASCII text is saved as UTF-16, every second byte is zero.
-    if has_mark || zeros > bytes.len() / 3 {
-        return Err(Problem::unreadable(
-            path,
-            "it is saved as UTF-16, which Java does not read either",
-        )
-        .hint(
-            "save it as UTF-8; Notepad calls UTF-16 `Unicode`, and PowerShell writes it with `>`",
-        ));
-    }
-    match zeros {
-        0 => Ok(()),
-        _ => Err(
-            Problem::unreadable(path, "it has bytes that are zero, as no text has")
-                .hint("it is damaged, or no configuration file: bring it back from a copy"),
-        ),
-    }
-}
-
-/// Returns the keys whose values contain bytes outside ASCII, instead of escapes like `\u00e9`.
-pub fn beyond_ascii(text: &str, set: &BTreeMap<String, String>) -> BTreeSet<String> {
+/// Returns the keys whose values contain raw non-ASCII bytes, as opposed to escapes such as `\u00e9`.
+pub fn non_ascii_keys(text: &str, set: &BTreeMap<String, String>) -> BTreeSet<String> {
     if text.is_ascii() {
         return BTreeSet::new();
     }
-    let ascii = |letter: char| if letter.is_ascii() { letter } else { '?' };
-    // Characters outside ASCII have no meaning in the syntax, so they can be replaced.
+    let ascii = |character: char| if character.is_ascii() { character } else { '?' };
+    // Parse again with those bytes replaced. They have no meaning in the syntax, so only the values that contain them change.
     let ascii = properties::parse(&text.chars().map(ascii).collect::<String>());
     let ascii = ascii.unwrap_or_default();
     let differs = set
@@ -70,78 +47,82 @@ pub fn beyond_ascii(text: &str, set: &BTreeMap<String, String>) -> BTreeSet<Stri
     differs.map(|(key, _)| key.clone()).collect()
 }
 
-/// Returns a warning that says what Java makes of a value with bytes outside ASCII, and how
-/// to write what was meant.
+/// Returns the warning for a value with non-ASCII bytes: how Java reads it, and how to write the intended value.
 pub fn encoding_warning(key: &str, value: &str) -> String {
     let typed = as_typed(value);
     let is_shown = BrokerKey::named(key).is_some_and(|it| !it.key.config_type.is_sensitive());
-    if let Some(letter) = typed.chars().find_map(invisible) {
-        return match is_shown {
-            true => format!(
-                "{key} has a {letter} in it, which Java takes for a part of the value: {}. Delete it",
-                visible(&typed)
-            ),
-            false => format!(
-                "{key} has a {letter} in it, which Java takes for a part of the value. Delete it"
-            ),
+    if let Some(name) = typed.chars().find_map(invisible) {
+        let cause = format!("{key} contains a {name}, which Java reads as part of the value");
+        return if is_shown {
+            format!("{cause}: {}. Delete it", visible(&typed))
+        } else {
+            format!("{cause}. Delete it")
         };
     }
-    let because =
-        format!("{key} has letters outside ASCII, and Java reads this file as ISO-8859-1");
-    match (is_shown, typed == value) {
-        (true, false) => format!(
-            "{because}, not as UTF-8: the value is {}. For {typed} write {}",
+    let cause =
+        format!("{key} contains non-ASCII characters, and Java reads this file as ISO-8859-1");
+    if !is_shown {
+        format!("{cause}: write each of them as an escape such as \\u00e9")
+    } else if typed == value {
+        format!(
+            "{cause}: the value is {}. If that is wrong, write each of them as an escape such as \\u00e9",
+            visible(value)
+        )
+    } else {
+        format!(
+            "{cause}, not as UTF-8: the value is {}. For {typed} write {}",
             visible(value),
             properties::escape(&typed)
-        ),
-        (true, true) => format!(
-            "{because}: the value is {}. If another one is meant, write each such letter like \\u00e9",
-            visible(value)
-        ),
-        (false, _) => format!("{because}: write each of them like \\u00e9"),
+        )
     }
 }
 
-/// Returns the text without invisible characters.
+/// Returns the text as an editor displays it: decoded by [`as_typed`], and without invisible characters.
 pub fn as_seen(text: &str) -> String {
     let typed = as_typed(text);
     typed
         .chars()
-        .filter(|letter| invisible(*letter).is_none())
+        .filter(|character| invisible(*character).is_none())
         .collect()
 }
 
-/// Returns the name of a character that is invisible, or looks like a blank.
-pub fn invisible(letter: char) -> Option<&'static str> {
-    match letter {
+/// Returns the name of a character that is invisible or looks like a space, and `None` for any other.
+pub fn invisible(character: char) -> Option<&'static str> {
+    match character {
         '\u{a0}' | '\u{202f}' => Some("no-break space"),
         BYTE_ORDER_MARK => Some("byte order mark"),
         '\u{ad}' => Some("soft hyphen"),
         '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' => {
-            Some("letter without a width")
+            Some("zero-width character")
         }
-        letter if letter.is_whitespace() && !letter.is_ascii() && !letter.is_control() => {
-            Some("blank outside ASCII")
+        character
+            if character.is_whitespace() && !character.is_ascii() && !character.is_control() =>
+        {
+            Some("non-ASCII space")
         }
         _ => None,
     }
 }
 
-/// Returns text that was read as ISO-8859-1 as the editor showed it. If its bytes are valid
-/// UTF-8, they are hardly anything else.
+/// Decodes text again as UTF-8 after it was read as ISO-8859-1. Returns it unchanged if it is not valid UTF-8.
+/// Text in another encoding is very unlikely to be valid UTF-8 by chance.
 pub fn as_typed(text: &str) -> String {
     let bytes: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
     let decoded = bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok());
     decoded.unwrap_or_else(|| text.to_owned())
 }
 
-/// Returns text for a terminal, with escapes for characters that would not be visible.
+/// Replaces invisible characters and control characters, except line breaks, with `\uXXXX` escapes.
 pub fn visible(text: &str) -> String {
-    let is_shown =
-        |letter: char| letter == '\n' || !(letter.is_control() || invisible(letter).is_some());
-    let show = |letter: char| match !is_shown(letter) {
-        true => format!("\\u{:04x}", u32::from(letter)),
-        false => letter.to_string(),
+    let is_shown = |character: char| {
+        character == '\n' || !(character.is_control() || invisible(character).is_some())
+    };
+    let show = |character: char| {
+        if is_shown(character) {
+            character.to_string()
+        } else {
+            format!("\\u{:04x}", u32::from(character))
+        }
     };
     text.chars().map(show).collect()
 }

@@ -67,12 +67,14 @@ impl Endpoints {
             (false, true) => self.controller_alone().or_else(|| self.controller()),
             (_, _) => self.controller(),
         };
-        let by_role = by_role.map(|problem| match values.is_set(LISTENERS) {
-            true => values.shown(CONTROLLERS, problem),
-            false => problem.hint(format!(
+        let by_role = by_role.map(|problem| {
+            if values.is_set(LISTENERS) {
+                return values.shown(CONTROLLERS, problem);
+            }
+            problem.hint(format!(
                 "{LISTENERS} is not set, and Kafka's default is PLAINTEXT://:9092: set it, for example \
                  {LISTENERS}=CONTROLLER://:9093"
-            )),
+            ))
         });
         let inter_broker = self.inter_broker(identity);
         let mechanism = self.mechanism(values)?;
@@ -127,7 +129,7 @@ impl Endpoints {
         ));
         let names = self.controllers.join(",");
         Some(problem.hint_at_typo_in(&names).or_hint(format!(
-            "{other} is in {LISTENERS} and not in {CONTROLLERS}={names}: take it out here, or name it there"
+            "{other} is in {LISTENERS} but not in {CONTROLLERS}={names}: remove it from the first, or add it to the second"
         )))
     }
 
@@ -139,16 +141,17 @@ impl Endpoints {
         };
         let (here, missing): (Vec<_>, Vec<_>) = self.controllers.iter().partition(is_here);
         let first = missing.first()?;
-        let must = match here.is_empty() {
-            true => "must contain at least one value",
-            false => "must only contain values",
+        let must = if here.is_empty() {
+            "must contain at least one value"
+        } else {
+            "must only contain values"
         };
         Some(
             requirement(format!(
                 "{CONTROLLERS} {must} appearing in the '{LISTENERS}' configuration when running \
                  the KRaft controller role"
             ))
-            .hint(format!("{LISTENERS} has none with the name {first}")),
+            .hint(format!("{LISTENERS} has no listener named {first}")),
         )
     }
 
@@ -220,9 +223,10 @@ impl Endpoints {
 
     /// Checks the listeners that a broker advertises. `inter_broker` must be one of them.
     fn brokers(&self, values: &Values, inter_broker: &str) -> Option<Problem> {
-        let advertised = match values.is_set(ADVERTISED) {
-            true => &self.advertised,
-            false => &self.listeners,
+        let advertised = if values.is_set(ADVERTISED) {
+            &self.advertised
+        } else {
+            &self.listeners
         };
         let of_brokers = advertised
             .iter()

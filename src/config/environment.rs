@@ -101,9 +101,8 @@ impl Environment {
     pub fn hint_without_file(&self, error: &io::Error) -> Option<String> {
         let names = [ROLES, "KAFKA_CFG_PROCESS_ROLES"];
         let name = names.iter().find(|name| self.0.contains_key(**name))?;
-        (error.kind() == io::ErrorKind::NotFound).then(|| {
-            format!("{name} is set, and has an effect only where {CONTAINER_SWITCH}=1 is set, too")
-        })
+        (error.kind() == io::ErrorKind::NotFound)
+            .then(|| format!("{name} is set, but takes effect only with {CONTAINER_SWITCH}=1"))
     }
 
     fn is_container(&self) -> Result<bool, Problem> {
@@ -144,7 +143,7 @@ impl Environment {
         if self.value(ROLES) == "controller" && !self.value(ADVERTISED).is_empty() {
             let message = format!("{ADVERTISED} is not supported on a KRaft controller.");
             return Err(Problem::new(message).hint(
-                "unset it: others connect to the address in KAFKA_CONTROLLER_QUORUM_VOTERS",
+                "unset it: other nodes connect to the address in KAFKA_CONTROLLER_QUORUM_VOTERS",
             ));
         }
         Ok(())

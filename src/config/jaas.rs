@@ -22,10 +22,11 @@ impl fmt::Debug for LoginModule {
     }
 }
 
-const QUOTE: &str = "write NAME=\"VALUE\", with straight quotation marks: a value without them may have letters, digits, \
-                     '_', '-', '.' and '$' only, and must not begin with a digit. In a .properties file, a backslash \
-                     in a value is written four times";
-const SEMICOLON: &str = "put ; behind the last option. If the value goes on in the next line, its line must end with \\";
+const QUOTE: &str = "write NAME=\"VALUE\", with straight quotation marks: an unquoted value may contain only letters, \
+                     digits, '_', '-', '.' and '$', and must not begin with a digit. In a .properties file, write a \
+                     backslash in a value four times";
+const SEMICOLON: &str =
+    "put ; after the last option. If the value continues on the next line, end the line with \\";
 
 /// Parses the value of `sasl.jaas.config`. Fails with Kafka's message.
 pub fn parse(text: &str) -> Result<LoginModule, Problem> {
@@ -73,7 +74,7 @@ pub fn parse_file(
             *value = expand(value, properties)?;
         }
         if sections.insert(name.clone(), modules).is_some() {
-            return Err(Problem::new(format!("the section {name} is there twice")));
+            return Err(Problem::new(format!("the section {name} is defined twice")));
         }
     }
     Ok(sections)
@@ -91,9 +92,10 @@ fn module(class: Token, tokens: &mut Tokens) -> Result<LoginModule, Problem> {
         .ok_or_else(|| Problem::new("Login module control flag not specified in JAAS config"))?;
     let flag = flag.text().unwrap_or_default();
     if !FLAGS.iter().any(|known| known.eq_ignore_ascii_case(&flag)) {
-        let flag = match class.contains('.') {
-            true => &flag,
-            false => printed(&flag),
+        let flag = if class.contains('.') {
+            &flag
+        } else {
+            printed(&flag)
         };
         let message = format!("Invalid login module control flag '{flag}' in JAAS config");
         return Err(Problem::new(message).hint("write CLASS required NAME=\"VALUE\";"));
@@ -123,9 +125,10 @@ fn module(class: Token, tokens: &mut Tokens) -> Result<LoginModule, Problem> {
 /// of an option belongs.
 fn printed(word: &str) -> &str {
     const NAMES: [&str; 3] = ["username", "password", "tokenauth"];
-    match NAMES.contains(&word) || word.starts_with("user_") {
-        true => word,
-        false => "[hidden]",
+    if NAMES.contains(&word) || word.starts_with("user_") {
+        word
+    } else {
+        "[hidden]"
     }
 }
 

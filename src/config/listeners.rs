@@ -64,9 +64,10 @@ pub(super) fn split_host_port(address: &str) -> Option<(&str, &str)> {
 
 /// Returns `host:port`, with brackets around an IPv6 address.
 pub fn host_port(host: &str, port: u16) -> String {
-    match host.contains(':') {
-        true => format!("[{host}]:{port}"),
-        false => format!("{host}:{port}"),
+    if host.contains(':') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
     }
 }
 
@@ -150,13 +151,10 @@ pub fn parse_list(
     distinct_ports: bool,
 ) -> Result<Vec<Listener>, Problem> {
     let texts = values.list(key)?;
-    let in_list = |what: Problem| {
+    let in_list = |problem: Problem| {
         let all = texts.join(", ");
-        let message = format!(
-            "Error creating broker listeners from '[{all}]': {}",
-            what.message
-        );
-        values.shown(key, Problem { message, ..what })
+        let context = format!("Error creating broker listeners from '[{all}]'");
+        values.shown(key, problem.within(&context))
     };
     let parsed = texts.iter().map(|text| parse(text, protocols));
     let all: Vec<Listener> = parsed.collect::<Result<_, _>>().map_err(in_list)?;
@@ -204,7 +202,7 @@ fn parse(text: &str, protocols: &Protocols) -> Result<Listener, Problem> {
     }
     let port = port
         .parse()
-        .map_err(|_| problem("the port is no number from 0 to 65535"))?;
+        .map_err(|_| problem("the port must be a number from 0 to 65535"))?;
     let name = name.to_uppercase();
     let security_protocol = protocols.get(&name).map(str::to_owned).ok_or_else(|| {
         let message = format!("No security protocol defined for listener {name}");
@@ -219,7 +217,7 @@ fn parse(text: &str, protocols: &Protocols) -> Result<Listener, Problem> {
     })
 }
 
-pub const HOST_LETTERS: &str = "a host has letters, digits, '-', '.', '_' and ':' only";
+pub const HOST_LETTERS: &str = "a host may contain only letters, digits, '-', '.', '_' and ':'";
 
 /// Returns whether a text has only the characters that Kafka allows in a host (`Utils.validHostPattern`).
 pub fn is_host(text: &str) -> bool {

@@ -26,6 +26,7 @@ mod problem;
 mod providers;
 mod rules;
 mod sasl;
+mod sources;
 pub mod tls;
 mod unknown;
 pub mod values;
@@ -36,6 +37,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+pub use crate::keys::own_keys::{HTTP_LISTENER, OWN_KEYS};
 use crate::{
     protocol::NodeId,
     security::{Authorizer, Principal, TokenOptions},
@@ -45,12 +47,11 @@ pub use controller_listener::ControllerListener;
 pub use encoding::visible;
 pub use endpoints::Endpoints;
 pub use environment::{CONTAINER_SWITCH, ENVIRONMENT_OF, Environment};
-pub use monitoring::{Dialect, HTTP_LISTENER, HttpListener, Monitoring, OWN_KEYS};
-pub use problem::{ConfigError, Problem};
-pub use providers::{PROVIDERS, UNRESOLVED};
+pub use monitoring::{Dialect, HttpListener, Monitoring};
+pub use problem::{ConfigError, Problem, Warning, WarningKind};
+pub use providers::PROVIDERS;
 pub use rules::{address_mismatch, java_classes, listens_on_address_of_other_voter};
 pub use sasl::{Sasl, login_of};
-pub use unknown::Warning;
 use values::Values;
 pub use voters::Voter;
 
@@ -132,9 +133,10 @@ impl Identity {
 }
 
 fn node_id(values: &Values) -> Result<NodeId, Problem> {
-    let key = match values.is_set("node.id") {
-        true => "node.id",
-        false => "broker.id",
+    let key = if values.is_set("node.id") {
+        "node.id"
+    } else {
+        "broker.id"
     };
     values.number(key, 0).map(NodeId)
 }
@@ -314,10 +316,8 @@ impl Config {
     /// `controller.quorum.voters`. This may be intended, if there is a proxy.
     pub fn port_mismatch_warning(&self) -> Option<Warning> {
         let own = self.identity.own_voter()?;
-        (own.port != self.listener.bound.port).then(|| Warning {
-            key: "listeners".to_owned(),
-            text: address_mismatch(&self.listener.bound, own),
-        })
+        let bound = &self.listener.bound;
+        (own.port != bound.port).then(|| Warning::new("listeners", address_mismatch(bound, own)))
     }
 }
 

@@ -1,4 +1,4 @@
-//! kraftd's own keys, which say how a node can be watched. Their names begin with `kraftd.`; Java's Kafka ignores them.
+//! The settings for monitoring: the HTTP listener and the names of the metrics.
 
 use std::fmt;
 
@@ -7,15 +7,11 @@ use super::{
     listeners::{HOST_LETTERS, host_port, is_host, split_host_port},
     values::Values,
 };
-
-pub const HTTP_LISTENER: &str = "kraftd.http.listener";
-pub const METRICS_DIALECT: &str = "kraftd.metrics.dialect";
-/// All keys that kraftd has beside those of Kafka.
-pub const OWN_KEYS: &[&str] = &[HTTP_LISTENER, METRICS_DIALECT];
+use crate::keys::own_keys::{HTTP_LISTENER, METRICS_DIALECT};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Monitoring {
-    /// Where HTTP is served, if it is.
+    /// `None` if the node does not serve HTTP.
     pub listener: Option<HttpListener>,
     pub dialect: Dialect,
 }
@@ -84,9 +80,10 @@ fn parse_listener(text: &str) -> Result<HttpListener, Problem> {
         "write HOST:PORT, for example 127.0.0.1:9404, or :9404 for all addresses of this machine";
     let (host, port) = split_host_port(text).ok_or_else(|| problem(FORM))?;
     if !is_host(host) {
-        return Err(problem(match host.contains('/') {
-            true => FORM,
-            false => HOST_LETTERS,
+        return Err(problem(if host.contains('/') {
+            FORM
+        } else {
+            HOST_LETTERS
         }));
     }
     match port.parse() {
@@ -94,7 +91,7 @@ fn parse_listener(text: &str) -> Result<HttpListener, Problem> {
             host: host.to_owned(),
             port,
         }),
-        _ => Err(problem("the port is no number from 1 to 65535")),
+        _ => Err(problem("the port must be a number from 1 to 65535")),
     }
 }
 

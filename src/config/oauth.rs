@@ -1,5 +1,5 @@
-//! Which tokens of OAUTHBEARER clients may log in with: those that an identity provider has signed, if Kafka's handler for
-//! these is configured (`OAuthBearerValidatorCallbackHandler`), and otherwise those without a signature, as in Java.
+//! The validation of OAUTHBEARER tokens. With Kafka's `OAuthBearerValidatorCallbackHandler`, a token must be signed by an
+//! identity provider. Without it, unsigned tokens are accepted, as in Java.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ pub fn validator(
 ) -> Result<Validator, Problem> {
     if let Some(option) = options.keys().find(|option| option.starts_with("ssl.")) {
         let message = format!(
-            "the login module of OAUTHBEARER has the option {option}, which kraftd does not have"
+            "the login module of OAUTHBEARER has the option {option}, which kraftd does not support"
         );
         return Err(Problem::new(message)
             .hint("remove it. kraftd trusts the certificate authorities of the system"));
@@ -88,7 +88,10 @@ fn url(values: &Values) -> Result<String, Problem> {
         let problem = Problem::new(format!(
             "The OAuth configuration option {URL} contains a URL ({url}) that is malformed"
         ));
-        return Err(values.shown(URL, problem.hint("it begins with https:, http: or file:")));
+        return Err(values.shown(
+            URL,
+            problem.hint("it must begin with https:, http: or file:"),
+        ));
     }
     let allowed = values.system_properties.get(ALLOWED_URLS);
     let mut allowed = allowed.into_iter().flat_map(|urls| urls.split(','));

@@ -1,4 +1,4 @@
-//! Problems with a configuration. They are data, so that `kraftd check` can report many of them together.
+//! Errors and warnings about a configuration. They are data, so that `kraftd check` can report many of them together.
 
 use std::{
     fmt,
@@ -7,13 +7,15 @@ use std::{
 
 use super::encoding;
 
-/// A single problem.
+/// An error in a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// Kafka's own message, if it has one, because users search for it.
     pub message: String,
     /// What to do about it, if the message does not say so.
     pub hint: Option<String>,
+    /// The file that cannot be read, if that is the problem. The message names it.
+    unreadable_file: Option<PathBuf>,
 }
 
 impl Problem {
@@ -21,12 +23,24 @@ impl Problem {
         Problem {
             message: message.into(),
             hint: None,
+            unreadable_file: None,
         }
     }
 
     /// Returns the problem of a file that cannot be read, or has the wrong format.
     pub fn unreadable(path: &Path, reason: impl fmt::Display) -> Problem {
-        Problem::new(format!("cannot read {}: {reason}", path.display()))
+        Problem {
+            unreadable_file: Some(path.to_owned()),
+            ..Problem::new(format!("cannot read {}: {reason}", path.display()))
+        }
+    }
+
+    /// Puts `context` and a colon in front of the message.
+    pub fn within(self, context: &str) -> Problem {
+        Problem {
+            message: format!("{context}: {}", self.message),
+            ..self
+        }
     }
 
     pub fn hint(self, hint: impl Into<String>) -> Problem {
@@ -54,7 +68,7 @@ impl Problem {
     /// quotation marks, an invisible character or one outside ASCII, or a blank where a line was broken.
     pub fn hint_at_typo_in(self, value: &str) -> Problem {
         if has_comment(value) {
-            return self.hint(NO_COMMENT);
+            return self.hint(COMMENT_HINT);
         }
         let typed = encoding::as_typed(value);
         let shown = encoding::visible(&typed);
@@ -62,15 +76,15 @@ impl Problem {
             return self.hint(format!("delete the {letter} in {shown}"));
         }
         if is_quoted(&typed) {
-            return self.hint(QUOTES_COUNT);
+            return self.hint(QUOTES_HINT);
         }
         if !typed.is_ascii() {
-            return self.hint(format!("{shown} has letters outside ASCII"));
+            return self.hint(format!("{shown} contains non-ASCII characters"));
         }
         let mut items = value.split(',').map(str::trim);
         match items.find(|item| item.contains(char::is_whitespace)) {
             Some(item) => self.hint(format!(
-                "take out the blank inside '{item}'; it may have come in where a line was broken"
+                "remove the space in '{item}'; it may come from a wrapped line"
             )),
             None => self,
         }
@@ -83,8 +97,8 @@ pub fn has_comment(value: &str) -> bool {
     words.any(|word| word.starts_with(['#', '!']))
 }
 
-pub const NO_COMMENT: &str =
-    "a comment needs a line of its own: behind a value it is taken for a part of it";
+pub const COMMENT_HINT: &str =
+    "a comment needs a line of its own: after a value, it is read as part of the value";
 
 /// Returns whether a value begins with a quotation mark, including the curly ones of word processors.
 pub fn is_quoted(value: &str) -> bool {
@@ -93,12 +107,14 @@ pub fn is_quoted(value: &str) -> bool {
 
 pub const QUOTES: [char; 4] = ['"', '\'', '“', '‘'];
 
-pub const QUOTES_COUNT: &str = "the quotes are a part of the value; take them out";
+pub const QUOTES_HINT: &str = "the quotes are read as part of the value; remove them";
 
 /// Returns a problem in the form that Scala's `require` gives to Kafka's messages.
 pub fn requirement(what: impl AsRef<str>) -> Problem {
     Problem::new(format!("requirement failed: {}", what.as_ref()))
 }
+
+impl std::error::Error for Problem {}
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -107,6 +123,38 @@ impl fmt::Display for Problem {
             Some(hint) => write!(f, "\nhint: {hint}"),
             None => Ok(()),
         }
+    }
+}
+
+/// A setting that is probably not intended, but does not stop the start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Warning {
+    pub kind: WarningKind,
+    /// The key that the warning is about.
+    pub key: String,
+    pub text: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WarningKind {
+    /// A value contains a variable for which no config provider has a value.
+    UnresolvedVariable,
+    Other,
+}
+
+impl Warning {
+    pub fn new(key: impl Into<String>, text: String) -> Warning {
+        Warning {
+            kind: WarningKind::Other,
+            key: key.into(),
+            text,
+        }
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
     }
 }
 
@@ -126,9 +174,10 @@ impl ConfigError {
 
     /// Returns an error if there are problems.
     pub fn of(problems: Vec<Problem>) -> Result<(), ConfigError> {
-        match problems.is_empty() {
-            true => Ok(()),
-            false => Err(problems.into()),
+        if problems.is_empty() {
+            Ok(())
+        } else {
+            Err(problems.into())
         }
     }
 
@@ -161,13 +210,11 @@ impl From<Vec<Problem>> for ConfigError {
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let file = self.file.as_ref().map(|file| file.display().to_string());
-        let text = |problem: &Problem| {
-            let problem = problem.to_string();
-            match &file {
-                Some(file) if !problem.contains(file) => format!("{file}: {problem}"),
-                Some(_) | None => problem,
+        let text = |problem: &Problem| match &self.file {
+            Some(file) if problem.unreadable_file != self.file => {
+                format!("{}: {problem}", file.display())
             }
+            Some(_) | None => problem.to_string(),
         };
         let texts: Vec<String> = self.problems.iter().map(text).collect();
         f.write_str(&texts.join("\n"))

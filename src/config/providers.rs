@@ -8,19 +8,39 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
+    fs, io,
     path::{Path, PathBuf},
 };
 
 use regex::Regex;
+use thiserror::Error;
 
-use super::{Environment, Problem, Warning};
+use super::{Environment, Problem, Warning, WarningKind};
 use crate::{keys::config_defs::trim, properties};
 
 pub const PROVIDERS: &str = "config.providers";
-/// Stands in the warning about a variable that no provider knows.
-pub const UNRESOLVED: &str = "stands for nothing and is left as it is";
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
+
+/// Why a variable has no value. This causes a warning, and does not stop the start.
+#[derive(Debug, Error)]
+enum Unresolved {
+    #[error("{PROVIDERS} does not list {alias}")]
+    UnknownProvider { alias: String },
+    #[error("the environment variable {name} is not set")]
+    UnsetVariable { name: String },
+    #[error("allowlist.pattern does not allow {name}")]
+    ForbiddenVariable { name: String },
+    #[error("the variable does not name a path")]
+    NoPath,
+    #[error("{path}: {source}")]
+    InvalidPath { path: String, source: io::Error },
+    #[error("allowed.paths does not allow {path}")]
+    ForbiddenPath { path: String },
+    #[error("{} has no key {name}", .file.display())]
+    MissingKey { file: PathBuf, name: String },
+    #[error("{} has no file {name}", .directory.display())]
+    MissingFile { directory: PathBuf, name: String },
+}
 
 /// Replaces the variables in all values. Returns the keys whose values now contain secrets,
 /// and must not be printed.
@@ -43,7 +63,9 @@ pub fn resolve(
             let (all, alias, path, name) = (part(0), part(1), part(2), part(3));
             let looked_up = match providers.get(alias) {
                 Some(provider) => provider.look_up(path, name)?,
-                None => Err(format!("{PROVIDERS} names no {alias}")),
+                None => Err(Unresolved::UnknownProvider {
+                    alias: alias.to_owned(),
+                }),
             };
             match looked_up {
                 Ok(text) => {
@@ -53,8 +75,9 @@ pub fn resolve(
                     end = start + all.len();
                 }
                 Err(why) => warnings.push(Warning {
+                    kind: WarningKind::UnresolvedVariable,
                     key: key.clone(),
-                    text: format!("{key}: {all} {UNRESOLVED}: {why}"),
+                    text: format!("{key}: {all} cannot be resolved and is left as it is: {why}"),
                 }),
             }
         }
@@ -116,8 +139,8 @@ fn provider<'a>(
              or one of its dependencies"
         ))
         .hint(format!(
-            "kraftd has EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider of \
-             {PACKAGE}*, and runs no Java. Have another one's values written to a file before the start"
+            "kraftd cannot run Java classes, and supports only EnvVarConfigProvider, FileConfigProvider and \
+             DirectoryConfigProvider of {PACKAGE}*. Write the values of this provider to a file before the start"
         ))),
     }
 }
@@ -133,7 +156,7 @@ fn pattern(name: &str, text: &str) -> Result<Regex, Problem> {
 }
 
 /// A value, or the reason why there is none.
-type Found = Result<String, String>;
+type Found = Result<String, Unresolved>;
 
 impl Provider<'_> {
     fn look_up(&self, path: &str, name: &str) -> Result<Found, Problem> {
@@ -142,14 +165,15 @@ impl Provider<'_> {
                 "Path is not supported for EnvVarConfigProvider, invalid value '{path}'"
             ))),
             Provider::Environment { variables, allowed } => {
-                let is_allowed = allowed
+                let name = name.to_owned();
+                if allowed
                     .as_ref()
-                    .is_none_or(|allowed| allowed.is_match(name));
-                let value = variables.0.get(name).filter(|_| is_allowed).cloned();
-                Ok(value.ok_or_else(|| match is_allowed {
-                    true => format!("the environment has no {name}"),
-                    false => format!("allowlist.pattern does not allow {name}"),
-                }))
+                    .is_some_and(|allowed| !allowed.is_match(&name))
+                {
+                    return Ok(Err(Unresolved::ForbiddenVariable { name }));
+                }
+                let value = variables.0.get(&name).cloned();
+                Ok(value.ok_or(Unresolved::UnsetVariable { name }))
             }
             Provider::File(allowed) => match allowed.real_path(path) {
                 Ok(path) => from_file(&path, name),
@@ -170,16 +194,22 @@ fn from_file(path: &Path, name: &str) -> Result<Found, Problem> {
         Problem::new(message).hint(why)
     };
     let text = fs::read_to_string(path).map_err(|error| cannot(error.to_string()))?;
-    let mut found = properties::parse(&text).map_err(cannot)?;
+    let mut found = properties::parse(&text).map_err(|error| cannot(error.to_string()))?;
     let value = found.remove(name);
-    Ok(value.ok_or_else(|| format!("{} has no {name}", path.display())))
+    Ok(value.ok_or_else(|| Unresolved::MissingKey {
+        file: path.to_owned(),
+        name: name.to_owned(),
+    }))
 }
 
 fn from_directory(path: &Path, name: &str) -> Result<Found, Problem> {
     let file = path.join(name);
     // The name must be that of a file in this directory, and must not lead out of it.
     if Path::new(name).file_name() != Some(name.as_ref()) || !file.is_file() {
-        return Ok(Err(format!("{} has no file {name}", path.display())));
+        return Ok(Err(Unresolved::MissingFile {
+            directory: path.to_owned(),
+            name: name.to_owned(),
+        }));
     }
     let text = fs::read_to_string(&file).map_err(|error| {
         let file = file.display();
@@ -199,11 +229,11 @@ impl AllowedPaths {
         };
         let real = |text: &str| {
             let path = Path::new(text);
-            match path.is_absolute() {
-                false => Err(Problem::new(format!("Path {text} is not absolute"))),
-                true => path
-                    .canonicalize()
-                    .map_err(|_| Problem::new(format!("Path {text} does not exist"))),
+            if path.is_absolute() {
+                path.canonicalize()
+                    .map_err(|_| Problem::new(format!("Path {text} does not exist")))
+            } else {
+                Err(Problem::new(format!("Path {text} is not absolute")))
             }
         };
         let paths = text.split(',').map(trim).map(real);
@@ -211,18 +241,24 @@ impl AllowedPaths {
     }
 
     /// Returns the path, with all links resolved, if the provider may read it.
-    fn real_path(&self, path: &str) -> Result<PathBuf, String> {
+    fn real_path(&self, path: &str) -> Result<PathBuf, Unresolved> {
         if path.is_empty() {
-            return Err("it has no path".to_owned());
+            return Err(Unresolved::NoPath);
         }
         let Some(allowed) = &self.0 else {
             return Ok(PathBuf::from(path));
         };
         let real = Path::new(path).canonicalize();
-        let real = real.map_err(|error| format!("{path}: {error}"))?;
-        match allowed.iter().any(|allowed| real.starts_with(allowed)) {
-            true => Ok(real),
-            false => Err(format!("allowed.paths does not allow {path}")),
+        let real = real.map_err(|source| Unresolved::InvalidPath {
+            path: path.to_owned(),
+            source,
+        })?;
+        if allowed.iter().any(|allowed| real.starts_with(allowed)) {
+            Ok(real)
+        } else {
+            Err(Unresolved::ForbiddenPath {
+                path: path.to_owned(),
+            })
         }
     }
 }

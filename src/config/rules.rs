@@ -11,7 +11,7 @@ use super::{
     access::{self, AUTHORIZER},
     connections,
     listeners::{Listener, own_key},
-    problem::{NO_COMMENT, QUOTES_COUNT, has_comment, is_quoted, requirement},
+    problem::{COMMENT_HINT, QUOTES_HINT, has_comment, is_quoted, requirement},
     values::Values,
 };
 use crate::{
@@ -168,7 +168,7 @@ fn voters(identity: &Identity) -> Option<Problem> {
                 "If process.roles contains just the 'broker' role, the node id {node_id} must not be \
                  included in the set of voters {set}"
             ))
-            .hint("brokers and controllers share one space of ids: give the broker another one"),
+            .hint("ids must be unique among brokers and controllers: give the broker another id"),
         );
     }
     None
@@ -190,9 +190,9 @@ pub fn listens_on_address_of_other_voter(
     } = own;
     (!is_here(&voter)).then(|| {
         Problem::new(format!(
-            "node.id={id}, but listeners={name}://{host}:{port} is where {VOTERS} has node {other}"
+            "node.id={id}, but listeners={name}://{host}:{port} is the address of node {other} in {VOTERS}"
         ))
-        .hint("was this file copied from another node? Correct node.id, or listeners")
+        .hint("was this file copied from another node? Correct node.id or listeners")
     })
 }
 
@@ -230,19 +230,18 @@ fn java_class(name: &str, key: &str, class: &str) -> Problem {
     let problem = Problem::new(format!(
         "{key}={class} names a Java class, which kraftd cannot run"
     ));
-    problem.hint(match name == AUTHORIZER {
-        true => format!(
-            "set {STANDARD_AUTHORIZER} on every node, whose rules kraftd has, and create the ACLs with \
-             kafka-acls.sh"
-        ),
-        false => "without it, the controller would decide differently: remove the key if the cluster can do \
-                  without it"
-            .to_owned(),
-    })
+    if name == AUTHORIZER {
+        return problem.hint(format!(
+            "set {STANDARD_AUTHORIZER} on every node (kraftd implements it), and create the ACLs with kafka-acls.sh"
+        ));
+    }
+    problem.hint(
+        "the controller would make different decisions without this class: remove the key if the cluster does not need it",
+    )
 }
 
-/// Returns warnings about settings that work, but hardly as intended. `listeners` are the names of the controller listeners.
-/// `node` is the name that other nodes have on the first one, if it is known.
+/// Returns warnings about settings that work, but probably not as intended. `listeners` are the names of the controller
+/// listeners. `node` is the principal of other nodes on the first one, if it is known.
 pub fn warnings(
     identity: &Identity,
     listeners: &[&str],
@@ -254,15 +253,13 @@ pub fn warnings(
     let mut warnings = values.warnings.clone();
     warnings.extend(access::warnings(values, listeners, node)?);
     if interval.saturating_mul(2) > timeout {
-        warnings.push(Warning {
-            key: session.to_owned(),
-            text: format!(
-                "{heartbeat} ({} ms) must be less than or equal to half of the {session} ({} ms), or brokers \
-                 are fenced for a single heartbeat that is late",
-                values.printed(heartbeat, interval),
-                values.printed(session, timeout)
-            ),
-        });
+        let text = format!(
+            "{heartbeat} ({} ms) must be less than or equal to half of the {session} ({} ms), or a single late \
+             heartbeat gets a broker fenced",
+            values.printed(heartbeat, interval),
+            values.printed(session, timeout)
+        );
+        warnings.push(Warning::new(session, text));
     }
     for known in BROKER_KEYS
         .iter()
@@ -271,12 +268,13 @@ pub fn warnings(
         let of_listeners = listeners.iter().map(|name| own_key(name, known.key.name));
         for key in iter::once(known.key.name.to_owned()).chain(of_listeners) {
             if values.is_set(&key) && values.text(&key) != known.key.default {
-                let effect = match identity.is_broker {
-                    true => "no effect on the controller",
-                    false => "no effect",
+                let effect = if identity.is_broker {
+                    "no effect on the controller"
+                } else {
+                    "no effect"
                 };
-                let text = format!("{key} has {effect}: kraftd does not serve it yet");
-                warnings.push(Warning { key, text });
+                let text = format!("{key} has {effect}: kraftd does not support it yet");
+                warnings.push(Warning::new(key, text));
             }
         }
     }
@@ -300,15 +298,12 @@ pub fn odd_values(values: &Values) -> Vec<Warning> {
     {
         let value = values.text(key).unwrap_or_default();
         let why = match () {
-            () if has_comment(value) => NO_COMMENT,
-            () if is_quoted(value) => QUOTES_COUNT,
+            () if has_comment(value) => COMMENT_HINT,
+            () if is_quoted(value) => QUOTES_HINT,
             () => continue,
         };
         let shown = values.printed(key, value);
-        warnings.push(Warning {
-            key: key.to_owned(),
-            text: format!("{key} is {shown}: {why}"),
-        });
+        warnings.push(Warning::new(key, format!("{key} is {shown}: {why}")));
     }
     warnings
 }
@@ -326,23 +321,23 @@ fn odd_directories(values: &Values) -> Vec<Warning> {
     let warning = |(key, dir): (&str, String)| {
         let why = odd(&dir)?;
         let shown = values.printed(key, &dir);
-        Some(Warning {
-            key: key.to_owned(),
-            text: format!("{key} has the directory {shown}: {why}"),
-        })
+        Some(Warning::new(
+            key,
+            format!("{key} has the directory {shown}: {why}"),
+        ))
     };
     all.filter_map(warning).collect()
 }
 
 fn odd(dir: &str) -> Option<&'static str> {
     match dir {
-        dir if has_comment(dir) => Some(NO_COMMENT),
+        dir if has_comment(dir) => Some(COMMENT_HINT),
         dir if dir.contains(['"', '\'']) => {
-            Some("the quotes are a part of its name; take them out")
+            Some("the quotes are read as part of its name; remove them")
         }
-        dir if !dir.starts_with('/') => {
-            Some("it is looked for where each command is started; write it from / on")
-        }
+        dir if !dir.starts_with('/') => Some(
+            "a relative path depends on the working directory of each command; use an absolute path",
+        ),
         _ => None,
     }
 }

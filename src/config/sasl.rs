@@ -1,5 +1,5 @@
-//! SASL on the listener of the controllers: the mechanisms with which clients log in, and the credentials with which
-//! this node logs in to other controllers (`ChannelBuilders`, `JaasContext`).
+//! SASL on the listener of the controllers: the mechanisms with which clients authenticate, and the credentials with which
+//! this node authenticates to other controllers (`ChannelBuilders`, `JaasContext`).
 
 use std::{collections::BTreeMap, fs, sync::Arc};
 
@@ -34,7 +34,7 @@ const CLASSES: [&str; 4] = [
 #[derive(Clone, Debug)]
 pub struct Sasl {
     pub server: Arc<Settings>,
-    /// With what this node logs in to other controllers.
+    /// The credentials with which this node authenticates to other controllers.
     pub login: Arc<Login>,
 }
 
@@ -86,16 +86,16 @@ impl Sasl {
         }
     }
 
-    /// Returns warnings about settings that are hardly intended.
+    /// Returns warnings about settings that are probably not intended.
     pub fn warnings(&self) -> impl Iterator<Item = Warning> {
         let mut users = self.server.mechanisms.iter().map(|enabled| &enabled.users);
         let is_open = users.any(|users| matches!(users, Users::OfProvider(Validator::Unsigned(_))));
-        let unsigned = is_open.then(|| Warning {
-            key: MECHANISMS.to_owned(),
-            text: format!(
-                "{MECHANISMS} has OAUTHBEARER, and tokens need no signature: every client can log in as any user. Set \
-                 sasl.server.callback.handler.class to check signatures"
-            ),
+        let unsigned = is_open.then(|| {
+            let text = format!(
+                "{MECHANISMS} includes OAUTHBEARER, and kraftd accepts unsigned tokens: any client can authenticate as \
+                 any user. Set sasl.server.callback.handler.class to check signatures"
+            );
+            Warning::new(MECHANISMS, text)
         });
         unsigned.into_iter().chain(self.warning())
     }
@@ -111,23 +111,21 @@ impl Sasl {
         let mut enabled = self.server.mechanisms.iter();
         let enabled = enabled.find(|enabled| enabled.mechanism() == *mechanism);
         let why = match enabled.map(|enabled| &enabled.users) {
-            None => format!("{MECHANISMS} does not have {mechanism}"),
+            None => format!("{MECHANISMS} does not include {mechanism}"),
             Some(Users::Listed(users)) if users.get(name) != Some(password.secret()) => {
-                format!("the option user_{name} is missing, or is not the option password")
+                format!("the option user_{name} is missing or differs from the option password")
             }
             Some(_) => return None,
         };
-        Some(Warning {
-            key: OWN_MECHANISM.to_owned(),
-            text: format!(
-                "the controllers log in to each other with {mechanism} as {name}, but {why}. If this is the same on \
-                 every controller, they cannot elect a leader"
-            ),
-        })
+        let text = format!(
+            "the controllers authenticate to each other with {mechanism} as {name}, but {why}. If every controller has \
+             these settings, they cannot elect a leader"
+        );
+        Some(Warning::new(OWN_MECHANISM, text))
     }
 }
 
-/// Returns with what a node with this file logs in to the controllers, or `None` if they serve everyone.
+/// Returns the credentials with which this node authenticates to the controllers, or `None` if they do not use SASL.
 pub fn login_of(identity: &Identity) -> Result<Option<Login>, Problem> {
     let endpoints = Endpoints::of(identity)?;
     let listener = endpoints.listener_for_peers();
@@ -136,17 +134,17 @@ pub fn login_of(identity: &Identity) -> Result<Option<Login>, Problem> {
     login.transpose()
 }
 
-const AVAILABLE: &str = "kraftd has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
+const AVAILABLE: &str = "kraftd supports PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 
 /// Returns the mechanism that a key names.
 fn mechanism(name: &str, key: &str) -> Result<Mechanism, Problem> {
     Mechanism::named(name).ok_or_else(|| {
         let problem = match name {
-            "GSSAPI" => Problem::new(format!("{key} is GSSAPI (Kerberos), which kraftd does not have")),
+            "GSSAPI" => Problem::new(format!("{key} is GSSAPI (Kerberos), which kraftd does not support")),
             name => Problem::new(format!("{key} has the unknown mechanism {name}")),
         };
         problem.hint(format!(
-            "{AVAILABLE}. If {key} is not set, it is GSSAPI. Keep the controllers in Java if they need another one"
+            "{AVAILABLE}. The default of {key} is GSSAPI. If you need another mechanism, keep the Java controllers"
         ))
     })
 }
@@ -190,19 +188,21 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Returns with what this node logs in to other controllers.
+    /// Returns the credentials with which this node authenticates to other controllers.
     fn login(&self) -> Result<Login, Problem> {
         // Java reads this key without the prefix only.
-        let own = match self.values.is_set(OWN_MECHANISM) {
-            true => self.values.clone(),
-            false => self.values.with_prefix(&self.prefix),
+        let own = if self.values.is_set(OWN_MECHANISM) {
+            self.values.clone()
+        } else {
+            self.values.with_prefix(&self.prefix)
         };
         let mechanism = mechanism(own.text(OWN_MECHANISM).unwrap_or_default(), OWN_MECHANISM)?;
         if mechanism == Mechanism::OAuthBearer {
-            let message =
-                format!("{OWN_MECHANISM} is OAUTHBEARER, with which kraftd does not log in itself");
+            let message = format!(
+                "{OWN_MECHANISM} is OAUTHBEARER, which kraftd supports only for its clients"
+            );
             return Err(Problem::new(message).hint(
-                "enable another mechanism on every controller, and name it here. Clients may go on with OAUTHBEARER",
+                "enable another mechanism on every controller, and set it here. Clients can continue to use OAUTHBEARER",
             ));
         }
         let modules = self.login_modules(mechanism)?;
@@ -216,7 +216,7 @@ impl<'a> Source<'a> {
                 self.place(mechanism)
             );
             return Err(Problem::new(message).hint(
-                "add username=\"NAME\" password=\"PASSWORD\": with these, controllers log in to each other",
+                "add username=\"NAME\" password=\"PASSWORD\": controllers use them to authenticate to each other",
             ));
         };
         let is_token = option("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
@@ -240,23 +240,18 @@ impl<'a> Source<'a> {
     fn login_modules(&self, mechanism: Mechanism) -> Result<Vec<LoginModule>, Problem> {
         let key = format!("{}{JAAS}", self.prefix_of(mechanism));
         let place = self.place(mechanism);
-        let in_place = |problem: Problem| Problem {
-            message: format!("{place}: {}", problem.message),
-            ..problem
-        };
         let modules = match self.values.text(&key) {
-            Some(text) => vec![jaas::parse(text).map_err(in_place)?],
+            Some(text) => vec![jaas::parse(text).map_err(|problem| problem.within(&place))?],
             None => self.modules_in_file(&key, mechanism)?,
         };
         let class = class_of(mechanism);
-        match modules.iter().any(|module| module.class == class) {
-            true => Ok(modules),
-            false => {
-                let found: Vec<&str> = modules.iter().map(|module| module.class.as_str()).collect();
-                let found = found.join(", ");
-                let message = format!("{place} has no login module for {mechanism}, but {found}");
-                Err(Problem::new(message).hint(format!("the class for {mechanism} is {class}")))
-            }
+        if modules.iter().any(|module| module.class == class) {
+            Ok(modules)
+        } else {
+            let found: Vec<&str> = modules.iter().map(|module| module.class.as_str()).collect();
+            let found = found.join(", ");
+            let message = format!("{place} has no login module for {mechanism}, only {found}");
+            Err(Problem::new(message).hint(format!("the class for {mechanism} is {class}")))
         }
     }
 
@@ -280,12 +275,11 @@ impl<'a> Source<'a> {
             let path = file.trim_start_matches('=');
             let path = path.strip_prefix("file:").unwrap_or(path);
             let text = fs::read_to_string(path).map_err(|error| {
-                Problem::unreadable(path.as_ref(), error).hint("KAFKA_OPTS names it")
+                Problem::unreadable(path.as_ref(), error)
+                    .hint(format!("-D{JAAS_FILE} in KAFKA_OPTS names this file"))
             })?;
-            sections = jaas::parse_file(&text, properties).map_err(|problem| Problem {
-                message: format!("{file}: {}", problem.message),
-                ..problem
-            })?;
+            sections =
+                jaas::parse_file(&text, properties).map_err(|problem| problem.within(file))?;
         }
         let found = sections.remove(&own_section);
         found.or_else(|| sections.remove(SECTION)).ok_or_else(|| {
@@ -329,8 +323,8 @@ impl<'a> Source<'a> {
             }
             let message = format!("{key}={class} names a Java class, which kraftd cannot run");
             Some(self.values.shown(&key, Problem::new(message)).hint(
-                "remove the key if the users of this listener can be in the JAAS configuration or, for SCRAM, in the \
-                 cluster",
+                "remove the key, and define the users of this listener in the JAAS configuration or, for SCRAM, in the \
+                 cluster metadata",
             ))
         };
         CLASSES.into_iter().filter_map(problem).collect()

@@ -17,8 +17,8 @@ const CIPHER_SUITES: &str = "ssl.cipher.suites";
 const IDENTIFICATION: &str = "ssl.endpoint.identification.algorithm";
 const MAPPING_RULES: &str = "ssl.principal.mapping.rules";
 
-/// Keys that select a part of Java, with the values that change nothing here.
-const PARTS_OF_JAVA: &[(&str, &[&str])] = &[
+/// Keys that select a Java component, with the values that change nothing here.
+const JAVA_COMPONENTS: &[(&str, &[&str])] = &[
     ("security.providers", &[]),
     ("ssl.engine.factory.class", &[]),
     ("ssl.keymanager.algorithm", &["SunX509", "PKIX"]),
@@ -70,7 +70,7 @@ impl Tls {
             "SASL_SSL" => client_auth(&own)?,
             _ => return Ok(None),
         };
-        ConfigError::of(parts_of_java(&own))?;
+        ConfigError::of(java_components(&own))?;
         let mapping = own.text(MAPPING_RULES).unwrap_or_default();
         let mapping = PrincipalMapping::parse(mapping).map_err(|error| {
             own.shown(
@@ -80,8 +80,8 @@ impl Tls {
         });
         let truststore = truststore(&own)?.ok_or_else(|| {
             Problem::new("ssl.truststore.location is not set").hint(
-                "name a truststore with the authority that has signed the certificates of the nodes. Java trusts public \
-                 authorities in this case, and kraftd trusts none",
+                "set it to a truststore with the certificate authority that signed the certificates of the nodes. Unlike \
+                 Java, kraftd does not fall back to public authorities",
             )
         });
         Ok(Some(Tls {
@@ -105,7 +105,7 @@ impl Tls {
         }
     }
 
-    /// Returns the name that this node has for the other ones, if its certificate can be read.
+    /// Returns the principal under which other nodes see this node, if its certificate can be read.
     pub fn own_principal(&self) -> Option<Principal> {
         if self.client_auth == ClientAuth::None {
             return Some(Principal::anonymous());
@@ -119,17 +119,16 @@ impl Tls {
 /// Returns the problem of a value that is not among the valid ones.
 fn invalid(values: &Values, key: &str, value: &str, valid: &str) -> Problem {
     let problem = Problem::new(format!("Invalid value {value} for configuration {key}"));
-    values.shown(key, problem.hint(format!("kraftd has {valid}")))
+    values.shown(key, problem.hint(format!("kraftd supports {valid}")))
 }
 
-fn parts_of_java(values: &Values) -> Vec<Problem> {
-    let chosen = PARTS_OF_JAVA.iter().filter_map(|(key, same)| {
+fn java_components(values: &Values) -> Vec<Problem> {
+    let chosen = JAVA_COMPONENTS.iter().filter_map(|(key, same)| {
         let value = values.text(key).filter(|value| !same.contains(value))?;
         let problem = Problem::new(format!(
-            "{key}={value} selects a part of Java, which kraftd cannot run"
+            "{key}={value} selects a Java component, which kraftd cannot run"
         ));
-        let problem =
-            problem.hint("remove the key if the listener of the controllers can do without it");
+        let problem = problem.hint("remove the key if the controller listener does not need it");
         Some(values.shown(key, problem))
     });
     chosen.collect()
@@ -170,9 +169,10 @@ fn cipher_suites(values: &Values) -> Result<Vec<SupportedCipherSuite>, Problem> 
             invalid(values, CIPHER_SUITES, name, &all.join(", "))
         })
     };
-    match names.is_empty() {
-        true => Ok(all.to_vec()),
-        false => names.iter().map(named).collect(),
+    if names.is_empty() {
+        Ok(all.to_vec())
+    } else {
+        names.iter().map(named).collect()
     }
 }
 
@@ -341,15 +341,16 @@ impl Store {
         self.read(|bytes| keystore::trusted_certificates(bytes, self.store_type, password))
     }
 
-    fn read<T>(&self, parse: impl Fn(&[u8]) -> Result<T, String>) -> Result<T, Problem> {
+    fn read<T, E: ToString>(&self, parse: impl Fn(&[u8]) -> Result<T, E>) -> Result<T, Problem> {
+        let failed = |reason: String| {
+            Problem::new(format!("Failed to load SSL keystore {}", self.name)).hint(reason)
+        };
         let parsed = match &self.content {
             Content::Text(text) => parse(text.reveal().as_bytes()),
-            Content::File(path) => encoding::read(path)
-                .map_err(|error| error.to_string())
-                .and_then(|bytes| parse(&bytes)),
+            Content::File(path) => {
+                parse(&encoding::read(path).map_err(|error| failed(error.to_string()))?)
+            }
         };
-        parsed.map_err(|reason| {
-            Problem::new(format!("Failed to load SSL keystore {}", self.name)).hint(reason)
-        })
+        parsed.map_err(|error| failed(error.to_string()))
     }
 }

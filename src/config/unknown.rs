@@ -2,24 +2,16 @@
 //! each one gets a warning that suggests the key that was probably meant. Unknown keys never stop a start, because
 //! files are shared with plugins and with other releases.
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
-use super::{encoding, environment, monitoring::OWN_KEYS, problem::QUOTES};
-use crate::keys::broker_keys::{BROKER_KEYS, BrokerKey};
-
-/// Something that is probably not intended, but does not stop the start.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Warning {
-    /// The key that the warning is about.
-    pub key: String,
-    pub text: String,
-}
-
-impl fmt::Display for Warning {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
+use super::{Warning, encoding, environment, problem::QUOTES};
+use crate::{
+    keys::{
+        broker_keys::{BROKER_KEYS, BrokerKey},
+        own_keys::OWN_KEYS,
+    },
+    words::counted,
+};
 
 /// Prefixes of keys that belong to a listener, to a plugin, or to another program that shares the file.
 const FOREIGN: &[&str] = &[
@@ -106,23 +98,17 @@ pub fn unknown_keys(values: &BTreeMap<String, String>) -> Vec<Warning> {
     let first = unknown.by_ref().take(MAX_WARNINGS);
     let mut warnings: Vec<Warning> = first.map(|key| warning(key)).collect();
     if !hidden.is_empty() {
-        warnings.push(Warning {
-            key: String::new(),
-            text: format!(
-                "{} lines have no effect and are not shown, because they look like a private key or certificate: end each line \
-                 of such a value with a backslash, except the last one",
-                hidden.len()
-            ),
-        });
+        let text = format!(
+            "ignoring what looks like a private key or certificate ({}, not shown): end each line of such a value with \
+             a backslash, except the last one",
+            counted(hidden.len(), "line")
+        );
+        warnings.push(Warning::new("", text));
     }
     if let Some(next) = unknown.next() {
-        let more = 1 + unknown.count();
-        warnings.push(Warning {
-            key: next.clone(),
-            text: format!(
-                "{more} more keys are unknown and have no effect: is this the right file?"
-            ),
-        });
+        let more = counted(1 + unknown.count(), "more unknown key");
+        let text = format!("ignoring {more}: is this the right file?");
+        warnings.push(Warning::new(next, text));
     }
     warnings
 }
@@ -132,7 +118,7 @@ pub fn lookalike_key(key: &str) -> Option<(String, String)> {
     let typed = encoding::as_typed(key);
     let seen = encoding::as_seen(key);
     if typed.starts_with(encoding::BYTE_ORDER_MARK) {
-        let cause = "the file begins with a byte order mark, which Java takes for a part of the first line: save it \
+        let cause = "the file begins with a byte order mark, which Java reads as part of the first line: save it \
                      as UTF-8 without one";
         return Some((seen, cause.to_owned()));
     }
@@ -153,7 +139,7 @@ pub fn lookalike_key(key: &str) -> Option<(String, String)> {
 
 /// Returns whether a line without a known key belongs to a private key or certificate in PEM.
 fn is_pem(line: &str) -> bool {
-    /// The length of such lines is 64 or 76, but for the last one.
+    /// The length of such lines is 64 or 76, except for the last one.
     const LONG: usize = 60;
     let is_base64 = |c: u8| c.is_ascii_alphanumeric() || matches!(c, b'+' | b'/' | b'=');
     line.starts_with("-----") || line.len() >= LONG && line.bytes().all(is_base64)
@@ -165,7 +151,7 @@ fn warning(key: &str) -> Warning {
             .iter()
             .any(|prefix| key.starts_with(prefix));
     let text = match (lookalike_key(key), nearest(key)) {
-        _ if removed => format!("{key} has no effect: Kafka 4 does not have it any more"),
+        _ if removed => format!("{key} has no effect: Kafka 4 has removed it"),
         // The line was meant to be a comment or blank.
         (Some((meant, cause)), _) if meant.is_empty() || meant.starts_with(['#', '!']) => cause,
         (Some((meant, cause)), _) => format!("{meant} has no effect: {cause}"),
@@ -174,10 +160,7 @@ fn warning(key: &str) -> Warning {
         }
         (None, None) => format!("{key} is unknown and has no effect"),
     };
-    Warning {
-        key: key.to_owned(),
-        text,
-    }
+    Warning::new(key, text)
 }
 
 /// Returns the known key that is most similar to this one, if it is similar enough.

@@ -3,20 +3,16 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt, io,
-    path::{Path, PathBuf},
+    fmt,
+    path::PathBuf,
     sync::Arc,
 };
 
-use super::{
-    ConfigError, Environment, OWN_KEYS, Problem, Warning, encoding, providers, rules, unknown,
-};
-use crate::{
-    keys::{
-        broker_keys::{BROKER_KEYS, BrokerKey, REQUIRED},
-        config_defs::{ConfigKey, Value, trim},
-    },
-    properties,
+use super::{Problem, Warning, unknown};
+use crate::keys::{
+    broker_keys::{BROKER_KEYS, BrokerKey, REQUIRED},
+    config_defs::{ConfigKey, Value},
+    own_keys::OWN_KEYS,
 };
 
 /// Printed instead of a value that came from a config provider. Kafka prints it instead of passwords.
@@ -35,11 +31,11 @@ pub enum Origin {
 /// The values that are set, by key. All other keys have Kafka's defaults.
 #[derive(Clone, Default)]
 pub struct Values {
-    set: Arc<BTreeMap<String, String>>,
+    pub(super) set: Arc<BTreeMap<String, String>>,
     /// Where keys were set, except for those that were only set in the file.
-    origins: BTreeMap<String, Origin>,
+    pub(super) origins: BTreeMap<String, Origin>,
     /// Keys whose values must not be printed.
-    secret: BTreeSet<String>,
+    pub(super) secret: BTreeSet<String>,
     /// Java's system properties, as far as `KAFKA_OPTS` sets them.
     pub system_properties: Arc<BTreeMap<String, String>>,
     pub warnings: Vec<Warning>,
@@ -61,89 +57,6 @@ impl Values {
         }
     }
 
-    /// Reads all values, and replaces the variables of config providers in them.
-    pub fn load(
-        path: &Path,
-        overrides: &[String],
-        environment: &Environment,
-    ) -> Result<Values, ConfigError> {
-        let mut values = Values::read(path, overrides, environment)?;
-        let set = Arc::make_mut(&mut values.set);
-        values.secret = providers::resolve(set, environment, &mut values.warnings)?;
-        let odd = rules::odd_values(&values);
-        values.warnings.extend(odd);
-        Ok(values)
-    }
-
-    /// Reads the file. The environment (in container mode) takes precedence over it, and
-    /// `overrides` (`key=value`) over both.
-    pub fn read(
-        path: &Path,
-        overrides: &[String],
-        environment: &Environment,
-    ) -> Result<Values, Problem> {
-        let from_environment = environment.keys()?;
-        let text = match encoding::read(path) {
-            Ok(bytes) => {
-                encoding::check_encoding(path, &bytes)?;
-                properties::latin_1(&bytes)
-            }
-            // In a container, the environment may be sufficient.
-            Err(error)
-                if error.kind() == io::ErrorKind::NotFound && !from_environment.is_empty() =>
-            {
-                String::new()
-            }
-            Err(error) => {
-                let problem = Problem::unreadable(path, &error);
-                return Err(match environment.hint_without_file(&error) {
-                    Some(hint) => problem.hint(hint),
-                    None => problem,
-                });
-            }
-        };
-        let mut set = properties::parse(&text).map_err(|reason| {
-            Problem::unreadable(path, reason).hint(
-                "after \\u stand four hexadecimal digits; a backslash itself is written twice",
-            )
-        })?;
-        let beyond_ascii = encoding::beyond_ascii(&text, &set);
-        let mut origins = BTreeMap::new();
-        for (key, value) in from_environment {
-            origins.insert(key.clone(), Origin::Environment);
-            set.insert(key, value);
-        }
-        for text in overrides {
-            let (key, value) = text.split_once('=').ok_or_else(|| {
-                Problem::new(format!("--override {text}: expected property=value"))
-            })?;
-            origins.insert(trim(key).to_owned(), Origin::Override);
-            set.insert(trim(key).to_owned(), value.to_owned());
-        }
-        for value in set.values_mut() {
-            *value = trim(value).to_owned();
-        }
-        let misread = set.iter().filter(|(key, value)| match origins.get(*key) {
-            None | Some(Origin::File) => beyond_ascii.contains(*key),
-            // The image writes variables to a file, so Java misreads these, too.
-            Some(Origin::Environment) => !value.is_ascii(),
-            Some(Origin::Override) => false,
-        });
-        let misread = misread.map(|(key, value)| Warning {
-            key: key.clone(),
-            text: encoding::encoding_warning(key, value),
-        });
-        let mut warnings: Vec<Warning> = misread.collect();
-        warnings.extend(unknown::unknown_keys(&set));
-        Ok(Values {
-            warnings,
-            origins,
-            secret: BTreeSet::new(),
-            system_properties: Arc::new(environment.system_properties()),
-            set: Arc::new(set),
-        })
-    }
-
     /// Returns the values that are set, by key.
     pub fn all_set(&self) -> &Arc<BTreeMap<String, String>> {
         &self.set
@@ -161,10 +74,11 @@ impl Values {
         for (prefixed, value) in self.set.iter() {
             if let Some(key) = prefixed.strip_prefix(prefix) {
                 set.insert(key.to_owned(), value.clone());
-                match self.secret.contains(prefixed) {
-                    true => own.secret.insert(key.to_owned()),
-                    false => own.secret.remove(key),
-                };
+                if self.secret.contains(prefixed) {
+                    own.secret.insert(key.to_owned());
+                } else {
+                    own.secret.remove(key);
+                }
             }
         }
         own
@@ -242,9 +156,10 @@ impl Values {
 
     /// Returns the key that names the log directories: `log.dirs` if it is set, and otherwise the older `log.dir`.
     pub fn log_dirs_key(&self) -> &'static str {
-        match self.is_set("log.dirs") {
-            true => "log.dirs",
-            false => "log.dir",
+        if self.is_set("log.dirs") {
+            "log.dirs"
+        } else {
+            "log.dir"
         }
     }
 
@@ -255,19 +170,21 @@ impl Values {
 
     /// Returns a problem as it may be printed. If the value is a secret, the problem does not show it.
     pub fn shown(&self, key: &str, problem: Problem) -> Problem {
-        match self.secret.contains(key) {
-            false => problem,
-            true => Problem::new(format!("Invalid value {HIDDEN} for configuration {key}")).hint(
-                "it came from a config provider and is not shown: look at its form where it is kept",
-            ),
+        if self.secret.contains(key) {
+            Problem::new(format!("Invalid value {HIDDEN} for configuration {key}")).hint(
+                "the value comes from a config provider and is not shown: check its format at the source",
+            )
+        } else {
+            problem
         }
     }
 
     /// Returns a value as it may be printed.
     pub fn printed(&self, key: &str, value: impl fmt::Display) -> String {
-        match self.secret.contains(key) {
-            false => value.to_string(),
-            true => HIDDEN.to_owned(),
+        if self.secret.contains(key) {
+            HIDDEN.to_owned()
+        } else {
+            value.to_string()
         }
     }
 
@@ -310,7 +227,7 @@ impl Values {
         match self.why_missing(key) {
             Some(cause) => problem.hint(cause),
             None if key == "process.roles" && self.is_set("zookeeper.connect") => problem.hint(
-                "this is a file for Kafka with ZooKeeper, which Kafka 4 does without: begin with \
+                "this file configures Kafka with ZooKeeper, which Kafka 4 no longer supports: start from \
                  config/controller.properties",
             ),
             None => problem,

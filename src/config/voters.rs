@@ -43,7 +43,7 @@ pub fn parse(values: &Values) -> Result<Vec<Voter>, Problem> {
             // Kafka would use the last of them.
             let id = voter.id;
             let problem = Problem::new(format!(
-                "Invalid value {item} for configuration {KEY}: the id {id} is there twice"
+                "Invalid value {item} for configuration {KEY}: the id {id} is listed twice"
             ));
             return Err(values.shown(KEY, problem));
         }
@@ -61,7 +61,7 @@ pub fn refuse_unroutable(voters: &[Voter]) -> Result<(), Problem> {
             "Host string ({host}) is not routeable"
         ))
         .hint(format!(
-            "{KEY} has it for voter {id}: write the name or the address by which the others reach it"
+            "{KEY} has this host for voter {id}: use a name or address at which other nodes can reach that voter"
         ))),
     }
 }
@@ -72,14 +72,16 @@ fn parse_one(item: &str) -> Result<Voter, Problem> {
         let message = format!("Invalid configuration value for {KEY}. {form}");
         let problem = Problem::new(message).hint_at_typo_in(item);
         return Err(problem.or_hint(match item {
-            "" => "there is a comma too many".to_owned(),
-            item => format!("this one is not: {item}"),
+            "" => "remove the extra comma".to_owned(),
+            item => format!("the invalid entry is {item}"),
         }));
     };
     let Ok(id @ 0..) = id.parse::<i32>() else {
         let message = format!("Failed to parse voter ID as an integer from {id}");
         let problem = Problem::new(message).hint_at_typo_in(item);
-        return Err(problem.or_hint(format!("write a number from 0 before the @ of {item}")));
+        return Err(problem.or_hint(format!(
+            "the id before the @ in {item} must be a number, 0 or more"
+        )));
     };
     let (host, port) = parse_address(address, item, &format!("entry {item}"), KEY, form)?;
     Ok(Voter {
@@ -118,10 +120,11 @@ fn parse_address(
     }
     let port: u32 = port
         .parse()
-        .map_err(|_| unreadable("the port is no number"))?;
+        .map_err(|_| unreadable("the port is not a number"))?;
     let port = u16::try_from(port).map_err(|_| {
-        Problem::new(format!("port out of range:{port}"))
-            .hint(format!("{key} has it in {item}; the highest port is 65535"))
+        Problem::new(format!("port out of range:{port}")).hint(format!(
+            "correct {item} in {key}: the highest port is 65535"
+        ))
     })?;
     Ok((host.to_owned(), port))
 }

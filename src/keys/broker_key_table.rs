@@ -58,11 +58,11 @@ broker_keys! {
     "config.providers" List Some(""), Parts, ClusterWide, Controller,
         "Names of sources for values: `config.providers.NAME.class` is one of Kafka's EnvVar-, File- and DirectoryConfigProvider.";
     "connection.failed.authentication.delay.ms" Int Some("100"), AtLeast(0), ReadOnly, Controller,
-        "How long a client that cannot log in waits for the answer.";
+        "How long the response to a failed authentication is delayed.";
     "connections.max.idle.ms" Long Some("600000"), Anything, ReadOnly, Controller,
         "How long a connection may be idle before it is closed. Negative: for ever.";
     "connections.max.reauth.ms" Long Some("0"), Anything, ReadOnly, Controller,
-        "After what time clients must have logged in again. 0 means never.";
+        "How long a session lasts before the client must authenticate again. 0 means no limit.";
     "controlled.shutdown.enable" Boolean Some("true"), Anything, ReadOnly, Broker;
     "controller.listener.names" List None, NonEmptyParts, ReadOnly, Controller,
         "The names of the controllers' listeners. The controllers reach each other on the first one.";
@@ -427,7 +427,7 @@ broker_keys! {
     "request.timeout.ms" Int Some("30000"), Anything, ReadOnly, JavaController;
     "sasl.client.callback.handler.class" Class None, Anything, ReadOnly, JavaController;
     "sasl.enabled.mechanisms" List Some("GSSAPI"), Parts, PerBroker, Controller,
-        "How clients log in. kraftd has PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.";
+        "The mechanisms with which clients authenticate. kraftd supports PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.";
     "sasl.jaas.config" Password None, Anything, PerBroker, Controller,
         "Users and passwords. Set it for one listener and one mechanism: listener.name.controller.plain.sasl.jaas.config.";
     "sasl.kerberos.kinit.cmd" String Some("/usr/bin/kinit"), Anything, PerBroker, JavaController;
@@ -447,7 +447,7 @@ broker_keys! {
     "sasl.login.retry.backoff.max.ms" Long Some("10000"), Anything, ReadOnly, JavaController;
     "sasl.login.retry.backoff.ms" Long Some("100"), Anything, ReadOnly, JavaController;
     "sasl.mechanism.controller.protocol" String Some("GSSAPI"), Anything, ReadOnly, Controller,
-        "How nodes log in to the controllers.";
+        "The mechanism with which nodes authenticate to the controllers.";
     "sasl.mechanism.inter.broker.protocol" String Some("GSSAPI"), Anything, PerBroker, JavaController;
     "sasl.oauthbearer.allow.unverified.audience" Boolean Some("false"), Anything, ReadOnly, JavaController;
     "sasl.oauthbearer.allow.unverified.issuer" Boolean Some("false"), Anything, ReadOnly, JavaController;
@@ -488,7 +488,7 @@ broker_keys! {
     "sasl.oauthbearer.token.endpoint.url" String None, Anything, ReadOnly, JavaController;
     "sasl.server.callback.handler.class" Class None, Anything, ReadOnly, JavaController;
     "sasl.server.max.receive.size" Int Some("524288"), Anything, ReadOnly, Controller,
-        "The maximum size of a message of a log-in.";
+        "The maximum size of a message during authentication.";
     "security.inter.broker.protocol" String Some("PLAINTEXT"), Word(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), ReadOnly, Broker;
     "security.providers" String None, Anything, ReadOnly, JavaController;
     "server.max.startup.time.ms" Long Some("9223372036854775807"), AtLeast(0), ReadOnly, JavaController;

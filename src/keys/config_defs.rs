@@ -292,12 +292,13 @@ impl ConfigKey {
             (Valid::GzipLevel, _) => refuse("Value must be between 1 and 9 or equal to -1"),
             (Valid::Word(words), Value::Text(text)) => self.check_word(words, text),
             (Valid::WordInAnyCase(words), Value::Text(text)) => {
-                match words.iter().any(|word| word.eq_ignore_ascii_case(text)) {
-                    true => Ok(()),
-                    false => refuse(&format!(
+                if words.iter().any(|word| word.eq_ignore_ascii_case(text)) {
+                    Ok(())
+                } else {
+                    refuse(&format!(
                         "String must be one of (case insensitive): {}",
                         words.join(", ")
-                    )),
+                    ))
                 }
             }
             (Valid::NonEmptyWords(words), Value::List(parts)) if parts.is_empty() => Err(format!(
@@ -352,12 +353,13 @@ impl ConfigKey {
     }
 
     fn check_word(&self, words: &[&str], word: &str) -> Result<(), String> {
-        match words.contains(&word) {
-            true => Ok(()),
-            false => Err(self.invalid(
+        if words.contains(&word) {
+            Ok(())
+        } else {
+            Err(self.invalid(
                 word,
                 &format!("String must be one of: {}", words.join(", ")),
-            )),
+            ))
         }
     }
 }

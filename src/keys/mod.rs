@@ -4,3 +4,4 @@
 pub mod broker_key_table;
 pub mod broker_keys;
 pub mod config_defs;
+pub mod own_keys;

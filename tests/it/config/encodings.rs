@@ -24,8 +24,8 @@ fn utf_16_and_binary_files_are_rejected() {
     // A file system may leave such a file after a power failure.
     let torn = [CONTROLLER.as_bytes(), &[0; 64]].concat();
     Site::new(&torn).assert_refused(
-        "cannot read FILE: it has bytes that are zero, as no text has\nhint: it is damaged, or no configuration file: bring \
-         it back from a copy",
+        "cannot read FILE: the file contains NUL bytes\nhint: it is corrupt or is not a configuration file: \
+         restore it from a backup",
     );
     let long = format!("{CONTROLLER}{}", "# no end\n".repeat(120_000));
     Site::new(long.as_bytes()).assert_refused(
@@ -36,24 +36,25 @@ fn utf_16_and_binary_files_are_rejected() {
 #[test]
 fn values_that_java_decodes_differently_cause_a_warning() {
     let with = |line: &str| CONTROLLER.replace("log.dirs=DATA\n", line);
-    let beyond = "log.dirs has letters outside ASCII, and Java reads this file as ISO-8859-1";
+    let beyond = "log.dirs contains non-ASCII characters, and Java reads this file as ISO-8859-1";
     Site::utf_8(&with("log.dirs=DATA/données\n")).assert_warned(&[&format!(
         "{beyond}, not as UTF-8: the value is DATA/donnÃ©es. For DATA/données write DATA/donn\\u00e9es"
     )]);
     // The letter in Windows-1252, and in the code page of a French Windows console.
     for (letter, shown) in [("é", "é"), ("\u{82}", "\\u0082")] {
         Site::latin_1(&with(&format!("log.dirs=DATA/donn{letter}es\n"))).assert_warned(&[&format!(
-            "{beyond}: the value is DATA/donn{shown}es. If another one is meant, write each such letter like \\u00e9"
+            "{beyond}: the value is DATA/donn{shown}es. If that is wrong, write each of them as an escape such as \\u00e9"
         )]);
     }
-    let blank = "log.dirs has a no-break space in it, which Java takes for a part of the value: DATA\\u00a0. Delete it";
+    let blank = "log.dirs contains a no-break space, which Java reads as part of the value: DATA\\u00a0. Delete it";
     Site::utf_8(&with("log.dirs=DATA\u{a0}\n")).assert_warned(&[blank]);
     Site::latin_1(&with("log.dirs=DATA\u{a0}\n")).assert_warned(&[blank]);
     // The correct escape, and a comment.
     Site::utf_8(&with("# données\nlog.dirs=DATA/donn\\u00e9es\n")).assert_warned(&[]);
     // A value that may be a password is not printed.
     Site::utf_8(&format!("{CONTROLLER}ssl.key.password=geheimnisträger\n")).assert_warned(&[
-        "ssl.key.password has letters outside ASCII, and Java reads this file as ISO-8859-1: write each of them like \
+        "ssl.key.password contains non-ASCII characters, and Java reads this file as ISO-8859-1: write each of them as an \
+         escape such as \
          \\u00e9",
     ]);
 }
@@ -63,12 +64,12 @@ fn keys_with_invisible_characters_cause_a_warning() {
     for (text, warning) in [
         (
             format!("\u{feff}# A controller.\n{CONTROLLER}"),
-            "the file begins with a byte order mark, which Java takes for a part of the first line: save it as UTF-8 \
+            "the file begins with a byte order mark, which Java reads as part of the first line: save it as UTF-8 \
              without one",
         ),
         (
             format!("\u{feff}num.partitions=3\n{CONTROLLER}"),
-            "num.partitions has no effect: the file begins with a byte order mark, which Java takes for a part of the \
+            "num.partitions has no effect: the file begins with a byte order mark, which Java reads as part of the \
              first line: save it as UTF-8 without one",
         ),
         (
@@ -102,14 +103,15 @@ fn keys_with_invisible_characters_cause_a_warning() {
 
 #[test]
 fn comments_and_quotes_inside_values_cause_a_warning() {
-    let comment = "a comment needs a line of its own: behind a value it is taken for a part of it";
+    let comment =
+        "a comment needs a line of its own: after a value, it is read as part of the value";
     let text =
         format!("{CONTROLLER}broker.rack=a # on the left\nssl.keystore.location=\"/keys\"\n")
             .replace("log.dirs=DATA", "log.dirs=DATA   # the big disk");
     Site::utf_8(&text).assert_warned(&[
         &format!("log.dirs has the directory DATA   # the big disk: {comment}"),
         &format!("broker.rack is a # on the left: {comment}"),
-        "ssl.keystore.location is \"/keys\": the quotes are a part of the value; take them out",
+        "ssl.keystore.location is \"/keys\": the quotes are read as part of the value; remove them",
     ]);
 }
 
@@ -124,13 +126,11 @@ fn errors_name_invisible_characters_in_a_value() {
         ),
         (
             "num.partitions=\"3\"",
-            "Invalid value \"3\" for configuration num.partitions: Not a number of type INT\nhint: the quotes are a part of \
-             the value; take them out",
+            "Invalid value \"3\" for configuration num.partitions: Not a number of type INT\nhint: the quotes are read as part of the value; remove them",
         ),
         (
             "num.partitions=３",
-            "Invalid value ï¼\\u0093 for configuration num.partitions: Not a number of type INT\nhint: ３ has letters \
-             outside ASCII",
+            "Invalid value ï¼\\u0093 for configuration num.partitions: Not a number of type INT\nhint: ３ contains non-ASCII characters",
         ),
     ] {
         Site::utf_8(&format!("{CONTROLLER}{line}\n")).assert_refused(&format!("FILE: {message}"));
@@ -152,8 +152,8 @@ fn the_cause_of_an_unreadable_file_is_named() {
     fs::write(&path, "log.dirs=C:\\users\n").expect("writes");
     let error = Config::load(&path, &[]).expect_err("no escape").to_string();
     let expected = format!(
-        "cannot read {}: line 1: Malformed \\uxxxx encoding.\nhint: after \\u stand four hexadecimal digits; a \
-         backslash itself is written twice",
+        "cannot read {}: line 1: Malformed \\uxxxx encoding.\nhint: \\u must be followed by four hexadecimal digits; \
+         write a literal backslash twice",
         path.display()
     );
     assert_eq!(error, expected);
@@ -190,6 +190,6 @@ fn a_blank_after_a_continuation_backslash_is_reported() {
     assert_ne!(voters, CONTROLLER);
     Site::utf_8(&voters).assert_refused(
         "FILE: Invalid configuration value for controller.quorum.voters. Each entry should be in the form \
-         `{id}@{host}:{port}`.\nhint: there is a comma too many",
+         `{id}@{host}:{port}`.\nhint: remove the extra comma",
     );
 }

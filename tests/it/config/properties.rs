@@ -170,11 +170,8 @@ fn broker_keys_and_unknown_keys_are_accepted() {
 #[test]
 fn invalid_values_get_kafkas_error_message_and_a_hint() {
     let form = "Each entry should be in the form `{id}@{host}:{port}`.";
-    let blank = |item: &str| {
-        format!(
-            "hint: take out the blank inside '{item}'; it may have come in where a line was broken"
-        )
-    };
+    let blank =
+        |item: &str| format!("hint: remove the space in '{item}'; it may come from a wrapped line");
     let cases = [
         (
             "num.partitions=many\n",
@@ -212,7 +209,7 @@ fn invalid_values_get_kafkas_error_message_and_a_hint() {
         ),
         (
             "controller.quorum.voters=1@a:9093,1@b:9094\n",
-            "Invalid value 1@b:9094 for configuration controller.quorum.voters: the id 1 is there twice"
+            "Invalid value 1@b:9094 for configuration controller.quorum.voters: the id 1 is listed twice"
                 .to_owned(),
         ),
         (
@@ -233,8 +230,7 @@ fn invalid_values_get_kafkas_error_message_and_a_hint() {
         (
             "controller.quorum.voters=1@a:9093,\n",
             format!(
-                "Invalid configuration value for controller.quorum.voters. {form}\nhint: there is a comma \
-                 too many"
+                "Invalid configuration value for controller.quorum.voters. {form}\nhint: remove the extra comma"
             ),
         ),
         (
@@ -246,7 +242,7 @@ fn invalid_values_get_kafkas_error_message_and_a_hint() {
         (
             "listeners=CONTROLLER://localhost:x\n",
             "Error creating broker listeners from '[CONTROLLER://localhost:x]': Unable to parse \
-             CONTROLLER://localhost:x to a broker endpoint\nhint: the port is no number from 0 to 65535"
+             CONTROLLER://localhost:x to a broker endpoint\nhint: the port must be a number from 0 to 65535"
                 .to_owned(),
         ),
         (
@@ -270,8 +266,8 @@ fn invalid_values_get_kafkas_error_message_and_a_hint() {
             "listeners=PLAINTEXT://localhost:9092\n\
              listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n",
             "requirement failed: The listeners config must only contain KRaft controller listeners from \
-             controller.listener.names when process.roles=controller\nhint: PLAINTEXT is in listeners and \
-             not in controller.listener.names=CONTROLLER: take it out here, or name it there"
+             controller.listener.names when process.roles=controller\nhint: PLAINTEXT is in listeners but not in controller.listener.names=CONTROLLER: \
+         remove it from the first, or add it to the second"
                 .to_owned(),
         ),
         (
@@ -355,7 +351,8 @@ fn unsupported_settings_stop_the_start() {
         ),
         (
             "listener.security.protocol.map=CONTROLLER:SASL_SSL\n".to_owned(),
-            "sasl.enabled.mechanisms is GSSAPI (Kerberos), which kraftd does not have".to_owned(),
+            "sasl.enabled.mechanisms is GSSAPI (Kerberos), which kraftd does not support"
+                .to_owned(),
         ),
         (
             "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\n".to_owned(),
@@ -463,7 +460,7 @@ fn lines_of_a_private_key_are_not_shown() {
         texts,
         [
             "no.such.key is unknown and has no effect",
-            "3 lines have no effect and are not shown, because they look like a private key or certificate: end each line \
+            "ignoring what looks like a private key or certificate (3 lines, not shown): end each line \
              of such a value with a backslash, except the last one",
         ]
     );
@@ -491,7 +488,7 @@ fn unknown_keys_cause_one_warning_with_the_likely_key() {
             "controler.quorum.voters is unknown and has no effect: did you mean controller.quorum.voters?",
             "no.such.key.at.all is unknown and has no effect",
             "node_id is unknown and has no effect: did you mean node.id?",
-            "zookeeper.connect has no effect: Kafka 4 does not have it any more",
+            "zookeeper.connect has no effect: Kafka 4 has removed it",
         ]
     );
     let lines = "broker.session.timeout.ms=3000\nmax.connection.creation.rate=10\nmax.connections.per.ip=2147483647\n\

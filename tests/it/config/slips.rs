@@ -9,7 +9,7 @@ const FILE: &str = "process.roles=controller\nnode.id=1\ncontroller.quorum.voter
     controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://127.0.0.1:0\n\
     listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\nlog.dirs=/nowhere/data\n";
 const NO_COMMENT: &str =
-    "a comment needs a line of its own: behind a value it is taken for a part of it";
+    "a comment needs a line of its own: after a value, it is read as part of the value";
 
 /// Returns the output of `kraftd check` for the file with this line appended.
 fn check(line: &str) -> String {
@@ -34,14 +34,15 @@ fn a_comment_after_a_value_is_reported_as_a_comment() {
         let said = check(line);
         let hint = NO_COMMENT.replacen('a', "A", 1);
         assert!(said.contains(&hint), "{line}: {said}");
-        assert!(!said.contains("ake out the blank"), "{line}: {said}");
+        assert!(!said.contains("emove the space"), "{line}: {said}");
     }
 }
 
 #[test]
 fn suspicious_directory_names_cause_a_warning() {
-    let quotes = "the quotes are a part of its name; take them out";
-    let relative = "it is looked for where each command is started; write it from / on";
+    let quotes = "the quotes are read as part of its name; remove them";
+    let relative =
+        "a relative path depends on the working directory of each command; use an absolute path";
     for (line, shown, why) in [
         (
             "log.dirs=\"/data\"",

@@ -127,7 +127,7 @@ fn environment_variables_without_effect_are_reported() {
          variable of another image: set KAFKA_PROCESS_ROLES instead"
     );
     let error = load_in(&IMAGE[1..], "", &[]).expect_err("no file");
-    let hint = "hint: KAFKA_PROCESS_ROLES is set, and has an effect only where KRAFTD_CONTAINER=1 is set, too";
+    let hint = "hint: KAFKA_PROCESS_ROLES is set, but takes effect only with KRAFTD_CONTAINER=1";
     assert!(error.ends_with(hint), "{error}");
 }
 
@@ -180,8 +180,8 @@ fn config_providers_resolve_values() {
     assert_eq!(
         told,
         [
-            "ours: ${env:MISSING} stands for nothing and is left as it is: the environment has no MISSING",
-            "ours: ${nobody:x} stands for nothing and is left as it is: config.providers names no nobody",
+            "ours: ${env:MISSING} cannot be resolved and is left as it is: the environment variable MISSING is not set",
+            "ours: ${nobody:x} cannot be resolved and is left as it is: config.providers does not list nobody",
         ]
     );
     // Providers can be limited to certain variables and paths.

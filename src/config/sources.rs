@@ -1,0 +1,115 @@
+//! Collects the [`Values`] of a node from their sources: the file, the environment, `--override` and config providers.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::Path,
+    sync::Arc,
+};
+
+use super::{
+    ConfigError, Environment, Problem, Warning, encoding, providers, rules, unknown,
+    values::{Origin, Values},
+};
+use crate::{keys::config_defs::trim, properties};
+
+impl Values {
+    /// Reads all values, and replaces the variables of config providers in them.
+    pub fn load(
+        path: &Path,
+        overrides: &[String],
+        environment: &Environment,
+    ) -> Result<Values, ConfigError> {
+        let mut values = Values::read(path, overrides, environment)?;
+        let set = Arc::make_mut(&mut values.set);
+        values.secret = providers::resolve(set, environment, &mut values.warnings)?;
+        let odd = rules::odd_values(&values);
+        values.warnings.extend(odd);
+        Ok(values)
+    }
+
+    /// Reads the file. The environment (in container mode) takes precedence over it, and
+    /// `overrides` (`key=value`) over both.
+    pub fn read(
+        path: &Path,
+        overrides: &[String],
+        environment: &Environment,
+    ) -> Result<Values, Problem> {
+        let from_environment = environment.keys()?;
+        let text = match encoding::read(path) {
+            Ok(bytes) => {
+                check_encoding(path, &bytes)?;
+                properties::latin_1(&bytes)
+            }
+            // In a container, the environment may be sufficient.
+            Err(error)
+                if error.kind() == io::ErrorKind::NotFound && !from_environment.is_empty() =>
+            {
+                String::new()
+            }
+            Err(error) => {
+                let problem = Problem::unreadable(path, &error);
+                return Err(match environment.hint_without_file(&error) {
+                    Some(hint) => problem.hint(hint),
+                    None => problem,
+                });
+            }
+        };
+        let mut set = properties::parse(&text).map_err(|reason| {
+            Problem::unreadable(path, reason).hint(
+                "\\u must be followed by four hexadecimal digits; write a literal backslash twice",
+            )
+        })?;
+        let non_ascii_keys = encoding::non_ascii_keys(&text, &set);
+        let mut origins = BTreeMap::new();
+        for (key, value) in from_environment {
+            origins.insert(key.clone(), Origin::Environment);
+            set.insert(key, value);
+        }
+        for text in overrides {
+            let (key, value) = text.split_once('=').ok_or_else(|| {
+                Problem::new(format!("--override {text}: expected property=value"))
+            })?;
+            origins.insert(trim(key).to_owned(), Origin::Override);
+            set.insert(trim(key).to_owned(), value.to_owned());
+        }
+        for value in set.values_mut() {
+            *value = trim(value).to_owned();
+        }
+        let misread = set.iter().filter(|(key, value)| match origins.get(*key) {
+            None | Some(Origin::File) => non_ascii_keys.contains(*key),
+            // The image writes variables to a file, so Java misreads these, too.
+            Some(Origin::Environment) => !value.is_ascii(),
+            Some(Origin::Override) => false,
+        });
+        let misread =
+            misread.map(|(key, value)| Warning::new(key, encoding::encoding_warning(key, value)));
+        let mut warnings: Vec<Warning> = misread.collect();
+        warnings.extend(unknown::unknown_keys(&set));
+        Ok(Values {
+            warnings,
+            origins,
+            secret: BTreeSet::new(),
+            system_properties: Arc::new(environment.system_properties()),
+            set: Arc::new(set),
+        })
+    }
+}
+
+/// Refuses a file that is not text in an encoding compatible with ASCII. Java cannot read such a file either.
+fn check_encoding(path: &Path, bytes: &[u8]) -> Result<(), Problem> {
+    let zeros = bytes.iter().filter(|byte| **byte == 0).count();
+    let has_mark = bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff");
+    // If ASCII text is saved as UTF-16, every second byte is zero.
+    if has_mark || zeros > bytes.len() / 3 {
+        let reason = "it is saved as UTF-16, which Java does not read either";
+        return Err(Problem::unreadable(path, reason).hint(
+            "save it as UTF-8; Notepad calls UTF-16 `Unicode`, and PowerShell writes it with `>`",
+        ));
+    }
+    if zeros > 0 {
+        return Err(Problem::unreadable(path, "the file contains NUL bytes")
+            .hint("it is corrupt or is not a configuration file: restore it from a backup"));
+    }
+    Ok(())
+}

@@ -1,0 +1,5 @@
+//! The keys that kraftd has in addition to Kafka's. Their names begin with `kraftd.`, and Kafka ignores them.
+
+pub const HTTP_LISTENER: &str = "kraftd.http.listener";
+pub const METRICS_DIALECT: &str = "kraftd.metrics.dialect";
+pub const OWN_KEYS: &[&str] = &[HTTP_LISTENER, METRICS_DIALECT];
