@@ -1,5 +1,5 @@
-//! Counts and durations, of the last minutes and since the start of the process. Times are passed in with every call,
-//! so the pure core can use them, too.
+//! Statistics for metrics: a sliding window of the last five minutes, and a histogram since the start of the process.
+//! The caller passes the time in, so that the pure core can use them, too.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -12,38 +12,38 @@ const SLOTS: u64 = 30;
 /// The number of slots in a minute.
 const MINUTE: u64 = 6;
 
-/// Buckets per power of two, as a power of two. A quantile is wrong by 6 % at most.
+/// Each power of two is divided into 2^3 buckets, so the error of a quantile is at most 6.25 %.
 const BUCKET_BITS: u32 = 3;
 
-/// Numbers of the last five minutes, such as durations in microseconds.
+/// The samples of the last five minutes, such as durations in microseconds.
 #[derive(Clone, Debug)]
 pub struct Recent {
     since: Time,
     slots: VecDeque<Slot>,
 }
 
-/// The numbers of ten seconds.
+/// The samples of one interval of ten seconds.
 #[derive(Clone, Debug, Default)]
 struct Slot {
     number: u64,
     count: u64,
     sum: u64,
     max: u64,
-    /// How many numbers are in each bucket. Grows with the largest one.
+    /// The number of samples in each bucket, up to the highest bucket in use.
     buckets: Vec<u32>,
 }
 
-/// Totals over some time.
+/// The count, sum and maximum of the samples in a period.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Totals {
     pub count: u64,
     pub sum: u64,
     pub max: u64,
-    /// The length of that time.
+    /// The length of the period.
     pub elapsed: Duration,
 }
 
-/// What a chart shows of one slot.
+/// The summary of one slot, as a point in a chart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Point {
     /// How long ago the slot began.
@@ -54,7 +54,7 @@ pub struct Point {
 }
 
 impl Recent {
-    /// `since` is when the process, or what is measured, began.
+    /// Creates an empty window. `since` is the time at which measuring starts.
     pub fn new(since: Time) -> Recent {
         Recent {
             since,
@@ -100,8 +100,8 @@ impl Recent {
         totals
     }
 
-    /// Returns the values below which these parts of all numbers are, or 0 if there are none.
-    pub fn quantiles<const N: usize>(&self, now: Time, parts: [f64; N]) -> [u64; N] {
+    /// Returns the given quantiles (0.5 is the median). Each is 0 if there are no samples.
+    pub fn quantiles<const N: usize>(&self, now: Time, fractions: [f64; N]) -> [u64; N] {
         let first = (slot_of(now) + 1).saturating_sub(SLOTS);
         let slots = self.slots.iter().filter(|slot| slot.number >= first);
         let (mut buckets, mut max) = (Vec::new(), 0);
@@ -116,10 +116,10 @@ impl Recent {
                 .for_each(|(all, more)| *all += more);
             max = max.max(slot.max);
         }
-        parts.map(|part| quantile(buckets.iter().copied(), max, part))
+        fractions.map(|fraction| quantile(buckets.iter().copied(), max, fraction))
     }
 
-    /// Returns a point for each slot with numbers, the oldest first.
+    /// Returns a point for each slot that has samples, oldest first.
     pub fn points(&self, now: Time) -> Vec<Point> {
         let first = (slot_of(now) + 1).saturating_sub(SLOTS);
         let slots = self.slots.iter().filter(|slot| slot.number >= first);
@@ -148,16 +148,17 @@ fn slot_of(time: Time) -> u64 {
     time.0 / SLOT.as_micros() as u64
 }
 
+/// Returns the index of the bucket that counts a value.
 fn bucket(value: u64) -> usize {
     let exponent = value.checked_ilog2().unwrap_or(0);
     let Some(shift) = exponent.checked_sub(BUCKET_BITS) else {
         return value as usize;
     };
-    // `value >> shift` has its highest bit at `BUCKET_BITS`, so consecutive powers of two follow each other.
+    // `value >> shift` has its highest bit at `BUCKET_BITS`, so the buckets of consecutive powers of two are adjacent.
     (u64::from(shift << BUCKET_BITS) + (value >> shift)) as usize
 }
 
-/// Returns the middle of a bucket.
+/// Returns the midpoint of the values in a bucket.
 fn middle(bucket: usize) -> u64 {
     let per_power = 1 << BUCKET_BITS;
     let bucket = bucket as u64;
@@ -169,9 +170,9 @@ fn middle(bucket: usize) -> u64 {
     lowest + (1 << shift) / 2
 }
 
-fn quantile(buckets: impl Iterator<Item = u64> + Clone, max: u64, part: f64) -> u64 {
+fn quantile(buckets: impl Iterator<Item = u64> + Clone, max: u64, fraction: f64) -> u64 {
     let count: u64 = buckets.clone().sum();
-    let rank = (part * count as f64).ceil() as u64;
+    let rank = (fraction * count as f64).ceil() as u64;
     let mut seen = 0;
     let reaches = |(_, count): &(usize, u64)| {
         seen += count;
@@ -187,10 +188,10 @@ pub const BOUNDS_US: [u64; 16] = [
     1_000_000, 2_500_000, 5_000_000, 10_000_000,
 ];
 
-/// All durations since the start of the process.
+/// A histogram of all durations since the start of the process.
 #[derive(Clone, Debug, Default)]
 pub struct Histogram {
-    /// How many durations were up to each bound, but above the previous one.
+    /// The number of durations in each bucket. The counts are not cumulative.
     counts: [u64; BOUNDS_US.len()],
     pub count: u64,
     pub sum: Duration,
@@ -207,7 +208,7 @@ impl Histogram {
         self.sum += duration;
     }
 
-    /// Returns each bound with the number of durations up to it.
+    /// Returns each bound with the number of durations that do not exceed it.
     pub fn cumulative(&self) -> impl Iterator<Item = (Duration, u64)> {
         let mut all = 0;
         BOUNDS_US
