@@ -7,17 +7,13 @@ use std::{
         atomic::{AtomicI64, Ordering},
         mpsc::{self, Receiver, RecvTimeoutError, Sender},
     },
-    thread,
 };
 
 use tracing::error;
 
 use super::{
-    clock::Clock,
-    die,
-    inbox::{Inbox, Input},
-    replies::Replies,
-    snapshots::SnapshotThreads,
+    StartError, clock::Clock, die, inbox::Inbox, input::Input, replies::Replies,
+    runtime::spawn_thread, snapshots::SnapshotThreads,
 };
 use crate::{
     controller::{LoadedSnapshot, Restored, SnapshotLoader},
@@ -25,7 +21,7 @@ use crate::{
     log::{Log, LogError, Recovered, engine::EngineLog, snapshot_file},
     protocol::{Offset, OffsetAndEpoch},
     raft::DiskJob,
-    stopping::DISK_PATIENCE,
+    stopping::DISK_TIMEOUT,
 };
 
 /// A message to the disk thread.
@@ -56,7 +52,7 @@ impl DiskThread {
         clock: Clock,
         inbox: Arc<Inbox>,
         replies: Arc<Replies>,
-    ) -> Result<(DiskThread, Restored), String> {
+    ) -> Result<(DiskThread, Restored), StartError> {
         let (queue, messages) = mpsc::channel();
         let (found, recovered) = mpsc::channel();
         let (has_saved, saved) = mpsc::channel();
@@ -65,7 +61,7 @@ impl DiskThread {
         let committed_end = Arc::new(AtomicI64::new(0));
         let committed = committed_end.clone();
         let run = move || match open_and_restore(open, &log_directory) {
-            Err(error) => drop(found.send(Err(error.to_string()))),
+            Err(error) => drop(found.send(Err(error))),
             Ok((log, restored)) => {
                 let _waiting = found.send(Ok(restored));
                 let worker = Worker {
@@ -80,11 +76,10 @@ impl DiskThread {
                 worker.run();
             }
         };
-        let thread = thread::Builder::new().name("disk".to_owned()).spawn(run);
-        thread.map_err(|error| format!("cannot start the disk thread: {error}"))?;
+        spawn_thread("disk", run)?;
         let recovered = recovered
             .recv()
-            .map_err(|_| "the disk thread ended early".to_owned())??;
+            .map_err(|_| StartError::DiskThreadExited)??;
         let disk = DiskThread {
             queue,
             saved,
@@ -112,29 +107,29 @@ impl DiskThread {
     pub fn wait(&self) {
         // If the job fails, the disk thread ends the process. A missing answer therefore never means success.
         if self.saved.recv().is_err() {
-            die("the disk thread has ended");
+            die("the disk thread exited unexpectedly");
         }
     }
 
     /// Ends the thread after its remaining jobs. Returns whether it has ended: it has not if the disk stalls
-    /// for longer than [`DISK_PATIENCE`].
+    /// for longer than [`DISK_TIMEOUT`].
     pub fn stop(&self) -> bool {
         let (working, ended) = mpsc::channel();
         self.send_message(Message::Stop(working));
-        let hangs = ended.recv_timeout(DISK_PATIENCE) == Err(RecvTimeoutError::Timeout);
-        if hangs {
-            report_hanging(&self.directory);
+        let is_stalled = ended.recv_timeout(DISK_TIMEOUT) == Err(RecvTimeoutError::Timeout);
+        if is_stalled {
+            report_stall(&self.directory);
         }
-        !hangs
+        !is_stalled
     }
 }
 
 /// Logs that a stopping node no longer waits for its stalled disk.
-pub fn report_hanging(directory: &Path) {
+pub fn report_stall(directory: &Path) {
     error!(
-        "the disk of {} has done nothing for {} s: ending without it. What was acknowledged is safe",
+        "the disk of {} has been stalled for {} s: exiting without waiting for it. All acknowledged records are durable",
         directory.display(),
-        DISK_PATIENCE.as_secs()
+        DISK_TIMEOUT.as_secs()
     );
 }
 
@@ -172,8 +167,8 @@ impl Worker {
             } else if stop.is_some() {
                 return stop;
             } else {
-                let patience = self.disk.rests_until() - now;
-                match self.messages.recv_timeout(patience) {
+                let timeout = self.disk.rests_until() - now;
+                match self.messages.recv_timeout(timeout) {
                     Ok(message) => self.receive(message, &mut stop),
                     Err(RecvTimeoutError::Timeout) => {}
                     Err(RecvTimeoutError::Disconnected) => return None,

@@ -9,100 +9,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tokio::sync::oneshot;
-
 use super::{
-    in_flight::Permit,
-    metrics::{Load, LoadNumbers},
+    input::Input,
+    load::{Load, LoadNumbers},
     quick::is_quick,
 };
 use crate::{
-    controller::{Caller, Lane, Lanes, LogEvent, Measurements, RequestId},
-    metadata::health::Health,
-    protocol::{
-        NodeId,
-        api::{Request, Response},
-    },
-    raft::{self, SendError},
+    controller::{Lane, Lanes},
+    raft,
 };
-
-/// An input for the controller thread.
-pub enum Input {
-    Request {
-        caller: Caller,
-        request: Request,
-        reply: oneshot::Sender<Answer>,
-    },
-    Response {
-        from: NodeId,
-        id: RequestId,
-        outcome: Result<Response, SendError>,
-    },
-    /// A peer closed the connection on which this node fetches from it.
-    Disconnected {
-        peer: NodeId,
-    },
-    /// A peer has stopped answering, although its connection is open.
-    Silent {
-        peer: NodeId,
-    },
-    Log(LogEvent),
-    /// The controller may continue the large operation that it has paused.
-    Resume,
-    /// A request for the state of the quorum, of its brokers and their partitions, and for how many milliseconds the disk
-    /// has been busy.
-    Status(oneshot::Sender<(raft::Status, Health, Option<u64>)>),
-    /// A request for everything that the controller measures.
-    Measure(oneshot::Sender<Measurements>),
-    /// Shut down gracefully: hand over leadership, then end.
-    Shutdown,
-}
-
-/// The answer to a request.
-#[derive(Debug)]
-pub struct Answer {
-    pub response: Response,
-    /// The response's part of the bytes in flight, if it holds part of the log or of a snapshot. Released when
-    /// the response has been sent.
-    pub permit: Option<Permit>,
-}
-
-impl From<Response> for Answer {
-    fn from(response: Response) -> Answer {
-        Answer {
-            response,
-            permit: None,
-        }
-    }
-}
-
-impl Input {
-    /// Whether to process this input. Queries, administrative requests and fetches are pointless if their
-    /// client has disconnected. Votes, messages from leaders and heartbeats always count, because they say
-    /// something about their sender.
-    pub fn must_process(&self) -> bool {
-        match self {
-            Input::Request {
-                request:
-                    Request::Vote(_)
-                    | Request::BeginQuorumEpoch(_)
-                    | Request::EndQuorumEpoch(_)
-                    | Request::BrokerHeartbeat(_),
-                ..
-            } => true,
-            Input::Request { reply, .. } => !reply.is_closed(),
-            Input::Status(reply) => !reply.is_closed(),
-            Input::Measure(reply) => !reply.is_closed(),
-            Input::Response { .. } | Input::Disconnected { .. } | Input::Silent { .. } => true,
-            Input::Log(_) | Input::Resume | Input::Shutdown => true,
-        }
-    }
-}
 
 /// The state of a node that has nothing to do.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Idle {
-    /// When the controller thread must go on without an input.
+    /// When the controller thread must continue without an input.
     pub deadline: Option<Instant>,
     /// Whether other threads may handle quick inputs before that.
     pub allows_shortcut: bool,
@@ -234,11 +154,11 @@ impl Inbox {
         next.map(|arrived| arrived.input)
     }
 
-    /// Returns the next input, or `None` if none arrives within `patience`.
+    /// Returns the next input, or `None` if none arrives within `timeout`.
     #[cfg(test)]
-    pub fn next_within(&self, patience: Duration) -> Option<Input> {
+    pub fn next_within(&self, timeout: Duration) -> Option<Input> {
         self.next(Idle {
-            deadline: Some(Instant::now() + patience),
+            deadline: Some(Instant::now() + timeout),
             allows_shortcut: false,
         })
     }
@@ -267,12 +187,14 @@ mod tests {
         thread,
     };
 
-    use tokio::sync::oneshot::error::TryRecvError;
+    use tokio::sync::oneshot::{self, error::TryRecvError};
 
     use super::*;
     use crate::{
+        controller::{Caller, LogEvent},
         protocol::{Offset, messages::describe_cluster::DescribeClusterRequest},
         raft::Token,
+        server::input::Answer,
     };
 
     fn request() -> (Input, oneshot::Receiver<Answer>) {
@@ -321,11 +243,13 @@ mod tests {
         Input::Log(LogEvent::Durable { end: Offset(1) })
     }
 
-    /// Pushes a quick input while another thread waits, and returns the input with which that thread goes on.
+    /// Pushes a quick input while another thread waits, and returns the input with which that thread continues.
     fn after_quick_input(inbox: &Inbox, idle: Idle) -> Option<Input> {
         thread::scope(|scope| {
             let controller = scope.spawn(|| inbox.next(idle));
+            let deadline = Instant::now() + Duration::from_secs(30);
             while inbox.waiting().idle.is_none() {
+                assert!(Instant::now() < deadline, "the thread does not wait");
                 thread::yield_now();
             }
             inbox.push(durable());

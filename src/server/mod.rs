@@ -1,24 +1,25 @@
 //! The I/O layer of a node: sockets, threads and the clock.
 //!
 //! A node has three main threads. `controller` ([`node`]) owns all state, `disk` ([`disk`]) owns the log, and
-//! `net` runs tokio, with one task per connection ([`accept`], [`connection`]) and two per peer ([`peers`]).
+//! `net` runs tokio, with one task per connection ([`connection`]) and two per peer ([`peers`]).
 //! The other threads reach the controller only through the [`inbox`], which lends it to them for quick inputs.
 //! Snapshots are plain files, which further threads read and write ([`snapshots`]).
 
-mod accept;
 mod clock;
 mod connection;
 mod disk;
+mod error;
 pub mod http;
-mod in_flight;
 mod inbox;
-pub mod listener;
+mod input;
+mod load;
 pub mod metrics;
+mod network;
 mod node;
-mod open_files;
+mod options;
 mod peer_responses;
 mod peers;
-mod places;
+mod preflight;
 mod quick;
 mod replies;
 pub mod runtime;
@@ -27,8 +28,6 @@ pub mod signals;
 mod snapshots;
 mod start;
 pub mod status;
-mod trouble;
-mod turns;
 
 use std::io;
 
@@ -37,10 +36,9 @@ use tracing::Level;
 
 use crate::console::{self, complain};
 
-pub use peer_responses::{PeerAnswer, PeerFailure, PeerStatus};
-pub use security::random_text;
+pub use connection::listener;
+pub use error::StartError;
 pub use start::{check, run};
-pub use trouble::Trouble;
 
 /// Reports the reason and ends the process with exit code 1. Used where it would be unsafe to continue.
 pub fn die(reason: &str) -> ! {

@@ -14,7 +14,8 @@ use super::{
     clock::Clock,
     die,
     disk::DiskThread,
-    inbox::{Idle, Inbox, Input},
+    inbox::{Idle, Inbox},
+    input::Input,
     peers::{PeerAddress, Peers},
     replies::Replies,
     status::DiskWait,
@@ -86,12 +87,13 @@ impl Node {
         // No timer was due at this time, so no periodic task runs here.
         self.handle(self.clock.at(at), Some(input));
         self.perform_effects();
-        match self.awaits_disk {
-            true => Idle {
+        if self.awaits_disk {
+            Idle {
                 deadline: Some(at),
                 allows_shortcut: false,
-            },
-            false => self.become_idle(),
+            }
+        } else {
+            self.become_idle()
         }
     }
 

@@ -1,7 +1,7 @@
 //! Which inputs are quick: their work is small, and does not grow with the cluster. The network thread and the disk thread
 //! may handle them, although other connections or writes wait meanwhile.
 
-use super::{inbox::Input, replies::read_bytes};
+use super::{input::Input, replies::read_bytes};
 use crate::{
     controller::{LogEvent, MAX_QUICK_REPLAY_BYTES},
     metadata::configs::MIN_INSYNC_REPLICAS,

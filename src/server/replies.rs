@@ -9,8 +9,8 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::{
-    in_flight::{InFlightBytes, Permit},
-    inbox::Answer,
+    connection::in_flight::{InFlightBytes, Permit},
+    input::Answer,
 };
 use crate::{protocol::api::Response, raft::Token};
 

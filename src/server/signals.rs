@@ -22,6 +22,7 @@ use tokio::{
 };
 use tracing::info;
 
+use super::StartError;
 use crate::{console, stopping};
 
 /// Signal handling during startup, when there is nothing yet that needs a graceful shutdown. A signal that asks
@@ -36,9 +37,8 @@ pub struct Startup {
 
 impl Startup {
     /// Call this before anything that may take a while.
-    pub fn begin() -> Result<Startup, String> {
-        let begun = Startup::listen();
-        begun.map_err(|error| format!("cannot listen for signals: {error}"))
+    pub fn begin() -> Result<Startup, StartError> {
+        Startup::listen().map_err(StartError::Signals)
     }
 
     fn listen() -> io::Result<Startup> {
@@ -82,9 +82,9 @@ impl Startup {
     pub fn bound<'a>(
         &self,
         listeners: impl Iterator<Item = &'a TcpListener>,
-    ) -> Result<(), String> {
+    ) -> Result<(), StartError> {
         let listeners: io::Result<Vec<_>> = listeners.map(TcpListener::try_clone).collect();
-        let listeners = listeners.map_err(|error| format!("cannot listen: {error}"))?;
+        let listeners = listeners.map_err(StartError::DuplicateSocket)?;
         lock(&self.listeners).extend(listeners);
         Ok(())
     }

@@ -7,7 +7,6 @@ use std::{
         Arc,
         mpsc::{self, Receiver, Sender},
     },
-    thread,
     time::{Duration, Instant},
 };
 
@@ -15,8 +14,10 @@ use bytes::Bytes;
 
 use super::{
     die,
-    inbox::{Inbox, Input},
+    inbox::Inbox,
+    input::Input,
     replies::Replies,
+    runtime::{SpawnError, spawn_thread},
 };
 use crate::{
     controller::SnapshotBatches,
@@ -38,18 +39,14 @@ impl SnapshotThreads {
         directory: PathBuf,
         inbox: Arc<Inbox>,
         replies: Arc<Replies>,
-    ) -> Result<SnapshotThreads, String> {
+    ) -> Result<SnapshotThreads, SpawnError> {
         let (reads, queue) = mpsc::channel();
         let served = directory.clone();
-        thread::Builder::new()
-            .name("snapshot-reads".to_owned())
-            .spawn(move || serve(&served, &queue, &replies))
-            .map_err(|error| format!("cannot start the thread that reads snapshots: {error}"))?;
+        spawn_thread("snapshot-reads", move || serve(&served, &queue, &replies))?;
         let (writes, queue) = mpsc::channel();
-        thread::Builder::new()
-            .name("snapshot-writes".to_owned())
-            .spawn(move || write_all(&directory, &queue, &inbox))
-            .map_err(|error| format!("cannot start the thread that writes snapshots: {error}"))?;
+        spawn_thread("snapshot-writes", move || {
+            write_all(&directory, &queue, &inbox)
+        })?;
         Ok(SnapshotThreads { reads, writes })
     }
 

@@ -140,7 +140,7 @@ fn an_invalid_logging_variable_stops_the_start() {
         (
             "KAFKA_LOG4J_ROOT_LOGLEVEL",
             "LOUD",
-            "KAFKA_LOG4J_ROOT_LOGLEVEL: `LOUD` is no level",
+            "KAFKA_LOG4J_ROOT_LOGLEVEL: `LOUD` is not a log level",
         ),
         (
             "KAFKA_LOG4J_LOGGERS",

@@ -1,4 +1,4 @@
-//! Brokers, tools and a controller of Java's Kafka log in to quorums of kraftd (SASL_PLAINTEXT).
+//! Brokers, tools and a controller of Java's Kafka authenticate to quorums of kraftd (SASL_PLAINTEXT).
 
 use std::{fs, sync::Arc};
 
@@ -15,7 +15,7 @@ const QUORUM_TOOL: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
 const TOPIC_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
 const CONFIG_TOOL: &str = "org.apache.kafka.tools.ConfigCommand";
 
-/// Adds what makes every node and the test log in as `admin`. The controllers also get `users`, further options of
+/// Adds what makes every node and the test authenticate as `admin`. The controllers also get `users`, further options of
 /// the login module.
 pub fn secured(mut settings: Settings, mechanism: &str, module: &str, users: &str) -> Settings {
     let module = format!("org.apache.kafka.common.security.{module}");
@@ -132,7 +132,7 @@ fn a_quorum_works_with_scram_and_tokens() {
     let said = run(&mut tools, CONFIG_TOOL, &words);
     assert_eq!(said.code, 0, "{said}");
     let scram = (mechanism, module);
-    wait_for("alice's log-in", ELECTION_TIMEOUT, || {
+    wait_for("alice's authentication", ELECTION_TIMEOUT, || {
         let said = describe(&cluster, &mut tools, scram, ALICE);
         match said.code {
             0 => Ok(()),

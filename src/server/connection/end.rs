@@ -1,34 +1,38 @@
-//! Why a connection ends, and what the log says of it.
+//! Why a connection ends, and how that is logged.
 
 use std::{io, net::SocketAddr, ops::RangeInclusive, time::Duration};
 
 use thiserror::Error;
 use tracing::{debug, info};
 
+use super::connection_slots::Revoked;
 use crate::{
     protocol::{api::ApiKey, wire::Malformed},
-    server::{places::Revoked, security::refusal},
+    security::sasl::Refusal,
+    server::security::tls::UnmappedName,
+    transport::tls_error,
+    words::counted,
 };
 
 /// Why a connection ends.
 #[derive(Debug, Error)]
 pub enum End {
-    #[error("closed by the other side")]
+    #[error("closed by the client")]
     Closed,
     #[error("nothing received for {} ms", .0.as_millis())]
     Idle(Duration),
-    #[error("a frame was begun but not finished within {} s", .0.as_secs())]
+    #[error("timed out: a request was still incomplete after {} s", .0.as_secs())]
     Stalled(Duration),
-    #[error("an answer was not taken within {} ms (connections.max.idle.ms)", .0.as_millis())]
+    #[error("timed out: the client did not read a response within {} ms (connections.max.idle.ms)", .0.as_millis())]
     Unread(Duration),
     #[error("{0}")]
     Malformed(#[from] Malformed),
-    #[error("it seems to be {0}, not a request of Kafka's protocol")]
+    #[error("expected a Kafka request, but received {0}")]
     Foreign(&'static str),
     #[error("{}", not_served(*.0))]
     NotServed(ApiKey),
     #[error(
-        "{} is served in versions {} to {}, not in {version}: {}", .key.name(), .served.start(),
+        "{} version {version} is not supported, only versions {} to {}: {}", .key.name(), .served.start(),
         .served.end(), age(*.version, .served)
     )]
     Version {
@@ -36,27 +40,54 @@ pub enum End {
         version: i16,
         served: RangeInclusive<i16>,
     },
-    #[error("{0}")]
+    #[error(transparent)]
     Io(io::Error),
-    /// The TLS handshake has failed, or the client could not log in.
-    #[error("{0}")]
-    Refused(String),
-    #[error("it did not log in again in time (connections.max.reauth.ms)")]
+    #[error(transparent)]
+    Unauthenticated(#[from] AuthenticationError),
+    #[error(
+        "the session expired: the client did not re-authenticate in time (connections.max.reauth.ms)"
+    )]
     Expired,
     #[error("this node is shutting down")]
     Shutdown,
-    #[error("its place is needed for another")]
+    #[error("its slot is needed for another connection")]
     Revoked,
     #[error("{0}")]
     Crowded(AddressLimit),
 }
 
+/// Why the TLS handshake or the SASL exchange with a client has failed.
+#[derive(Debug, Error)]
+pub enum AuthenticationError {
+    #[error("{explanation}")]
+    Tls {
+        explanation: String,
+        source: io::Error,
+    },
+    #[error("the TLS handshake timed out after {} s", .0.as_secs())]
+    HandshakeTimedOut(Duration),
+    #[error(transparent)]
+    UnmappedName(#[from] UnmappedName),
+    /// The reason may quote what the client has sent, so the message has at most 1,000 characters of it.
+    #[error("{:.1000}", .0.reason)]
+    Sasl(Refusal),
+    #[error("SASL authentication timed out after {} s", .0.as_secs())]
+    SaslTimedOut(Duration),
+    /// The first words are Kafka's.
+    #[error(
+        "Unexpected Kafka request of type {} during SASL handshake: the client does not authenticate. Set its \
+         security.protocol and sasl.mechanism",
+        .0.name()
+    )]
+    UnexpectedRequest(ApiKey),
+}
+
 /// A limit for the connections of one address.
-#[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Error)]
 pub enum AddressLimit {
-    #[error("its address has {0} connections already")]
+    #[error("its address already has {}", counted(.0, "connection"))]
     Open(usize),
-    #[error("its address opens more than {0} connections per second (connection_creation_rate)")]
+    #[error("its address opens more than {} per second (connection_creation_rate)", counted(.0, "connection"))]
     Rate(f64),
 }
 
@@ -64,15 +95,22 @@ pub enum AddressLimit {
 /// to a broker.
 fn not_served(key: ApiKey) -> String {
     match key {
-        ApiKey(3) => "Metadata (key 3) is not served by controllers: clients belong to the brokers' listeners".to_owned(),
+        ApiKey(3) => {
+            "Metadata (key 3) is not served by controllers: clients must connect to a broker"
+                .to_owned()
+        }
         key => format!("{} (key {}) is not served here", key.name(), key.0),
     }
 }
 
 impl From<io::Error> for End {
     fn from(error: io::Error) -> End {
-        match refusal::explain(&error) {
-            Some(reason) => End::Refused(reason),
+        match tls_error::explain(&error) {
+            Some(explanation) => AuthenticationError::Tls {
+                explanation,
+                source: error,
+            }
+            .into(),
             // TLS reports this if the other side closes the connection without a message about it.
             None if error.kind() == io::ErrorKind::UnexpectedEof => End::Closed,
             None => End::Io(error),
@@ -95,7 +133,7 @@ impl End {
             | End::Stalled(_)
             | End::Unread(_)
             | End::Expired
-            | End::Refused(_)
+            | End::Unauthenticated(_)
             | End::Malformed(_)
             | End::Foreign(_)
             | End::NotServed(_)
@@ -104,7 +142,7 @@ impl End {
     }
 
     /// Logs why the connection has ended: at level INFO if the client made a mistake, else at level DEBUG.
-    pub fn tell(&self, peer: SocketAddr) {
+    pub fn log(&self, peer: SocketAddr) {
         match self {
             // This is Kafka's message.
             End::Crowded(AddressLimit::Open(limit)) => info!(
@@ -112,21 +150,19 @@ impl End {
                 peer.ip().to_canonical()
             ),
             // The first words are Kafka's.
-            End::Refused(reason) => info!("Failed authentication with {peer} ({reason})"),
+            End::Unauthenticated(reason) => info!("Failed authentication with {peer} ({reason})"),
             end if end.is_mistake() => info!("closing the connection from {peer}: {self}"),
-            _ => debug!("connection from {peer}: {self}"),
+            _ => debug!("connection from {peer} ended: {self}"),
         }
     }
 }
 
 /// Explains why a version is not served: the client is too old or too new.
 fn age(version: i16, served: &RangeInclusive<i16>) -> &'static str {
-    match version < *served.start() {
-        true => {
-            "it is too old. Brokers of Kafka 3.3 and later are served, and clients that Kafka 4 serves (2.1 \
-             and later)"
-        }
-        false => "it is newer than this kraftd, and did not ask for what is served (ApiVersions)",
+    if version < *served.start() {
+        "the client is too old. kraftd supports brokers of Kafka 3.3 and later and, like Kafka 4, clients of 2.1 and later"
+    } else {
+        "the client is newer than this kraftd, and did not ask for the supported versions (ApiVersions)"
     }
 }
 
@@ -134,13 +170,13 @@ fn age(version: i16, served: &RangeInclusive<i16>) -> &'static str {
 const FOREIGN: &[(&[u8], &str)] = &[
     (
         b"\x16\x03",
-        "a TLS handshake, and this listener does not use TLS",
+        "a TLS handshake; this listener does not use TLS",
     ),
     (b"GET ", "an HTTP request"),
     (b"HEAD", "an HTTP request"),
     (b"POST", "an HTTP request"),
     (b"PUT ", "an HTTP request"),
-    (b"SSH-", "an SSH client"),
+    (b"SSH-", "an SSH handshake"),
 ];
 
 /// Recognizes clients of other protocols by the first bytes that they send.

@@ -3,11 +3,8 @@
 //! Dashboards depend on the rules of the JMX exporter with which they were made. The rules differ in names, in labels,
 //! and in how they show histograms ([`Dialect`]).
 
-use super::{
-    load::QUANTILES,
-    text::{Labels, Text, Value},
-};
-use crate::{config::Dialect, meters::Histogram};
+use super::text::{Labels, Text, Value};
+use crate::{config::Dialect, meters::Histogram, server::load::QUANTILES};
 
 /// The domain and the type of an MBean, such as `kafka.controller` and `KafkaController`.
 pub type Kind = (&'static str, &'static str);
@@ -182,9 +179,10 @@ impl Families {
 /// Appends `words` to `name`, with `joint` in place of each `separator`.
 fn push_joined(name: &mut String, words: &str, separator: char, joint: &str) {
     for letter in words.chars() {
-        match letter == separator {
-            true => name.push_str(joint),
-            false => name.push(letter),
+        if letter == separator {
+            name.push_str(joint)
+        } else {
+            name.push(letter)
         }
     }
 }

@@ -4,7 +4,6 @@
 //! Nothing is collected for a scrape: the controller keeps its numbers up to date, and copies them when it is asked.
 
 mod families;
-mod load;
 mod process;
 mod text;
 mod traffic;
@@ -19,11 +18,7 @@ use self::{
     process::ProcessNumbers,
     text::Value,
 };
-use super::{
-    http::health,
-    inbox::{Inbox, Input},
-    status::DiskWait,
-};
+use super::{inbox::Inbox, input::Input, load::LoadNumbers, status::DiskWait};
 use crate::{
     config::Dialect,
     controller::Measurements,
@@ -32,7 +27,6 @@ use crate::{
     raft::LeaderLossCause,
 };
 
-pub use load::{Load, LoadNumbers};
 pub use traffic::{Traffic, TrafficNumbers};
 
 const CONTROLLER: Kind = ("kafka.controller", "KafkaController");
@@ -47,7 +41,7 @@ const CHANNEL: &str = "raft-channel-metrics";
 
 /// How long a scrape waits for the controller thread. Without its answer, only the numbers of the process are shown:
 /// old ones would claim that this node still leads.
-const PATIENCE: Duration = Duration::from_secs(2);
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What is needed to answer a scrape.
 pub struct Source {
@@ -60,17 +54,17 @@ pub struct Source {
 
 impl Source {
     /// Asks the controller thread for its numbers. Returns `None` if it does not answer in time.
-    pub async fn measure(&self, patience: Duration) -> Option<Measurements> {
+    pub async fn measure(&self, limit: Duration) -> Option<Measurements> {
         let (reply, answer) = oneshot::channel();
         self.inbox.push(Input::Measure(reply));
-        timeout(patience, answer).await.ok()?.ok()
+        timeout(limit, answer).await.ok()?.ok()
     }
 
     /// Returns all metrics in the text format of Prometheus.
     pub async fn text(&self) -> String {
-        let measured = self.measure(PATIENCE).await;
+        let measured = self.measure(SCRAPE_TIMEOUT).await;
         let mut node = self.node_numbers();
-        node.disk_wait = health::longest_write(measured.as_ref(), node.disk_wait);
+        node.disk_wait = longest_write(measured.as_ref(), node.disk_wait);
         text(self.dialect, measured.as_ref(), &node)
     }
 
@@ -83,6 +77,13 @@ impl Source {
             process: ProcessNumbers::read(),
         }
     }
+}
+
+/// Returns how long the disk has been busy with one write. `disk_wait` is how long the controller thread has been waiting
+/// for the disk. That is not enough by itself, because this thread does not wait for appends.
+pub fn longest_write(measured: Option<&Measurements>, disk_wait: Duration) -> Duration {
+    let busy_ms = measured.and_then(|measured| measured.disk_busy_ms);
+    disk_wait.max(Duration::from_millis(busy_ms.unwrap_or_default()))
 }
 
 /// Numbers that are known without the controller thread.
@@ -281,7 +282,7 @@ fn add_commits(families: &mut Families, measured: &Measurements) {
         };
         families.own_counter(
             "kraftd_elections_total",
-            "Elections that this voter held, by what had become of the leader.",
+            "Elections that this voter started, by the reason why it lost its leader.",
             &[("cause", cause)],
             *count as f64,
         );

@@ -28,10 +28,8 @@ use crate::{
         wire::{Malformed, Reader},
     },
     security::sasl::{LogIn, Login},
-    server::{
-        metrics::Traffic,
-        security::{Stream, random_text},
-    },
+    server::{metrics::Traffic, security::Stream},
+    transport::random_text,
 };
 
 /// The version of our ApiVersions request. All controllers from 3.9 to 4.x support it.
@@ -40,7 +38,7 @@ const API_VERSIONS_VERSION: i16 = 3;
 /// Responses of peers have no other limit than this, as in Java (`NetworkReceive.UNLIMITED`): a batch that was
 /// rejected here could never be committed. `socket.request.max.bytes` applies to requests only. Memory is
 /// allocated only for data that has arrived.
-const MAX_ANSWER_BYTES: usize = i32::MAX as usize;
+const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 
 /// An open connection, and the APIs that the peer serves.
 pub struct Connection {
@@ -51,8 +49,8 @@ pub struct Connection {
     next_correlation_id: i32,
     served: Vec<ApiVersion>,
     traffic: Arc<Traffic>,
-    /// When this node has to log in again before it sends another request.
-    log_in_again: Option<Instant>,
+    /// When this node has to re-authenticate before it sends another request.
+    reauthenticate_at: Option<Instant>,
 }
 
 impl Drop for Connection {
@@ -62,7 +60,7 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    /// Finds out what the peer serves, and logs in if the controllers do.
+    /// Finds out what the peer serves, and authenticates if the controllers use SASL.
     pub async fn open(
         stream: Stream,
         context: &LinkContext,
@@ -76,7 +74,7 @@ impl Connection {
             next_correlation_id: 0,
             served: Vec::new(),
             traffic: context.traffic.clone(),
-            log_in_again: None,
+            reauthenticate_at: None,
         };
         let hello = Request::from(ApiVersionsRequest {
             client_software_name: "kraftd".into(),
@@ -89,14 +87,17 @@ impl Connection {
                 connection.served = versions.api_keys;
             }
             other => {
-                return Err(Malformed::new(format!("answered ApiVersions with {other:?}")).into());
+                return Err(Malformed::new(format!(
+                    "unexpected response to ApiVersions: {other:?}"
+                ))
+                .into());
             }
         }
         if !connection.serves(ApiKey::VOTE) {
             return Err(Failure::NoController);
         }
         if let Some(login) = &context.login {
-            connection.log_in(login, client_id).await?;
+            connection.authenticate(login, client_id).await?;
         }
         Ok(connection)
     }
@@ -109,9 +110,11 @@ impl Connection {
         client_id: &str,
     ) -> Result<Response, Failure> {
         if let Some(login) = &context.login
-            && self.log_in_again.is_some_and(|at| at <= Instant::now())
+            && self
+                .reauthenticate_at
+                .is_some_and(|at| at <= Instant::now())
         {
-            self.log_in(login, client_id).await?;
+            self.authenticate(login, client_id).await?;
         }
         let version = self
             .version_for(request)
@@ -129,21 +132,21 @@ impl Connection {
         let _read = self.stream.read_buf(&mut self.received).await;
     }
 
-    async fn log_in(&mut self, login: &Arc<Login>, client_id: &str) -> Result<(), Failure> {
-        let mut log_in = LogIn::new(login.clone(), random_text());
+    async fn authenticate(&mut self, login: &Arc<Login>, client_id: &str) -> Result<(), Failure> {
+        let mut exchange = LogIn::new(login.clone(), random_text());
         let mut response = None;
         loop {
             // With SCRAM, this may take so long that all connections would notice.
-            let next = spawn_blocking(move || (log_in.next(response), log_in));
+            let next = spawn_blocking(move || (exchange.next(response), exchange));
             let (next, same) = next.await.map_err(io::Error::from)?;
-            log_in = same;
+            exchange = same;
             let Some((request, version)) = next.map_err(Failure::Refused)? else {
                 break;
             };
             response = Some(self.call(&request, version, client_id).await?);
         }
-        let lifetime = log_in.session_lifetime();
-        self.log_in_again = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
+        let lifetime = exchange.session_lifetime();
+        self.reauthenticate_at = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
         Ok(())
     }
 
@@ -186,7 +189,7 @@ impl Connection {
         let header = ResponseHeader::decode(&mut reader, key.response_header_version(version))?;
         if header.correlation_id != correlation_id {
             let what = format!(
-                "correlation id {} for {correlation_id}",
+                "correlation id {} instead of {correlation_id}",
                 header.correlation_id
             );
             return Err(Malformed::new(what).into());
@@ -196,7 +199,7 @@ impl Connection {
 
     async fn next_frame(&mut self) -> Result<Bytes, Failure> {
         loop {
-            if let Some(frame) = frame::split(&mut self.received, MAX_ANSWER_BYTES)? {
+            if let Some(frame) = frame::split(&mut self.received, MAX_RESPONSE_BYTES)? {
                 return Ok(frame);
             }
             frame::make_room(&mut self.received);

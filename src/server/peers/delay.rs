@@ -57,8 +57,8 @@ mod tests {
     #[test]
     fn after_two_late_responses_the_next_one_is_in_time() {
         for ms in [450, 600, 1_000, 1_500] {
-            let patience = Duration::from_millis(400) + 6 * after(&[1, ms, ms]);
-            assert!(patience > Duration::from_millis(ms), "{ms} ms");
+            let timeout = Duration::from_millis(400) + 6 * after(&[1, ms, ms]);
+            assert!(timeout > Duration::from_millis(ms), "{ms} ms");
         }
     }
 

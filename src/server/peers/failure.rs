@@ -7,45 +7,51 @@ use thiserror::Error;
 use crate::{
     protocol::wire::Malformed,
     raft::SendError,
-    server::{security::refusal, trouble::Trouble},
+    transport::{PeerError, tls_error},
 };
 
-/// Why a request got no usable response.
+/// Why a request got no usable response. The peer is the subject of each message: "controller 2 at HOST:PORT is ...".
 #[derive(Debug, Error)]
 pub enum Failure {
     #[error(
-        "cannot be reached: its name does not resolve ({0}). Correct controller.quorum.voters, or add the name \
+        "is unreachable: its name does not resolve ({0}). Correct controller.quorum.voters, or add the name \
          to DNS or /etc/hosts"
     )]
-    UnknownName(io::Error),
-    #[error("cannot be reached: {0}")]
-    Io(io::Error),
-    /// A controller that expects a log-in answers ApiVersions, and closes the connection at the next request.
+    UnknownName(#[source] io::Error),
+    #[error("is unreachable: {0}")]
+    Io(#[source] io::Error),
+    /// A controller that requires SASL answers ApiVersions, and closes the connection at the next request.
     #[error(
-        "accepts connections, but closes them without an answer ({0}). If it uses SASL, set the same \
+        "accepts connections, but closes them without a response ({0}). If it uses SASL, set the same \
          listener.security.protocol.map here"
     )]
-    Unanswered(io::Error),
-    #[error("cannot be reached over TLS: {0}")]
-    Tls(String),
-    #[error("gave no answer within {} ms", .0.as_millis())]
+    Unanswered(#[source] io::Error),
+    #[error("is unreachable over TLS: {explanation}")]
+    Tls {
+        explanation: String,
+        source: io::Error,
+    },
+    #[error("did not respond: the request timed out after {} ms", .0.as_millis())]
     TimedOut(Duration),
-    #[error("sent what we cannot read: {0}")]
+    #[error("sent a malformed response: {0}")]
     Malformed(#[from] Malformed),
-    #[error("does not let this node log in: {0}")]
+    #[error("refused to authenticate this node: {0}")]
     Refused(String),
-    #[error("serves no version of the API that can say this")]
+    #[error("does not support the API version that this request needs")]
     UnsupportedVersion,
     #[error(
-        "is no controller: it answers like a broker. Correct controller.quorum.voters, or what DNS says of its host"
+        "is not a controller: it responds like a broker. Correct controller.quorum.voters, or the DNS entry of its host"
     )]
     NoController,
 }
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Failure {
-        match refusal::explain(&error) {
-            Some(reason) => Failure::Tls(reason),
+        match tls_error::explain(&error) {
+            Some(explanation) => Failure::Tls {
+                explanation,
+                source: error,
+            },
             None => Failure::Io(error),
         }
     }
@@ -53,25 +59,25 @@ impl From<io::Error> for Failure {
 
 impl Failure {
     /// Returns the kind of this failure, for `kraftd status`.
-    pub fn trouble(&self) -> Trouble {
+    pub fn kind(&self) -> PeerError {
         match self {
-            Failure::UnknownName(_) => Trouble::UnknownName,
-            Failure::Io(error) | Failure::Unanswered(error) => Trouble::of(error),
-            Failure::Tls(_) => Trouble::Tls,
-            Failure::TimedOut(_) => Trouble::TimedOut,
-            Failure::Malformed(_) => Trouble::NotKafka,
-            Failure::Refused(_) => Trouble::LogIn,
-            Failure::UnsupportedVersion | Failure::NoController => Trouble::Other,
+            Failure::UnknownName(_) => PeerError::UnknownName,
+            Failure::Io(error) | Failure::Unanswered(error) => PeerError::of(error),
+            Failure::Tls { .. } => PeerError::Tls,
+            Failure::TimedOut(_) => PeerError::TimedOut,
+            Failure::Malformed(_) => PeerError::NotKafka,
+            Failure::Refused(_) => PeerError::Authentication,
+            Failure::UnsupportedVersion | Failure::NoController => PeerError::Other,
         }
     }
 
-    /// Returns what the core is told.
-    pub fn told(&self) -> SendError {
+    /// Returns the error that the core gets.
+    pub fn send_error(&self) -> SendError {
         match self {
             Failure::UnknownName(_)
             | Failure::Io(_)
             | Failure::Unanswered(_)
-            | Failure::Tls(_)
+            | Failure::Tls { .. }
             | Failure::Malformed(_)
             | Failure::Refused(_)
             | Failure::NoController => SendError::Disconnected,

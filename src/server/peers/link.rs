@@ -31,7 +31,7 @@ use crate::{
         quorum_answer::QuorumResponse,
     },
     raft::SendError,
-    server::{inbox::Input, listener, security::Stream},
+    server::{input::Input, listener, security::Stream},
 };
 
 /// How long a link is idle without a connection before it opens one in advance.
@@ -58,10 +58,10 @@ impl Outgoing {
     /// Whether the core no longer needs a response, because it has sent the peer something newer or has waited for too
     /// long. Such a request must not be sent. The peer may have a new disk since, and would take an old Vote for one of a
     /// new quorum (`raft/amnesia.rs`).
-    fn is_outdated(&self, queue: &VecDeque<Outgoing>, patience: Duration) -> bool {
+    fn is_outdated(&self, queue: &VecDeque<Outgoing>, limit: Duration) -> bool {
         let kind = mem::discriminant(&self.id);
         let mut kinds = queue.iter().map(|newer| mem::discriminant(&newer.id));
-        self.since.elapsed() >= patience || kinds.any(|newer| newer == kind)
+        self.since.elapsed() >= limit || kinds.any(|newer| newer == kind)
     }
 }
 
@@ -69,7 +69,7 @@ impl Outgoing {
 pub struct KnownPeer {
     /// Whether the peer was reachable last time. An unreachable peer is logged only once.
     is_reachable: AtomicBool,
-    /// Whether the peer has accepted connections, but no log-in or no request, since its last response.
+    /// Whether the peer has accepted connections, but refused authentication or requests, since its last response.
     refuses_requests: AtomicBool,
     /// The addresses to which its name resolved last time.
     addresses: Mutex<Vec<SocketAddr>>,
@@ -188,9 +188,10 @@ impl Link {
                 return;
             };
             queue.extend(std::iter::from_fn(|| outgoing.try_recv().ok()));
-            let outcome = match next.is_outdated(&queue, self.context.request_timeout) {
-                true => Err(SendError::TimedOut),
-                false => self.exchange(&mut connection, &next.request).await,
+            let outcome = if next.is_outdated(&queue, self.context.request_timeout) {
+                Err(SendError::TimedOut)
+            } else {
+                self.exchange(&mut connection, &next.request).await
             };
             self.context.inbox.push(Input::Response {
                 from: self.address.id,
@@ -204,7 +205,7 @@ impl Link {
     fn reached(&self) {
         self.known.refuses_requests.store(false, Ordering::Relaxed);
         if !self.known.is_reachable.swap(true, Ordering::Relaxed) {
-            info!("controller {} is reached", self.address);
+            info!("controller {} is now reachable", self.address);
         }
     }
 
@@ -230,7 +231,7 @@ impl Link {
             ..
         } = &*context;
         let held = held(request);
-        let patience = context.request_timeout + held;
+        let limit = context.request_timeout + held;
         // A follower sends no Fetch while it waits for the response to an UpdateRaftVoter.
         let is_watched = !held.is_zero() || matches!(request, Request::UpdateRaftVoter(_));
         let watched = connection.as_ref().filter(|_| is_watched);
@@ -253,11 +254,11 @@ impl Link {
         let begun = Instant::now();
         let attempt = tokio::select! {
             biased;
-            attempt = timeout(patience, self.attempt(connection, request, patience)) => attempt,
+            attempt = timeout(limit, self.attempt(connection, request, limit)) => attempt,
             never = silence => match never {},
         };
         let (peer, now_ms) = (self.address.id, clock.now().wall_clock_ms);
-        let failure = match attempt.unwrap_or(Err(Failure::TimedOut(patience))) {
+        let failure = match attempt.unwrap_or(Err(Failure::TimedOut(limit))) {
             Ok(response) => {
                 self.delay.on_response(begun.elapsed(), held);
                 peer_responses.answered(peer, now_ms, request, &response);
@@ -273,15 +274,9 @@ impl Link {
             }
             Err(failure) => failure,
         };
-        peer_responses.failed(
-            peer,
-            now_ms,
-            request,
-            failure.trouble(),
-            failure.to_string(),
-        );
+        peer_responses.failed(peer, now_ms, request, failure.kind(), failure.to_string());
         if let Failure::UnsupportedVersion = failure {
-            return Err(failure.told());
+            return Err(failure.send_error());
         }
         *connection = None;
         if !was_connected {
@@ -291,21 +286,21 @@ impl Link {
         }
         let refuses = matches!(
             failure,
-            Failure::Refused(_) | Failure::Unanswered(_) | Failure::Tls(_)
+            Failure::Refused(_) | Failure::Unanswered(_) | Failure::Tls { .. }
         );
         let is_new = refuses && !self.known.refuses_requests.swap(true, Ordering::Relaxed);
         let was_reachable = self.known.is_reachable.swap(false, Ordering::Relaxed);
         if was_reachable || is_new {
             info!("controller {} {failure}", self.address);
         }
-        Err(failure.told())
+        Err(failure.send_error())
     }
 
     async fn attempt(
         &mut self,
         connection: &mut Option<Connection>,
         request: &Request,
-        patience: Duration,
+        limit: Duration,
     ) -> Result<Response, Failure> {
         let begun = Instant::now();
         let connection = match connection {
@@ -313,8 +308,8 @@ impl Link {
             None => connection.insert(self.connect().await?),
         };
         // The process may have been suspended meanwhile, and the timeout is checked only after this.
-        if begun.elapsed() >= patience {
-            return Err(Failure::TimedOut(patience));
+        if begun.elapsed() >= limit {
+            return Err(Failure::TimedOut(limit));
         }
         connection
             .ask(request, &self.context, &self.client_id)
@@ -344,12 +339,13 @@ impl Link {
                 Ok(())
             })
         });
-        let patience = match self.known.addresses().is_empty() {
-            true => Duration::MAX,
+        let limit = if self.known.addresses().is_empty() {
+            Duration::MAX
+        } else {
             // Leave most of the time for the connection.
-            false => self.context.request_timeout / 4,
+            self.context.request_timeout / 4
         };
-        let ended = timeout(patience, lookup).await;
+        let ended = timeout(limit, lookup).await;
         if ended.is_ok() {
             self.lookup = None;
         }
@@ -375,7 +371,7 @@ impl Link {
             None => Stream::Plain(socket),
         };
         let connection = Connection::open(stream, &self.context, &self.client_id).await?;
-        // Without a log-in, a new connection does not show that the peer serves this node.
+        // Without SASL, a new connection does not show that the peer serves this node.
         if self.context.login.is_some() || !self.known.refuses_requests.load(Ordering::Relaxed) {
             self.reached();
         }
@@ -413,7 +409,7 @@ mod tests {
         raft,
     };
 
-    const PATIENCE: Duration = Duration::from_secs(2);
+    const TIMEOUT: Duration = Duration::from_secs(2);
 
     fn outgoing(id: RequestId, request: impl Into<Request>) -> Outgoing {
         Outgoing {
@@ -435,16 +431,16 @@ mod tests {
             BeginQuorumEpochRequest::default(),
         );
         let mut queue = VecDeque::from([registration]);
-        assert!(!vote.is_outdated(&queue, PATIENCE));
+        assert!(!vote.is_outdated(&queue, TIMEOUT));
         queue.push_back(begin);
-        assert!(vote.is_outdated(&queue, PATIENCE));
-        assert!(!queue[0].is_outdated(&VecDeque::new(), PATIENCE));
+        assert!(vote.is_outdated(&queue, TIMEOUT));
+        assert!(!queue[0].is_outdated(&VecDeque::new(), TIMEOUT));
     }
 
     #[test]
     fn a_request_is_not_sent_after_the_core_has_given_it_up() {
         let vote = outgoing(RequestId::Raft(raft::RequestId(1)), VoteRequest::default());
-        assert!(!vote.is_outdated(&VecDeque::new(), PATIENCE));
+        assert!(!vote.is_outdated(&VecDeque::new(), TIMEOUT));
         assert!(vote.is_outdated(&VecDeque::new(), Duration::ZERO));
     }
 }

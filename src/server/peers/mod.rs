@@ -21,10 +21,7 @@ use tokio::{runtime::Handle, sync::mpsc, time::Instant};
 
 use self::link::{KnownPeer, Link, Outgoing, Purpose};
 use super::{
-    clock::Clock,
-    inbox::{Inbox, Input},
-    metrics::Traffic,
-    peer_responses::PeerResponses,
+    clock::Clock, inbox::Inbox, input::Input, metrics::Traffic, peer_responses::PeerResponses,
     security::Tls,
 };
 use crate::{
@@ -62,7 +59,7 @@ pub struct LinkContext {
     pub inbox: Arc<Inbox>,
     /// `None` if the controllers do not use TLS.
     pub tls: Option<Arc<Tls>>,
-    /// `None` if the controllers do not log in to each other.
+    /// `None` if the controllers do not authenticate to each other with SASL.
     pub login: Option<Arc<Login>>,
 }
 
@@ -100,7 +97,9 @@ impl Peers {
         if known.is_some_and(|known| known.address == address) {
             return;
         }
-        self.context.peer_responses.expect(&address);
+        self.context
+            .peer_responses
+            .expect(address.id, &address.host, address.port);
         let known = Arc::new(KnownPeer::new());
         let start = |purpose| {
             let (requests, outgoing) = mpsc::unbounded_channel();

@@ -31,7 +31,7 @@ use crate::{
         schema::Message,
         wire::{self, Writer},
     },
-    server::{inbox::Input, security::Stream},
+    server::{input::Input, security::Stream},
 };
 
 /// A response may be late by a fifth of the request timeout: 400 ms by default. A slow connection gets more time.
@@ -57,9 +57,9 @@ impl Watched {
         let half = context.request_timeout / PART_OF_REQUEST_TIMEOUT / 2;
         sleep(self.held + half + 2 * self.delay).await;
         // A new connection takes several round trips.
-        let patience = half + 4 * self.delay;
+        let limit = half + 4 * self.delay;
         if !self.is_answering() {
-            let asked = timeout(patience, self.ask(context)).await;
+            let asked = timeout(limit, self.ask(context)).await;
             // If the process has ended, the link reports this.
             let is_unreachable = |error: io::Error| {
                 use io::ErrorKind::{HostUnreachable, NetworkUnreachable};
@@ -92,7 +92,7 @@ impl Watched {
     }
 }
 
-/// Returns an ApiVersions request of a version that does not exist. Every node answers it before a log-in (KIP-511), and
+/// Returns an ApiVersions request of a version that does not exist. Every node answers it before authentication (KIP-511), and
 /// without its controller thread, which may be busy.
 fn question(client_id: &str) -> wire::Result<Bytes> {
     let key = ApiKey::API_VERSIONS;

@@ -1,5 +1,5 @@
-//! The accounts with which clients log in through SCRAM: credentials and delegation tokens in the metadata, and the
-//! credential with which this node itself logs in. The other controllers usually have the same one, so they can elect a
+//! The accounts with which clients authenticate through SCRAM: credentials and delegation tokens in the metadata, and the
+//! credential with which this node itself authenticates. The other controllers usually have the same one, so they can elect a
 //! leader before any of them serves the metadata.
 
 use std::{
@@ -13,7 +13,7 @@ use jsonwebtoken::jwk::JwkSet;
 
 use super::signing_keys::SigningKeys;
 use crate::{
-    driver::contacts::Contacts,
+    driver::shared::Credentials,
     security::{
         Secret, TokenOptions,
         sasl::{
@@ -28,7 +28,7 @@ use crate::{
 const MAX_TOKEN_KEYS: usize = 10_000;
 
 pub struct ScramAccounts {
-    contacts: Arc<Contacts>,
+    credentials: Arc<Credentials>,
     /// `None` if the cluster has no delegation tokens.
     tokens: Option<TokenOptions>,
     own: Arc<Login>,
@@ -42,14 +42,14 @@ pub struct ScramAccounts {
 impl ScramAccounts {
     /// `salt` is random text.
     pub fn new(
-        contacts: Arc<Contacts>,
+        credentials: Arc<Credentials>,
         tokens: Option<TokenOptions>,
         own: Arc<Login>,
         salt: String,
         signing_keys: Arc<SigningKeys>,
     ) -> ScramAccounts {
         ScramAccounts {
-            contacts,
+            credentials,
             tokens,
             own,
             salt,
@@ -74,7 +74,7 @@ impl Accounts for ScramAccounts {
     /// If the metadata has another password for the user of this node, both are valid here. So this node serves the
     /// controllers whose files have either of them, but those that know only one password may refuse this node.
     fn credential(&self, mechanism: Scram, user: &str) -> Option<Credential> {
-        let known = self.contacts.scram_credential(mechanism.id(), user);
+        let known = self.credentials.scram(mechanism.id(), user);
         let known = known.map(|record| Credential {
             salt: record.salt,
             iterations: record.iterations,
@@ -104,7 +104,7 @@ impl Accounts for ScramAccounts {
 
     fn token(&self, mechanism: Scram, id: &str, now_ms: i64) -> Option<(Credential, Identity)> {
         let options = self.tokens.as_ref()?;
-        let token = self.contacts.delegation_token(id)?;
+        let token = self.credentials.delegation_token(id)?;
         if token.expiration_timestamp < now_ms {
             return None;
         }

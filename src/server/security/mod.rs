@@ -1,20 +1,17 @@
 //! What lies between a socket and the requests: encryption and authentication.
 
 mod accounts;
-pub mod refusal;
 mod signing_keys;
 mod stream;
 pub mod tls;
-mod trust;
 
 use std::sync::Arc;
 
 use tokio::runtime::Handle;
-use uuid::Uuid;
 
 use crate::{
     config::ControllerListener,
-    driver::contacts::Contacts,
+    driver::shared::Credentials,
     security::{
         SecurityProtocol, TokenOptions,
         sasl::{
@@ -22,13 +19,14 @@ use crate::{
             server::{Settings, Users},
         },
     },
+    transport::random_text,
 };
 use accounts::ScramAccounts;
 use signing_keys::SigningKeys;
 pub use stream::Stream;
 pub use tls::Tls;
 
-/// How the listener lets clients log in.
+/// How a listener authenticates its clients with SASL.
 pub struct SaslListener {
     pub settings: Arc<Settings>,
     pub accounts: ScramAccounts,
@@ -36,11 +34,11 @@ pub struct SaslListener {
 }
 
 impl SaslListener {
-    /// Returns `None` if clients do not log in.
+    /// Returns `None` if the listener does not use SASL.
     pub fn of(
         listener: &ControllerListener,
         tokens: Option<TokenOptions>,
-        contacts: &Arc<Contacts>,
+        credentials: &Arc<Credentials>,
         runtime: &Handle,
     ) -> Option<SaslListener> {
         let sasl = listener.sasl.as_ref()?;
@@ -53,7 +51,7 @@ impl SaslListener {
         Some(SaslListener {
             settings: sasl.server.clone(),
             accounts: ScramAccounts::new(
-                contacts.clone(),
+                credentials.clone(),
                 tokens,
                 sasl.login.clone(),
                 random_text(),
@@ -65,10 +63,4 @@ impl SaslListener {
             },
         })
     }
-}
-
-/// Returns 64 random characters, for exchanges that must not repeat.
-pub fn random_text() -> String {
-    let part = || Uuid::new_v4().simple();
-    format!("{}{}", part(), part())
 }

@@ -9,24 +9,39 @@ use std::{
 
 use jsonwebtoken::jwk::JwkSet;
 use rustls::crypto::ring;
+use thiserror::Error;
 use tokio::{
     runtime::Handle,
     sync::Notify,
+    task::JoinError,
     time::{sleep, timeout},
 };
 use tracing::{info, warn};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
-use crate::security::sasl::jwt::KeySource;
+use crate::{security::sasl::jwt::KeySource, words::counted};
 
 /// How long each part of a request may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Larger than the keys of any provider.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// How often tokens with unknown keys lead to a request.
 const MIN_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Why the keys cannot be read.
+#[derive(Debug, Error)]
+enum RefreshError {
+    #[error(transparent)]
+    File(#[from] io::Error),
+    #[error(transparent)]
+    Download(#[from] ureq::Error),
+    #[error("the content is not a JSON Web Key Set: {0}")]
+    Format(#[from] serde_json::Error),
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
 
 pub struct SigningKeys {
     known: Mutex<Arc<JwkSet>>,
@@ -70,12 +85,12 @@ impl SigningKeys {
         loop {
             let place = url.clone();
             let read = tokio::task::spawn_blocking(move || read(&place)).await;
-            let read = read.unwrap_or_else(|error| Err(error.to_string()));
+            let read = read.unwrap_or_else(|error| Err(error.into()));
             match read {
                 Ok(keys) => {
                     info!(
-                        "OAuth JWKS refresh of {url} complete: {} keys",
-                        keys.keys.len()
+                        "OAuth JWKS refresh of {url} complete: {}",
+                        counted(keys.keys.len(), "key")
                     );
                     *self.known.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(keys);
                     backoff_ms = retry_backoff_ms;
@@ -94,12 +109,12 @@ impl SigningKeys {
     }
 }
 
-fn read(url: &str) -> Result<JwkSet, String> {
+fn read(url: &str) -> Result<JwkSet, RefreshError> {
     let text = match url.strip_prefix("file:") {
-        Some(path) => fs::read(path).map_err(|error: io::Error| error.to_string())?,
-        None => download(url).map_err(|error| error.to_string())?,
+        Some(path) => fs::read(path)?,
+        None => download(url)?,
     };
-    serde_json::from_slice(&text).map_err(|error| format!("it has no JSON Web Key Set: {error}"))
+    Ok(serde_json::from_slice(&text)?)
 }
 
 /// Trusts the certificate authorities of the system.
@@ -118,9 +133,9 @@ fn download(url: &str) -> Result<Vec<u8>, ureq::Error> {
     let agent = ureq::Agent::config_builder()
         .tls_config(tls.build())
         // With a limit for the whole request, ureq starts a thread, and panics if there can be none.
-        .timeout_connect(Some(PATIENCE))
-        .timeout_recv_response(Some(PATIENCE))
-        .timeout_recv_body(Some(PATIENCE))
+        .timeout_connect(Some(TIMEOUT))
+        .timeout_recv_response(Some(TIMEOUT))
+        .timeout_recv_body(Some(TIMEOUT))
         .build()
         .new_agent();
     let mut response = agent.get(url).call()?;

@@ -1,4 +1,4 @@
-//! Quorums whose controllers and clients log in (SASL), in real processes.
+//! Quorums whose controllers and clients authenticate with SASL, in real processes.
 
 use std::{
     fs::{self, File},
@@ -65,7 +65,7 @@ fn stop_one_and_run_without_log_in(controllers: &mut Controllers) {
     assert!(log().matches(" INFO controller ").count() <= 8, "{}", log());
 }
 
-/// Returns a connector that logs in with another JAAS configuration.
+/// Returns a connector that authenticates with another JAAS configuration.
 fn connector_with(
     controllers: &Controllers,
     mechanism: &str,
@@ -113,15 +113,17 @@ fn controllers_and_tools_log_in_with_plain() {
     assert_eq!(controllers.refusal(&wrong), invalid);
     controllers.wait_for_log(&format!("({invalid}: user \"alice\")"));
 
-    // DescribeCluster, from a client that does not log in.
+    // DescribeCluster, from a client that does not authenticate.
     let port = controllers.identity(0, &[]).voters[0].port;
     let mut client = TcpStream::connect(("localhost", port)).expect("connects");
     client
         .write_all(&[0, 0, 0, 14, 0, 60, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 2, 0])
         .expect("sends");
+    let timeout = Some(Duration::from_secs(30));
+    client.set_read_timeout(timeout).expect("a timeout");
     assert_eq!(client.read(&mut [0]).expect("the end"), 0);
     controllers.wait_for_log(
-        "(Unexpected Kafka request of type DescribeCluster during SASL handshake: the client does not log in",
+        "(Unexpected Kafka request of type DescribeCluster during SASL handshake: the client does not authenticate",
     );
 
     controllers.stop();
@@ -223,10 +225,10 @@ fn clients_log_in_with_a_delegation_token() {
         "scram.ScramLoginModule",
         &options,
     );
-    wait_until("a log-in", || controllers.has_leader(&connector));
+    wait_until("authentication", || controllers.has_leader(&connector));
 }
 
-/// Sessions end after a second. A quorum whose controllers did not log in again would lose its leader.
+/// Sessions end after a second. A quorum whose controllers did not re-authenticate would lose its leader.
 #[test]
 fn controllers_reauthenticate_before_their_sessions_expire() {
     let _peace = home::lock_shared();
@@ -242,7 +244,7 @@ fn controllers_reauthenticate_before_their_sessions_expire() {
     thread::sleep(Duration::from_secs(4));
     assert!(controllers.has_leader(&controllers.connector(1)));
     assert_eq!(elections(), before);
-    assert!(!controllers.log().contains("did not log in again"));
+    assert!(!controllers.log().contains("did not re-authenticate"));
 }
 
 /// The private key of an identity provider, and its JSON Web Key Set.
@@ -358,7 +360,7 @@ fn invalid_sasl_settings_are_reported() {
     for (lines, expected) in [
         (
             String::new(),
-            "sasl.enabled.mechanisms is GSSAPI (Kerberos), which kraftd does not have",
+            "sasl.enabled.mechanisms is GSSAPI (Kerberos), which kraftd does not support",
         ),
         (
             plain.to_owned(),
@@ -372,7 +374,7 @@ fn invalid_sasl_settings_are_reported() {
         ),
         (
             jaas("username=\"admin\" password=\"admin-secret\""),
-            "JAAS config entry not terminated by semi-colon\nhint: put ; behind the last option",
+            "JAAS config entry not terminated by semi-colon\nhint: put ; after the last option",
         ),
         (
             jaas("username=\"admin\";"),
@@ -380,7 +382,7 @@ fn invalid_sasl_settings_are_reported() {
         ),
         (
             format!("{plain}{key}=org.example.Login required username=a password=b;\n"),
-            "has no login module for PLAIN, but org.example.Login",
+            "has no login module for PLAIN, only org.example.Login",
         ),
         (
             format!(

@@ -29,8 +29,8 @@ pub fn room_for_connections(log_bytes: Option<u64>) -> usize {
     let room = room.max(limit / LEAST_PART);
     if limit < ENOUGH {
         warn!(
-            "this process may open {limit} files only: that leaves {room} for connections, and a broker takes up to five. \
-             Raise the limit (ulimit -n, or LimitNOFILE= of systemd)"
+            "the limit of open files is only {limit}: that leaves {room} for connections, and each broker needs up to five. \
+             Raise the limit (ulimit -n, or LimitNOFILE= in systemd)"
         );
     }
     room as usize

@@ -1,8 +1,6 @@
 //! Accepts connections, up to two limits: the file descriptors that the log does not need, and the limits of
 //! the configuration (`ConnectionQuotas` in Kafka's `SocketServer`). Nodes of the cluster take precedence over
-//! clients ([`places`]).
-//!
-//! [`places`]: super::places
+//! clients ([`ConnectionSlots`]).
 
 use std::{
     collections::HashMap,
@@ -12,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use thiserror::Error;
 use tokio::{
     net::{TcpListener, TcpStream},
     task::{JoinSet, yield_now},
@@ -20,14 +19,16 @@ use tokio::{
 use tracing::warn;
 
 use super::{
-    connection::{Acceptor, AddressLimit, Connection, End},
+    Acceptor, Connection,
+    connection_slots::{ConnectionSlots, Slot},
+    end::{AddressLimit, End},
     listener, open_files,
-    places::{Place, Places},
 };
 use crate::{
     config::{Config, ConnectionLimits},
-    driver::contacts::Contacts,
+    driver::shared::SharedState,
     protocol::NodeId,
+    words::counted,
 };
 
 /// How long to wait after an error before accepting again. Other connections may release file descriptors
@@ -36,10 +37,10 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// If an address already has its maximum of connections, how long another one may take to identify itself as a
 /// node of the cluster.
-const TIME_TO_IDENTIFY: Duration = Duration::from_secs(1);
+const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often to check whether a client that waits for a place has become a registered broker.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// How often to check whether a client that waits for a slot has become a registered broker.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Accepts and serves connections to all listeners. Each has a socket for every address of its host. Does not return.
 pub async fn accept(
@@ -49,32 +50,35 @@ pub async fn accept(
     let quotas = Arc::new(quotas);
     let mut all = JoinSet::new();
     for (sockets, acceptor) in listeners {
-        let door = Arc::new(AcceptLoop {
+        let accept_loop = Arc::new(AcceptLoop {
             acceptor,
             quotas: quotas.clone(),
             messages: OncePerMinute::default(),
         });
         for socket in sockets {
-            all.spawn(accept_at(TcpListener::from_std(socket)?, door.clone()));
+            all.spawn(accept_at(
+                TcpListener::from_std(socket)?,
+                accept_loop.clone(),
+            ));
         }
     }
     all.join_all().await;
     Ok(())
 }
 
-async fn accept_at(listener: TcpListener, door: Arc<AcceptLoop>) {
+async fn accept_at(listener: TcpListener, accept_loop: Arc<AcceptLoop>) {
     loop {
         match listener.accept().await {
-            Ok((stream, peer)) => match door.quotas.places.enter().await {
-                Some(place) => {
-                    tokio::spawn(door.clone().host(stream, peer, place));
+            Ok((stream, peer)) => match accept_loop.quotas.slots.enter().await {
+                Some(slot) => {
+                    tokio::spawn(accept_loop.clone().host(stream, peer, slot));
                 }
-                None => door.tell_refusal(peer),
+                None => accept_loop.log_refusal(peer),
             },
             // The client disconnected before it was accepted.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => {
-                if door.messages.is_due("cannot accept") {
+                if accept_loop.messages.is_due("cannot accept") {
                     warn!("cannot accept connections: {error}");
                 }
                 sleep(PAUSE).await;
@@ -117,39 +121,39 @@ impl OncePerMinute {
 }
 
 impl AcceptLoop {
-    async fn host(self: Arc<AcceptLoop>, stream: TcpStream, peer: SocketAddr, place: Place) {
+    async fn host(self: Arc<AcceptLoop>, stream: TcpStream, peer: SocketAddr, slot: Slot) {
         if let Err(error) = listener::set_up(&stream) {
-            return End::from(error).tell(peer);
+            return End::from(error).log(peer);
         }
         let end = tokio::select! {
-            end = self.serve(stream, peer, &place) => end,
-            revoked = place.revoked() => revoked.into(),
+            end = self.serve(stream, peer, &slot) => end,
+            revoked = slot.revoked() => revoked.into(),
         };
         if let End::Revoked = end {
-            self.tell_refusal(peer);
+            self.log_refusal(peer);
         }
         if !end.is_mistake() || self.messages.is_due(&format!("{}: {end}", peer.ip())) {
-            end.tell(peer);
+            end.log(peer);
         }
     }
 
-    async fn serve(&self, stream: TcpStream, peer: SocketAddr, place: &Place) -> End {
+    async fn serve(&self, stream: TcpStream, peer: SocketAddr, slot: &Slot) -> End {
         let identify = async {
-            let mut connection = Connection::open(self.acceptor.clone(), stream, place).await?;
-            let client_id = connection.client_id(place).await?;
+            let mut connection = Connection::open(self.acceptor.clone(), stream, slot).await?;
+            let client_id = connection.client_id(slot).await?;
             Ok::<_, End>((connection, client_id))
         };
-        let Acceptor {
-            contacts, clock, ..
-        } = &*self.acceptor;
-        let counted = self.quotas.count(peer.ip()).and_then(|counted| {
-            let allowed = contacts.on_connection(peer.ip().to_canonical(), clock.time());
-            allowed.map(|()| counted).map_err(AddressLimit::Rate)
+        let Acceptor { shared, clock, .. } = &*self.acceptor;
+        let admitted = self.quotas.count(peer.ip()).and_then(|open| {
+            let allowed = shared
+                .quotas
+                .on_connection(peer.ip().to_canonical(), clock.time());
+            allowed.map(|()| open).map_err(AddressLimit::Rate)
         });
-        let identified = match &counted {
+        let identified = match &admitted {
             Ok(_) => identify.await,
             Err(limit) => {
-                let identified = timeout(TIME_TO_IDENTIFY, identify).await;
+                let identified = timeout(IDENTIFY_TIMEOUT, identify).await;
                 identified.unwrap_or(Err(End::Crowded(*limit)))
             }
         };
@@ -158,21 +162,21 @@ impl AcceptLoop {
             Err(end) => return end,
         };
         loop {
-            let node = node_of(client_id.as_deref(), &self.acceptor.contacts);
-            if let (Err(limit), None) = (&counted, node) {
+            let node = node_of(client_id.as_deref(), &self.acceptor.shared);
+            if let (Err(limit), None) = (&admitted, node) {
                 if let AddressLimit::Rate(_) = limit {
                     // Otherwise the client would connect again at once.
-                    sleep(TIME_TO_IDENTIFY).await;
+                    sleep(IDENTIFY_TIMEOUT).await;
                 }
                 return End::Crowded(*limit);
             }
             // Repeat this, because the controller learns which nodes are in the cluster only some time after its start.
-            match timeout(LOOK_AGAIN, connection.take(place, node)).await {
-                Ok(Ok(())) if node.is_some() => return connection.serve(place).await,
+            match timeout(RECHECK_INTERVAL, connection.take(slot, node)).await {
+                Ok(Ok(())) if node.is_some() => return connection.serve(slot).await,
                 Ok(Ok(())) => {
                     return tokio::select! {
-                        end = connection.serve(place) => end,
-                        end = self.identify_later(client_id.as_deref(), place) => end,
+                        end = connection.serve(slot) => end,
+                        end = self.identify_later(client_id.as_deref(), slot) => end,
                     };
                 }
                 Ok(Err(end)) => return end,
@@ -181,39 +185,39 @@ impl AcceptLoop {
         }
     }
 
-    /// Gives the place of a node to a client that becomes one: a new broker registers over its connections. Returns only
+    /// Gives the slot of a node to a client that becomes one: a new broker registers over its connections. Returns only
     /// if the connection has to close.
-    async fn identify_later(&self, client_id: Option<&str>, place: &Place) -> End {
+    async fn identify_later(&self, client_id: Option<&str>, slot: &Slot) -> End {
         if node_id(client_id).is_none() {
             return future::pending().await;
         }
         let node = loop {
-            sleep(LOOK_AGAIN).await;
-            if let Some(node) = node_of(client_id, &self.acceptor.contacts) {
+            sleep(RECHECK_INTERVAL).await;
+            if let Some(node) = node_of(client_id, &self.acceptor.shared) {
                 break node;
             }
         };
-        match place.take(Some(node)).await {
+        match slot.take(Some(node)).await {
             Ok(()) => future::pending().await,
             Err(revoked) => revoked.into(),
         }
     }
 
-    fn tell_refusal(&self, peer: SocketAddr) {
+    fn log_refusal(&self, peer: SocketAddr) {
         if self.messages.is_due("refused") {
             warn!(
-                "closing connections, among them one from {peer}: {} clients are connected, and all other places are kept \
-                 for voters, registered brokers and the files of the log. To serve more clients, raise the limit of open \
-                 files (ulimit -n, or LimitNOFILE= of systemd)",
-                self.quotas.places.clients()
+                "out of connection slots: closing client connections, including one from {peer}. This node serves {}, and \
+                 reserves its other file descriptors for voters, registered brokers and the log. To serve more clients, \
+                 raise the limit of open files (ulimit -n, or LimitNOFILE= in systemd)",
+                counted(self.quotas.slots.clients(), "client")
             );
         }
     }
 }
 
 /// Returns the node that a client id stands for, if that is in the cluster.
-fn node_of(client_id: Option<&str>, contacts: &Contacts) -> Option<NodeId> {
-    node_id(client_id).filter(|id| contacts.is_in_cluster(*id))
+fn node_of(client_id: Option<&str>, shared: &SharedState) -> Option<NodeId> {
+    node_id(client_id).filter(|id| shared.members.contains(*id))
 }
 
 /// Returns the id of the node that a client id names: `raft-client-1` or `1` is node 1.
@@ -223,9 +227,20 @@ fn node_id(client_id: Option<&str>) -> Option<NodeId> {
     id.parse().map(NodeId).ok()
 }
 
+/// A host with a connection limit of its own has no address.
+#[derive(Debug, Error)]
+#[error(
+    "max.connections.per.ip.overrides names {host}, which does not resolve: {source}. Correct the name, or add it to \
+     DNS or /etc/hosts."
+)]
+pub struct UnresolvedHost {
+    host: String,
+    source: io::Error,
+}
+
 /// The limits of open connections, in total and per address.
 pub struct ConnectionQuotas {
-    places: Arc<Places>,
+    slots: Arc<ConnectionSlots>,
     per_ip: usize,
     overrides: HashMap<IpAddr, usize>,
     open: Mutex<HashMap<IpAddr, usize>>,
@@ -234,7 +249,7 @@ pub struct ConnectionQuotas {
 impl ConnectionQuotas {
     /// Creates the quotas. Resolves the hosts with limits of their own, and fails if one does not resolve, as
     /// Kafka does.
-    pub fn of(config: &Config) -> Result<ConnectionQuotas, String> {
+    pub fn of(config: &Config) -> Result<ConnectionQuotas, UnresolvedHost> {
         let log_bytes = u64::try_from(config.max_retention_bytes)
             .ok()
             .map(|retained| retained.saturating_add(config.max_bytes_between_snapshots));
@@ -242,19 +257,18 @@ impl ConnectionQuotas {
         ConnectionQuotas::new(&config.connections, room)
     }
 
-    fn new(limits: &ConnectionLimits, room: usize) -> Result<ConnectionQuotas, String> {
+    fn new(limits: &ConnectionLimits, room: usize) -> Result<ConnectionQuotas, UnresolvedHost> {
         let mut overrides = HashMap::new();
         for (host, limit) in &limits.overrides {
-            let addresses = (host.as_str(), 0).to_socket_addrs().map_err(|error| {
-                format!(
-                    "max.connections.per.ip.overrides names {host}, which has no address: {error}. Correct the name, \
-                     or add it to DNS or /etc/hosts."
-                )
+            let addresses = (host.as_str(), 0).to_socket_addrs();
+            let addresses = addresses.map_err(|source| UnresolvedHost {
+                host: host.clone(),
+                source,
             })?;
             overrides.extend(addresses.map(|address| (address.ip().to_canonical(), *limit)));
         }
         Ok(ConnectionQuotas {
-            places: Arc::new(Places::new(room, limits.all)),
+            slots: Arc::new(ConnectionSlots::new(room, limits.all)),
             per_ip: limits.per_ip,
             overrides,
             open: Mutex::default(),
@@ -356,7 +370,8 @@ mod tests {
         };
         let refused = ConnectionQuotas::new(&limits, 10)
             .err()
-            .expect("it has none");
+            .expect("it has none")
+            .to_string();
         assert!(refused.contains("no-such-host.invalid"), "{refused}");
     }
 }

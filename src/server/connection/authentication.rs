@@ -1,4 +1,4 @@
-//! Lets clients log in (SASL), before their first request and again before their session expires (KIP-368).
+//! Authenticates clients with SASL, before their first request and again before their session expires (KIP-368).
 
 use std::time::Duration;
 
@@ -6,7 +6,11 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
-use super::{Connection, End};
+use super::{
+    Connection,
+    connection_slots::Slot,
+    end::{AuthenticationError, End},
+};
 use crate::{
     protocol::{
         api::{ApiKey, Request, Response},
@@ -15,56 +19,45 @@ use crate::{
         wire::Reader,
     },
     security::sasl::{
-        Authentication, Refusal, Session,
+        Authentication, Session,
         server::{Answer, Context},
     },
-    server::{
-        places::Place,
-        security::{SaslListener, random_text},
-    },
+    server::security::SaslListener,
+    transport::random_text,
 };
 
-/// How long a log-in may take.
-const TIME_TO_LOG_IN: Duration = Duration::from_secs(30);
+/// How long a SASL exchange may take.
+const SASL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A client may begin to log in again once per this time.
+/// The minimum time between two re-authentications of a client.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The session of a client that has logged in.
+/// The session of a client that has authenticated.
 pub struct ClientSession {
     session: Session,
     expires: Option<Instant>,
-    /// When the client last began to log in again.
+    /// When the client last began to re-authenticate.
     renewed: Option<Instant>,
 }
 
-impl From<Refusal> for End {
-    /// Shortens the reason, which may quote what the client has sent.
-    fn from(refusal: Refusal) -> End {
-        const MAX_CHARS: usize = 1_000;
-        End::Refused(refusal.reason.chars().take(MAX_CHARS).collect())
-    }
-}
-
 impl Connection {
-    /// Lets the client log in, unless the listener serves everyone. `first` is the request with which it begins, if that
+    /// Authenticates the client, if the listener uses SASL. `first` is the request with which it begins, if that
     /// has been received already.
-    pub(super) async fn log_in(&mut self, first: Option<Bytes>, place: &Place) -> Result<(), End> {
+    pub(super) async fn authenticate(
+        &mut self,
+        first: Option<Bytes>,
+        slot: &Slot,
+    ) -> Result<(), End> {
         let acceptor = self.acceptor.clone();
         let Some(sasl) = &acceptor.sasl else {
             return Ok(());
         };
-        let ended = timeout(TIME_TO_LOG_IN, self.exchange(sasl, first, place)).await;
-        ended.unwrap_or_else(|_elapsed| {
-            let seconds = TIME_TO_LOG_IN.as_secs();
-            Err(End::Refused(format!(
-                "it did not log in within {seconds} s"
-            )))
-        })
+        let ended = timeout(SASL_TIMEOUT, self.exchange(sasl, first, slot)).await;
+        ended.map_err(|_elapsed| AuthenticationError::SaslTimedOut(SASL_TIMEOUT))?
     }
 
-    /// Returns whether this request begins another log-in. Fails if the session has expired.
-    pub(super) fn must_log_in_again(&self, frame: &Bytes) -> Result<bool, End> {
+    /// Returns whether this request begins a re-authentication. Fails if the session has expired.
+    pub(super) fn must_reauthenticate(&self, frame: &Bytes) -> Result<bool, End> {
         let Some(session) = &self.session else {
             return Ok(false);
         };
@@ -84,7 +77,7 @@ impl Connection {
         &mut self,
         sasl: &SaslListener,
         mut first: Option<Bytes>,
-        place: &Place,
+        slot: &Slot,
     ) -> Result<(), End> {
         let renewed = first.is_some().then(Instant::now);
         let previous = self.session.take();
@@ -95,7 +88,7 @@ impl Connection {
                 Some(first) => first,
                 None => self.next_frame(sasl.settings.max_receive_bytes).await?,
             };
-            place.touch();
+            slot.touch();
             self.acceptor.turns.next().await;
             let nonce = random_text();
             let context = Context {
@@ -103,22 +96,19 @@ impl Connection {
                 now_ms: self.acceptor.clock.now().wall_clock_ms,
                 nonce: &nonce,
             };
-            let session = match authentication.is_raw {
-                true => {
-                    self.on_message(&frame, &mut authentication, &context)
-                        .await?
-                }
-                false => {
-                    self.on_request(frame, &mut authentication, &context)
-                        .await?
-                }
+            let session = if authentication.is_raw {
+                self.on_message(&frame, &mut authentication, &context)
+                    .await?
+            } else {
+                self.on_request(frame, &mut authentication, &context)
+                    .await?
             };
             if let Some(session) = session {
                 break session;
             }
         };
         debug!(
-            "{} has logged in with {}",
+            "{} has authenticated with {}",
             session.identity.principal, session.mechanism
         );
         self.sender.principal = Some(session.identity.principal.clone());
@@ -133,7 +123,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Answers a request. Returns the session once the client has logged in.
+    /// Answers a request. Returns the session once the client has authenticated.
     async fn on_request(
         &mut self,
         frame: Bytes,
@@ -149,11 +139,7 @@ impl Connection {
             return Ok(None);
         }
         if !matches!(key, ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE) {
-            return Err(End::Refused(format!(
-                "Unexpected Kafka request of type {} during SASL handshake: the client does not log in. Set its \
-                 security.protocol and sasl.mechanism",
-                key.name()
-            )));
+            return Err(AuthenticationError::UnexpectedRequest(key).into());
         }
         let (response, outcome): (Response, _) = match Request::decode(key, version, &mut reader)? {
             Request::SaslHandshake(request) => {
@@ -175,7 +161,7 @@ impl Connection {
             Err(refusal) => {
                 self.delay_failure().await;
                 self.send(response).await?;
-                Err(refusal.into())
+                Err(AuthenticationError::Sasl(refusal).into())
             }
         }
     }
@@ -194,7 +180,7 @@ impl Connection {
             }
             Err(refusal) => {
                 self.delay_failure().await;
-                Err(refusal.into())
+                Err(AuthenticationError::Sasl(refusal).into())
             }
         }
     }

@@ -4,11 +4,12 @@
 use std::{
     collections::BTreeSet,
     io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs},
     time::Duration,
 };
 
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
+use thiserror::Error;
 use tokio::net::TcpStream;
 
 use crate::config::listeners::Listener;
@@ -18,28 +19,67 @@ use crate::config::listeners::Listener;
 /// thousands of clients may connect at the same moment.
 const BACKLOG: i32 = 65_535;
 
+/// Why a listener cannot be bound. Each message begins with Kafka's words, and ends with what to do.
+#[derive(Debug, Error)]
+pub enum BindError {
+    #[error(
+        "Socket server failed to bind to {host}:{port}: {source}. Use a name or an address of this machine in listeners, \
+         or leave the host empty to listen on all addresses; or add the name to DNS or /etc/hosts."
+    )]
+    Unresolved {
+        host: String,
+        port: u16,
+        source: io::Error,
+    },
+    #[error("Socket server failed to bind to {host}:{port}: {source}. {}", remedy(.source))]
+    Failed {
+        host: String,
+        port: u16,
+        source: io::Error,
+    },
+    /// The host has several addresses, and one of them cannot be bound.
+    #[error(
+        "Socket server failed to bind to {host}:{port}: {source} at {address}, one of its {count} addresses. {}",
+        remedy(.source)
+    )]
+    FailedAtOne {
+        host: String,
+        port: u16,
+        address: IpAddr,
+        count: usize,
+        source: io::Error,
+    },
+}
+
 /// Binds every address of the host, because other nodes may connect to any of them. Fails if one cannot be
 /// bound. An empty host, like 0.0.0.0, stands for all IPv4 and IPv6 addresses of the machine, as in Java.
-pub fn bind(listener: &Listener) -> Result<Vec<TcpListener>, String> {
-    let Listener { host, port, .. } = listener;
-    let failed = |why: &dyn std::fmt::Display, remedy: &str| {
-        format!("Socket server failed to bind to {host}:{port}: {why}. {remedy}")
-    };
+pub fn bind(listener: &Listener) -> Result<Vec<TcpListener>, BindError> {
+    let (host, port) = (listener.host.clone(), listener.port);
     if let "" | "0.0.0.0" = host.as_str() {
-        let bound = bind_any(*port).map_err(|error| failed(&error, remedy(&error)))?;
+        let bound = bind_any(port).map_err(|source| BindError::Failed { host, port, source })?;
         return Ok(vec![bound]);
     }
-    let addresses = addresses(host, *port).map_err(|error| failed(&error, NOT_RESOLVED))?;
-    let bound = addresses.iter().map(|address| {
-        bind_address(*address).map_err(|error| match addresses.len() {
-            1 => failed(&error, remedy(&error)),
-            count => {
-                let why = format!("{error} at {}, one of its {count} addresses", address.ip());
-                failed(&why, remedy(&error))
+    let addresses = match addresses(&host, port) {
+        Ok(addresses) => addresses,
+        Err(source) => return Err(BindError::Unresolved { host, port, source }),
+    };
+    let mut bound = Vec::new();
+    for address in &addresses {
+        match (bind_address(*address), addresses.len()) {
+            (Ok(socket), _) => bound.push(socket),
+            (Err(source), 1) => return Err(BindError::Failed { host, port, source }),
+            (Err(source), count) => {
+                return Err(BindError::FailedAtOne {
+                    host,
+                    port,
+                    address: address.ip(),
+                    count,
+                    source,
+                });
             }
-        })
-    });
-    bound.collect()
+        }
+    }
+    Ok(bound)
 }
 
 /// Binds every address of the host, like [`bind`], but leaves it to the caller to explain an error.
@@ -53,9 +93,6 @@ pub fn bind_all(host: &str, port: u16) -> io::Result<Vec<TcpListener>> {
     }
 }
 
-const NOT_RESOLVED: &str = "Write a name or an address of this machine into listeners, or nothing before the \
-                            colon for all its addresses; or add the name to DNS or /etc/hosts.";
-
 fn remedy(failure: &io::Error) -> &'static str {
     match failure.kind() {
         io::ErrorKind::AddrInUse => {
@@ -63,11 +100,11 @@ fn remedy(failure: &io::Error) -> &'static str {
              every node."
         }
         io::ErrorKind::AddrNotAvailable => {
-            "No interface of this machine has that address. Correct the host in listeners, or what DNS or \
-             /etc/hosts say of it."
+            "No interface of this machine has that address. Correct the host in listeners, or its entry in DNS or \
+             /etc/hosts."
         }
         io::ErrorKind::PermissionDenied => {
-            "Ports below 1024 are for root alone. Take a higher one in listeners here and in \
+            "Only root may use ports below 1024. Choose a higher port in listeners here and in \
              controller.quorum.voters on every node."
         }
         _ => "Correct listeners.",

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::{meters::Recent, time::Time};
 
-/// The parts that Kafka's histograms report (`com.yammer.metrics.core.Histogram`).
+/// The quantiles that Kafka's histograms report (`com.yammer.metrics.core.Histogram`).
 pub const QUANTILES: [f64; 6] = [0.5, 0.75, 0.95, 0.98, 0.99, 0.999];
 
 pub struct Load {
@@ -62,7 +62,7 @@ impl Load {
         }
     }
 
-    /// Records that the thread goes on, with an input that arrived at this time if there is one.
+    /// Records that the thread resumes work. `arrived` is the arrival time of its input, if it has one.
     pub fn work(&mut self, arrived: Option<Instant>) {
         let now = Instant::now();
         self.busy_since = Some(now);

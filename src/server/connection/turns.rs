@@ -35,9 +35,12 @@ impl Turns {
 /// Waits until something wakes the task.
 async fn woken() {
     let mut is_woken = false;
-    poll_fn(|_| match std::mem::replace(&mut is_woken, true) {
-        true => Ready(()),
-        false => Pending,
+    poll_fn(|_| {
+        if std::mem::replace(&mut is_woken, true) {
+            Ready(())
+        } else {
+            Pending
+        }
     })
     .await;
 }

@@ -1,8 +1,15 @@
-//! An accepted connection. Like Kafka, it processes one request at a time, so that responses are sent in the
-//! order of the requests.
+//! Incoming connections. [`listener`] binds the sockets, and [`accept`] admits clients within the limits of
+//! [`connection_slots`] and [`open_files`]. This file serves one accepted connection. Like Kafka, it processes one
+//! request at a time, so that responses are sent in the order of the requests.
 
+pub mod accept;
+mod authentication;
+mod connection_slots;
 mod end;
-mod log_in;
+pub mod in_flight;
+pub mod listener;
+mod open_files;
+pub mod turns;
 
 use std::{
     future,
@@ -23,18 +30,24 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-pub use self::end::{AddressLimit, End};
-use self::{end::foreign, log_in::ClientSession};
-use super::{
-    clock::Clock,
-    inbox::{Answer, Inbox, Input},
-    places::Place,
-    security::{SaslListener, Stream, Tls},
+use self::{
+    authentication::ClientSession,
+    connection_slots::Slot,
+    end::{AuthenticationError, End, foreign},
     turns::Turns,
 };
+use super::{
+    clock::Clock,
+    inbox::Inbox,
+    input::{Answer, Input},
+    security::{SaslListener, Stream, Tls},
+};
 use crate::{
-    controller::{Caller, apis, gate::Right},
-    driver::contacts::Contacts,
+    controller::{
+        Caller,
+        apis::{self, Right},
+    },
+    driver::shared::SharedState,
     protocol::{
         NodeId,
         api::{ApiKey, Request, Response},
@@ -55,12 +68,12 @@ const MAX_EARLY_BYTES: usize = 16 << 10;
 /// State shared by all connections to a listener.
 pub struct Acceptor {
     pub inbox: Arc<Inbox>,
-    pub contacts: Arc<Contacts>,
+    pub shared: Arc<SharedState>,
     pub clock: Clock,
     pub listener_name: String,
     /// `None` if the listener does not use TLS.
     pub tls: Option<Arc<Tls>>,
-    /// `None` if clients do not log in.
+    /// `None` if clients do not authenticate with SASL.
     pub sasl: Option<SaslListener>,
     /// `socket.request.max.bytes`.
     pub max_frame_bytes: usize,
@@ -70,18 +83,19 @@ pub struct Acceptor {
     pub frame_timeout: Duration,
     /// Shared by all listeners, like `turns`.
     pub next_token: Arc<AtomicU64>,
-    /// For handshakes and log-ins.
+    /// For TLS handshakes and SASL exchanges.
     pub turns: Arc<Turns>,
 }
 
-pub struct Connection {
+/// An accepted connection.
+struct Connection {
     acceptor: Arc<Acceptor>,
     stream: Stream,
     /// The client, as access control knows it.
     sender: Sender,
-    /// Set once the client has logged in.
+    /// Set once the client has authenticated.
     session: Option<ClientSession>,
-    /// The client id in the requests of the log-in.
+    /// The client id in the requests of the SASL exchange.
     client_id: Option<String>,
     /// Received bytes that have not been split into frames yet.
     received: BytesMut,
@@ -91,10 +105,10 @@ pub struct Connection {
 
 impl Connection {
     /// Begins to serve an accepted connection. If the listener uses TLS, this waits for the handshake.
-    pub async fn open(
+    async fn open(
         acceptor: Arc<Acceptor>,
         socket: TcpStream,
-        place: &Place,
+        slot: &Slot,
     ) -> Result<Connection, End> {
         // Only a connection that has already ended has no address.
         let peer = socket.peer_addr().map(|peer| peer.ip());
@@ -102,25 +116,21 @@ impl Connection {
         let stream = match &acceptor.tls {
             None => Stream::Plain(socket),
             Some(tls) => {
-                let patience = acceptor.frame_timeout;
+                let limit = acceptor.frame_timeout;
                 let mut handshake = pin!(acceptor.turns.run(tls.accept(socket)));
                 // This is polled when a message arrives, and again when it has its turn.
                 let handshake = future::poll_fn(|context| {
-                    place.touch();
+                    slot.touch();
                     handshake.as_mut().poll(context)
                 });
-                let secured = timeout(patience, handshake).await;
-                let (stream, certificate) = secured.map_err(|_elapsed| {
-                    let seconds = patience.as_secs();
-                    End::Refused(format!(
-                        "it did not finish the TLS handshake within {seconds} s"
-                    ))
-                })??;
+                let secured = timeout(limit, handshake).await;
+                let (stream, certificate) =
+                    secured.map_err(|_elapsed| AuthenticationError::HandshakeTimedOut(limit))??;
                 sender.security_protocol = SecurityProtocol::Ssl;
-                // Clients that log in have the name of their log-in.
+                // With SASL, the principal comes from the SASL exchange instead.
                 if acceptor.sasl.is_none() {
                     let principal = tls.principal(certificate.as_ref());
-                    sender.principal = Some(principal.map_err(End::Refused)?);
+                    sender.principal = Some(principal.map_err(AuthenticationError::from)?);
                 }
                 stream
             }
@@ -136,48 +146,49 @@ impl Connection {
         })
     }
 
-    /// Returns the client id. For this, the client logs in if it has to, or else sends its first request.
-    pub async fn client_id(&mut self, place: &Place) -> Result<Option<String>, End> {
-        self.log_in(None, place).await?;
-        // Java's nodes do not have one while they log in.
+    /// Returns the client id. For this, the client authenticates if it has to, or else sends its first request.
+    async fn client_id(&mut self, slot: &Slot) -> Result<Option<String>, End> {
+        self.authenticate(None, slot).await?;
+        // Java's nodes do not have one while they authenticate.
         if self.client_id.is_some() {
             return Ok(self.client_id.take());
         }
         // Clients that connect and send nothing must not keep others out.
-        let patience = self.acceptor.max_idle.min(self.acceptor.frame_timeout);
+        let limit = self.acceptor.max_idle.min(self.acceptor.frame_timeout);
         let max_bytes = self.acceptor.max_frame_bytes;
-        let frame = self.next_frame_within(max_bytes, patience).await?;
+        let frame = self.next_frame_within(max_bytes, limit).await?;
         let header = RequestHeader::read(&mut Reader::new(&frame))?;
         self.first = Some(frame);
         Ok(header.client_id)
     }
 
-    /// Waits for a place. Fails if the client disconnects first.
-    pub async fn take(&mut self, place: &Place, node: Option<NodeId>) -> Result<(), End> {
+    /// Waits for a slot. Fails if the client disconnects first.
+    async fn take(&mut self, slot: &Slot, node: Option<NodeId>) -> Result<(), End> {
         tokio::select! {
-            taken = place.take(node) => Ok(taken?),
+            taken = slot.take(node) => Ok(taken?),
             end = self.hung_up() => Err(end),
         }
     }
 
     /// Answers requests until the connection ends.
-    pub async fn serve(&mut self, place: &Place) -> End {
+    async fn serve(&mut self, slot: &Slot) -> End {
         loop {
-            if let Err(end) = self.serve_next(place).await {
+            if let Err(end) = self.serve_next(slot).await {
                 return end;
             }
-            place.touch();
+            slot.touch();
         }
     }
 
-    async fn serve_next(&mut self, place: &Place) -> Result<(), End> {
+    async fn serve_next(&mut self, slot: &Slot) -> Result<(), End> {
         let frame = match self.first.take() {
             Some(first) => first,
             None => self.next_frame(self.acceptor.max_frame_bytes).await?,
         };
-        match self.must_log_in_again(&frame)? {
-            true => self.log_in(Some(frame), place).await,
-            false => self.answer(frame).await,
+        if self.must_reauthenticate(&frame)? {
+            self.authenticate(Some(frame), slot).await
+        } else {
+            self.answer(frame).await
         }
     }
 
@@ -216,11 +227,11 @@ impl Connection {
         drop(response);
         self.send(parts).await?;
         drop(permit);
-        match pause.is_zero() {
-            true => Ok(()),
-            // Like Kafka, do not rely on the client to pause by itself.
-            false => timeout(pause, self.hung_up()).await.map_or(Ok(()), Err),
+        if pause.is_zero() {
+            return Ok(());
         }
+        // Like Kafka, do not rely on the client to pause by itself.
+        timeout(pause, self.hung_up()).await.map_or(Ok(()), Err)
     }
 
     /// Returns for how long the client may send no further request, because it has used up a quota. `busy` is the
@@ -233,12 +244,10 @@ impl Connection {
             _ => 0,
         };
         let pause = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap_or(0));
-        let Acceptor {
-            contacts, clock, ..
-        } = &*self.acceptor;
+        let Acceptor { shared, clock, .. } = &*self.acceptor;
         match apis::find(key).map(|api| api.right) {
             Some(Right::Cluster(Operation::CLUSTER_ACTION)) => pause,
-            _ => pause.max(contacts.on_request(&self.sender, busy, clock.time())),
+            _ => pause.max(shared.quotas.on_request(&self.sender, busy, clock.time())),
         }
     }
 
@@ -257,9 +266,9 @@ impl Connection {
     async fn ask(&mut self, api_version: i16, request: Request) -> Result<Answer, End> {
         let received = self.acceptor.clock.time();
         if let Request::BrokerHeartbeat(heartbeat) = &request {
-            let contacts = &self.acceptor.contacts;
-            let refusal = contacts.refusal(&self.sender);
-            let answer = refusal.or_else(|| contacts.on_heartbeat(heartbeat, received));
+            let shared = &self.acceptor.shared;
+            let refusal = shared.rules.refuse_heartbeat(&self.sender);
+            let answer = refusal.or_else(|| shared.heartbeats.on_heartbeat(heartbeat, received));
             if let Some(answer) = answer {
                 return Ok(Response::from(answer).into());
             }
@@ -316,17 +325,16 @@ impl Connection {
                 Ok(None) => {}
                 Err(error) => return Err(foreign(&self.received).unwrap_or(error.into())),
             }
-            let (patience, end) = match self.received.is_empty() {
-                true => (max_idle, End::Idle(max_idle)),
-                false => {
-                    let begun = *begun.get_or_insert_with(Instant::now);
-                    let left = frame_timeout.saturating_sub(begun.elapsed());
-                    (left, End::Stalled(frame_timeout))
-                }
+            let (limit, end) = if self.received.is_empty() {
+                (max_idle, End::Idle(max_idle))
+            } else {
+                let begun = *begun.get_or_insert_with(Instant::now);
+                let left = frame_timeout.saturating_sub(begun.elapsed());
+                (left, End::Stalled(frame_timeout))
             };
             // The buffer grows with the data that arrives, not with the length that the frame claims.
             frame::make_room(&mut self.received);
-            let read = timeout(patience, self.stream.read_buf(&mut self.received)).await;
+            let read = timeout(limit, self.stream.read_buf(&mut self.received)).await;
             if read.map_err(|_| end)?? == 0 {
                 return Err(End::Closed);
             }
@@ -341,11 +349,8 @@ mod tests {
     use rustls::{ClientConfig, ClientConnection};
     use tokio::{net::TcpListener, runtime, task::yield_now};
 
-    use super::{
-        super::{places::Places, security::tls::client_config},
-        *,
-    };
-    use crate::config::Config;
+    use super::{connection_slots::ConnectionSlots, *};
+    use crate::{config::Config, transport::tls::client_config};
 
     fn a_runtime() -> runtime::Runtime {
         let runtime = runtime::Builder::new_current_thread().enable_all().build();
@@ -355,7 +360,7 @@ mod tests {
     fn an_acceptor() -> Arc<Acceptor> {
         Arc::new(Acceptor {
             inbox: Arc::default(),
-            contacts: Arc::default(),
+            shared: Arc::default(),
             clock: Clock::start(),
             listener_name: "CONTROLLER".to_owned(),
             tls: None,
@@ -374,15 +379,15 @@ mod tests {
         let address = listener.local_addr().expect("an address");
         let accept = async move {
             let (stream, _) = listener.accept().await.expect("a connection");
-            let opened = Connection::open(an_acceptor(), stream, &a_place().await).await;
+            let opened = Connection::open(an_acceptor(), stream, &a_slot().await).await;
             opened.unwrap_or_else(|end| panic!("{end}"))
         };
         (address, accept)
     }
 
-    async fn a_place() -> Place {
-        let places = Arc::new(Places::new(4, 1));
-        places.enter().await.expect("an empty one")
+    async fn a_slot() -> Slot {
+        let slots = Arc::new(ConnectionSlots::new(4, 1));
+        slots.enter().await.expect("an empty one")
     }
 
     #[test]
@@ -401,13 +406,14 @@ mod tests {
         client.write_all(&request.repeat(requests)).expect("sends");
         let mut connection = runtime.block_on(connection);
         let inbox = connection.acceptor.inbox.clone();
-        let place = runtime.block_on(a_place());
+        let slot = runtime.block_on(a_slot());
         runtime.block_on(async {
             let hang_up = async move {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 drop(client);
             };
-            let (end, ()) = tokio::join!(connection.serve(&place), hang_up);
+            let (end, ()) = tokio::join!(timeout(FRAME_TIMEOUT, connection.serve(&slot)), hang_up);
+            let end = end.expect("the connection ends");
             assert!(matches!(end, End::Closed), "{end}");
         });
         assert!(inbox.next_within(Duration::ZERO).is_some(), "it was asked");
@@ -418,15 +424,15 @@ mod tests {
     fn a_client_that_stops_sending_is_disconnected() {
         for (said, expected) in [
             (&[][..], "nothing received"),
-            (&[0, 0, 0, 10, 0], "not finished"),
+            (&[0, 0, 0, 10, 0], "incomplete"),
         ] {
             let runtime = a_runtime();
             let (address, connection) = runtime.block_on(a_port());
             let mut client = std::net::TcpStream::connect(address).expect("connects");
             client.write_all(said).expect("sends");
             let mut connection = runtime.block_on(connection);
-            let place = runtime.block_on(a_place());
-            let end = runtime.block_on(connection.serve(&place));
+            let slot = runtime.block_on(a_slot());
+            let end = runtime.block_on(connection.serve(&slot));
             assert!(end.to_string().contains(expected), "{end}");
         }
     }
@@ -437,8 +443,8 @@ mod tests {
         let (address, connection) = runtime.block_on(a_port());
         let _client = std::net::TcpStream::connect(address).expect("connects");
         let mut connection = runtime.block_on(connection);
-        let place = runtime.block_on(a_place());
-        let identified = runtime.block_on(connection.client_id(&place));
+        let slot = runtime.block_on(a_slot());
+        let identified = runtime.block_on(connection.client_id(&slot));
         let limit = connection.acceptor.frame_timeout;
         assert!(matches!(identified, Err(End::Idle(waited)) if waited == limit));
     }
@@ -449,14 +455,17 @@ mod tests {
         let (address, connection) = runtime.block_on(a_port());
         let client = thread::spawn(move || {
             let mut stream = std::net::TcpStream::connect(address).expect("connects");
+            stream
+                .set_write_timeout(Some(FRAME_TIMEOUT))
+                .expect("a socket");
             // An unsupported version of ApiVersions, which the connection answers without the controller.
             let request =
                 frame::frame(&[0, 18, 0x7f, 0xff, 0, 0, 0, 1, 0xff, 0xff, 0]).repeat(1_000);
             while stream.write_all(&request).is_ok() {}
         });
         let mut connection = runtime.block_on(connection);
-        let place = runtime.block_on(a_place());
-        let end = runtime.block_on(connection.serve(&place));
+        let slot = runtime.block_on(a_slot());
+        let end = runtime.block_on(connection.serve(&slot));
         assert!(matches!(end, End::Unread(_)), "{end}");
         drop(connection);
         client.join().expect("the connection was closed");
@@ -489,6 +498,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let client = std::net::TcpStream::connect(address).expect("connects");
+        client
+            .set_read_timeout(Some(FRAME_TIMEOUT))
+            .expect("a socket");
         let (socket, _) = listener.accept().await.expect("a connection");
         let name = "localhost".try_into().expect("a name");
         let session = ClientConnection::new(config.clone(), name);
@@ -508,8 +520,8 @@ mod tests {
                 clients.push((client, session));
                 let acceptor = acceptor.clone();
                 tokio::spawn(async move {
-                    let place = a_place().await;
-                    Connection::open(acceptor, socket, &place).await.map(drop)
+                    let slot = a_slot().await;
+                    Connection::open(acceptor, socket, &slot).await.map(drop)
                 });
             }
             for _ in 0..4 * CLIENTS {
@@ -519,7 +531,9 @@ mod tests {
                 session.write_tls(client).expect("sends");
             }
             let mut rounds = 0;
+            let deadline = Instant::now() + FRAME_TIMEOUT;
             while clients.iter().any(|(it, _)| it.peek(&mut [0]).is_err()) {
+                assert!(Instant::now() < deadline, "a handshake got no response");
                 yield_now().await;
                 rounds += 1;
             }
@@ -532,20 +546,20 @@ mod tests {
     fn a_client_is_not_silent_during_its_handshake() {
         a_runtime().block_on(async {
             let (acceptor, config) = with_tls();
-            let places = Arc::new(Places::new(4, 1));
-            let _client = places.enter().await;
-            let place = places.enter().await.expect("room");
-            let silent = places.enter().await.expect("room");
+            let slots = Arc::new(ConnectionSlots::new(4, 1));
+            let _client = slots.enter().await;
+            let slot = slots.enter().await.expect("room");
+            let silent = slots.enter().await.expect("room");
             let (socket, mut client, mut session) = a_client(&config).await;
             let handshake = thread::spawn(move || session.complete_io(&mut client).map(drop));
-            let opened = Connection::open(acceptor, socket, &place).await;
+            let opened = Connection::open(acceptor, socket, &slot).await;
             assert!(opened.is_ok() && handshake.join().is_ok());
-            let _others = [places.enter().await, places.enter().await];
-            let is_closed = async |place: &Place| {
-                let closed = timeout(Duration::ZERO, place.revoked()).await;
+            let _others = [slots.enter().await, slots.enter().await];
+            let is_closed = async |slot: &Slot| {
+                let closed = timeout(Duration::ZERO, slot.revoked()).await;
                 closed.is_ok()
             };
-            assert!(is_closed(&silent).await && !is_closed(&place).await);
+            assert!(is_closed(&silent).await && !is_closed(&slot).await);
         });
     }
 }

@@ -1,7 +1,7 @@
 //! Decides which connections are served when there is no room for all. Each connection is accepted first, and
 //! its first request shows whether it comes from a node of the cluster (another voter or a registered broker)
-//! or from a client. Nodes always get a place. Clients share the places that nodes leave free. Further clients
-//! wait for a place, as long as there are file descriptors for them.
+//! or from a client. Nodes always get a slot. Clients share the slots that nodes leave free. Further clients
+//! wait for a slot, as long as there are file descriptors for them.
 
 use std::{
     collections::BTreeMap,
@@ -16,21 +16,22 @@ use tokio::{
 
 use crate::protocol::NodeId;
 
-/// Places that one node can have. Java's brokers use five, voters two. If a node has more connections, the
+/// The most slots that one node can have. Java's brokers use five, voters two. If a node has more connections, the
 /// oldest ones count as clients: either the node was restarted and has left them behind, or another program
 /// uses its name.
-const PLACES_PER_NODE: usize = 8;
+const SLOTS_PER_NODE: usize = 8;
 
-/// One in this many places is reserved for connections that have not identified themselves yet, ...
-const KEPT_PART: usize = 4;
+/// One in this many slots is reserved for connections that have not identified themselves yet, ...
+const RESERVED_PART: usize = 4;
 /// ... up to this many.
-const MAX_KEPT: usize = 1_000;
+const MAX_RESERVED: usize = 1_000;
 
-/// How long a new connection keeps its place without sending a request, or the next message of its TLS handshake or log-in.
-/// This is enough time for one from another host.
-const TIME_TO_SPEAK: Duration = Duration::from_millis(100);
+/// How long a new connection keeps its slot without sending a request, or the next message of its TLS handshake or
+/// SASL exchange. This is enough time for one from another host.
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 
-pub struct Places {
+/// The slots of all listeners. A connection is served only while it has a slot.
+pub struct ConnectionSlots {
     /// The number of connections for which there are file descriptors.
     all: usize,
     /// `max.connections`.
@@ -44,11 +45,11 @@ pub struct Places {
 #[derive(Default)]
 struct State {
     next_ticket: u64,
-    /// Connections without a place that have not sent a request yet, or have not logged in.
+    /// Connections without a slot that have not sent a request yet, or have not authenticated.
     newcomers: BTreeMap<u64, OpenConnection>,
-    /// Clients without a place.
+    /// Clients without a slot.
     waiting: BTreeMap<u64, OpenConnection>,
-    /// Clients with a place. Also connections that found a free place on arrival and have not sent a request
+    /// Clients with a slot. Also connections that found a free slot on arrival and have not sent a request
     /// yet.
     clients: BTreeMap<u64, OpenConnection>,
     nodes: BTreeMap<u64, (NodeId, OpenConnection)>,
@@ -61,19 +62,19 @@ struct OpenConnection {
 }
 
 /// The registration of an open connection, which ends when this is dropped.
-pub struct Place {
-    places: Arc<Places>,
+pub struct Slot {
+    slots: Arc<ConnectionSlots>,
     ticket: u64,
     is_served: watch::Receiver<bool>,
 }
 
-/// The connection has to close, because its place is needed for another one.
+/// The connection has to close, because its slot is needed for another one.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Revoked;
 
-impl Places {
-    pub fn new(all: usize, max_clients: usize) -> Places {
-        Places {
+impl ConnectionSlots {
+    pub fn new(all: usize, max_clients: usize) -> ConnectionSlots {
+        ConnectionSlots {
             all,
             max_clients,
             state: Mutex::default(),
@@ -82,56 +83,57 @@ impl Places {
     }
 
     /// Registers a new connection. If there is no room, this closes the client that has waited longest for a
-    /// place. If no client is waiting, it closes the connection that has been silent for longest, if that is
-    /// [`TIME_TO_SPEAK`] at least. Returns `None` if all connections are being served.
-    pub async fn enter(self: &Arc<Places>) -> Option<Place> {
+    /// slot. If no client is waiting, it closes the connection that has been silent for longest, if that is
+    /// [`SILENCE_TIMEOUT`] at least. Returns `None` if all connections are being served.
+    pub async fn enter(self: &Arc<ConnectionSlots>) -> Option<Slot> {
         loop {
             let changed = self.changed.notified();
-            let patience = {
+            let wait = {
                 let mut state = self.state();
-                let patience = state.make_room(self.all)?;
-                if patience.is_zero() {
+                let wait = state.make_room(self.all)?;
+                if wait.is_zero() {
                     return Some(self.admit(&mut state));
                 }
-                patience
+                wait
             };
-            let _elapsed = timeout(patience, changed).await;
+            let _elapsed = timeout(wait, changed).await;
         }
     }
 
-    fn admit(self: &Arc<Places>, state: &mut State) -> Place {
+    fn admit(self: &Arc<ConnectionSlots>, state: &mut State) -> Slot {
         let ticket = state.next_ticket;
         state.next_ticket += 1;
-        let has_place = state.clients.len() < self.client_places(state);
-        let (sender, is_served) = watch::channel(has_place);
-        let guest = OpenConnection {
+        let has_slot = state.clients.len() < self.client_slots(state);
+        let (sender, is_served) = watch::channel(has_slot);
+        let connection = OpenConnection {
             last_used: Instant::now(),
             is_served: sender,
         };
-        match has_place {
-            true => state.clients.insert(ticket, guest),
-            false => state.newcomers.insert(ticket, guest),
-        };
-        Place {
-            places: self.clone(),
+        if has_slot {
+            state.clients.insert(ticket, connection);
+        } else {
+            state.newcomers.insert(ticket, connection);
+        }
+        Slot {
+            slots: self.clone(),
             ticket,
             is_served,
         }
     }
 
-    /// The number of clients that are served, or that hold a place for their first request.
+    /// The number of clients that are served, or that hold a slot for their first request.
     pub fn clients(&self) -> usize {
         self.state().clients.len()
     }
 
-    /// The number of places for clients: those that are neither used by nodes nor reserved for new connections.
-    fn client_places(&self, state: &State) -> usize {
-        let kept = (self.all / KEPT_PART).min(MAX_KEPT);
-        let left = self.all.saturating_sub(kept + state.nodes.len());
+    /// The number of slots for clients: those that are neither used by nodes nor reserved for new connections.
+    fn client_slots(&self, state: &State) -> usize {
+        let reserved = (self.all / RESERVED_PART).min(MAX_RESERVED);
+        let left = self.all.saturating_sub(reserved + state.nodes.len());
         left.min(self.max_clients)
     }
 
-    /// Gives a place to a connection that has identified itself as a node. A client without a place has to wait
+    /// Gives a slot to a connection that has identified itself as a node. A client without a slot has to wait
     /// for one.
     fn identify(&self, ticket: u64, node: Option<NodeId>) -> Result<(), Revoked> {
         let mut state = self.state();
@@ -143,37 +145,37 @@ impl Places {
                     waiting,
                     ..
                 } = &mut *state;
-                let guest = clients.remove(&ticket);
-                let guest = guest.or_else(|| newcomers.remove(&ticket));
-                let guest = guest.or_else(|| waiting.remove(&ticket));
-                state.add_node(id, ticket, guest.ok_or(Revoked)?);
+                let connection = clients.remove(&ticket);
+                let connection = connection.or_else(|| newcomers.remove(&ticket));
+                let connection = connection.or_else(|| waiting.remove(&ticket));
+                state.add_node(id, ticket, connection.ok_or(Revoked)?);
             }
             None if state.has_client(ticket) => return Ok(()),
             None => {
-                let guest = state.newcomers.remove(&ticket).ok_or(Revoked)?;
-                state.waiting.insert(ticket, guest);
+                let connection = state.newcomers.remove(&ticket).ok_or(Revoked)?;
+                state.waiting.insert(ticket, connection);
             }
         }
         self.rebalance(&mut state);
         Ok(())
     }
 
-    /// Gives free places to waiting clients. If clients have too many places, closes those that have been idle
+    /// Gives free slots to waiting clients. If clients have too many slots, closes those that have been idle
     /// for longest.
     fn rebalance(&self, state: &mut State) {
-        let places = self.client_places(state);
-        while state.clients.len() > places {
+        let slots = self.client_slots(state);
+        while state.clients.len() > slots {
             let clients = state.clients.iter();
-            let idlest = clients.min_by_key(|(_, guest)| guest.last_used);
+            let idlest = clients.min_by_key(|(_, connection)| connection.last_used);
             if let Some(ticket) = idlest.map(|(ticket, _)| *ticket) {
                 state.clients.remove(&ticket);
             }
         }
-        while state.clients.len() < places
-            && let Some((ticket, guest)) = state.waiting.pop_first()
+        while state.clients.len() < slots
+            && let Some((ticket, connection)) = state.waiting.pop_first()
         {
-            guest.is_served.send_replace(true);
-            state.clients.insert(ticket, guest);
+            connection.is_served.send_replace(true);
+            state.clients.insert(ticket, connection);
         }
         self.changed.notify_waiters();
     }
@@ -184,7 +186,7 @@ impl Places {
 }
 
 impl State {
-    /// Whether this connection is a client, with or without a place.
+    /// Whether this connection is a client, with or without a slot.
     fn has_client(&self, ticket: u64) -> bool {
         self.clients.contains_key(&ticket) || self.waiting.contains_key(&ticket)
     }
@@ -200,46 +202,46 @@ impl State {
             return Some(Duration::ZERO);
         }
         let newcomers = self.newcomers.iter();
-        let (ticket, silent) = newcomers.min_by_key(|(_, guest)| guest.last_used)?;
-        let patience = TIME_TO_SPEAK.saturating_sub(silent.last_used.elapsed());
-        if patience.is_zero() {
+        let (ticket, silent) = newcomers.min_by_key(|(_, connection)| connection.last_used)?;
+        let wait = SILENCE_TIMEOUT.saturating_sub(silent.last_used.elapsed());
+        if wait.is_zero() {
             let ticket = *ticket;
             self.newcomers.remove(&ticket);
         }
-        Some(patience)
+        Some(wait)
     }
 
-    fn add_node(&mut self, id: NodeId, ticket: u64, guest: OpenConnection) {
+    fn add_node(&mut self, id: NodeId, ticket: u64, connection: OpenConnection) {
         let own = self.nodes.iter().filter(|(_, (other, _))| *other == id);
         let own: Vec<u64> = own.map(|(ticket, _)| *ticket).collect();
-        if own.len() >= PLACES_PER_NODE
+        if own.len() >= SLOTS_PER_NODE
             && let Some((_, oldest)) = self.nodes.remove(&own[0])
         {
             self.clients.insert(own[0], oldest);
         }
-        guest.is_served.send_replace(true);
-        self.nodes.insert(ticket, (id, guest));
+        connection.is_served.send_replace(true);
+        self.nodes.insert(ticket, (id, connection));
     }
 }
 
-impl Place {
+impl Slot {
     /// Identifies the connection as `node` of the cluster, or as a client, and waits until it may be served.
     pub async fn take(&self, node: Option<NodeId>) -> Result<(), Revoked> {
-        self.places.identify(self.ticket, node)?;
+        self.slots.identify(self.ticket, node)?;
         let mut is_served = self.is_served.clone();
         let served = is_served.wait_for(|is_served| *is_served).await;
         served.map(drop).map_err(|_| Revoked)
     }
 
-    /// Records that the connection has sent a request, or a message of its TLS handshake or log-in.
+    /// Records that the connection has sent a request, or a message of its TLS handshake or authentication.
     pub fn touch(&self) {
-        let mut state = self.places.state();
+        let mut state = self.slots.state();
         let State {
             clients, newcomers, ..
         } = &mut *state;
-        let guest = clients.get_mut(&self.ticket);
-        if let Some(guest) = guest.or_else(|| newcomers.get_mut(&self.ticket)) {
-            guest.last_used = Instant::now();
+        let connection = clients.get_mut(&self.ticket);
+        if let Some(connection) = connection.or_else(|| newcomers.get_mut(&self.ticket)) {
+            connection.last_used = Instant::now();
         }
     }
 
@@ -251,9 +253,9 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        let mut state = self.places.state();
+        let mut state = self.slots.state();
         let State {
             newcomers,
             waiting,
@@ -261,11 +263,11 @@ impl Drop for Place {
             nodes,
             ..
         } = &mut *state;
-        for guests in [newcomers, waiting, clients] {
-            guests.remove(&self.ticket);
+        for connections in [newcomers, waiting, clients] {
+            connections.remove(&self.ticket);
         }
         nodes.remove(&self.ticket);
-        self.places.rebalance(&mut state);
+        self.slots.rebalance(&mut state);
     }
 }
 
@@ -285,31 +287,31 @@ mod tests {
         pin!(future).poll(&mut Context::from_waker(Waker::noop()))
     }
 
-    fn enter(places: &Arc<Places>) -> Place {
-        match now(places.enter()) {
-            Poll::Ready(place) => place.expect("room for a newcomer"),
+    fn enter(slots: &Arc<ConnectionSlots>) -> Slot {
+        match now(slots.enter()) {
+            Poll::Ready(slot) => slot.expect("room for a newcomer"),
             Poll::Pending => panic!("it has to wait for room"),
         }
     }
 
     /// Registers and identifies a connection. Returns whether it is served at once.
-    fn connect(places: &Arc<Places>, node: Option<i32>) -> (Place, bool) {
-        let place = enter(places);
-        let served = now(place.take(node.map(NodeId))) == Poll::Ready(Ok(()));
-        (place, served)
+    fn connect(slots: &Arc<ConnectionSlots>, node: Option<i32>) -> (Slot, bool) {
+        let slot = enter(slots);
+        let served = now(slot.take(node.map(NodeId))) == Poll::Ready(Ok(()));
+        (slot, served)
     }
 
-    fn is_revoked(place: &Place) -> bool {
-        now(place.revoked()).is_ready()
+    fn is_revoked(slot: &Slot) -> bool {
+        now(slot.revoked()).is_ready()
     }
 
     #[test]
     fn some_connections_are_reserved_for_nodes() {
-        let places = Arc::new(Places::new(8, usize::MAX));
-        let clients: Vec<_> = (0..20).map(|_| connect(&places, None)).collect();
+        let slots = Arc::new(ConnectionSlots::new(8, usize::MAX));
+        let clients: Vec<_> = (0..20).map(|_| connect(&slots, None)).collect();
         let served = clients.iter().filter(|(_, served)| *served).count();
-        assert_eq!(served, 6, "two places are kept");
-        let nodes: Vec<_> = (1..=3).map(|id| connect(&places, Some(id))).collect();
+        assert_eq!(served, 6, "two slots are reserved");
+        let nodes: Vec<_> = (1..=3).map(|id| connect(&slots, Some(id))).collect();
         assert!(
             nodes
                 .iter()
@@ -321,42 +323,42 @@ mod tests {
 
     #[test]
     fn a_node_displaces_the_longest_idle_client() {
-        let places = Arc::new(Places::new(4, usize::MAX));
-        let clients: Vec<_> = (0..3).map(|_| connect(&places, None)).collect();
+        let slots = Arc::new(ConnectionSlots::new(4, usize::MAX));
+        let clients: Vec<_> = (0..3).map(|_| connect(&slots, None)).collect();
         clients[0].0.touch();
-        let (_node, served) = connect(&places, Some(1));
+        let (_node, served) = connect(&slots, Some(1));
         assert!(served);
         assert!(!is_revoked(&clients[0].0) && is_revoked(&clients[1].0));
     }
 
     #[test]
     fn clients_over_the_limit_wait_for_a_free_connection() {
-        let places = Arc::new(Places::new(100, 1));
-        let (first, served) = connect(&places, None);
+        let slots = Arc::new(ConnectionSlots::new(100, 1));
+        let (first, served) = connect(&slots, None);
         assert!(served);
-        let (second, served) = connect(&places, None);
+        let (second, served) = connect(&slots, None);
         assert!(!served);
-        let (_third, served) = connect(&places, None);
+        let (_third, served) = connect(&slots, None);
         assert!(!served);
-        assert!(connect(&places, Some(1)).1, "a node waits for nothing");
+        assert!(connect(&slots, Some(1)).1, "a node waits for nothing");
         drop(first);
         assert!(*second.is_served.borrow());
     }
 
     #[test]
     fn silent_connections_are_closed_after_waiting_ones() {
-        let places = Arc::new(Places::new(4, 1));
-        let _client = connect(&places, None);
+        let slots = Arc::new(ConnectionSlots::new(4, 1));
+        let _client = connect(&slots, None);
         let before = Instant::now();
-        let silent = [enter(&places), enter(&places)];
-        let (waits, _) = connect(&places, None);
-        let _next = enter(&places);
+        let silent = [enter(&slots), enter(&slots)];
+        let (waits, _) = connect(&slots, None);
+        let _next = enter(&slots);
         assert!(is_revoked(&waits) && !is_revoked(&silent[0]));
-        // It goes on with its log-in.
+        // It continues to authenticate.
         silent[0].touch();
         let runtime = runtime::Builder::new_current_thread().enable_time().build();
-        let next = runtime.expect("a runtime").block_on(places.enter());
-        assert!(next.is_some() && before.elapsed() >= TIME_TO_SPEAK);
+        let next = runtime.expect("a runtime").block_on(slots.enter());
+        assert!(next.is_some() && before.elapsed() >= SILENCE_TIMEOUT);
         assert!(is_revoked(&silent[1]) && !is_revoked(&silent[0]));
         assert_eq!(
             now(silent[1].take(Some(NodeId(1)))),
@@ -366,10 +368,10 @@ mod tests {
 
     #[test]
     fn one_node_cannot_take_all_connections() {
-        let places = Arc::new(Places::new(12, usize::MAX));
-        let all: Vec<_> = (0..12).map(|_| connect(&places, Some(1))).collect();
+        let slots = Arc::new(ConnectionSlots::new(12, usize::MAX));
+        let all: Vec<_> = (0..12).map(|_| connect(&slots, Some(1))).collect();
         assert!(all.iter().all(|(_, served)| *served));
-        let (_other, served) = connect(&places, Some(2));
+        let (_other, served) = connect(&slots, Some(2));
         assert!(served);
         assert!(is_revoked(&all[0].0) && !is_revoked(&all[11].0));
     }

@@ -1,0 +1,87 @@
+//! What other threads send to the controller thread, and what they get back.
+
+use tokio::sync::oneshot;
+
+use super::connection::in_flight::Permit;
+use crate::{
+    controller::{Caller, LogEvent, Measurements, RequestId},
+    metadata::health::Health,
+    protocol::{
+        NodeId,
+        api::{Request, Response},
+    },
+    raft::{self, SendError},
+};
+
+/// An input for the controller thread.
+pub enum Input {
+    Request {
+        caller: Caller,
+        request: Request,
+        reply: oneshot::Sender<Answer>,
+    },
+    Response {
+        from: NodeId,
+        id: RequestId,
+        outcome: Result<Response, SendError>,
+    },
+    /// A peer closed the connection on which this node fetches from it.
+    Disconnected {
+        peer: NodeId,
+    },
+    /// A peer has stopped answering, although its connection is open.
+    Silent {
+        peer: NodeId,
+    },
+    Log(LogEvent),
+    /// The controller may continue the large operation that it has paused.
+    Resume,
+    /// A request for the state of the quorum, of its brokers and their partitions, and for how many milliseconds the disk
+    /// has been busy.
+    Status(oneshot::Sender<(raft::Status, Health, Option<u64>)>),
+    /// A request for everything that the controller measures.
+    Measure(oneshot::Sender<Measurements>),
+    /// Shut down gracefully: hand over leadership, then end.
+    Shutdown,
+}
+
+/// The answer to a request.
+#[derive(Debug)]
+pub struct Answer {
+    pub response: Response,
+    /// The response's part of the bytes in flight, if it holds part of the log or of a snapshot. Released when
+    /// the response has been sent.
+    pub permit: Option<Permit>,
+}
+
+impl From<Response> for Answer {
+    fn from(response: Response) -> Answer {
+        Answer {
+            response,
+            permit: None,
+        }
+    }
+}
+
+impl Input {
+    /// Whether to process this input. Queries, administrative requests and fetches are pointless if their
+    /// client has disconnected. Votes, messages from leaders and heartbeats always count, because they say
+    /// something about their sender.
+    pub fn must_process(&self) -> bool {
+        match self {
+            Input::Request {
+                request:
+                    Request::Vote(_)
+                    | Request::BeginQuorumEpoch(_)
+                    | Request::EndQuorumEpoch(_)
+                    | Request::BrokerHeartbeat(_),
+                ..
+            } => true,
+            Input::Request { reply, .. } => !reply.is_closed(),
+            Input::Status(reply) => !reply.is_closed(),
+            Input::Measure(reply) => !reply.is_closed(),
+            Input::Response { .. } | Input::Disconnected { .. } | Input::Silent { .. } => true,
+            Input::Log(_) | Input::Resume | Input::Shutdown => true,
+        }
+    }
+}
