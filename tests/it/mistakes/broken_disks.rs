@@ -43,12 +43,10 @@ struct Failure {
 
 const BROKEN: Failure = Failure {
     name: "EIO",
-    words: "Input/output error (os error 5). The disk failed: the system's log says how. If it works again, start \
-            again. If not, give this node a directory on another disk: format an empty one with the same cluster id, \
-            and start while the other voters are up. \
-            If the voters are in the log, remove the old one then, and add this one. \
-            If this is the only voter, restore a backup instead: no other \
-            node has its records",
+    words: "Input/output error (os error 5). The disk failed: see the system log. If the disk works again, restart \
+        this node. If not, give this node a directory on another disk: format an empty one with the same cluster id, \
+        and start while the other voters are up. If the voters are in the log, then remove the old voter and add \
+        this one. If this is the only voter, restore a backup instead: no other node has its records",
 };
 const FULL: Failure = Failure {
     name: "ENOSPC",

@@ -13,7 +13,7 @@ use testing::{
 const OLD: &str = "It is older than the features of this cluster: upgrade it, or lower the feature with \
     kafka-features.sh downgrade.";
 const NEW: &str = "It is newer than the features of this cluster: raise the feature with kafka-features.sh \
-    upgrade once all nodes can, or start an older release of the broker.";
+    upgrade once all nodes support it, or start an older release of the broker.";
 
 /// The id of a broker, what is wrong with its registration, the expected error, and the expected line of the
 /// log.
@@ -62,7 +62,7 @@ const REFUSED: &[Refused] = &[
         |request| request.features.clear(),
         ErrorCode::UNSUPPORTED_VERSION,
         "Request features do not contain 'metadata.version': it runs Kafka 3.0 to 3.2, in which KRaft was a preview \
-         that does not work with kraftd. Take Kafka 3.3 or later.",
+         that does not work with kraftd. Use Kafka 3.3 or later.",
     ),
     (
         105,
@@ -129,9 +129,9 @@ fn status_names_fenced_brokers_and_partitions_without_a_leader() {
     beat(true);
     let said = status();
     for told in [
-        "! 1 partition(s) have no leader until broker 101 is back: orders-0.\n  No other broker has a replica.\n",
-        "! Broker 101 is fenced: it serves no clients.\n  A fenced broker does not run, has just started, or does not reach the \
-         active controller: its log says which. To forget one that will not come back: kafka-cluster.sh unregister \
+        "! 1 partition has no leader until broker 101 is back: orders-0.\n  No other broker has a replica.\n",
+        "! Broker 101 is fenced and serves no clients.\n  A fenced broker is down, has just started, or cannot reach the \
+         active controller. Check its log. To remove a broker that will not return, run: kafka-cluster.sh unregister \
          --bootstrap-server HOST:PORT --id ID",
     ] {
         assert!(said.contains(told), "{told}\n{said}");

@@ -179,8 +179,8 @@ fn voters_with_the_same_address_are_reported() {
     )]);
     files.format("1", CLUSTER_ID);
     let told = files.expand(
-        "1: error: controller.quorum.voters has 1@localhost:{p1} and 2@127.0.0.1:{p1}, which are one address. \
-         Each controller has its own.\n\
+        "1: error: controller.quorum.voters has 1@localhost:{p1} and 2@127.0.0.1:{p1}, which are the same address. \
+         Each controller needs its own.\n\
          1: error: listeners has CONTROLLER://:{p2}, but controller.quorum.voters has 1@localhost:{p1}. One of \
          the two is wrong.\nFound 2 errors and 0 warnings in 1 file.\n",
     );
@@ -233,7 +233,7 @@ fn controllers_of_two_new_quorums_are_reported() {
         run_to_end("kraftd storage format", command);
     }
     let (code, printed) = files.check(&["1", "2"]);
-    let expected = "It was formatted for a new quorum with the voters 2, but ";
+    let expected = "This controller was formatted for a new quorum with the voters 2, but ";
     assert!(code == Some(1) && printed.contains(expected), "{printed}");
 }
 
@@ -259,7 +259,7 @@ fn an_emptied_directory_is_reported_as_not_formatted() {
     fs::write(data.join(".kafka_cleanshutdown"), "").expect("writes");
     let (code, said) = files.check(&["1"]);
     let error = told(
-        ", but holds __cluster_metadata-0, left from before, or by another node. Move that away, or name an \
+        ", but contains __cluster_metadata-0 from an earlier run or another node. Move that away, or use an \
          empty directory.",
     );
     assert!(said.contains(&format!("1: error: {error}\n")), "{said}");
@@ -298,12 +298,12 @@ fn a_read_only_or_full_disk_is_an_error() {
     for (options, told) in [
         (
             "ro",
-            "cannot write to {disk}/data-1: Read-only file system (os error 30). Mount the file system so that it can be \
-             written (after a disk error the system makes it read-only by itself: see its log).",
+            "cannot write to {disk}/data-1: Read-only file system (os error 30). Mount the file system read-write. \
+             The kernel may have made it read-only after a disk error: see the system log.",
         ),
         (
             "size=1m",
-            "The disk of {disk}/data-1 has 1 MiB free, and a node needs 16 MiB to begin with. Free space there, or name a \
+            "The disk of {disk}/data-1 has 1 MiB free, and a node needs 16 MiB to start. Free up space, or use a \
              directory on another disk.",
         ),
     ] {

@@ -34,7 +34,7 @@ use testing::{
 
 const SEVERAL_ELECTIONS: Duration = Duration::from_secs(5);
 
-const WHY: &str = "Either the other node's configuration names this one by mistake, or one of them was \
+const WHY: &str = "Either the other node's configuration names this node by mistake, or one of them was \
     formatted with a wrong --cluster-id";
 
 #[test]
@@ -48,7 +48,10 @@ fn each_voter_of_another_cluster_is_logged_once() {
     }
     let _running = [0, 1, 2].map(|at| sites[at].start());
     let told = |at: usize, other: usize| {
-        let line = format!("refused a request of node {} for cluster ", sites[other].id);
+        let line = format!(
+            "refused a request from node {} for cluster ",
+            sites[other].id
+        );
         let found = sites[at].wait_for_lines(&line);
         let (own, foreign) = (clusters[at], clusters[other]);
         let expected = format!("{line}{foreign}: this is cluster {own}. {WHY}");
@@ -56,7 +59,10 @@ fn each_voter_of_another_cluster_is_logged_once() {
     };
     // Two of the three voters elect a leader, which continues to send requests to the third.
     for other in [1, 2] {
-        sites[0].wait_for_lines(&format!("controller {} is not of our cluster", other + 1));
+        sites[0].wait_for_lines(&format!(
+            "controller {} does not belong to cluster",
+            other + 1
+        ));
     }
     thread::sleep(SEVERAL_ELECTIONS);
     told(1, 0);
@@ -69,13 +75,13 @@ fn each_voter_of_another_cluster_is_logged_once() {
     });
     for (at, other) in [(0, 1), (0, 2)] {
         let line = format!(
-            "controller {} is not of our cluster {}",
+            "controller {} does not belong to cluster {}",
             other + 1,
             clusters[at]
         );
         assert_eq!(sites[at].lines(&line).len(), 1, "{}", sites[at].log_text());
     }
-    let refused = sites[0].wait_for_lines("refused a request of node ");
+    let refused = sites[0].wait_for_lines("refused a request from node ");
     assert!(
         !refused.is_empty() && refused.len() <= 2,
         "once each: {refused:?}"
@@ -122,7 +128,8 @@ fn status_omits_a_voter_that_a_foreign_node_replaced() {
         assert!(voter[of_before].is_null(), "{of_before}: {voter}");
     }
     let line = format!(
-        "Controller {} (127.0.0.1:{}) belongs to another cluster: to {OTHER_CLUSTER}, and this is {CLUSTER_ID}.",
+        "Controller {} (127.0.0.1:{}) belongs to another cluster: its cluster id is {OTHER_CLUSTER}, but this \
+         node's is {CLUSTER_ID}.",
         sites[replaced].id, sites[replaced].port
     );
     // The foreign node does not know the id of its cluster at once.
@@ -134,7 +141,7 @@ fn status_omits_a_voter_that_a_foreign_node_replaced() {
             false => Err(said),
         }
     });
-    assert!(said.contains("; 2 of 3 voters can be counted on"), "{said}");
+    assert!(said.contains("; 2 of 3 voters available"), "{said}");
     assert_eq!(output.status.code(), Some(0), "two of three are enough");
 }
 
@@ -221,12 +228,12 @@ fn a_node_with_a_duplicate_id_is_logged_once() {
         assert_eq!(answer.error_code, refused);
     }
     // The log is written in order: after the last refusal it has all lines about the first two.
-    site.wait_for_lines("refused a request of node 1 for cluster ");
+    site.wait_for_lines("refused a request from node 1 for cluster ");
     assert_eq!(
-        site.lines("refused a request of another node with our id"),
+        site.lines("refused a request from another node with id"),
         [
-            "refused a request of another node with our id 1: two nodes have the same node.id. Give the \
-             other one an id of its own, and format it anew"
+            "refused a request from another node with id 1: two nodes have the same node.id. Give the \
+             other node a unique id, and format it again"
         ]
     );
 }

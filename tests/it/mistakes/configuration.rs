@@ -24,13 +24,13 @@ const MISTAKES: &[(&str, &str)] = &[
     ),
     (
         "controller.quorum.voters=1@a:9093,2@b:9093,1@c:9093",
-        "Invalid value 1@c:9093 for configuration controller.quorum.voters: the id 1 is there twice",
+        "Invalid value 1@c:9093 for configuration controller.quorum.voters: the id 1 is listed twice",
     ),
     (
         "controller.quorum.voters=1@a:9093,2@hadoop 103:9093",
         "Failed to parse host name from entry 2@hadoop 103:9093 for the configuration controller.quorum.voters. \
-         Each entry should be in the form `{id}@{host}:{port}`.\nhint: take out the blank inside \
-         '2@hadoop 103:9093'; it may have come in where a line was broken",
+         Each entry should be in the form `{id}@{host}:{port}`.\nhint: remove the space in \
+         '2@hadoop 103:9093'; it may come from a wrapped line",
     ),
     (
         "controller.quorum.voters=1@a",
@@ -72,9 +72,8 @@ fn a_copied_file_with_the_wrong_node_id_is_rejected() {
     let site = Site::of(2, &[first, second]);
     site.format(CLUSTER_ID);
     site.set("node.id", "1");
-    let message = "{file}: node.id=1, but listeners=CONTROLLER://127.0.0.1:{own port} is where \
-        controller.quorum.voters has node 2\nhint: was this file copied from another node? Correct node.id, \
-        or listeners";
+    let message = "{file}: node.id=1, but listeners=CONTROLLER://127.0.0.1:{own port} is the address of node 2 in \
+         controller.quorum.voters\nhint: was this file copied from another node? Correct node.id or listeners";
     site.assert_refused("a copied file", message);
     let mut format = kraftd(&["storage", "format", "-g", "-t", CLUSTER_ID, "-c"]);
     format.arg(site.file());

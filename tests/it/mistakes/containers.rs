@@ -28,7 +28,7 @@ fn stop_skips_nodes_in_containers() {
     command.env("SCRIPT", SCRIPT);
     let (code, said) = exit_code_and_output(command);
     let reason =
-        "(/server.properties) goes on: it runs in a container, and has to be stopped there\n";
+        "(/server.properties) was not stopped, because it runs in a container. Stop it there\n";
     assert!(said.contains(reason), "{said}");
     assert!(said.contains("No kafka server to stop\n"), "{said}");
     assert_eq!(code, Some(1));

@@ -121,7 +121,7 @@ fn assert_voters_elect_despite_clients(sites: [Site; 3]) {
     let ports = sites.each_ref().map(|site| site.port);
     let crowd = Crowd::new(3 * FEW_FILES, &ports);
     for site in &sites {
-        site.wait_for_lines("all other places are kept for voters");
+        site.wait_for_lines("reserves its other file descriptors for voters");
     }
     let (restarted, other) = ((leader + 1) % 3, (leader + 2) % 3);
     nodes[restarted].kill();
@@ -144,7 +144,7 @@ fn registered_brokers_can_connect_despite_too_many_clients() {
     let answer = client.call(4, registration(CLUSTER_ID, 107, 1));
     assert!(answer.expect("an answer").error_code.is_ok());
     let _crowd = Crowd::new(2 * FEW_FILES, &[site.port]);
-    site.wait_for_lines("all other places are kept for voters");
+    site.wait_for_lines("reserves its other file descriptors for voters");
     let served = |client_id: &str| {
         let runtime = runtime::Builder::new_current_thread().enable_all().build();
         runtime.expect("a runtime").block_on(async {

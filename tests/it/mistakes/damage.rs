@@ -80,14 +80,12 @@ fn engine(site: &Site) -> PathBuf {
     site.metadata().join("00000000000000000000.log")
 }
 
-const MOVE_IT_AWAY: &str = "Move the file away and start again: an older snapshot and the log may have the \
-    same records, and if they have not, the start says what to do";
+const MOVE_IT_AWAY: &str = "Move the file away and start again. An older snapshot and the log may have the same \
+    records. If they do not, the next start says what to do";
 
-const COPY_FROM_OTHERS: &str = "Restore the files, or move the whole directory away, format an empty one with \
-    the same cluster id, and start while the other voters are up. \
-    If the voters are in the log, remove the old one then, and add this one. \
-    If this is the only voter, restore a backup \
-    instead: no other node has its records";
+const COPY_FROM_OTHERS: &str = "Restore the files, or move the whole directory away, format an empty one with the \
+    same cluster id, and start while the other voters are up. If the voters are in the log, then remove the old \
+    voter and add this one. If this is the only voter, restore a backup instead: no other node has its records";
 
 /// The name of the damage, a function that causes it, and the expected message. `{snapshot}` stands for the
 /// path of the newest snapshot, `{start}` for its end offset, and `{engine}` for the path of the log.
@@ -97,12 +95,12 @@ const REFUSED: &[Damage] = &[
     (
         "a snapshot cut within a batch",
         |site| rewrite(&snapshot(site), |bytes| bytes.truncate(bytes.len() - 10)),
-        "{snapshot}: 65 bytes of a batch at its end. {move}",
+        "{snapshot}: it ends with an incomplete batch of 65 bytes. {move}",
     ),
     (
         "a snapshot cut between two batches",
         |site| rewrite(&snapshot(site), |bytes| bytes.truncate(bytes.len() - 75)),
-        "{snapshot}: it has no footer: it was cut off. {move}",
+        "{snapshot}: it has no footer, so it is truncated. {move}",
     ),
     (
         "an empty snapshot",
@@ -122,11 +120,10 @@ const REFUSED: &[Damage] = &[
     (
         "the snapshot that the log begins with is gone",
         |site| fs::remove_file(snapshot(site)).expect("removes"),
-        "{snapshot}: the log begins at offset {start}, but its snapshot is gone. Bring the file back, or \
-         move the whole directory away, format an empty one with the same cluster id, and start while the other \
-         voters are up. \
-         If the voters are in the log, remove the old one then, and add this one. \
-         If this is the only voter, restore a backup instead: no other node has its records",
+        "{snapshot}: the log begins at offset {start}, but its snapshot is missing. Restore the file, or move the \
+         whole directory away, format an empty one with the same cluster id, and start while the other voters are \
+         up. If the voters are in the log, then remove the old voter and add this one. If this is the only voter, \
+         restore a backup instead: no other node has its records",
     ),
     (
         "the voter-state of another node",
@@ -161,8 +158,8 @@ fn irreparable_damage_stops_the_start_and_changes_no_file() {
     }
 }
 
-const NO_VOTE: &str = "it takes no part in elections until it has copied what the quorum has committed. Keep \
-    the other voters running until then";
+const NO_VOTE: &str = "It takes no part in elections until it has copied all committed records. Keep the other \
+    voters running until then";
 
 /// Damage after which the node runs, but does not vote. The last field is the expected reason in the log.
 const WITHOUT_A_VOTE: &[Damage] = &[
@@ -199,12 +196,12 @@ const WITHOUT_A_VOTE: &[Damage] = &[
             let file = site.metadata().join("voter-state");
             rewrite(&file, |bytes| bytes.fill(0));
         },
-        "the file voter-state holds nothing that can be read",
+        "the file voter-state is corrupt",
     ),
     (
         "a voter-state cut to nothing",
         |site| rewrite(&site.metadata().join("voter-state"), Vec::clear),
-        "the file voter-state holds nothing that can be read",
+        "the file voter-state is corrupt",
     ),
     (
         "no voter-state any more",
@@ -220,11 +217,11 @@ fn a_voter_with_lost_records_may_not_vote() {
         let site = used.copy_of_three();
         damage(&site);
         let _running = site.start();
-        let lines = site.lines("this voter has lost records it once acknowledged (");
+        let lines = site.lines("this voter has lost records that it had acknowledged (");
         assert!(
             matches!(
                 &lines[..],
-                [line] if line.contains(reason) && line.ends_with(&format!("): {NO_VOTE}"))
+                [line] if line.contains(reason) && line.ends_with(&format!("). {NO_VOTE}"))
             ),
             "{what}: {}",
             site.log_text()
@@ -251,7 +248,7 @@ fn a_single_voter_does_not_change_its_damaged_log() {
             said.starts_with(&format!(
                 "this is the only voter, and it has lost records: {reason}"
             )) && said.ends_with(
-                ". Restore its log directory from a backup, or see with `kraftd recover FILE` what is left of it\n"
+                ". Restore its log directory from a backup, or run `kraftd recover FILE` to see which records are left\n"
             ),
             "{what}: {said}"
         );

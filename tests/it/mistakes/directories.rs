@@ -22,11 +22,10 @@ fn meta(site: &Site, lines: &str) {
 
 const WHOLE: &str = "version=1\ncluster.id=MkU3OEVBNTcwNTJENDM2Qk\nnode.id=1\n";
 
-const RESTORE: &str = "Bring back what `kraftd storage format` wrote (version=1, cluster.id, node.id and \
-    directory.id); or move the directory away, format an empty one with the same cluster id, and start while \
-    the other voters are up. \
-    If the voters are in the log, remove the old one then, and add this one. \
-    If this is the only voter, restore a backup instead: no other node has its records";
+const RESTORE: &str = "Restore the file that `kraftd storage format` wrote (version=1, cluster.id, node.id and \
+    directory.id), or move the directory away, format an empty one with the same cluster id, and start while the \
+    other voters are up. If the voters are in the log, then remove the old voter and add this one. If this is the \
+    only voter, restore a backup instead: no other node has its records";
 
 /// The name of a mistake, a function that makes it in a formatted directory, and the expected error.
 /// `{restore}` stands for the hint above.
@@ -45,8 +44,8 @@ const MISTAKES: &[Mistake] = &[
             fs::remove_dir_all(site.data()).expect("removes");
             fs::write(site.data(), "").expect("writes");
         },
-        "No readable meta.properties files found. cannot read {dir}/meta.properties: Not a directory (os \
-         error 20). log.dirs and metadata.log.dir name directories",
+        "No readable meta.properties files found. cannot read {dir}/meta.properties: Not a directory (os error 20). \
+         log.dirs and metadata.log.dir must name directories",
     ),
     (
         "formatted for another node",
@@ -77,9 +76,9 @@ const MISTAKES: &[Mistake] = &[
             second(site, "");
             fs::remove_file(site.folder().join("data-2/meta.properties")).expect("removes");
         },
-        "No `meta.properties` found in {dir}-2 (have you run `kafka-storage.sh` to format the directory?). \
-         If a disk should be mounted there, mount it. If the directory is new, run that command with \
-         --ignore-formatted and the cluster.id of the others, or take the directory out of log.dirs.",
+        "No `meta.properties` found in {dir}-2 (have you run `kafka-storage.sh` to format the directory?). If a disk \
+         should be mounted there, mount it. If the directory is new, run that command with --ignore-formatted and \
+         the cluster.id of the others, or remove the directory from log.dirs.",
     ),
     (
         "a copied directory",
@@ -87,9 +86,9 @@ const MISTAKES: &[Mistake] = &[
             meta(site, &format!("{WHOLE}directory.id={OTHER_CLUSTER}\n"));
             second(site, &format!("{WHOLE}directory.id={OTHER_CLUSTER}\n"));
         },
-        "Duplicate directory ID QkM2RDM0MkQ1MDc1QkVFNw found. It was the ID of {dir}, but also of {dir}-2. \
-         One of them is a copy: move that away, and format an empty directory in its place with --ignore-formatted \
-         and the same cluster id.",
+        "Duplicate directory ID QkM2RDM0MkQ1MDc1QkVFNw found. It was the ID of {dir}, but also of {dir}-2. One of \
+         them is a copy: move it away, and format an empty directory in its place with --ignore-formatted and the \
+         same cluster id.",
     ),
     (
         "an id that stands for something else",
@@ -99,11 +98,10 @@ const MISTAKES: &[Mistake] = &[
                 &format!("{WHOLE}directory.id=AAAAAAAAAAAAAAAAAAAAAg\n"),
             )
         },
-        "Invalid reserved directory ID AAAAAAAAAAAAAAAAAAAAAg found in {dir}. Move it away, format an empty one \
-         with the same cluster id, and start while the other voters are up. \
-         If the voters are in the log, remove the old one then, and add this one. \
-         If this is the only voter, restore a \
-         backup instead: no other node has its records.",
+        "Invalid reserved directory ID AAAAAAAAAAAAAAAAAAAAAg found in {dir}. Move it away, format an empty one with \
+         the same cluster id, and start while the other voters are up. If the voters are in the log, then remove the \
+         old voter and add this one. If this is the only voter, restore a backup instead: no other node has its \
+         records.",
     ),
     (
         "a metadata log in the wrong directory",
@@ -112,7 +110,7 @@ const MISTAKES: &[Mistake] = &[
             fs::create_dir(site.folder().join("data-2/__cluster_metadata-0")).expect("creates");
         },
         "Found unexpected metadata location in data directory `{dir}-2/__cluster_metadata-0` (the configured \
-         metadata directory is {dir}). If the metadata log was moved, metadata.log.dir must say where to; if \
+         metadata directory is {dir}). If the metadata log was moved, set metadata.log.dir to its new location. If \
          it is a leftover, move it away.",
     ),
     (
@@ -146,7 +144,7 @@ const MISTAKES: &[Mistake] = &[
     (
         "a node id that is none",
         |site| meta(site, &WHOLE.replace("node.id=1", "node.id=one")),
-        "No readable meta.properties files found. {dir}/meta.properties: node.id=one is no number. {restore}",
+        "No readable meta.properties files found. {dir}/meta.properties: node.id=one is not a number. {restore}",
     ),
     (
         "no cluster id",
@@ -168,7 +166,7 @@ const MISTAKES: &[Mistake] = &[
             fs::write(site.metadata().join("quorum-state"), vote).expect("writes");
         },
         "{dir}/__cluster_metadata-0/quorum-state has data_version 2, and this release of kraftd knows only 0 to 1. \
-         Nothing was changed. Go on with the Java controller, or take a newer kraftd",
+         Nothing was changed. Continue with the Java controller, or upgrade kraftd",
     ),
     (
         "a bootstrap.checkpoint cut short",
@@ -176,8 +174,8 @@ const MISTAKES: &[Mistake] = &[
             let file = site.data().join("bootstrap.checkpoint");
             rewrite(&file, |bytes| bytes.truncate(bytes.len() - 10));
         },
-        "{dir}/bootstrap.checkpoint: 65 bytes of a batch at its end. Only a new cluster needs it. If the \
-         cluster has begun, move the file away; if not, copy it from another controller",
+        "{dir}/bootstrap.checkpoint: it ends with an incomplete batch of 65 bytes. Only a new cluster needs this \
+         file. If the cluster has started before, move the file away. Otherwise copy it from another controller",
     ),
     (
         "a bootstrap.checkpoint without its last batch",
@@ -185,8 +183,8 @@ const MISTAKES: &[Mistake] = &[
             let file = site.data().join("bootstrap.checkpoint");
             rewrite(&file, |bytes| bytes.truncate(bytes.len() - 75));
         },
-        "{dir}/bootstrap.checkpoint: it has no footer: it was cut off. Only a new cluster needs it. If the \
-         cluster has begun, move the file away; if not, copy it from another controller",
+        "{dir}/bootstrap.checkpoint: it has no footer: the file is truncated. Only a new cluster needs this file. If \
+         the cluster has started before, move the file away. Otherwise copy it from another controller",
     ),
     (
         "a rotted bootstrap.checkpoint",
@@ -194,8 +192,8 @@ const MISTAKES: &[Mistake] = &[
             let file = site.data().join("bootstrap.checkpoint");
             rewrite(&file, |bytes| bytes[200] ^= 1);
         },
-        "{dir}/bootstrap.checkpoint: RecordBatch: checksum {crc} instead of {crc}. Only a new cluster needs it. If the \
-         cluster has begun, move the file away; if not, copy it from another controller",
+        "{dir}/bootstrap.checkpoint: RecordBatch: checksum {crc} instead of {crc}. Only a new cluster needs this \
+         file. If the cluster has started before, move the file away. Otherwise copy it from another controller",
     ),
 ];
 

@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
     thread,
+    time::Instant,
 };
 
 use super::site::{CLUSTER_ID, Listing, Site, TIMEOUT, assert_same, exit_code_and_output, listing};
@@ -66,7 +67,7 @@ fn a_node_whose_directory_is_moved_away_stops_with_an_error() {
     assert_eq!(running.wait_for_end(TIMEOUT).code(), Some(1));
     let said = site.lines("kraftd stops: ");
     let expected = format!(
-        "kraftd stops: files in {} were deleted, moved or replaced while this node ran. It ends, since",
+        "kraftd stops: files in {} were deleted, moved or replaced while this node was running. It stops because",
         site.metadata().display()
     );
     assert!(
@@ -83,8 +84,8 @@ fn a_read_only_disk_is_rejected() {
     site.assert_command_refused(
         "read-only",
         with_mounts(&site, script),
-        "cannot write to {dir}: Read-only file system (os error 30). Mount the file system so that it can \
-         be written (after a disk error the system makes it read-only by itself: see its log)",
+        "cannot write to {dir}: Read-only file system (os error 30). Mount the file system read-write. The kernel \
+         may have made it read-only after a disk error: see the system log",
     );
     let site = Site::new();
     fs::create_dir(site.data()).expect("creates");
@@ -93,9 +94,9 @@ fn a_read_only_disk_is_rejected() {
     site.assert_command_refused(
         "read-only",
         with_mounts(&site, script),
-        "Error while writing meta.properties file {dir}: cannot write {dir}/bootstrap.checkpoint.part: \
-         Read-only file system (os error 30). Mount the file system so that it can be written (after a disk \
-         error the system makes it read-only by itself: see its log)",
+        "Error while writing meta.properties file {dir}: cannot write {dir}/bootstrap.checkpoint.part: Read-only \
+         file system (os error 30). Mount the file system read-write. The kernel may have made it read-only after a \
+         disk error: see the system log",
     );
 }
 
@@ -123,9 +124,8 @@ fn files_without_access_permission_are_rejected() {
     site.assert_command_refused(
         "a directory that cannot be written",
         as_nobody(),
-        "cannot write to {dir}: Permission denied (os error 13). The user that runs this node must be able \
-         to read and write there; was it formatted as another one? As root, chown -R USER DIR gives it the \
-         directory in log.dirs",
+        "cannot write to {dir}: Permission denied (os error 13). The user that runs this node must be able to read \
+         and write there. If another user formatted the directory in log.dirs, run chown -R USER DIR as root",
     );
     allow(&site.meta_properties(), 0o000);
     let refused = |what: &str, message: &str| {
@@ -136,9 +136,9 @@ fn files_without_access_permission_are_rejected() {
     };
     refused(
         "a meta.properties that cannot be read",
-        "No readable meta.properties files found. cannot read {dir}/meta.properties: Permission denied (os \
-         error 13). The user that runs this node must be able to read and write there; was it formatted as \
-         another one? As root, chown -R USER DIR gives it the directory in log.dirs",
+        "No readable meta.properties files found. cannot read {dir}/meta.properties: Permission denied (os error \
+         13). The user that runs this node must be able to read and write there. If another user formatted the \
+         directory in log.dirs, run chown -R USER DIR as root",
     );
     allow(&site.file(), 0o000);
     refused(
@@ -192,8 +192,8 @@ fn a_log_of_another_user_is_rejected_and_unchanged() {
         );
         allow(&place, 0o555);
         let message = format!(
-            "{what} {}: Permission denied (os error 13). The user that runs this node must be able to read and \
-             write there; was it formatted as another one? As root, chown -R USER DIR gives it the directory in log.dirs",
+            "{what} {}: Permission denied (os error 13). The user that runs this node must be able to read and write \
+             there. If another user formatted the directory in log.dirs, run chown -R USER DIR as root",
             place.display()
         );
         for words in [&["server"][..], &["server", "--check"]] {
@@ -272,11 +272,13 @@ fn write_until_it_ends(port: u16) {
         requests::alter((requests::BROKER, ""), &[change], false)
     });
     let mut client = Client::connect(port).expect("it still serves");
-    let mut writes = writes.iter().cycle();
-    while writes
-        .next()
-        .is_some_and(|write| client.exchange(1, write).is_ok())
-    {}
+    let deadline = Instant::now() + 4 * TIMEOUT;
+    for write in writes.iter().cycle() {
+        if client.exchange(1, write).is_err() {
+            return;
+        }
+        assert!(Instant::now() < deadline, "the node still accepts writes");
+    }
 }
 
 /// The disk fills up while the node runs. The node goes on without new snapshots as long as its log has room. Then it

@@ -44,8 +44,8 @@ fn a_listener_on_the_address_of_another_machine_is_rejected() {
     site.assert_refused(
         "another machine's address",
         "Socket server failed to bind to 192.0.2.1:{own port}: Cannot assign requested address (os error 99). No \
-         interface of this machine has that address. Correct the host in listeners, or what DNS or \
-         /etc/hosts say of it.",
+         interface of this machine has that address. Correct the host in listeners, or its entry in DNS or \
+         /etc/hosts.",
     );
     site.set(
         "listeners",
@@ -56,8 +56,8 @@ fn a_listener_on_the_address_of_another_machine_is_rejected() {
         "a name that does not resolve",
         command,
         "Socket server failed to bind to no-such-host.invalid:{own port}: failed to lookup address information: \
-         Name or service not known. Write a name or an address of this machine into listeners, or nothing \
-         before the colon for all its addresses; or add the name to DNS or /etc/hosts.",
+         Name or service not known. Use a name or an address of this machine in listeners, or leave the host \
+         empty to listen on all addresses; or add the name to DNS or /etc/hosts.",
     );
 }
 
@@ -77,7 +77,7 @@ fn a_peer_is_reached_as_soon_as_its_name_resolves() {
     one.format(CLUSTER_ID);
     two.format(CLUSTER_ID);
     let _one = one.run(start_with_hosts(&one, ""));
-    let unresolved = format!("controller 2 at {NO_NAME}:{second} cannot be reached: ");
+    let unresolved = format!("controller 2 at {NO_NAME}:{second} is unreachable: ");
     let told = [format!(
         "{unresolved}its name does not resolve (failed to lookup address information: Name or service not \
          known). Correct controller.quorum.voters, or add the name to DNS or /etc/hosts"
@@ -88,7 +88,7 @@ fn a_peer_is_reached_as_soon_as_its_name_resolves() {
     thread::sleep(Duration::from_secs(5));
     assert_eq!(one.lines(&unresolved), told);
     fs::write(one.folder().join("hosts"), format!("127.0.0.1 {NO_NAME}\n")).expect("writes");
-    let reached = format!("controller 2 at {NO_NAME}:{second} is reached");
+    let reached = format!("controller 2 at {NO_NAME}:{second} is now reachable");
     assert_eq!(one.wait_for_lines(&reached), [reached]);
     wait_for("a leader", TIMEOUT, || match one.leads() || two.leads() {
         true => Ok(()),

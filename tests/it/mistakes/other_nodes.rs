@@ -30,8 +30,10 @@ fn hosts(two: &[&str], three: &[&str]) -> String {
 /// Returns the end offset of a node's log, according to its status.
 fn end_offset(site: &Site) -> i64 {
     let mut told = String::new();
-    let asked = UnixStream::connect(site.data().join("status.sock"))
-        .and_then(|mut socket| socket.read_to_string(&mut told));
+    let asked = UnixStream::connect(site.data().join("status.sock")).and_then(|mut socket| {
+        socket.set_read_timeout(Some(TIMEOUT))?;
+        socket.read_to_string(&mut told)
+    });
     let status = asked
         .ok()
         .and_then(|_| serde_json::from_str::<serde_json::Value>(&told).ok());

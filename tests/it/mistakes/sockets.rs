@@ -32,11 +32,11 @@ const MISTAKES: &[(&[u8], &str)] = &[
     (&[0x80, 0, 0, 0], "-2147483648 bytes was announced"),
     (
         b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n",
-        "seems to be an HTTP request",
+        "expected a Kafka request, but received an HTTP request",
     ),
     (
         &[0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc],
-        "seems to be a TLS handshake",
+        "expected a Kafka request, but received a TLS handshake",
     ),
     (
         &[0, 0, 0, 2, 0, 18],
@@ -44,17 +44,17 @@ const MISTAKES: &[(&[u8], &str)] = &[
     ),
     (
         &header(METADATA, 9),
-        "Metadata (key 3) is not served by controllers: clients belong to the brokers' listeners",
+        "Metadata (key 3) is not served by controllers: clients must connect to a broker",
     ),
     (
         &[0, 0, 0, 11, 0, FETCH, 0, 99, 0, 0, 0, 7, 0xff, 0xff, 0],
-        "Fetch is served in versions 4 to 18, not in 99: it is newer than this kraftd, and did not ask for \
-         what is served (ApiVersions)",
+        "Fetch version 99 is not supported, only versions 4 to 18: the client is newer than this kraftd, and did not \
+         ask for the supported versions (ApiVersions)",
     ),
     (
         &[0, 0, 0, 10, 0, FETCH, 0, 3, 0, 0, 0, 7, 0xff, 0xff],
-        "Fetch is served in versions 4 to 18, not in 3: it is too old. Brokers of Kafka 3.3 and later are \
-         served, and clients that Kafka 4 serves (2.1 and later)",
+        "Fetch version 3 is not supported, only versions 4 to 18: the client is too old. kraftd supports brokers of \
+         Kafka 3.3 and later and, like Kafka 4, clients of 2.1 and later",
     ),
 ];
 
@@ -113,7 +113,7 @@ fn connections_cannot_use_up_the_file_descriptors_of_the_log() {
     limited.args(["-c", "ulimit -n 200; exec \"$0\" \"$@\""]);
     limited.arg(server.get_program()).args(server.get_args());
     let _running = node.run(limited);
-    node.wait_for_lines("this process may open 200 files only");
+    node.wait_for_lines("the limit of open files is only 200");
     node.wait_until_it_leads();
     let write = |client: &mut Client, value| {
         let change = [("log.retention.ms", requests::SET, Some(value))];
@@ -122,7 +122,7 @@ fn connections_cannot_use_up_the_file_descriptors_of_the_log() {
     };
     let mut client = Client::connect(node.port).expect("a connection");
     let crowd: Vec<_> = (0..250).map(|_| connect(node.port)).collect();
-    node.wait_for_lines(" clients are connected, and all other places are kept for voters");
+    node.wait_for_lines(" clients, and reserves its other file descriptors for voters");
     write(&mut client, "1");
     drop(crowd);
     let mut client = Client::connect(node.port).expect("a connection");
@@ -183,7 +183,7 @@ fn connections_over_the_limit_wait() {
 
 /// The connection over which a broker has registered is no longer that of a client.
 #[test]
-fn a_new_broker_leaves_its_place_to_clients() {
+fn a_new_broker_leaves_its_slot_to_clients() {
     const BROKER: i32 = 107;
     let node = Site::formatted();
     node.set("max.connections", "1");

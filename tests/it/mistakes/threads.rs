@@ -84,6 +84,7 @@ fn a_node_that_cannot_start_threads_serves_its_page() {
     let _running = start_at_the_limit(&site);
     let get = |path: &str| {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connects");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
         let request = format!("GET {path} HTTP/1.1\r\nHost: kraftd\r\n\r\n");
         stream.write_all(request.as_bytes()).expect("asks");
         let mut answer = String::new();

@@ -5,6 +5,7 @@ use std::{
     fs,
     io::{PipeReader, Read, Write},
     process::Child,
+    sync::mpsc,
     thread,
     time::Duration,
 };
@@ -82,16 +83,17 @@ fn a_failed_start_with_a_blocked_output_can_be_stopped() {
 #[test]
 fn dropped_log_lines_are_counted() {
     let (_site, node, mut reader) = unread();
-    let log = thread::spawn(move || {
+    let (finished, log) = mpsc::channel();
+    thread::spawn(move || {
         let mut log = String::new();
         reader.read_to_string(&mut log).expect("UTF-8");
-        log
+        finished.send(log)
     });
     kill_process(Pid::from_child(&node.0), Signal::TERM).expect("it runs");
-    let log = log.join().expect("a log");
+    let log = log.recv_timeout(TIMEOUT).expect("the end of the log");
     let notice = log.lines().find_map(|line| {
-        let (_, rest) = line.split_once("standard output was blocked: ")?;
-        rest.split_once(" lines were dropped here")
+        let (_, rest) = line.split_once("standard output was blocked: dropped ")?;
+        rest.split_once(" lines here")
     });
     let (dropped, _) = notice.expect("a notice");
     let written = log.matches(&"x".repeat(LINE_BYTES)).count() as i32;
