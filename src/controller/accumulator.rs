@@ -94,8 +94,8 @@ impl Draft {
         self.end_batch();
         if self.atomic && self.staged.len() > 1 {
             let message = format!(
-                "The records of the operation take more than the {MAX_BATCH_BYTES} bytes that \
-                 can take effect together. Split it into smaller ones."
+                "The records of the operation exceed {MAX_BATCH_BYTES} bytes, the limit of one atomic batch. Split it \
+                 into smaller operations."
             );
             return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
         }

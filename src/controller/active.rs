@@ -3,11 +3,10 @@
 use super::{
     Controller,
     accumulator::{Accumulator, Draft},
-    apis::Write,
+    apis::{Write, error_response},
     caller::{Caller, ReplyTo},
     decisions::Decisions,
     deferred::Deferred,
-    error_response::error_response,
     periodic::{Periodic, Task},
     replayed::Replayed,
     steps::{Steps, Unfinished},
@@ -33,6 +32,7 @@ use crate::{
     raft::VoterSet,
     security::Sender,
     time::{Now, Time},
+    words::counted,
 };
 
 /// The state that a controller has only while it is active.
@@ -150,9 +150,9 @@ impl Controller {
         tracing::info!("{}", activation.response);
         if !state.acls.is_empty() && !self.rules.has_authorizer() {
             tracing::warn!(
-                "The metadata has {} ACLs, which brokers enforce. This controller does not, because \
+                "The metadata has {}, which brokers enforce. This controller does not enforce ACLs, because \
                  authorizer.class.name is not set: every client may change topics and configurations.",
-                state.acls.len()
+                counted(state.acls.len(), "ACL")
             );
         }
         let session_timeout_ms = self.options.metadata.session_timeout_ms;
@@ -165,7 +165,7 @@ impl Controller {
             periodic: Periodic::new(self.options.periodic, session_timeout_ms, now),
         });
         if let Err(error) = self.operate(now, 0, None, |_, _| Ok(activation)) {
-            self.fail(format!("cannot activate: {error}"));
+            self.fail(format!("cannot become the active controller: {error}"));
         }
     }
 
@@ -350,7 +350,7 @@ impl Controller {
             let again_soon = match self.operate(now, 0, None, |state, cx| Ok(run(state, cx))) {
                 Ok((again_soon, _)) => again_soon,
                 Err(error) => {
-                    tracing::error!("{task:?} failed, and will be tried again later: {error}");
+                    tracing::error!("periodic task {task:?} failed and will be retried: {error}");
                     false
                 }
             };

@@ -1,18 +1,17 @@
 //! The table of the APIs that a controller serves: the versions of each API, how long a request may wait, the right
-//! that its sender needs, and its handler. ApiVersions responses are derived from this table, and so is docs/APIS.md. A
-//! request for any other API closes the connection.
+//! that its sender needs, its handler, and its error response. ApiVersions responses are derived from this table, and
+//! so is docs/APIS.md. A request for any other API closes the connection.
 //!
 //! Some clients send requests for APIs that no node has advertised, and brokers forward them. Every API that
 //! brokers forward has a row, even if all its requests are refused. The client can then show an error, while a
 //! closed connection would look like a network failure.
 
-use std::ops::RangeInclusive;
+use std::{fmt, ops::RangeInclusive};
 
 use super::{
-    gate::Right,
+    error_response::{self, Failure},
     lanes::Lane,
     reads::{self, View},
-    refusals::{BROKERS_ONLY, Refusal},
 };
 use crate::{
     metadata::{
@@ -25,9 +24,12 @@ use crate::{
         topics::{create_partitions, create_topics, delete_topics},
     },
     protocol::{
-        ErrorCode,
+        ErrorCode, NodeId,
         api::{ApiKey, Request, Response},
-        messages::api_versions::{ApiVersion, ApiVersionsResponse},
+        messages::{
+            self,
+            api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse},
+        },
     },
     security::Operation,
 };
@@ -46,6 +48,33 @@ pub struct Api {
     pub(super) timeout: Timeout,
     pub right: Right,
     pub(super) handler: Handler,
+    /// Builds the response to a request that failed as a whole.
+    error_response: fn(&Request, Failure) -> Response,
+}
+
+/// The right that an API needs.
+#[derive(Clone, Copy, Debug)]
+pub enum Right {
+    /// Every client may use the API.
+    None,
+    /// The right to an operation on the cluster.
+    Cluster(Operation),
+    /// Like [`Right::Cluster`]. Without an authorizer, every request is refused with this message.
+    Acls(Operation, &'static str),
+    /// Each item of a request needs a right of its own, which the handler checks. The text describes it.
+    Items(&'static str),
+}
+
+impl fmt::Display for Right {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Right::None => f.write_str("none"),
+            Right::Cluster(operation) | Right::Acls(operation, _) => {
+                write!(f, "{operation} on the cluster")
+            }
+            Right::Items(text) => f.write_str(text),
+        }
+    }
 }
 
 /// The part of the controller that handles the requests of an API.
@@ -59,8 +88,8 @@ pub(super) enum Handler {
     Read(Read),
     /// Handles the request that is inside this one.
     Envelope,
-    /// Refuses every request, on any node.
-    Refuse(&'static Refusal),
+    /// Refuses every request with UNKNOWN_SERVER_ERROR. Java's controllers advertise the API, but only brokers serve it.
+    BrokersOnly,
 }
 
 /// A handler that changes metadata, with the types that all APIs share. [`crate::metadata`] has the handlers for
@@ -120,9 +149,42 @@ macro_rules! timeout_of {
     };
 }
 
-/// Declares the table, sorted by key. A row is `key versions, forwardable, lane, timeout, right, handler`.
+/// An error response that consists of its top-level error. The second argument says what its `error_message` holds:
+/// the failure's message, the default message of the error code, or null.
+macro_rules! error_in {
+    ($module:ident::$Response:ident $(, $message:ident)?) => {
+        |_, failure| {
+            Response::from(messages::$module::$Response {
+                error_code: failure.code,
+                $( error_message: error_in!(@$message failure), )?
+                ..Default::default()
+            })
+        }
+    };
+    (@message $failure:ident) => { Some($failure.message.to_owned()) };
+    (@default_message $failure:ident) => { Some($failure.code.message().to_owned()) };
+    (@null_message $failure:ident) => { None };
+}
+
+/// An error response that a function builds from the request.
+macro_rules! error_from {
+    ($Api:ident, $build:path) => {
+        |request, failure| {
+            let Request::$Api(body) = request else {
+                mismatch(request)
+            };
+            Response::$Api($build(body, failure))
+        }
+    };
+}
+
+/// Declares the table, sorted by key. A row is `key versions, forwardable, lane, timeout, right, handler, error
+/// response`.
 macro_rules! apis {
-    ($($KEY:ident $versions:expr, $forwardable:expr, $lane:expr, $timeout:expr, $right:expr, $handler:expr;)*) => {
+    ($(
+        $KEY:ident $versions:expr, $forwardable:expr, $lane:expr, $timeout:expr, $right:expr, $handler:expr,
+        $error_response:expr;
+    )*) => {
         /// All APIs that are served, sorted by key.
         pub const APIS: &[Api] = &[ $( Api {
             key: ApiKey::$KEY,
@@ -132,6 +194,7 @@ macro_rules! apis {
             timeout: $timeout,
             right: $right,
             handler: $handler,
+            error_response: $error_response,
         }, )* ];
     };
 }
@@ -154,89 +217,131 @@ const OWN_TOKENS: Right = Right::Items("to own the token, or to be one of its re
 const NO_AUTHORIZER: &str = "No Authorizer is configured.";
 
 apis! {
-    FETCH 4..=18, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft;
+    FETCH 4..=18, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
+        error_from!(Fetch, error_response::fetch);
     SASL_HANDSHAKE 0..=1, DIRECT, Lane::Admin, Timeout::None, Right::None,
-        read!(SaslHandshake, reads::sasl_handshake);
+        read!(SaslHandshake, reads::sasl_handshake),
+        error_in!(sasl_handshake::SaslHandshakeResponse);
     API_VERSIONS 0..=5, DIRECT, Lane::Broker, Timeout::None, Right::None,
-        read!(ApiVersions, reads::api_versions);
+        read!(ApiVersions, api_versions),
+        error_in!(api_versions::ApiVersionsResponse);
     CREATE_TOPICS 2..=7, FORWARDABLE, Lane::Admin, timeout_of!(CreateTopics),
         Right::Items("CREATE on the cluster or on the topic"),
-        write!(CreateTopics, create_topics::create_topics);
+        write!(CreateTopics, create_topics::create_topics),
+        error_from!(CreateTopics, error_response::create_topics);
     DELETE_TOPICS 1..=6, FORWARDABLE, Lane::Admin, timeout_of!(DeleteTopics),
         Right::Items("DELETE on the cluster or on the topic"),
-        write!(DeleteTopics, delete_topics::delete_topics);
+        write!(DeleteTopics, delete_topics::delete_topics),
+        error_from!(DeleteTopics, error_response::delete_topics);
     DESCRIBE_ACLS 1..=3, DIRECT, Lane::Admin, Timeout::None,
         Right::Acls(Operation::DESCRIBE, "No Authorizer is configured on the broker"),
-        read!(DescribeAcls, reads::describe_acls);
+        read!(DescribeAcls, reads::describe_acls),
+        error_in!(describe_acls::DescribeAclsResponse, message);
     CREATE_ACLS 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Acls(Operation::ALTER, NO_AUTHORIZER),
-        write!(CreateAcls, create_acls::create_acls);
+        write!(CreateAcls, create_acls::create_acls),
+        error_from!(CreateAcls, error_response::create_acls);
     DELETE_ACLS 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Acls(Operation::ALTER, NO_AUTHORIZER),
-        write!(DeleteAcls, delete_acls::delete_acls);
+        write!(DeleteAcls, delete_acls::delete_acls),
+        error_from!(DeleteAcls, error_response::delete_acls);
     DESCRIBE_CONFIGS 1..=4, DIRECT, Lane::Admin, Timeout::None, DESCRIBE_CONFIGS,
-        read!(DescribeConfigs, reads::describe_configs);
+        read!(DescribeConfigs, reads::describe_configs),
+        error_from!(DescribeConfigs, error_response::describe_configs);
     ALTER_CONFIGS 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, ALTER_CONFIGS,
-        write!(AlterConfigs, configs::alter_configs);
+        write!(AlterConfigs, configs::alter_configs),
+        error_from!(AlterConfigs, error_response::alter_configs);
     SASL_AUTHENTICATE 0..=2, DIRECT, Lane::Admin, Timeout::None, Right::None,
-        read!(SaslAuthenticate, reads::sasl_authenticate);
+        read!(SaslAuthenticate, reads::sasl_authenticate),
+        error_in!(sasl_authenticate::SaslAuthenticateResponse, message);
     CREATE_PARTITIONS 0..=3, FORWARDABLE, Lane::Admin, timeout_of!(CreatePartitions),
         Right::Items("ALTER on the topic"),
-        write!(CreatePartitions, create_partitions::create_partitions);
+        write!(CreatePartitions, create_partitions::create_partitions),
+        error_from!(CreatePartitions, error_response::create_partitions);
     CREATE_DELEGATION_TOKEN 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Items("CREATE_TOKENS on the user, if the token is for another user"),
-        write!(CreateDelegationToken, delegation_tokens::create_delegation_token);
+        write!(CreateDelegationToken, delegation_tokens::create_delegation_token),
+        error_from!(CreateDelegationToken, error_response::create_delegation_token);
     RENEW_DELEGATION_TOKEN 1..=2, FORWARDABLE, Lane::Admin, Timeout::None, OWN_TOKENS,
-        write!(RenewDelegationToken, delegation_tokens::renew_delegation_token);
+        write!(RenewDelegationToken, delegation_tokens::renew_delegation_token),
+        error_in!(renew_delegation_token::RenewDelegationTokenResponse);
     EXPIRE_DELEGATION_TOKEN 1..=2, FORWARDABLE, Lane::Admin, Timeout::None, OWN_TOKENS,
-        write!(ExpireDelegationToken, delegation_tokens::expire_delegation_token);
+        write!(ExpireDelegationToken, delegation_tokens::expire_delegation_token),
+        error_in!(expire_delegation_token::ExpireDelegationTokenResponse);
     DESCRIBE_DELEGATION_TOKEN 1..=3, DIRECT, Lane::Admin, Timeout::None, Right::None,
-        Handler::Refuse(&BROKERS_ONLY);
+        Handler::BrokersOnly,
+        error_in!(describe_delegation_token::DescribeDelegationTokenResponse);
     ELECT_LEADERS 0..=2, FORWARDABLE, Lane::Admin, timeout_of!(ElectLeaders), ALTER,
-        write!(ElectLeaders, elections::elect_leaders);
+        write!(ElectLeaders, elections::elect_leaders),
+        error_from!(ElectLeaders, error_response::elect_leaders);
     INCREMENTAL_ALTER_CONFIGS 0..=1, FORWARDABLE, Lane::Admin, Timeout::None, ALTER_CONFIGS,
-        write!(IncrementalAlterConfigs, configs::incremental_alter_configs);
+        write!(IncrementalAlterConfigs, configs::incremental_alter_configs),
+        error_from!(IncrementalAlterConfigs, error_response::incremental_alter_configs);
     ALTER_PARTITION_REASSIGNMENTS 0..=1, FORWARDABLE, Lane::Admin,
         timeout_of!(AlterPartitionReassignments), ALTER,
-        write!(AlterPartitionReassignments, reassignments::alter_partition_reassignments);
+        write!(AlterPartitionReassignments, reassignments::alter_partition_reassignments),
+        error_from!(AlterPartitionReassignments, error_response::alter_partition_reassignments);
     LIST_PARTITION_REASSIGNMENTS 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, DESCRIBE,
-        read!(ListPartitionReassignments, reads::list_partition_reassignments);
+        read!(ListPartitionReassignments, reads::list_partition_reassignments),
+        error_from!(ListPartitionReassignments, error_response::list_partition_reassignments);
     ALTER_CLIENT_QUOTAS 0..=1, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Cluster(Operation::ALTER_CONFIGS),
-        write!(AlterClientQuotas, alter_quotas::alter_client_quotas);
+        write!(AlterClientQuotas, alter_quotas::alter_client_quotas),
+        error_from!(AlterClientQuotas, error_response::alter_client_quotas);
     DESCRIBE_USER_SCRAM_CREDENTIALS 0..=0, DIRECT, Lane::Admin, Timeout::None, Right::None,
-        Handler::Refuse(&BROKERS_ONLY);
+        Handler::BrokersOnly,
+        error_in!(describe_user_scram_credentials::DescribeUserScramCredentialsResponse, null_message);
     ALTER_USER_SCRAM_CREDENTIALS 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
-        write!(AlterUserScramCredentials, alter_scram::alter_user_scram_credentials);
-    VOTE 0..=2, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft;
-    BEGIN_QUORUM_EPOCH 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft;
-    END_QUORUM_EPOCH 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft;
-    DESCRIBE_QUORUM 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, DESCRIBE, Handler::Raft;
+        write!(AlterUserScramCredentials, alter_scram::alter_user_scram_credentials),
+        error_from!(AlterUserScramCredentials, error_response::alter_user_scram_credentials);
+    VOTE 0..=2, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
+        error_in!(vote::VoteResponse);
+    BEGIN_QUORUM_EPOCH 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
+        error_in!(begin_quorum_epoch::BeginQuorumEpochResponse);
+    END_QUORUM_EPOCH 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
+        error_in!(end_quorum_epoch::EndQuorumEpochResponse);
+    DESCRIBE_QUORUM 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, DESCRIBE, Handler::Raft,
+        error_in!(describe_quorum::DescribeQuorumResponse, default_message);
     ALTER_PARTITION 2..=3, DIRECT, Lane::Broker, Timeout::None, CLUSTER_ACTION,
-        write!(AlterPartition, alter_partition::alter_partition);
+        write!(AlterPartition, alter_partition::alter_partition),
+        error_in!(alter_partition::AlterPartitionResponse);
     UPDATE_FEATURES 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
-        write!(UpdateFeatures, features::update_features);
-    ENVELOPE 0..=0, DIRECT, Lane::Admin, Timeout::None, CLUSTER_ACTION, Handler::Envelope;
-    FETCH_SNAPSHOT 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft;
+        write!(UpdateFeatures, features::update_features),
+        error_in!(update_features::UpdateFeaturesResponse, message);
+    ENVELOPE 0..=0, DIRECT, Lane::Admin, Timeout::None, CLUSTER_ACTION, Handler::Envelope,
+        error_in!(envelope::EnvelopeResponse);
+    FETCH_SNAPSHOT 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
+        error_in!(fetch_snapshot::FetchSnapshotResponse);
     DESCRIBE_CLUSTER 0..=2, DIRECT, Lane::Admin, Timeout::None, ALTER,
-        read!(DescribeCluster, reads::describe_cluster);
+        read!(DescribeCluster, reads::describe_cluster),
+        error_in!(describe_cluster::DescribeClusterResponse, message);
     BROKER_REGISTRATION 0..=4, DIRECT, Lane::Broker, Timeout::None, CLUSTER_ACTION,
-        write!(BrokerRegistration, registration::register_broker);
+        write!(BrokerRegistration, registration::register_broker),
+        error_in!(broker_registration::BrokerRegistrationResponse);
     BROKER_HEARTBEAT 0..=2, DIRECT, Lane::Quorum, Timeout::Heartbeat, CLUSTER_ACTION,
-        write!(BrokerHeartbeat, heartbeats::broker_heartbeat);
+        write!(BrokerHeartbeat, heartbeats::broker_heartbeat),
+        error_in!(broker_heartbeat::BrokerHeartbeatResponse);
     UNREGISTER_BROKER 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
-        write!(UnregisterBroker, registration::unregister_broker);
+        write!(UnregisterBroker, registration::unregister_broker),
+        error_in!(unregister_broker::UnregisterBrokerResponse, message);
     ALLOCATE_PRODUCER_IDS 0..=0, FORWARDABLE, Lane::Broker, Timeout::None, CLUSTER_ACTION,
-        write!(AllocateProducerIds, producer_ids::allocate_producer_ids);
+        write!(AllocateProducerIds, producer_ids::allocate_producer_ids),
+        error_in!(allocate_producer_ids::AllocateProducerIdsResponse);
     CONTROLLER_REGISTRATION 0..=0, DIRECT, Lane::Broker, Timeout::None, CLUSTER_ACTION,
-        write!(ControllerRegistration, controllers::register_controller);
+        write!(ControllerRegistration, controllers::register_controller),
+        error_in!(controller_registration::ControllerRegistrationResponse, default_message);
     ASSIGN_REPLICAS_TO_DIRS 0..=0, DIRECT, Lane::Broker, Timeout::None, CLUSTER_ACTION,
-        write!(AssignReplicasToDirs, directories::assign_replicas_to_dirs);
-    ADD_RAFT_VOTER 0..=1, FORWARDABLE, Lane::Admin, Timeout::None, ALTER, Handler::Raft;
-    REMOVE_RAFT_VOTER 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER, Handler::Raft;
-    UPDATE_RAFT_VOTER 0..=0, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft;
+        write!(AssignReplicasToDirs, directories::assign_replicas_to_dirs),
+        error_in!(assign_replicas_to_dirs::AssignReplicasToDirsResponse);
+    ADD_RAFT_VOTER 0..=1, FORWARDABLE, Lane::Admin, Timeout::None, ALTER, Handler::Raft,
+        error_in!(add_raft_voter::AddRaftVoterResponse, message);
+    REMOVE_RAFT_VOTER 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER, Handler::Raft,
+        error_in!(remove_raft_voter::RemoveRaftVoterResponse, message);
+    UPDATE_RAFT_VOTER 0..=0, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
+        error_in!(update_raft_voter::UpdateRaftVoterResponse);
     UNREGISTER_CONTROLLER 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
-        write!(UnregisterController, controllers::unregister_controller);
+        write!(UnregisterController, controllers::unregister_controller),
+        error_in!(unregister_controller::UnregisterControllerResponse, message);
 }
 
 /// Returns the row of an API, or `None` if the API is not served.
@@ -246,17 +351,74 @@ pub fn find(key: ApiKey) -> Option<&'static Api> {
 }
 
 /// Returns the versions of an API that are served, or `None` if the API is not served.
-pub fn served_versions(key: ApiKey) -> Option<std::ops::RangeInclusive<i16>> {
+pub fn served_versions(key: ApiKey) -> Option<RangeInclusive<i16>> {
     find(key).map(|api| api.versions.clone())
 }
 
-/// Returns the APIs that an ApiVersions response lists.
-pub(super) fn advertised() -> Vec<ApiVersion> {
-    let is_advertised = |api: &&Api| match api.handler {
-        Handler::Refuse(refusal) => refusal.is_advertised,
-        Handler::Raft | Handler::Write(_) | Handler::Read(_) | Handler::Envelope => true,
+/// Returns the row of a request's API. The connection has already refused requests for APIs without one.
+pub(super) fn row_of(request: &Request) -> &'static Api {
+    find(request.api_key()).expect("connections refuse APIs that are not served")
+}
+
+/// Returns the response that reports `code` for the whole of `request`.
+pub(super) fn error_response(
+    request: &Request,
+    api_version: i16,
+    code: ErrorCode,
+    message: &str,
+) -> Response {
+    let failure = Failure {
+        api_version,
+        code,
+        message,
     };
-    APIS.iter().filter(is_advertised).map(advertise).collect()
+    (row_of(request).error_response)(request, failure)
+}
+
+impl Lane {
+    /// Returns the lane of a request. Responses and events of the log use [`Lane::Quorum`].
+    pub fn of_request(api_key: ApiKey) -> Lane {
+        find(api_key).map_or(Lane::Admin, |api| api.lane)
+    }
+}
+
+/// ApiVersions (18): the APIs and features that this controller supports, and the finalized
+/// features of the cluster.
+fn api_versions(view: &View, request: &ApiVersionsRequest) -> ApiVersionsResponse {
+    let named = [
+        &request.client_software_name,
+        &request.client_software_version,
+    ];
+    let has_target = [
+        request.cluster_id.is_some(),
+        request.node_id != NodeId::NONE,
+    ];
+    if has_target[0] != has_target[1]
+        || view.api_version >= 3 && !named.into_iter().all(|name| is_software_name(name))
+    {
+        return ApiVersionsResponse {
+            error_code: ErrorCode::INVALID_REQUEST,
+            ..Default::default()
+        };
+    }
+    let unstable = view.options.metadata.unstable_feature_versions_enable;
+    ApiVersionsResponse {
+        api_keys: APIS.iter().map(advertise).collect(),
+        supported_features: features::supported(unstable, view.api_version),
+        finalized_features_epoch: view.features_epoch.0,
+        finalized_features: features::finalized(view.state, &view.options.metadata),
+        ..Default::default()
+    }
+}
+
+/// Returns whether a name consists of letters and digits, with dashes and dots between them (KIP-511).
+fn is_software_name(name: &str) -> bool {
+    let ends_well = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
+    ends_well(name.chars().next())
+        && ends_well(name.chars().next_back())
+        && name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '.')
 }
 
 fn advertise(api: &Api) -> ApiVersion {
@@ -301,6 +463,16 @@ mod tests {
                 "{}",
                 message.name
             );
+        }
+    }
+
+    #[test]
+    fn client_software_names_are_validated_as_by_java() {
+        for good in ["apache-kafka-java", "4.3.1", "a", "0"] {
+            assert!(is_software_name(good), "{good}");
+        }
+        for bad in ["", "-", "a-", ".a", "a b", "a_b", "ä"] {
+            assert!(!is_software_name(bad), "{bad}");
         }
     }
 }

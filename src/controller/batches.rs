@@ -56,7 +56,7 @@ impl Batcher {
         match self.builder.push_within(limit, record, version)? {
             true => Ok(full),
             false => {
-                let what = format!("takes more than the {limit} bytes that a batch holds");
+                let what = format!("exceeds the batch size limit of {limit} bytes");
                 Err(Malformed::new(what).within(record.name()))
             }
         }

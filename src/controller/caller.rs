@@ -1,9 +1,9 @@
 //! The sender of a request, and where the response goes.
 
 use super::{
+    apis::error_response,
     effect::Effect,
     envelope::{self, Forwarding},
-    error_response::error_response,
 };
 use crate::{
     protocol::{

@@ -17,6 +17,7 @@ use crate::{
         NodeId,
         records::{MetadataRecord, PartitionChangeRecord},
     },
+    words::counted,
 };
 
 /// Maximum number of unclean elections that get a line each. The others are only counted.
@@ -85,8 +86,8 @@ impl Decisions {
             );
         }
         if self.unclean_count > MAX_LINES {
-            let more = self.unclean_count - MAX_LINES;
-            tracing::warn!("UNCLEAN partition change for {more} more partition(s)");
+            let more = counted(self.unclean_count - MAX_LINES, "more partition");
+            tracing::warn!("UNCLEAN partition change for {more}");
         }
         for id in &self.unfenced {
             let waits_for_directory = |key: &TopicIdPartition| {
@@ -113,9 +114,10 @@ fn log_offline(state: &State, partitions: &[TopicIdPartition]) {
         tracing::warn!("{} {}", partitions.reason(), partitions.remedy());
     }
     let count: usize = explained.iter().map(|partitions| partitions.count).sum();
-    if partitions.len() > count {
-        let more = partitions.len() - count;
-        tracing::warn!("{more} more partition(s) have no leader");
+    match partitions.len().saturating_sub(count) {
+        0 => {}
+        1 => tracing::warn!("1 more partition has no leader"),
+        more => tracing::warn!("{more} more partitions have no leader"),
     }
 }
 

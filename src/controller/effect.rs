@@ -1,7 +1,7 @@
 //! The effects that a controller asks its caller to perform, and the events that the caller
 //! reports when they are done.
 
-use super::snapshots::{LoadedSnapshot, SnapshotBatches};
+use super::{replayed::LoadedSnapshot, snapshots::SnapshotBatches};
 use crate::{
     protocol::{
         NodeId, Offset, OffsetAndEpoch,

@@ -1,135 +1,76 @@
-//! The response to a request that failed as a whole. The response of each API has its own field for the error. If
-//! it has none, each item of the request gets the error (`AbstractRequest.getErrorResponse`).
+//! Responses to requests that failed as a whole, for the APIs that need more than a top-level error. Most of them
+//! repeat the error for each item of the request (`AbstractRequest.getErrorResponse`). The table in [`super::apis`]
+//! names the error response of every API.
 
-use super::refusals;
-use crate::protocol::{
-    ErrorCode,
-    api::{Request, Response},
-    messages::*,
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::{
+    metadata::access::delegation_tokens,
+    protocol::{
+        ErrorCode, Offset,
+        messages::{
+            alter_client_quotas::{
+                AlterClientQuotasRequest, AlterClientQuotasResponse, ResponseEntityData,
+                ResponseEntryData,
+            },
+            alter_configs::{self, AlterConfigsRequest, AlterConfigsResponse},
+            alter_partition_reassignments::{
+                AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+                ReassignablePartition, ReassignablePartitionResponse, ReassignableTopicResponse,
+            },
+            alter_user_scram_credentials::{
+                AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+                AlterUserScramCredentialsResult,
+            },
+            create_acls::{AclCreationResult, CreateAclsRequest, CreateAclsResponse},
+            create_delegation_token::{
+                CreateDelegationTokenRequest, CreateDelegationTokenResponse,
+            },
+            create_partitions::{
+                CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopicResult,
+            },
+            create_topics::{CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse},
+            delete_acls::{DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse},
+            delete_topics::{DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse},
+            describe_configs::{
+                DescribeConfigsRequest, DescribeConfigsResponse, DescribeConfigsResult,
+            },
+            elect_leaders::{
+                ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
+            },
+            fetch::{
+                FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
+            },
+            incremental_alter_configs::{
+                self, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
+            },
+            list_partition_reassignments::{
+                ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+                OngoingPartitionReassignment, OngoingTopicReassignment,
+            },
+        },
+    },
 };
 
-/// Builds a response with a top-level error, and with an error message if one is given.
-macro_rules! top_level {
-    ($Response:path, $code:ident $(, $error_message:ident)?) => {{
-        type Answer = $Response;
-        Answer {
-            error_code: $code,
-            $( $error_message, )?
-            ..Default::default()
-        }
-        .into()
-    }};
-}
-
-pub(super) use top_level;
-
-/// Returns the response that reports `code` for the whole of `request`.
-pub(super) fn error_response(
-    request: &Request,
-    api_version: i16,
-    code: ErrorCode,
-    message: &str,
-) -> Response {
-    let error_message = Some(message.to_owned());
-    match request {
-        Request::Fetch(request) => fetch_error(request, code).into(),
-        Request::SaslHandshake(_) => top_level!(sasl_handshake::SaslHandshakeResponse, code),
-        Request::ApiVersions(_) => top_level!(api_versions::ApiVersionsResponse, code),
-        Request::CreateTopics(request) => create_topics_error(request, code, message).into(),
-        Request::DeleteTopics(request) => delete_topics_error(request, code).into(),
-        Request::DescribeConfigs(request) => describe_configs_error(request, code, message).into(),
-        Request::AlterConfigs(request) => alter_configs_error(request, code, message).into(),
-        Request::SaslAuthenticate(_) => {
-            top_level!(
-                sasl_authenticate::SaslAuthenticateResponse,
-                code,
-                error_message
-            )
-        }
-        Request::CreatePartitions(request) => {
-            create_partitions_error(request, code, message).into()
-        }
-        Request::ElectLeaders(request) => {
-            elect_leaders_error(request, api_version, code, message).into()
-        }
-        Request::IncrementalAlterConfigs(request) => {
-            incremental_alter_configs_error(request, code, message).into()
-        }
-        Request::AlterPartitionReassignments(request) => {
-            reassignments_error(request, code, message).into()
-        }
-        Request::ListPartitionReassignments(request) => {
-            list_reassignments_error(request, code, message).into()
-        }
-        Request::Vote(_) => top_level!(vote::VoteResponse, code),
-        Request::BeginQuorumEpoch(_) => {
-            top_level!(begin_quorum_epoch::BeginQuorumEpochResponse, code)
-        }
-        Request::EndQuorumEpoch(_) => top_level!(end_quorum_epoch::EndQuorumEpochResponse, code),
-        Request::DescribeQuorum(_) => {
-            let error_message = Some(code.message().to_owned());
-            top_level!(describe_quorum::DescribeQuorumResponse, code, error_message)
-        }
-        Request::AlterPartition(_) => top_level!(alter_partition::AlterPartitionResponse, code),
-        Request::UpdateFeatures(_) => {
-            top_level!(update_features::UpdateFeaturesResponse, code, error_message)
-        }
-        Request::Envelope(_) => top_level!(envelope::EnvelopeResponse, code),
-        Request::FetchSnapshot(_) => top_level!(fetch_snapshot::FetchSnapshotResponse, code),
-        Request::DescribeCluster(_) => {
-            top_level!(
-                describe_cluster::DescribeClusterResponse,
-                code,
-                error_message
-            )
-        }
-        Request::BrokerRegistration(_) => {
-            top_level!(broker_registration::BrokerRegistrationResponse, code)
-        }
-        Request::BrokerHeartbeat(_) => top_level!(broker_heartbeat::BrokerHeartbeatResponse, code),
-        Request::UnregisterBroker(_) => {
-            top_level!(
-                unregister_broker::UnregisterBrokerResponse,
-                code,
-                error_message
-            )
-        }
-        Request::UnregisterController(_) => {
-            top_level!(
-                unregister_controller::UnregisterControllerResponse,
-                code,
-                error_message
-            )
-        }
-        Request::AllocateProducerIds(_) => {
-            top_level!(allocate_producer_ids::AllocateProducerIdsResponse, code)
-        }
-        Request::ControllerRegistration(_) => {
-            let error_message = Some(code.message().to_owned());
-            top_level!(
-                controller_registration::ControllerRegistrationResponse,
-                code,
-                error_message
-            )
-        }
-        Request::AssignReplicasToDirs(_) => {
-            top_level!(assign_replicas_to_dirs::AssignReplicasToDirsResponse, code)
-        }
-        Request::UpdateRaftVoter(_) => {
-            top_level!(update_raft_voter::UpdateRaftVoterResponse, code)
-        }
-        other => refusals::error_response(other, api_version, code, message),
-    }
+/// The error of a request that failed as a whole.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Failure<'a> {
+    /// The version of the request.
+    pub(super) api_version: i16,
+    pub(super) code: ErrorCode,
+    pub(super) message: &'a str,
 }
 
 /// Returns a Fetch response that reports an error. Versions before 7 have no top-level error, so each partition has
 /// it. Versions from 13 on need only the top-level error. The versions in between have both, as in Java.
-fn fetch_error(request: &fetch::FetchRequest, error_code: ErrorCode) -> fetch::FetchResponse {
-    let partition = |partition: &fetch::FetchPartition| fetch::PartitionData {
+pub(super) fn fetch(request: &FetchRequest, failure: Failure) -> FetchResponse {
+    let partition = |partition: &FetchPartition| PartitionData {
         partition_index: partition.partition,
-        error_code,
-        high_watermark: crate::protocol::Offset::NONE,
-        records: Some(bytes::Bytes::new()),
+        error_code: failure.code,
+        high_watermark: Offset::NONE,
+        records: Some(Bytes::new()),
         ..Default::default()
     };
     // Topics are identified by name up to version 12, and by id from version 13 on.
@@ -137,174 +78,164 @@ fn fetch_error(request: &fetch::FetchRequest, error_code: ErrorCode) -> fetch::F
         .topics
         .iter()
         .filter(|topic| !topic.topic.is_empty());
-    let responses = named.map(|topic| fetch::FetchableTopicResponse {
+    let responses = named.map(|topic| FetchableTopicResponse {
         topic: topic.topic.clone(),
         partitions: topic.partitions.iter().map(partition).collect(),
         ..Default::default()
     });
-    fetch::FetchResponse {
-        error_code,
+    FetchResponse {
+        error_code: failure.code,
         responses: responses.collect(),
         ..Default::default()
     }
 }
 
-fn create_topics_error(
-    request: &create_topics::CreateTopicsRequest,
-    error_code: ErrorCode,
-    message: &str,
-) -> create_topics::CreateTopicsResponse {
+pub(super) fn create_topics(
+    request: &CreateTopicsRequest,
+    failure: Failure,
+) -> CreateTopicsResponse {
     let results = request.topics.iter();
-    let results = results.map(|topic| create_topics::CreatableTopicResult {
+    let results = results.map(|topic| CreatableTopicResult {
         name: topic.name.clone(),
-        error_code,
-        error_message: Some(message.to_owned()),
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
         ..Default::default()
     });
-    create_topics::CreateTopicsResponse {
+    CreateTopicsResponse {
         topics: results.collect(),
         ..Default::default()
     }
 }
 
-fn delete_topics_error(
-    request: &delete_topics::DeleteTopicsRequest,
-    error_code: ErrorCode,
-) -> delete_topics::DeleteTopicsResponse {
+pub(super) fn delete_topics(
+    request: &DeleteTopicsRequest,
+    failure: Failure,
+) -> DeleteTopicsResponse {
     // Version 6 replaced the list of names with a list of names or ids.
     let names = request.topic_names.iter();
     let names = names.map(|name| (Some(name.clone()), Default::default()));
     let topics = request.topics.iter();
     let topics = topics.map(|topic| (topic.name.clone(), topic.topic_id));
-    let result = |(name, topic_id)| delete_topics::DeletableTopicResult {
+    let result = |(name, topic_id)| DeletableTopicResult {
         name,
         topic_id,
-        error_code,
+        error_code: failure.code,
         ..Default::default()
     };
-    delete_topics::DeleteTopicsResponse {
+    DeleteTopicsResponse {
         responses: names.chain(topics).map(result).collect(),
         ..Default::default()
     }
 }
 
-pub(super) fn describe_configs_error(
-    request: &describe_configs::DescribeConfigsRequest,
-    error_code: ErrorCode,
-    message: &str,
-) -> describe_configs::DescribeConfigsResponse {
+pub(super) fn describe_configs(
+    request: &DescribeConfigsRequest,
+    failure: Failure,
+) -> DescribeConfigsResponse {
     let results = request.resources.iter();
-    let results = results.map(|resource| describe_configs::DescribeConfigsResult {
-        error_code,
-        error_message: Some(message.to_owned()),
+    let results = results.map(|resource| DescribeConfigsResult {
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
         resource_type: resource.resource_type,
         resource_name: resource.resource_name.clone(),
         ..Default::default()
     });
-    describe_configs::DescribeConfigsResponse {
+    DescribeConfigsResponse {
         results: results.collect(),
         ..Default::default()
     }
 }
 
-fn alter_configs_error(
-    request: &alter_configs::AlterConfigsRequest,
-    error_code: ErrorCode,
-    message: &str,
-) -> alter_configs::AlterConfigsResponse {
+pub(super) fn alter_configs(
+    request: &AlterConfigsRequest,
+    failure: Failure,
+) -> AlterConfigsResponse {
     let responses = request.resources.iter();
     let responses = responses.map(|resource| alter_configs::AlterConfigsResourceResponse {
-        error_code,
-        error_message: Some(message.to_owned()),
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
         resource_type: resource.resource_type,
         resource_name: resource.resource_name.clone(),
         ..Default::default()
     });
-    alter_configs::AlterConfigsResponse {
+    AlterConfigsResponse {
         responses: responses.collect(),
         ..Default::default()
     }
 }
 
-fn incremental_alter_configs_error(
-    request: &incremental_alter_configs::IncrementalAlterConfigsRequest,
-    error_code: ErrorCode,
-    message: &str,
-) -> incremental_alter_configs::IncrementalAlterConfigsResponse {
-    use incremental_alter_configs::AlterConfigsResourceResponse;
+pub(super) fn incremental_alter_configs(
+    request: &IncrementalAlterConfigsRequest,
+    failure: Failure,
+) -> IncrementalAlterConfigsResponse {
     let responses = request.resources.iter();
-    let responses = responses.map(|resource| AlterConfigsResourceResponse {
-        error_code,
-        error_message: Some(message.to_owned()),
-        resource_type: resource.resource_type,
-        resource_name: resource.resource_name.clone(),
-        ..Default::default()
-    });
-    incremental_alter_configs::IncrementalAlterConfigsResponse {
+    let responses =
+        responses.map(
+            |resource| incremental_alter_configs::AlterConfigsResourceResponse {
+                error_code: failure.code,
+                error_message: Some(failure.message.to_owned()),
+                resource_type: resource.resource_type,
+                resource_name: resource.resource_name.clone(),
+                ..Default::default()
+            },
+        );
+    IncrementalAlterConfigsResponse {
         responses: responses.collect(),
         ..Default::default()
     }
 }
 
-fn create_partitions_error(
-    request: &create_partitions::CreatePartitionsRequest,
-    error_code: ErrorCode,
-    message: &str,
-) -> create_partitions::CreatePartitionsResponse {
+pub(super) fn create_partitions(
+    request: &CreatePartitionsRequest,
+    failure: Failure,
+) -> CreatePartitionsResponse {
     let results = request.topics.iter();
-    let results = results.map(|topic| create_partitions::CreatePartitionsTopicResult {
+    let results = results.map(|topic| CreatePartitionsTopicResult {
         name: topic.name.clone(),
-        error_code,
-        error_message: Some(message.to_owned()),
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
         ..Default::default()
     });
-    create_partitions::CreatePartitionsResponse {
+    CreatePartitionsResponse {
         results: results.collect(),
         ..Default::default()
     }
 }
 
-fn elect_leaders_error(
-    request: &elect_leaders::ElectLeadersRequest,
-    api_version: i16,
-    error_code: ErrorCode,
-    message: &str,
-) -> elect_leaders::ElectLeadersResponse {
-    let partition = |partition_id: &i32| elect_leaders::PartitionResult {
+pub(super) fn elect_leaders(
+    request: &ElectLeadersRequest,
+    failure: Failure,
+) -> ElectLeadersResponse {
+    let partition = |partition_id: &i32| PartitionResult {
         partition_id: *partition_id,
-        error_code,
-        error_message: Some(message.to_owned()),
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
         ..Default::default()
     };
     let topics = request.topic_partitions.iter().flatten();
-    let results = topics.map(|topic| elect_leaders::ReplicaElectionResult {
+    let results = topics.map(|topic| ReplicaElectionResult {
         topic: topic.topic.clone(),
         partition_result: topic.partitions.iter().map(partition).collect(),
         ..Default::default()
     });
-    elect_leaders::ElectLeadersResponse {
-        error_code: match api_version {
+    ElectLeadersResponse {
+        error_code: match failure.api_version {
             0 => ErrorCode::NONE, // has no such field
-            _ => error_code,
+            _ => failure.code,
         },
         replica_election_results: results.collect(),
         ..Default::default()
     }
 }
 
-fn reassignments_error(
-    request: &alter_partition_reassignments::AlterPartitionReassignmentsRequest,
-    error_code: ErrorCode,
-    message: &str,
-) -> alter_partition_reassignments::AlterPartitionReassignmentsResponse {
-    use alter_partition_reassignments::{
-        AlterPartitionReassignmentsResponse, ReassignablePartition, ReassignablePartitionResponse,
-        ReassignableTopicResponse,
-    };
+pub(super) fn alter_partition_reassignments(
+    request: &AlterPartitionReassignmentsRequest,
+    failure: Failure,
+) -> AlterPartitionReassignmentsResponse {
     let partition = |partition: &ReassignablePartition| ReassignablePartitionResponse {
         partition_index: partition.partition_index,
-        error_code,
-        error_message: Some(message.to_owned()),
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
         ..Default::default()
     };
     let responses = request.topics.iter();
@@ -314,22 +245,18 @@ fn reassignments_error(
         ..Default::default()
     });
     AlterPartitionReassignmentsResponse {
-        error_code,
-        error_message: Some(message.to_owned()),
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
         responses: responses.collect(),
         ..Default::default()
     }
 }
 
 /// Returns the partitions of the request without replicas, as Java does. Some clients ignore the top-level error.
-fn list_reassignments_error(
-    request: &list_partition_reassignments::ListPartitionReassignmentsRequest,
-    error_code: ErrorCode,
-    message: &str,
-) -> list_partition_reassignments::ListPartitionReassignmentsResponse {
-    use list_partition_reassignments::{
-        ListPartitionReassignmentsResponse, OngoingPartitionReassignment, OngoingTopicReassignment,
-    };
+pub(super) fn list_partition_reassignments(
+    request: &ListPartitionReassignmentsRequest,
+    failure: Failure,
+) -> ListPartitionReassignmentsResponse {
     let partition = |partition_index: &i32| OngoingPartitionReassignment {
         partition_index: *partition_index,
         ..Default::default()
@@ -341,19 +268,100 @@ fn list_reassignments_error(
         ..Default::default()
     });
     ListPartitionReassignmentsResponse {
-        error_code,
-        error_message: Some(message.to_owned()),
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
         topics: topics.collect(),
+        ..Default::default()
+    }
+}
+
+pub(super) fn create_acls(request: &CreateAclsRequest, failure: Failure) -> CreateAclsResponse {
+    let result = |_| AclCreationResult {
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
+        ..Default::default()
+    };
+    CreateAclsResponse {
+        results: request.creations.iter().map(result).collect(),
+        ..Default::default()
+    }
+}
+
+pub(super) fn delete_acls(request: &DeleteAclsRequest, failure: Failure) -> DeleteAclsResponse {
+    let result = |_| DeleteAclsFilterResult {
+        error_code: failure.code,
+        error_message: Some(failure.message.to_owned()),
+        ..Default::default()
+    };
+    DeleteAclsResponse {
+        filter_results: request.filters.iter().map(result).collect(),
+        ..Default::default()
+    }
+}
+
+pub(super) fn create_delegation_token(
+    _: &CreateDelegationTokenRequest,
+    failure: Failure,
+) -> CreateDelegationTokenResponse {
+    delegation_tokens::creation_failed(failure.api_version, failure.code)
+}
+
+pub(super) fn alter_client_quotas(
+    request: &AlterClientQuotasRequest,
+    failure: Failure,
+) -> AlterClientQuotasResponse {
+    let entries = request.entries.iter().map(|entry| ResponseEntryData {
+        error_code: failure.code,
+        error_message: Some(failure.code.message().to_owned()),
+        entity: entry
+            .entity
+            .iter()
+            .map(|entity| ResponseEntityData {
+                entity_type: entity.entity_type.clone(),
+                entity_name: entity.entity_name.clone(),
+                ..Default::default()
+            })
+            .collect(),
+        ..Default::default()
+    });
+    AlterClientQuotasResponse {
+        entries: entries.collect(),
+        ..Default::default()
+    }
+}
+
+/// Returns one result for each user, regardless of how many changes the request has for it.
+pub(super) fn alter_user_scram_credentials(
+    request: &AlterUserScramCredentialsRequest,
+    failure: Failure,
+) -> AlterUserScramCredentialsResponse {
+    let deleted = request.deletions.iter().map(|deletion| &deletion.name);
+    let upserted = request.upsertions.iter().map(|upsertion| &upsertion.name);
+    let users: BTreeSet<&String> = deleted.chain(upserted).collect();
+    let results = users
+        .into_iter()
+        .map(|user| AlterUserScramCredentialsResult {
+            user: user.clone(),
+            error_code: failure.code,
+            error_message: Some(failure.message.to_owned()),
+            ..Default::default()
+        });
+    AlterUserScramCredentialsResponse {
+        results: results.collect(),
         ..Default::default()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::{
-        controller::apis::APIS,
-        protocol::{Uuid, wire::Writer},
+        controller::apis::{APIS, error_response},
+        protocol::{
+            ErrorCode, Uuid,
+            api::{Request, Response},
+            messages::*,
+            wire::Writer,
+        },
     };
 
     /// Returns one request of each API, with an item wherever the response has an error for each item.

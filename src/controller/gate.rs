@@ -1,39 +1,12 @@
 //! The gate that every request passes before it is handled: does its sender have the right that the API needs?
 //! Connections answer some heartbeats themselves, and call [`check`] before that, too.
 
-use std::fmt;
-
-use super::apis::Api;
+use super::apis::{Api, Right};
 use crate::{
     metadata::{ApiError, access::Rules},
     protocol::ErrorCode,
-    security::{Operation, Sender},
+    security::Sender,
 };
-
-/// The right that an API needs.
-#[derive(Clone, Copy, Debug)]
-pub enum Right {
-    /// Every client may use the API.
-    None,
-    /// The right to an operation on the cluster.
-    Cluster(Operation),
-    /// Like [`Right::Cluster`]. Without an authorizer, every request is refused with this message.
-    Acls(Operation, &'static str),
-    /// Each item of a request needs a right of its own, which the handler checks. The text describes it.
-    Items(&'static str),
-}
-
-impl fmt::Display for Right {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Right::None => f.write_str("none"),
-            Right::Cluster(operation) | Right::Acls(operation, _) => {
-                write!(f, "{operation} on the cluster")
-            }
-            Right::Items(text) => f.write_str(text),
-        }
-    }
-}
 
 /// Returns the error for a request whose sender may not use the API.
 pub fn check(rules: &Rules, api: &Api, sender: &Sender) -> Result<(), ApiError> {

@@ -3,9 +3,6 @@
 
 use std::collections::VecDeque;
 
-use super::apis;
-use crate::protocol::api::ApiKey;
-
 /// A queue. Lanes are served in this order. `apis.rs` says which lane a request waits in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
@@ -21,11 +18,6 @@ impl Lane {
     /// The lane of [`Effect::Resume`](super::Effect::Resume). Voters and brokers begin each connection with ApiVersions, which
     /// waits in this lane, too. So they can connect during a large operation.
     pub const OF_RESUME: Lane = Lane::Broker;
-
-    /// Returns the lane of a request. Responses and events of the log use [`Lane::Quorum`].
-    pub fn of_request(api_key: ApiKey) -> Lane {
-        apis::find(api_key).map_or(Lane::Admin, |api| api.lane)
-    }
 }
 
 /// The waiting inputs, by lane.

@@ -242,7 +242,7 @@ impl Recorder {
     pub fn installed(&mut self) {
         self.truncated(Offset(0));
         self.loaded_snapshots += 1;
-        // The new state begins to count anew.
+        // The new state counts from zero.
         self.counted = self.counted.map(|_| Elections::default());
     }
 

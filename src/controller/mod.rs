@@ -26,7 +26,6 @@ mod measurements;
 mod periodic;
 mod postponed;
 mod reads;
-mod refusals;
 mod registration;
 mod replayed;
 mod snapshots;
@@ -41,10 +40,8 @@ pub use effect::{Effect, LogEvent, RequestId};
 pub use lanes::{Lane, Lanes};
 pub use measurements::{BrokerNumbers, CommitTimes, LeaderChange, Measurements, MetadataNumbers};
 pub use periodic::PeriodicOptions;
-pub use replayed::replay;
-pub use snapshots::{
-    LoadedSnapshot, SnapshotBatches, SnapshotError, SnapshotLoader, SnapshotOptions,
-};
+pub use replayed::{LoadedSnapshot, replay};
+pub use snapshots::{SnapshotBatches, SnapshotError, SnapshotLoader, SnapshotOptions};
 
 use self::{
     active::Active,
@@ -204,7 +201,9 @@ impl Controller {
             }
             RequestId::Registration(id) => {
                 if let Some(problem) = self.registration.on_response(now, id, outcome) {
-                    tracing::info!("node {from} did not register this controller: {problem}");
+                    tracing::info!(
+                        "registration of this controller with node {from} failed and will be retried: {problem}"
+                    );
                 }
             }
         }
@@ -363,8 +362,7 @@ impl Controller {
 impl Controller {
     /// Passes a request to its handler.
     fn serve(&mut self, now: Now, caller: &Caller, reply_to: ReplyTo, request: Request) {
-        let api = apis::find(request.api_key());
-        let api = api.expect("what is not served is refused where it is read");
+        let api = apis::row_of(&request);
         if let Err(ApiError { code, message }) = gate::check(&self.rules, api, &caller.sender) {
             let refusal = reply_to.fail(&request, code, &message);
             return self.effects.push_back(refusal);
@@ -406,8 +404,9 @@ impl Controller {
             }
             Handler::Write(write) => self.write(now, caller, reply_to, request, write),
             Handler::Envelope => self.open_envelope(now, caller, reply_to, &request),
-            Handler::Refuse(refusal) => {
-                let refusal = reply_to.fail(&request, refusal.code, refusal.message);
+            Handler::BrokersOnly => {
+                let code = ErrorCode::UNKNOWN_SERVER_ERROR;
+                let refusal = reply_to.fail(&request, code, code.message());
                 self.effects.push_back(refusal);
             }
         }

@@ -1,19 +1,21 @@
 //! Requests that every node answers from its own knowledge, whether it is active or not. As
 //! in Kafka, they read the last stable state.
 
-use super::{Options, apis, error_response::describe_configs_error};
+use super::{
+    Options,
+    error_response::{self, Failure},
+};
 use crate::{
     metadata::{
         State,
         access::{self, Access},
         configs::{self, describe_configs},
-        describe_cluster, features,
+        describe_cluster,
         partitions::reassignments,
     },
     protocol::{
         ErrorCode, NodeId, Offset,
         messages::{
-            api_versions::{ApiVersionsRequest, ApiVersionsResponse},
             describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
             describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
             describe_configs::{
@@ -42,36 +44,7 @@ pub(super) struct View<'a> {
     pub(super) access: Access<'a>,
 }
 
-/// ApiVersions (18): the APIs and features that this controller supports, and the finalized
-/// features of the cluster.
-pub(super) fn api_versions(view: &View, request: &ApiVersionsRequest) -> ApiVersionsResponse {
-    let named = [
-        &request.client_software_name,
-        &request.client_software_version,
-    ];
-    let has_target = [
-        request.cluster_id.is_some(),
-        request.node_id != NodeId::NONE,
-    ];
-    if has_target[0] != has_target[1]
-        || view.api_version >= 3 && !named.into_iter().all(|name| is_software_name(name))
-    {
-        return ApiVersionsResponse {
-            error_code: ErrorCode::INVALID_REQUEST,
-            ..Default::default()
-        };
-    }
-    let unstable = view.options.metadata.unstable_feature_versions_enable;
-    ApiVersionsResponse {
-        api_keys: apis::advertised(),
-        supported_features: features::supported(unstable, view.api_version),
-        finalized_features_epoch: view.features_epoch.0,
-        finalized_features: features::finalized(view.state, &view.options.metadata),
-        ..Default::default()
-    }
-}
-
-/// SaslHandshake (17): this request gets here only if it is not part of a log-in, for example because the listener has
+/// SaslHandshake (17): this request gets here only if it is not part of an authentication, for example because the listener has
 /// none. The client gets an error, because it would take a closed connection for a network failure
 /// (`ControllerApis.handleSaslHandshakeRequest`).
 pub(super) fn sasl_handshake(_: &View, _: &SaslHandshakeRequest) -> SaslHandshakeResponse {
@@ -89,16 +62,6 @@ pub(super) fn sasl_authenticate(_: &View, _: &SaslAuthenticateRequest) -> SaslAu
         error_message: Some(message.to_owned()),
         ..Default::default()
     }
-}
-
-/// Returns whether a name consists of letters and digits, with dashes and dots between them (KIP-511).
-fn is_software_name(name: &str) -> bool {
-    let ends_well = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
-    ends_well(name.chars().next())
-        && ends_well(name.chars().next_back())
-        && name
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '.')
 }
 
 /// DescribeAcls (29).
@@ -131,7 +94,14 @@ pub(super) fn describe_configs(
             response.results.append(&mut refused);
             response
         }
-        Err(error) => describe_configs_error(request, error.code, &error.message),
+        Err(error) => {
+            let failure = Failure {
+                api_version: view.api_version,
+                code: error.code,
+                message: &error.message,
+            };
+            error_response::describe_configs(request, failure)
+        }
     }
 }
 
@@ -160,19 +130,4 @@ pub(super) fn describe_cluster(
             access: view.access,
         },
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn client_software_names_are_validated_as_by_java() {
-        for good in ["apache-kafka-java", "4.3.1", "a", "0"] {
-            assert!(is_software_name(good), "{good}");
-        }
-        for bad in ["", "-", "a-", ".a", "a b", "a_b", "ä"] {
-            assert!(!is_software_name(bad), "{bad}");
-        }
-    }
 }

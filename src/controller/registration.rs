@@ -108,7 +108,7 @@ impl Registration {
             Ok(Response::ControllerRegistration(response)) => {
                 Some(describe(response.error_code, response.error_message))
             }
-            Ok(other) => Some(format!("answered with {}", other.api_key().name())),
+            Ok(other) => Some(format!("unexpected {} response", other.api_key().name())),
             Err(error) => Some(format!("{error:?}")),
         }
     }

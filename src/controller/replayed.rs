@@ -2,11 +2,21 @@
 
 use std::collections::VecDeque;
 
-use super::snapshots::LoadedSnapshot;
 use crate::{
     metadata::{State, features::Features},
-    protocol::{Offset, OffsetAndEpoch, record_batch::RecordBatch},
+    protocol::{Offset, OffsetAndEpoch, control_records::ControlRecord, record_batch::RecordBatch},
 };
+
+/// The content of a snapshot.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LoadedSnapshot {
+    pub id: OffsetAndEpoch,
+    pub state: State,
+    /// When the last record in it was written to the log, in milliseconds since 1970.
+    pub last_contained_log_timestamp: i64,
+    /// The records about the voters. There are none if they are static.
+    pub voters: Vec<ControlRecord>,
+}
 
 /// The committed part of the log as a state, and the rest of it as batches.
 pub(super) struct Replayed {
@@ -92,7 +102,7 @@ impl Replayed {
     pub(super) fn truncate(&mut self, end: Offset) {
         assert!(
             end >= self.end.offset,
-            "what is committed is never truncated"
+            "committed records are never truncated"
         );
         self.unreplayed.retain(|batch| batch.end_offset() <= end);
         self.unreplayed_bytes = self.unreplayed.iter().map(size).sum();
@@ -102,7 +112,7 @@ impl Replayed {
     pub(super) fn install(&mut self, snapshot: LoadedSnapshot) {
         assert!(
             snapshot.id.offset >= self.end.offset,
-            "a snapshot never undoes what is committed"
+            "a snapshot never undoes committed records"
         );
         *self = Replayed::new(Some(snapshot), Vec::new());
     }
@@ -169,8 +179,8 @@ pub fn replay(state: &mut State, batch: &RecordBatch) -> Result<(), String> {
         let (offset, record) = record.map_err(|error| {
             let (first, last) = (batch.base_offset(), batch.last_offset());
             format!(
-                "the batch of offsets {first} to {last} holds a record that this release cannot read: \
-                 {error}. Run one release on all controllers"
+                "the batch at offsets {first} to {last} contains a record that this release cannot read: {error}. Run \
+                 the same release on all controllers"
             )
         })?;
         state

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::{
     batches::{Batcher, Limits},
-    replayed::Replayed,
+    replayed::{LoadedSnapshot, Replayed},
 };
 use crate::{
     metadata::State,
@@ -351,17 +351,6 @@ impl Iterator for SnapshotBatches {
     }
 }
 
-/// The content of a snapshot.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct LoadedSnapshot {
-    pub id: OffsetAndEpoch,
-    pub state: State,
-    /// When the last record in it was written to the log, in milliseconds since 1970.
-    pub last_contained_log_timestamp: i64,
-    /// The records about the voters. There are none if they are static.
-    pub voters: Vec<ControlRecord>,
-}
-
 /// Why a snapshot cannot be loaded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("snapshot {id}: {reason}")]
@@ -462,7 +451,9 @@ impl SnapshotLoader {
             ControlRecord::KRaftVersion(_) | ControlRecord::KRaftVoters(_) => {}
             ControlRecord::SnapshotHeader(_) => return Err("it has two headers".to_owned()),
             ControlRecord::LeaderChange(_) => {
-                return Err("it holds a LeaderChange record, which belongs in the log".to_owned());
+                return Err(
+                    "it contains a LeaderChange record, which belongs in the log".to_owned(),
+                );
             }
         }
         Ok(())
@@ -473,7 +464,7 @@ impl SnapshotLoader {
         match (self.has_header, self.has_footer) {
             (true, true) => Ok(self.loaded),
             (false, _) => Err(self.error("it has no header".to_owned())),
-            (true, false) => Err(self.error("it has no footer: it was cut off".to_owned())),
+            (true, false) => Err(self.error("it has no footer, so it is truncated".to_owned())),
         }
     }
 

@@ -142,7 +142,7 @@ impl Controller {
                 let transition = Some(unfinished.transition);
                 active.finish(&self.replayed, transition, unfinished.decisions, *end);
             }
-            Err(error) => tracing::error!("cannot finish the change of a broker's state: {error}"),
+            Err(error) => tracing::error!("cannot complete a broker's state change: {error}"),
         }
         if let Some((reply_to, request, response)) = unfinished.cause {
             let done = written.map(|end| (response, end));

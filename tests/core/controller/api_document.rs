@@ -1,12 +1,12 @@
 //! docs/APIS.md is generated from the table of APIs.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use kraftd::controller::apis::APIS;
 
 #[test]
 fn the_docs_have_the_current_table_of_apis() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/APIS.md");
+    let path = testing::repository("docs/APIS.md");
     let document = fs::read_to_string(&path).expect("docs/APIS.md");
     let mark = "<!-- generated: apis -->\n";
     let (before, rest) = document.split_once(mark).expect("the mark of the table");
@@ -18,8 +18,7 @@ fn the_docs_have_the_current_table_of_apis() {
     }
     assert!(
         document == expected || updates,
-        "docs/APIS.md is not what src/controller/apis.rs says: UPDATE=1 cargo test --test it api_document writes it \
-         anew"
+        "docs/APIS.md differs from src/controller/apis.rs: regenerate it with UPDATE=1 cargo test --test core api_document"
     );
 }
 

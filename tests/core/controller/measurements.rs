@@ -94,7 +94,9 @@ fn reason(quorum: &mut Quorum, id: NodeId, seconds: u64) -> String {
     assert_eq!(readiness(&measure(quorum, id)), Ok(()));
     quorum.node_mut(id).is_cut_off = true;
     quorum.run_for(1_000 * seconds);
-    readiness(&measure(quorum, id)).expect_err("it is cut off")
+    readiness(&measure(quorum, id))
+        .expect_err("it is cut off")
+        .to_string()
 }
 
 #[test]
