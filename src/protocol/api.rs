@@ -148,6 +148,20 @@ impl ApiKey {
     }
 }
 
+impl RequestHeader {
+    /// Decodes the header of a frame. Its version depends on the API and version that it names.
+    pub fn read(reader: &mut Reader) -> Result<RequestHeader> {
+        let mut peek = reader.clone();
+        let mut number = || peek.i16().map_err(|error| error.within("RequestHeader"));
+        let (key, version) = (ApiKey(number()?), number()?);
+        RequestHeader::decode(reader, key.request_header_version(version))
+    }
+
+    pub fn api_key(&self) -> ApiKey {
+        ApiKey(self.request_api_key)
+    }
+}
+
 impl Request {
     /// Encodes everything that follows the length prefix of a request: header and body.
     pub fn encode_with_header(

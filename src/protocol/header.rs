@@ -1,10 +1,6 @@
 //! The headers of requests and responses, and the principal in a forwarded request.
 
-use super::{
-    api::ApiKey,
-    schema::{Message, message},
-    wire::{Reader, Result},
-};
+use super::schema::message;
 
 message! {
     /// Version 2 added tagged fields. The client id kept its classic encoding, so that a
@@ -27,19 +23,5 @@ message! {
         r#type: String,
         name: String,
         token_authenticated: bool,
-    }
-}
-
-impl RequestHeader {
-    /// Decodes the header of a frame. Its version depends on the API and version that it names.
-    pub fn read(reader: &mut Reader) -> Result<RequestHeader> {
-        let mut peek = reader.clone();
-        let mut number = || peek.i16().map_err(|error| error.within("RequestHeader"));
-        let (key, version) = (ApiKey(number()?), number()?);
-        RequestHeader::decode(reader, key.request_header_version(version))
-    }
-
-    pub fn api_key(&self) -> ApiKey {
-        ApiKey(self.request_api_key)
     }
 }
