@@ -13,7 +13,7 @@
 //!
 //! - It *acknowledges* what it copies (`may_acknowledge`) once every other voter has answered a question since
 //!   this process started. The question is a pre-vote request that names its receiver (`ask_for_epochs`), so no
-//!   voter can answer for another. So a leader whose other followers are down can go on meanwhile.
+//!   voter can answer for another. So a leader whose other followers are down can continue meanwhile.
 //! - It is *sound* again and may vote (`recover_from_amnesia`) once it also has on its disk everything that the
 //!   leader's log held when this voter asked for its end (`ask_for_leader_end`).
 //!
@@ -110,7 +110,7 @@
 //!    the change and a majority of those after it have a voter in common. That voter has kept its promises.
 //!
 //! The damaged part of the log may have named the newest voters, so the quorum state holds them, too (`save_voters`). With
-//! them, the start decides how the node goes on (`log/loss.rs`). A quorum of one or two voters could not replace the damaged
+//! them, the start decides how the node continues (`log/loss.rs`). A quorum of one or two voters could not replace the damaged
 //! one, so that node does not start, and leaves its log as it is.
 //!
 //! There is one exception. One of the first voters may start late, when the others have a leader. `format
@@ -121,8 +121,8 @@
 //! replaced disk with `--no-initial-controllers`.
 //!
 //! When a static quorum becomes dynamic, the log gets the directory ids of its voters. A voter that loses records then does
-//! not know whether this is committed. It follows the rules for static quorums, but for those of quorums of two, until it
-//! learns from a leader that it is. Then it stops, and takes a new id at its next start (`stop_for_new_directory_id`).
+//! not know whether this is committed. Until a leader confirms the commit, it follows the static rules, except the rule for
+//! two voters. Then it stops, and takes a new id at its next start (`stop_for_new_directory_id`).
 //!
 //! All of this requires that the other voters keep their data. If a majority has lost data, elections cannot
 //! repair the quorum, and no leader is elected.
@@ -317,8 +317,9 @@ impl Raft {
         let needs_new_id = is_dynamic && !self.recovers_in_place() && self.has_all_committed();
         if let (Some(why), true) = (self.amnesia(), needs_new_id) {
             let reason = format!(
-                "this node has lost records ({why}), and the voters are now in the log (kraft.version 1). Start it \
-                 again: it then takes a new directory id. Remove it from the voters with its old one, and add it again"
+                "this node has lost records ({why}), and the voters are now in the log (kraft.version 1). Restart it \
+                 to give it a new directory id. Then remove the voter with the old directory id, and add the node \
+                 again"
             );
             self.save_newest_voters();
             self.fail(reason);
@@ -465,7 +466,11 @@ impl Raft {
         let recovery = self.recovery();
         if recovery.has_heard_enough && recovery.follows_newest_epoch && recovery.is_caught_up {
             let end = self.durable_end.0;
-            tracing::info!(why, end, "has what the quorum has: this voter votes again");
+            tracing::info!(
+                why,
+                end,
+                "caught up with the quorum: this voter votes again"
+            );
             self.set_standing(Standing::Sound);
         }
     }
@@ -521,9 +526,9 @@ impl Raft {
             && self.durable_end == self.log.end
             && follower.told_high_watermark.known()? <= self.durable_end;
         let lacks_epoch = !self.may_vote() && !self.recovery().has_heard_enough;
-        let patience_ms = self.options.election_timeout_ms * SILENT_AFTER;
+        let timeout_ms = self.options.election_timeout_ms * SILENT_AFTER;
         (has_copied && lacks_epoch && self.has_heard_majority() && self.recovers_in_place())
-            .then(|| self.peer_epochs.started.plus_ms(patience_ms))
+            .then(|| self.peer_epochs.started.plus_ms(timeout_ms))
     }
 
     /// Opens a new epoch and tells the leader. The epoch is later than any in which a silent voter may hold
@@ -535,7 +540,11 @@ impl Raft {
         if let (true, Some(leader)) = (is_due, self.state.leader)
             && let Some(next) = self.next_epoch()
         {
-            self.become_unattached(now, next, "goes on without the voters that are silent");
+            self.become_unattached(
+                now,
+                next,
+                "it continues its recovery without the voters that do not respond",
+            );
             let question = self.vote_request(leader, true, self.log.end_id());
             self.send(leader, question);
         }

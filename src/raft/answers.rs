@@ -56,7 +56,7 @@ impl Raft {
             _ => {}
         }
         let Some(answer) = QuorumResponse::of(&response) else {
-            panic!("raft asks no {}", api.name());
+            panic!("raft sends no {} requests", api.name());
         };
         if !self.has_static_voters()
             && let Some(named) = quorum_answer::named_leader(&response)
@@ -99,7 +99,7 @@ impl Raft {
             Response::Vote(response) => self.on_vote_response(now, from, &response),
             Response::BeginQuorumEpoch(_) => self.on_begin_quorum_epoch_response(now, from),
             Response::EndQuorumEpoch(_) => self.on_end_quorum_epoch_response(from),
-            other => unreachable!("{other:?} is no answer to raft"),
+            other => unreachable!("{other:?} is not a response to a raft request"),
         }
     }
 

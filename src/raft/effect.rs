@@ -58,7 +58,7 @@ pub enum DiskJob {
         from: Offset,
         max_bytes: usize,
     },
-    /// Writes a chunk of a snapshot that is being downloaded. Position 0 starts the file anew. The caller
+    /// Writes a chunk of a snapshot that is being downloaded. Position 0 restarts the file. The caller
     /// reports completion with
     /// [`Raft::on_snapshot_chunk_written`](super::Raft::on_snapshot_chunk_written). Until then raft fetches
     /// nothing, so that chunks do not pile up in front of a slow disk.

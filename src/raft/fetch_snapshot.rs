@@ -209,7 +209,7 @@ impl Raft {
         let (position, end) = (download.position, download.position + bytes.len() as u64);
         let expected = (id, chunk.position) == (download.id, position as i64);
         if !expected || bytes.is_empty() || end > size {
-            tracing::warn!(%id, position = chunk.position, "the leader sent a wrong piece of a snapshot");
+            tracing::warn!(%id, position = chunk.position, "the leader sent an unexpected snapshot chunk; restarting the download");
             self.drop_download();
             self.requests.back_off(leader, now);
             return;
@@ -244,10 +244,7 @@ impl Raft {
 
     /// Replaces the whole log by the downloaded snapshot (KIP-630).
     fn install(&mut self, id: OffsetAndEpoch, size: u64) {
-        assert_eq!(
-            self.durable_end, self.log.end,
-            "no append is under way here"
-        );
+        assert_eq!(self.durable_end, self.log.end, "no append is in flight");
         self.effects
             .push_back(Effect::Disk(DiskJob::InstallSnapshot { id }));
         self.snapshots = [(id, size)].into();

@@ -51,9 +51,8 @@ impl Raft {
         let tell = askers.len() < MAX_NODES && other.len() <= MAX_ID_BYTES;
         if tell && askers.insert((from, other.to_owned())) {
             tracing::warn!(
-                "refused a request of {sender} for cluster {other}: this is cluster {own}. Either the \
-                 other node's configuration names this one by mistake, or one of them was formatted with a \
-                 wrong --cluster-id"
+                "refused a request from {sender} for cluster {other}: this is cluster {own}. Either the other node's \
+                 configuration names this node by mistake, or one of them was formatted with a wrong --cluster-id"
             );
         }
         true
@@ -67,8 +66,8 @@ impl Raft {
         let strangers = &mut self.foreign.strangers;
         if is_unknown_voter && strangers.len() < MAX_NODES && strangers.insert(id) {
             tracing::warn!(
-                "refused controller {id}, which stands for election but is not in controller.quorum.voters here. Give \
-                 all nodes of the cluster the same controller.quorum.voters"
+                "refused controller {id}, which takes part in elections but is not in this node's \
+                 controller.quorum.voters. Give all nodes of the cluster the same controller.quorum.voters"
             );
         }
         is_unknown_voter
@@ -96,9 +95,9 @@ impl Raft {
         if self.foreign.voters.insert(voter) {
             let own = &self.options.cluster_id;
             tracing::warn!(
-                "controller {voter} is not of our cluster {own}: see its log for the id of its own. Either \
-                 controller.quorum.voters names a wrong address, or one of the nodes was formatted with a \
-                 wrong --cluster-id"
+                "controller {voter} does not belong to cluster {own}; its log shows its cluster id. Either \
+                 controller.quorum.voters names a wrong address, or one of the nodes was formatted with a wrong \
+                 --cluster-id"
             );
         }
     }
@@ -107,7 +106,12 @@ impl Raft {
     pub(super) fn log_unexpected_error(&mut self, voter: NodeId, api: &str, error: ErrorCode) {
         if self.foreign.without_pre_vote.insert((voter, error)) {
             let error = error.name();
-            tracing::warn!(from = voter.0, api, error, "a voter could not answer");
+            tracing::warn!(
+                from = voter.0,
+                api,
+                error,
+                "a voter responded with an unexpected error"
+            );
         }
     }
 
@@ -117,8 +121,8 @@ impl Raft {
         let own = self.options.node_id;
         if !mem::replace(&mut self.foreign.has_duplicate_node_id, true) {
             tracing::warn!(
-                "refused a request of another node with our id {own}: two nodes have the same node.id. Give \
-                 the other one an id of its own, and format it anew"
+                "refused a request from another node with id {own}: two nodes have the same node.id. Give the other \
+                 node a unique id, and format it again"
             );
         }
     }

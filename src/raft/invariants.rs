@@ -31,7 +31,7 @@ impl Raft {
         }
         assert!(
             self.parked.is_empty() || self.is_leader(),
-            "only a leader lets others wait"
+            "only a leader has parked fetches"
         );
 
         assert!(self.log.start.offset <= self.log.end);
@@ -41,7 +41,7 @@ impl Raft {
         );
         assert!(
             self.log.last_epoch() <= self.state.epoch,
-            "no record of an epoch to come"
+            "no record has a future epoch"
         );
         let committed = self.high_watermark.unwrap_or(Offset(0));
         assert!(
@@ -50,7 +50,7 @@ impl Raft {
         );
 
         if self.state.standing == Standing::Blank {
-            assert_eq!(self.log.end, Offset(0), "who has records is not blank");
+            assert_eq!(self.log.end, Offset(0), "a voter with records is not blank");
         }
 
         let before = &self.checked;

@@ -31,12 +31,11 @@
 //! - [`effect`]: the effects
 //! - [`epochs`]: start, end and epochs of the log
 //! - One file for each message: [`vote`], [`quorum_epoch`], [`fetch`] (leader), [`replicate`] (Fetch as a
-//!   follower), [`fetch_snapshot`], [`describe`], [`add_voter`], [`remove_voter`], [`update_voter`]
+//!   follower), [`fetch_snapshot`], [`describe`]
 //! - [`answers`]: checks that all responses have in common
 //! - [`progress`]: the leader's view of its replicas, and the high watermark
-//! - [`upgrade`]: from static voters to voters in the log
-//! - [`voters`]: the voters and their changes; [`seek`] and [`join`]: what other nodes do to find the leader and to become
-//!   voters
+//! - [`voters`]: the voters, and the requests that change them
+//! - [`seek`]: how a node that is not a voter finds the leader
 //! - [`requests`] (requests in flight), [`foreign`] (nodes of other clusters), [`amnesia`] (voters
 //!   that have lost data), [`status`] (for `kraftd status`), [`invariants`]
 
@@ -56,7 +55,6 @@ use crate::{
     time::{Now, Time},
 };
 
-mod add_voter;
 mod amnesia;
 mod answers;
 mod describe;
@@ -67,10 +65,8 @@ mod fetch_snapshot;
 mod fingerprint;
 mod foreign;
 mod invariants;
-mod join;
 mod progress;
 mod quorum_epoch;
-mod remove_voter;
 mod replicate;
 mod requests;
 mod role;
@@ -78,8 +74,6 @@ mod seek;
 mod status;
 mod timers;
 mod transition;
-mod update_voter;
-mod upgrade;
 mod vote;
 mod voters;
 
@@ -415,7 +409,7 @@ impl Raft {
 
     /// Resigns if this node is the leader.
     pub fn resign(&mut self, now: Now) {
-        self.become_resigned(now, "was asked to");
+        self.become_resigned(now, "it was asked to resign");
         self.after_input(now);
     }
 
@@ -554,7 +548,7 @@ impl Raft {
         if first {
             self.tell_leader(Some(self.options.node_id));
         }
-        tracing::trace!(at = now.time.0, "the high watermark rose");
+        tracing::trace!(at = now.time.0, "the high watermark advanced");
         self.wake_parked_fetches(now);
         self.complete_change();
     }

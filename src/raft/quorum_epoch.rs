@@ -385,8 +385,8 @@ impl Raft {
         let next = self.state.epoch.0.checked_add(1).map(Epoch);
         if next.is_none() {
             self.fail(format!(
-                "epoch {} is the highest possible one, so no leader can be elected any more. A faulty or malicious node must have \
-                 raised it. Format a new cluster; kraftd dump prints the metadata of this one",
+                "epoch {} is the highest possible epoch, so no further leader can be elected. A faulty or malicious \
+                 node must have raised it. Format a new cluster; kraftd dump prints the metadata of this one",
                 self.state.epoch
             ));
         }
@@ -403,7 +403,11 @@ impl Raft {
         if leader == Some(own) {
             // If this node leads an epoch, it knows so itself. From a peer it learns only the epoch.
             if epoch > self.state.epoch {
-                self.become_unattached(now, epoch, "was called the leader of a later epoch");
+                self.become_unattached(
+                    now,
+                    epoch,
+                    "a peer named it as the leader of a later epoch",
+                );
             }
             return self.state.leader == Some(own);
         }
@@ -417,12 +421,12 @@ impl Raft {
         });
         match leader {
             Some(leader) if epoch > self.state.epoch => {
-                self.become_follower(now, epoch, leader, "learned of a later epoch");
+                self.become_follower(now, epoch, leader, "it learned of a later epoch");
                 true
             }
             Some(leader) => match self.state.leader {
                 None => {
-                    self.become_follower(now, epoch, leader, "learned who was elected");
+                    self.become_follower(now, epoch, leader, "it learned of the elected leader");
                     true
                 }
                 Some(known) if known == leader => true,
@@ -431,14 +435,14 @@ impl Raft {
                         epoch = epoch.0,
                         known = known.0,
                         told = leader.0,
-                        "two leaders of one epoch: the nodes' controller.quorum.voters differ, \
-                         or two nodes share an id"
+                        "two leaders in one epoch: controller.quorum.voters differs between nodes, or two nodes have \
+                         the same node.id"
                     );
                     false
                 }
             },
             None if epoch > self.state.epoch => {
-                self.become_unattached(now, epoch, "learned of a later epoch");
+                self.become_unattached(now, epoch, "it learned of a later epoch");
                 true
             }
             None => true,

@@ -95,7 +95,7 @@ impl Raft {
     }
 
     /// Returns the directory id for a Fetch. Static voters do not need it, but a leader may write it into the log, which
-    /// must not name a voter that has lost records ([`super::upgrade`]).
+    /// must not name a voter that has lost records (`voters/upgrade.rs`).
     fn told_directory_id(&self) -> Uuid {
         match self.may_vote() || !self.has_static_voters() {
             true => self.options.directory_id,
@@ -178,22 +178,19 @@ impl Raft {
     /// were any.
     fn cut_log(&mut self, diverging: OffsetAndEpoch) -> bool {
         if diverging.epoch.known().is_none() || diverging.offset.known().is_none() {
-            tracing::warn!(%diverging, "the leader names an impossible end of an epoch");
+            tracing::warn!(%diverging, "the leader sent an invalid diverging epoch or end offset");
             return false;
         }
         let end = self.log.truncation_point(diverging);
         if end < self.committed_end().max(self.log.start.offset) {
-            self.fail_for_lost_majority(&format!("asks to cut the log to offset {end}"));
+            self.fail_for_lost_majority(&format!("asks to truncate the log to offset {end}"));
             return false;
         }
-        assert_eq!(
-            self.durable_end, self.log.end,
-            "no append is under way here"
-        );
+        assert_eq!(self.durable_end, self.log.end, "no append is in flight");
         tracing::info!(
             from = self.log.end.0,
             to = end.0,
-            "cut records the leader has not"
+            "truncating records that the leader does not have"
         );
         let progress = end < self.log.end;
         if progress {
@@ -219,9 +216,9 @@ impl Raft {
             self.committed_end(),
         );
         self.fail(format!(
-            "leader {leader} of epoch {} {what}, but everything below {committed} is committed: a majority of \
-             the voters has lost records, or their controller.quorum.voters differ. Stop all controllers, and restore \
-             the voters' directories before you start them again",
+            "leader {leader} of epoch {} {what}, but all records below offset {committed} are committed: a majority \
+             of the voters has lost records, or controller.quorum.voters differs between them. Stop all controllers, \
+             and restore the voters' directories before you start them again",
             self.state.epoch,
         ));
     }
@@ -239,13 +236,13 @@ impl Raft {
             && id.offset <= committed
         {
             self.fail_for_lost_majority(&format!(
-                "offers snapshot {id}, which does not fit the log"
+                "offers snapshot {id}, which conflicts with this node's log"
             ));
             return false;
         }
         if !known || is_to_come || contained || id.offset <= committed {
             // Java accepts any snapshot that it is offered, and never recovers from a wrong one.
-            tracing::warn!(%id, end = %self.log.end_id(), "the leader offers a useless snapshot");
+            tracing::warn!(%id, end = %self.log.end_id(), "ignoring the leader's snapshot, which is invalid or not ahead of this node's log");
             return false;
         }
         tracing::info!(%id, "fetching a snapshot");
@@ -264,7 +261,7 @@ impl Raft {
                 Ok(Some(batch)) => batch,
                 Ok(None) => break,
                 Err(error) => {
-                    tracing::warn!(%error, "the leader sent a damaged batch");
+                    tracing::warn!(%error, "the leader sent a corrupt batch");
                     break;
                 }
             };
@@ -273,7 +270,7 @@ impl Raft {
             }
             if batch.base_offset() != self.log.end || batch.epoch() < self.log.last_epoch() {
                 let (base, epoch) = (batch.base_offset().0, batch.epoch().0);
-                tracing::warn!(base, epoch, end = %self.log.end_id(), "the leader sent a wrong batch");
+                tracing::warn!(base, epoch, end = %self.log.end_id(), "the leader sent a batch with an unexpected offset or epoch");
                 break;
             }
             if let Err(why) = check_control_records(&batch) {

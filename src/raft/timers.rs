@@ -128,7 +128,7 @@ impl Raft {
 
     /// Returns what the role does next without any further input, and when.
     fn next_step(&self) -> Option<(Time, Step)> {
-        // Voters that must not stand for election go on waiting for a leader.
+        // Voters that must not stand for election keep waiting for a leader.
         let elects = |step: Step| match self.may_elect() {
             true => step,
             false => Step::WaitLonger,
@@ -136,7 +136,7 @@ impl Raft {
         Some(match &self.role {
             Role::Unattached(unattached) => (
                 unattached.election_at,
-                elects(Step::AskForPreVotes("no leader was found in time")),
+                elects(Step::AskForPreVotes("it timed out waiting for a leader")),
             ),
             Role::Prospective(prospective) => self.end_of_pre_vote(prospective),
             Role::Candidate(Candidate { ballots, .. }) if ballots.won() => {
@@ -144,15 +144,15 @@ impl Raft {
             }
             Role::Candidate(candidate) => (
                 candidate.election_at,
-                elects(Step::AskForPreVotes("the election took too long")),
+                elects(Step::AskForPreVotes("the election timed out")),
             ),
             Role::Follower(follower) => {
                 let times_out_at = follower.leader_times_out_at;
                 let early_at = follower.early_election_at.unwrap_or(times_out_at);
                 let why = match follower.lost {
-                    None | Some(LeaderLoss::Silent) => "the leader is silent",
-                    Some(_) if early_at > times_out_at => "the leader is silent",
-                    Some(_) => "the leader is gone",
+                    None | Some(LeaderLoss::Silent) => "the leader is not responding",
+                    Some(_) if early_at > times_out_at => "the leader is not responding",
+                    Some(_) => "the leader disconnected or resigned",
                 };
                 (
                     early_at.min(times_out_at),
@@ -191,8 +191,10 @@ impl Raft {
         match stands_at.filter(|stands_at| *stands_at <= gives_up_at) {
             Some(stands_at) => {
                 let why = match ballots.won() {
-                    true => "a majority would vote for it",
-                    false => "a majority may vote for it, and a voter knows no pre-votes",
+                    true => "it won a majority of pre-votes",
+                    false => {
+                        "it may have a majority, counting voters that do not support pre-votes"
+                    }
                 };
                 (stands_at, Step::StandForElection(why))
             }
@@ -205,7 +207,10 @@ impl Raft {
         let quorum_lost_at = leader.progress.quorum_lost_at(self.check_quorum_ms());
         let reasons = [
             (removed_at, "it was removed from the voters"),
-            (quorum_lost_at, "a majority of voters is silent"),
+            (
+                quorum_lost_at,
+                "it timed out waiting for fetches from a majority of the voters",
+            ),
             (self.disk_lost_at(), "no disk write has completed in time"),
         ];
         let ends = reasons.into_iter();

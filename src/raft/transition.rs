@@ -7,7 +7,7 @@ use super::{
         Ballots, Candidate, Follower, Leader, LeaderEnd, LeaderLoss, Prospective, Resigned, Role,
         Unattached,
     },
-    voters::usual,
+    voters::default_refusal,
 };
 use crate::{
     protocol::{
@@ -37,7 +37,12 @@ impl Raft {
                 });
             }
             Some(leader) => {
-                self.become_follower(now, state.epoch, leader, "followed it before the restart");
+                self.become_follower(
+                    now,
+                    state.epoch,
+                    leader,
+                    "it followed this leader before the restart",
+                );
             }
             // Ask for pre-votes soon. They do not disturb a leader, and find it if there is one.
             None => {
@@ -59,8 +64,8 @@ impl Raft {
         let only_voter = self.is_only_voter() && self.state.voters.len() <= 1;
         if let (true, Some(why)) = (only_voter, self.amnesia()) {
             self.fail(format!(
-                "this is the only voter, and it has lost records: {why}. Restore its log directory from a backup, or see \
-                 with `kraftd recover FILE` what is left of it"
+                "this is the only voter, and it has lost records: {why}. Restore its log directory from a backup, or \
+                 run `kraftd recover FILE` to see which records are left"
             ));
         } else if only_voter {
             self.become_prospective(now, "it is the only voter");
@@ -75,7 +80,7 @@ impl Raft {
 
     /// Moves to `epoch`, or stays in it, without a known leader.
     ///
-    /// A voter that waits for its election timeout goes on waiting and does not start anew
+    /// A voter that waits for its election timeout keeps waiting and does not restart the timeout
     /// (`QuorumState.transitionToUnattached`). Otherwise voters that cannot win could keep opening epochs, and
     /// so keep the one that can win from ever standing for election.
     pub(super) fn become_unattached(&mut self, now: Now, epoch: Epoch, why: &str) {
@@ -108,15 +113,15 @@ impl Raft {
             | Role::Leader(_)
             | Role::Follower(_)
             | Role::Resigned(_)) => {
-                panic!("a {} gives no vote", bound.name())
+                panic!("a {} cannot grant a vote", bound.name())
             }
         };
-        self.transition(state, role, "gave its vote");
+        self.transition(state, role, "it granted its vote");
     }
 
     /// Starts a round of pre-votes. The quorum state stays as it is.
     pub(super) fn become_prospective(&mut self, now: Now, why: &str) {
-        assert!(self.may_elect(), "an election of one that must not vote");
+        assert!(self.may_elect(), "this node must not start an election");
         let lost = match &self.role {
             Role::Follower(follower) => follower.lost.map(LeaderLoss::after_role_change),
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => None,
@@ -143,7 +148,7 @@ impl Raft {
 
     /// Starts an election: opens a new epoch and votes for itself in it.
     pub(super) fn become_candidate(&mut self, now: Now, why: &str) {
-        assert!(self.may_elect(), "an election of one that must not vote");
+        assert!(self.may_elect(), "this node must not start an election");
         let Some(epoch) = self.next_epoch() else {
             return;
         };
@@ -279,7 +284,10 @@ impl Raft {
         if let Standing::Amnesiac(why) = new
             && *new != self.state.standing
         {
-            tracing::info!(why, "does not vote until it has what the quorum has");
+            tracing::info!(
+                why,
+                "this voter does not vote until it has caught up with the quorum"
+            );
         }
     }
 
@@ -302,7 +310,7 @@ impl Raft {
         let was_leader = matches!(self.role, Role::Leader(_));
         self.assert_legal(&state, &role);
         // The new voters may still be committed, but this node will not learn it in time.
-        self.finish_change(Err(usual(ErrorCode::NOT_LEADER_OR_FOLLOWER)));
+        self.finish_change(Err(default_refusal(ErrorCode::NOT_LEADER_OR_FOLLOWER)));
         tracing::info!(
             epoch = state.epoch.0,
             leader = state.leader.unwrap_or(NodeId::NONE).0,

@@ -104,7 +104,7 @@ impl Raft {
             self.become_unattached(
                 now,
                 request.replica_epoch,
-                "was asked to vote in a later epoch",
+                "it received a vote request for a later epoch",
             );
             if was_leader && request.pre_vote {
                 // The sender is not a candidate: it opened the epoch to recover without a silent voter
@@ -172,12 +172,12 @@ impl Raft {
             return false;
         }
         let (own, own_end) = (self.options.node_id, self.log.end_id());
-        let patience_ms = self.options.election_timeout_ms / YIELD_DIVISOR;
+        let yield_ms = self.options.election_timeout_ms / YIELD_DIVISOR;
         match &mut self.role {
             Role::Unattached(_) | Role::Candidate(_) | Role::Resigned(_) => true,
             Role::Prospective(prospective) => {
                 if end > own_end || candidate.id < own {
-                    let until = now.time.plus_ms(patience_ms);
+                    let until = now.time.plus_ms(yield_ms);
                     prospective.yield_until = prospective.yield_until.max(until);
                 }
                 true
@@ -358,9 +358,13 @@ impl Raft {
         {
             Some(leader) => {
                 let epoch = self.state.epoch;
-                self.become_follower(now, epoch, leader, "too few would vote for it");
+                self.become_follower(now, epoch, leader, "it did not win a majority of pre-votes");
             }
-            None => self.become_unattached(now, self.state.epoch, "too few would vote for it"),
+            None => self.become_unattached(
+                now,
+                self.state.epoch,
+                "it did not win a majority of pre-votes",
+            ),
         }
     }
 }

@@ -54,7 +54,7 @@ pub(in crate::raft) type Refusal = (ErrorCode, String);
 
 impl Raft {
     /// Returns the voters for the next change, if the leader can make one now.
-    pub(in crate::raft) fn changeable_voters(&mut self, what: &str) -> Result<VoterSet, Refusal> {
+    pub(super) fn changeable_voters(&mut self, what: &str) -> Result<VoterSet, Refusal> {
         let timed_out = |message: String| Err((ErrorCode::REQUEST_TIMED_OUT, message));
         let leader = self.role.as_leader();
         if leader.is_some_and(|leader| leader.change.is_some()) {
@@ -87,12 +87,7 @@ impl Raft {
     }
 
     /// Begins a change for which the leader now waits.
-    pub(in crate::raft) fn begin_change(
-        &mut self,
-        now: Now,
-        asker: Asker,
-        joining: Option<Joining>,
-    ) {
+    pub(super) fn begin_change(&mut self, now: Now, asker: Asker, joining: Option<Joining>) {
         let expires_at = now.time.plus_ms(self.options.request_timeout_ms);
         if let Role::Leader(leader) = &mut self.role {
             leader.change = Some(Change {
@@ -105,7 +100,7 @@ impl Raft {
     }
 
     /// Appends the new voters, which count from now on.
-    pub(in crate::raft) fn append_voters(&mut self, now: Now, voters: &VoterSet) {
+    pub(super) fn append_voters(&mut self, now: Now, voters: &VoterSet) {
         let record = ControlRecord::KRaftVoters(voters.to_record());
         let (base, epoch) = (self.log.end, self.state.epoch);
         let batch = RecordBatch::of_control_records(base, epoch, now.wall_clock_ms, [&record]);
@@ -143,7 +138,7 @@ impl Raft {
     /// Stops waiting for a change that takes too long. If its record is appended, it may still be committed.
     pub(in crate::raft) fn expire_change(&mut self, now: Now) {
         if self.change_expires_at().is_some_and(|at| at <= now.time) {
-            self.finish_change(Err(usual(ErrorCode::REQUEST_TIMED_OUT)));
+            self.finish_change(Err(default_refusal(ErrorCode::REQUEST_TIMED_OUT)));
         }
     }
 
@@ -161,7 +156,7 @@ impl Raft {
         }
     }
 
-    pub(in crate::raft) fn answer_change(&mut self, asker: Asker, result: Result<(), Refusal>) {
+    pub(super) fn answer_change(&mut self, asker: Asker, result: Result<(), Refusal>) {
         let (error_code, error_message) = match result {
             Ok(()) => (ErrorCode::NONE, None),
             Err((code, message)) => (code, Some(message)),
@@ -185,13 +180,13 @@ impl Raft {
     }
 }
 
-/// Returns an error with its usual message.
-pub(in crate::raft) fn usual(code: ErrorCode) -> Refusal {
+/// Returns a refusal with the default message of the error code.
+pub(in crate::raft) fn default_refusal(code: ErrorCode) -> Refusal {
     (code, code.message().to_owned())
 }
 
 /// Formats a replica like Java.
-pub(in crate::raft) fn java_key(key: ReplicaKey) -> String {
+pub(super) fn java_key(key: ReplicaKey) -> String {
     format!(
         "ReplicaKey(id={}, directoryId={})",
         key.id, key.directory_id

@@ -113,7 +113,7 @@ impl History {
         self.changes.retain(|(offset, _)| *offset < end);
     }
 
-    /// Begins anew with what the snapshot `id` contains, because it has replaced the log.
+    /// Restarts from what the snapshot `id` contains, because it has replaced the log.
     pub fn install(&mut self, id: OffsetAndEpoch, records: &[ControlRecord]) {
         self.changes.clear();
         let offset = id.offset.plus(-1);

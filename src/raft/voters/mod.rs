@@ -14,14 +14,21 @@
 //!   although it does not know that it is a voter. Candidates and leaders count only their own voters.
 //! - A removed voter stands for election only until its removal is committed. Until then its vote, or its log, may be
 //!   needed to elect any leader at all (Ongaro's dissertation, section 4.2.2).
+//!
+//! The leader handles requests in [`add_voter`], [`remove_voter`] and [`update_voter`], and followers send them in [`join`].
+//! [`upgrade`] moves static voters into the log.
 
+mod add_voter;
 mod change;
 mod history;
+mod join;
+mod remove_voter;
 mod set;
+mod update_voter;
+mod upgrade;
 
-pub(super) use change::{Asker, Change, Joining, Refusal, java_key, usual};
+pub(super) use change::{Change, default_refusal};
 pub(super) use history::History;
-pub(super) use set::named_endpoints;
 pub use set::{Endpoint, Voter, VoterSet, majority};
 
 use super::{Raft, role::Role};

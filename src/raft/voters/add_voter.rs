@@ -7,9 +7,9 @@
 //! last, and a quorum of one could never commit or undo the addition of a replica that is gone.
 
 use super::{
-    Raft, Token,
-    role::Role,
-    voters::{Asker, Joining, Refusal, Voter, java_key, named_endpoints},
+    Voter,
+    change::{Asker, Joining, Refusal, java_key},
+    set::named_endpoints,
 };
 use crate::{
     protocol::{
@@ -21,11 +21,17 @@ use crate::{
             api_versions::{ApiVersionsRequest, ApiVersionsResponse},
         },
     },
+    raft::{Raft, Token, role::Role},
     time::Now,
 };
 
 impl Raft {
-    pub(super) fn on_add_voter(&mut self, now: Now, token: Token, request: AddRaftVoterRequest) {
+    pub(in crate::raft) fn on_add_voter(
+        &mut self,
+        now: Now,
+        token: Token,
+        request: AddRaftVoterRequest,
+    ) {
         let asker = Asker {
             token,
             api: ApiKey::ADD_RAFT_VOTER,
@@ -131,7 +137,7 @@ impl Raft {
     }
 
     /// Handles the supported levels of kraft.version of the new voter.
-    pub(super) fn on_api_versions(
+    pub(in crate::raft) fn on_api_versions(
         &mut self,
         now: Now,
         from: NodeId,
@@ -179,7 +185,7 @@ impl Raft {
     }
 
     /// Appends the new voter if this is its answer that it is the replica which the leader asked for.
-    pub(super) fn complete_addition(&mut self, now: Now, from: NodeId) {
+    pub(in crate::raft) fn complete_addition(&mut self, now: Now, from: NodeId) {
         if let Some(joining) = self.joining(from).cloned()
             && let Some(kraft_versions) = joining.kraft_versions
         {
@@ -194,18 +200,19 @@ impl Raft {
     }
 
     /// Gives up the addition if this is the new voter, because it refused BeginQuorumEpoch.
-    pub(super) fn on_joining_voter_refuses(&mut self, from: NodeId) {
+    pub(in crate::raft) fn on_joining_voter_refuses(&mut self, from: NodeId) {
         if let Some(Joining { key, .. }) = self.joining(from) {
             let key = java_key(*key);
             let message = format!(
-                "Aborted add voter operation for {key} since its address leads to another node, or it has another directory id"
+                "Aborted add voter operation for {key} since another node answers at its address, or its directory id \
+                 has changed"
             );
             self.finish_change(Err((ErrorCode::REQUEST_TIMED_OUT, message)));
         }
     }
 
     /// Gives up the addition if this is the new voter, because it did not answer.
-    pub(super) fn on_joining_voter_silent(&mut self, from: NodeId) {
+    pub(in crate::raft) fn on_joining_voter_silent(&mut self, from: NodeId) {
         if self.joining(from).is_some() {
             self.abort_addition(ErrorCode::BROKER_NOT_AVAILABLE.name());
         }

@@ -2,20 +2,20 @@
 //! (`KafkaRaftClient.handleRemoveVoterRequest`, `RemoveVoterHandler`).
 
 use super::{
-    Raft, Token,
-    progress::Replica,
-    voters::{Asker, Refusal, VoterSet, java_key},
+    VoterSet,
+    change::{Asker, Refusal, java_key},
 };
 use crate::{
     protocol::{
         ErrorCode, NodeId, ReplicaKey, api::ApiKey,
         messages::remove_raft_voter::RemoveRaftVoterRequest,
     },
+    raft::{Raft, Token, progress::Replica},
     time::Now,
 };
 
 impl Raft {
-    pub(super) fn on_remove_voter(
+    pub(in crate::raft) fn on_remove_voter(
         &mut self,
         now: Now,
         token: Token,
@@ -55,7 +55,7 @@ impl Raft {
         let rest = voters.without(key.id);
         if !self.is_followed_by(now, &rest) {
             let message = format!(
-                "Cannot remove voter {} while a majority of the others does not follow this leader",
+                "Cannot remove voter {} while no majority of the remaining voters is caught up with this leader",
                 java_key(key)
             );
             return Err((ErrorCode::REQUEST_TIMED_OUT, message));

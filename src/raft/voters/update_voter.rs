@@ -6,7 +6,7 @@
 //! information in its configuration, so the request changes nothing there. The checks are those of Java
 //! (`KafkaRaftClient.handleUpdateVoterRequest`, `UpdateVoterHandler`).
 
-use super::{Effect, Inbound, Raft, Token, Voter, voters::named_endpoints};
+use super::{Voter, set::named_endpoints};
 use crate::{
     protocol::{
         ErrorCode, NodeId, ReplicaKey, Uuid,
@@ -15,11 +15,12 @@ use crate::{
             CurrentLeader, KRaftVersionFeature, UpdateRaftVoterRequest, UpdateRaftVoterResponse,
         },
     },
+    raft::{Effect, Inbound, Raft, Token},
     time::Now,
 };
 
 impl Raft {
-    pub(super) fn on_update_voter(
+    pub(in crate::raft) fn on_update_voter(
         &mut self,
         now: Now,
         token: Token,

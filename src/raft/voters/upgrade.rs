@@ -4,13 +4,10 @@
 //! quorum stays static until it has recovered. It also stays static while a voter is down, which may come back with a loss.
 //! The caller must know that all voters support kraft.version 1.
 
-use super::{
-    Raft,
-    progress::Replica,
-    voters::{KRAFT_VERSIONS, Voter, VoterSet},
-};
+use super::{KRAFT_VERSIONS, Voter, VoterSet};
 use crate::{
     protocol::{NodeId, Uuid, record_batch::RecordBatch},
+    raft::{Raft, progress::Replica},
     time::Now,
 };
 
@@ -19,10 +16,10 @@ impl Raft {
     pub fn voters_for_log(&self, now: Now) -> Result<VoterSet, String> {
         let leader = self.role.as_leader();
         let leader = leader.filter(|leader| leader.announced && self.has_static_voters());
-        let leader = leader.ok_or("the voters are not static, or this node does not lead them")?;
+        let leader = leader.ok_or("the voters are not static, or this node is not the leader")?;
         if self.voters().size() == 2 {
             return Err(
-                "a quorum of two voters could not replace one that has lost records".to_owned(),
+                "a quorum of two voters could not replace a voter that has lost records".to_owned(),
             );
         }
         let is_there = |replica: &Replica| replica.has_kept_up(now, self.options.fetch_timeout_ms);
@@ -56,7 +53,10 @@ impl Raft {
         let records = voters.records(1);
         let (base, epoch) = (self.log.end, self.state.epoch);
         let batch = RecordBatch::of_control_records(base, epoch, now.wall_clock_ms, &records);
-        tracing::info!(offset = base.0, "the log keeps the voters from now on");
+        tracing::info!(
+            offset = base.0,
+            "the voters are now stored in the log (kraft.version 1)"
+        );
         self.append(now, batch.expect("a voter set has a fixed form"));
     }
 }

@@ -5,7 +5,7 @@
 //! kraft.version 1. A voter reports only kraft.version 0 if it has lost records, or is one of two voters: [`super::upgrade`]
 //! explains why the voters must not be moved then.
 
-use super::{KRAFT_VERSIONS, Raft, role::Role};
+use super::KRAFT_VERSIONS;
 use crate::{
     protocol::{
         ErrorCode, NodeId,
@@ -17,13 +17,14 @@ use crate::{
             update_raft_voter::{self, KRaftVersionFeature, UpdateRaftVoterRequest},
         },
     },
+    raft::{Raft, role::Role},
     time::{Now, Time},
 };
 
 impl Raft {
     /// Sends a request about this node's membership to the leader, if one is due. Java's nodes do so after each fetch
     /// timeout (`KafkaRaftClient.pollFollower`).
-    pub(super) fn ask_for_membership(&mut self, now: Now) {
+    pub(in crate::raft) fn ask_for_membership(&mut self, now: Now) {
         if self
             .next_membership_request_at()
             .is_none_or(|at| at > now.time)
@@ -41,7 +42,7 @@ impl Raft {
         self.send(leader, request);
     }
 
-    pub(super) fn next_membership_request_at(&self) -> Option<Time> {
+    pub(in crate::raft) fn next_membership_request_at(&self) -> Option<Time> {
         let Role::Follower(follower) = &self.role else {
             return None;
         };
@@ -124,10 +125,11 @@ impl Raft {
 
     /// Handles a leader of Kafka 4.1 or earlier, which would answer only when the new voter is committed. Meanwhile this node
     /// could not fetch.
-    pub(super) fn on_joining_unsupported(&mut self, now: Now) {
+    pub(in crate::raft) fn on_joining_unsupported(&mut self, now: Now) {
         const ASK_AGAIN_MS: u64 = 3_600_000;
         tracing::warn!(
-            "the leader's release does not let a controller add itself: add it with kafka-metadata-quorum.sh add-controller"
+            "the leader's release does not support controller.quorum.auto.join.enable: add this controller with \
+             kafka-metadata-quorum.sh add-controller"
         );
         if let Role::Follower(follower) = &mut self.role {
             follower.next_membership_request_at = now.time.plus_ms(ASK_AGAIN_MS);
@@ -135,7 +137,7 @@ impl Raft {
     }
 
     /// If `peer` is the leader, makes a static voter send its data again.
-    pub(super) fn tell_leader_again(&mut self, peer: NodeId) {
+    pub(in crate::raft) fn tell_leader_again(&mut self, peer: NodeId) {
         if let Role::Follower(follower) = &mut self.role
             && self.state.leader == Some(peer)
         {
@@ -144,7 +146,7 @@ impl Raft {
     }
 
     /// Handles the leader's answer. If the leader refused the request, the node asks again later.
-    pub(super) fn on_membership_response(&mut self, from: NodeId, response: &Response) {
+    pub(in crate::raft) fn on_membership_response(&mut self, from: NodeId, response: &Response) {
         let (error, message) = match response {
             Response::AddRaftVoter(response) => {
                 (response.error_code, response.error_message.as_deref())
@@ -167,7 +169,7 @@ impl Raft {
                 leader = from.0,
                 error,
                 message,
-                "the leader has not changed the voters yet"
+                "the leader rejected the voter change; the request will be retried"
             );
         }
     }
