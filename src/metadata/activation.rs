@@ -22,9 +22,8 @@ use crate::protocol::{
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ActivationError {
     #[error(
-        "the metadata log has a transaction open since offset {start}, but metadata.version \
-         {version} knows no transactions; let a controller activate whose bootstrap metadata is at \
-         3.6-IV1 or later"
+        "the metadata log has a transaction open since offset {start}, but metadata.version {version} does not \
+         support transactions; let a controller with bootstrap metadata of 3.6-IV1 or later become active"
     )]
     TransactionsNotSupported {
         start: i64,
@@ -36,7 +35,7 @@ pub enum ActivationError {
     )]
     NoBootstrapVersion,
     #[error(
-        "the {count} bootstrap records do not fit one batch, and metadata.version {version} has no \
+        "the {count} bootstrap records do not fit into one batch, and metadata.version {version} does not support \
          transactions; format with 3.6-IV1 or later, or with at most {MAX_RECORDS_PER_USER_OP} records"
     )]
     TooManyBootstrapRecords {

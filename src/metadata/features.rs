@@ -298,11 +298,16 @@ fn check(
             return match is_known {
                 true => Ok(None),
                 false => refuse(
-                    "It needs at least metadata.version 3.7-IV0, from which on controllers register.".to_owned(),
+                    "It requires metadata.version 3.7-IV0 or later, in which controllers register."
+                        .to_owned(),
                 ),
             };
         }
-        KRAFT_VERSION => return refuse("The voters stay in the log.".to_owned()),
+        KRAFT_VERSION => {
+            return refuse(
+                "Voters that are stored in the log cannot become static again.".to_owned(),
+            );
+        }
         _ => {
             let Some(feature) = Feature::named(name) else {
                 return refuse(format!("Feature {name} not found."));

@@ -21,7 +21,7 @@ impl ProducerIds {
     pub(super) fn replay(&mut self, record: &ProducerIdsRecord) -> Result<(), String> {
         if record.next_producer_id <= self.next() && self.last.is_some() {
             return Err(format!(
-                "next producer id {} after {}",
+                "the next producer id {} is not greater than {}",
                 record.next_producer_id,
                 self.next()
             ));
@@ -45,7 +45,7 @@ pub fn allocate_producer_ids(
     heartbeats::check_epoch(state, broker_id, broker_epoch)?;
     let producer_id_start = state.producer_ids.next();
     let Some(next_producer_id) = producer_id_start.checked_add(BLOCK_SIZE.into()) else {
-        let message = "All producer ids have been given away.";
+        let message = "All producer ids have been allocated.";
         return Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, message));
     };
     let record = ProducerIdsRecord {

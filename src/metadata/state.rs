@@ -21,8 +21,8 @@ use crate::protocol::{
 /// has a bug. Fatal for a controller, as in Kafka.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "cannot replay the {record} record at offset {offset}: {reason}. The log and the controllers' \
-     software disagree; run one release on all controllers, or restore this node's log from another"
+    "cannot replay the {record} record at offset {offset}: {reason}. The log is inconsistent with this release. Run \
+     the same release on all controllers, or restore this node's log from another controller"
 )]
 pub struct ReplayError {
     pub offset: Offset,

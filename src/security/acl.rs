@@ -21,7 +21,7 @@ macro_rules! codes {
             }
 
             pub fn is_known(self) -> bool {
-                self.name() != "UNKNOWN"
+                matches!(self, $( $Name::$CODE )|*)
             }
         }
 

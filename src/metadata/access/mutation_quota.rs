@@ -1,7 +1,7 @@
 //! The quota `controller_mutation_rate`: how many partitions a client may create and delete per second
 //! (`ControllerMutationQuotaManager`, KIP-599).
 //!
-//! Only the active controller counts them. The counts are not replicated, so they begin anew with each active controller.
+//! Only the active controller counts them. The counts are not replicated, so they restart with each active controller.
 
 use super::{
     quotas::SharedBy,

@@ -13,13 +13,13 @@ pub struct Scram {
 }
 
 impl Scram {
-    pub(crate) fn replay(&mut self, record: &UserScramCredentialRecord) -> Result<(), String> {
+    pub fn replay(&mut self, record: &UserScramCredentialRecord) -> Result<(), String> {
         let key = (record.mechanism, record.name.clone());
         self.credentials.insert(key, record.clone());
         Ok(())
     }
 
-    pub(crate) fn replay_remove(
+    pub fn replay_remove(
         &mut self,
         record: &RemoveUserScramCredentialRecord,
     ) -> Result<(), String> {

@@ -165,12 +165,12 @@ impl Brokers {
             0 => {}
             1 => broker.fenced = true,
             -1 => broker.fenced = false,
-            other => return Err(format!("fencing change {other}")),
+            other => return Err(format!("unknown fencing change {other}")),
         }
         match record.in_controlled_shutdown {
             0 => {}
             1 => broker.in_controlled_shutdown = true,
-            other => return Err(format!("controlled shutdown change {other}")),
+            other => return Err(format!("unknown controlled shutdown change {other}")),
         }
         if !record.log_dirs.is_empty() {
             broker.directories.clone_from(&record.log_dirs);

@@ -51,7 +51,7 @@ pub fn register_broker(
                 id,
             }
             .restart(clean, &log_dirs);
-            cx.sessions.begin_anew(id);
+            cx.sessions.forget_progress(id);
             let epoch = BrokerEpoch(cx.next_offset.0);
             let (incarnation, count) = (request.incarnation_id, records.len());
             match existing {
@@ -189,8 +189,7 @@ fn check_directories(state: &State, request: &BrokerRegistrationRequest) -> Resu
 }
 
 /// What to do about a broker of a release in which KRaft was a preview.
-pub const PREVIEW: &str = "it runs Kafka 3.0 to 3.2, in which KRaft was a preview that does not work with \
-                           kraftd. Take Kafka 3.3 or later";
+pub const PREVIEW: &str = "it runs Kafka 3.0 to 3.2, in which KRaft was a preview that does not work with kraftd. Use Kafka 3.3 or later";
 
 /// Checks that the broker supports the finalized level of every feature. If a feature has none, the broker must
 /// support level 0.
@@ -202,8 +201,8 @@ fn check_features(state: &State, request: &BrokerRegistrationRequest) -> Result<
                  kafka-features.sh downgrade."
             }
             false => {
-                "It is newer than the features of this cluster: raise the feature with kafka-features.sh \
-                 upgrade once all nodes can, or start an older release of the broker."
+                "It is newer than the features of this cluster: raise the feature with kafka-features.sh upgrade once \
+                 all nodes support it, or start an older release of the broker."
             }
         };
         let message = format!(
@@ -268,7 +267,7 @@ pub fn unregister_broker(
         id,
     }
     .unregister();
-    cx.sessions.begin_anew(id);
+    cx.sessions.forget_progress(id);
     let response = UnregisterBrokerResponse::default();
     Ok(Outcome::split(records, response))
 }

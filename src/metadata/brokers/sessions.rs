@@ -69,7 +69,7 @@ impl Sessions {
 
     /// Forgets the progress of a broker that registers again or is unregistered. Its session stays until it times
     /// out, because the records of the change may be rejected.
-    pub(super) fn begin_anew(&mut self, id: NodeId) {
+    pub(super) fn forget_progress(&mut self, id: NodeId) {
         self.progress.remove(&id);
     }
 

@@ -207,7 +207,7 @@ impl Describer<'_> {
             0 => Err(ApiError::new(
                 ErrorCode::INVALID_REQUEST,
                 format!(
-                    "one request may ask for {MOST_ENTRIES} configurations: ask for fewer resources at once"
+                    "one request may ask for at most {MOST_ENTRIES} configurations: ask for fewer resources at once"
                 ),
             )),
             _ => self.configs(ResourceType(wanted.resource_type), &wanted.resource_name),

@@ -43,24 +43,24 @@ impl ResourceType {
 
     /// Whether this release supports the type.
     pub fn is_known(self) -> bool {
-        self.name() != "UNKNOWN"
+        self.name().is_some()
     }
 
-    fn name(self) -> &'static str {
+    fn name(self) -> Option<&'static str> {
         match self {
-            ResourceType::TOPIC => "TOPIC",
-            ResourceType::BROKER => "BROKER",
-            ResourceType::BROKER_LOGGER => "BROKER_LOGGER",
-            ResourceType::CLIENT_METRICS => "CLIENT_METRICS",
-            ResourceType::GROUP => "GROUP",
-            ResourceType(_) => "UNKNOWN",
+            ResourceType::TOPIC => Some("TOPIC"),
+            ResourceType::BROKER => Some("BROKER"),
+            ResourceType::BROKER_LOGGER => Some("BROKER_LOGGER"),
+            ResourceType::CLIENT_METRICS => Some("CLIENT_METRICS"),
+            ResourceType::GROUP => Some("GROUP"),
+            ResourceType(_) => None,
         }
     }
 }
 
 impl fmt::Display for ResourceType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+        f.write_str(self.name().unwrap_or("UNKNOWN"))
     }
 }
 
@@ -406,8 +406,7 @@ fn sort_out(all: &[ConfigResource], loggers_too: bool) -> (Results, Vec<usize>) 
         let resource_type = resource.resource_type;
         match resource_type {
             ResourceType::BROKER_LOGGER if loggers_too => {
-                let message =
-                    "This controller has no Java loggers. Choose what it logs when it starts.";
+                let message = "This controller has no Java loggers. Set its log levels with KRAFTD_LOG before it starts.";
                 refuse(resource, ErrorCode::INVALID_REQUEST, message.to_owned());
             }
             ResourceType::BROKER_LOGGER => {

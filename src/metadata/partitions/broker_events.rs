@@ -5,9 +5,9 @@ use std::{convert::Infallible, fmt::Display};
 
 use super::{
     LOST, Partition,
+    fast_path::FastPath,
     leadership::{Rules, TopicRules},
     partition_change::Election,
-    usual::Shortcut,
 };
 use crate::{
     metadata::{Options, State, topics::TopicIdPartition},
@@ -192,11 +192,11 @@ impl<'a> BrokerEvent<'a> {
         mut write: impl FnMut(&MetadataRecord) -> Result<(), E>,
     ) -> Result<usize, E> {
         let mut rules = TopicRules::new(self.state, self.options);
-        let mut shortcut = Shortcut::new(self.state, self.id);
+        let mut fast_path = FastPath::new(self.state, self.id);
         let only_leaves = movement == Movement::leaving(self.id);
         partitions.try_fold(0, |count, (key, partition)| {
             let rules = rules.of(key.topic_id);
-            if only_leaves && let Some(record) = shortcut.change(rules.min_isr, key, &partition) {
+            if only_leaves && let Some(record) = fast_path.change(rules.min_isr, key, &partition) {
                 write(record)?;
             } else if let Some(record) = self.change(rules, movement, key, &partition) {
                 write(&record.into())?;

@@ -5,12 +5,12 @@ pub mod broker_events;
 pub mod directories;
 pub mod elections;
 pub mod eligibility;
+mod fast_path;
 pub mod leadership;
 pub mod offline;
 pub mod partition_change;
 pub mod reassignments;
 pub mod transition;
-mod usual;
 
 use std::iter;
 
@@ -231,7 +231,7 @@ impl<'a> Partition<'a> {
 fn check_no_duplicates(members: &[NodeId]) -> Result<(), String> {
     let repeats = |(index, id): (usize, &NodeId)| members[..index].contains(id);
     match members.iter().enumerate().any(repeats) {
-        true => Err(format!("a broker twice in {members:?}")),
+        true => Err(format!("duplicate broker in {members:?}")),
         false => Ok(()),
     }
 }
@@ -251,5 +251,5 @@ fn or<'a, T>(list: &'a Option<Vec<T>>, otherwise: &'a [T]) -> &'a [T] {
 }
 
 fn recovery_state(code: i8) -> Result<LeaderRecoveryState, String> {
-    LeaderRecoveryState::of(code).ok_or_else(|| format!("leader recovery state {code}"))
+    LeaderRecoveryState::of(code).ok_or_else(|| format!("unknown leader recovery state {code}"))
 }

@@ -10,9 +10,9 @@ use crate::{
 };
 
 /// Maximum number of partitions to examine. A failed broker may leave a hundred thousand without a leader.
-const MAX_PARTITIONS: usize = 1_000;
+pub const MAX_PARTITIONS: usize = 1_000;
 /// Maximum number of reasons in a report.
-const MAX_REASONS: usize = 10;
+pub const MAX_REASONS: usize = 10;
 /// Maximum number of partitions named for each reason.
 const MAX_NAMES: usize = 10;
 
@@ -113,26 +113,28 @@ impl OfflinePartitions {
             without_directory,
             ..
         } = &self.holders;
-        let count = self.count;
-        let more = match count - self.partitions.len() {
+        let subject = match self.count {
+            1 => "1 partition has".to_owned(),
+            count => format!("{count} partitions have"),
+        };
+        let more = match self.count - self.partitions.len() {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
         let names = self.partitions.join(", ") + &more;
         if !awaited.is_empty() {
             let brokers = Brokers(awaited);
-            return format!(
-                "{count} partition(s) have no leader until {brokers} is back: {names}."
-            );
+            return format!("{subject} no leader until {brokers} is back: {names}.");
         }
-        let holder = match without_directory.is_empty() {
-            true => "No broker is known to have all acknowledged messages.".to_owned(),
-            false => format!(
-                "All acknowledged messages were in a log directory that {} does not have any more.",
+        let holder = if without_directory.is_empty() {
+            "No broker is known to have all acknowledged messages.".to_owned()
+        } else {
+            format!(
+                "All acknowledged messages were in a log directory that {} no longer has.",
                 Brokers(without_directory)
-            ),
+            )
         };
-        format!("{count} partition(s) have no leader: {names}. {holder}")
+        format!("{subject} no leader: {names}. {holder}")
     }
 
     /// Returns a sentence that says how to get a leader anyway.
@@ -149,45 +151,47 @@ impl OfflinePartitions {
         if has_no_other {
             return "No other broker has a replica.".to_owned();
         }
-        let elect = match others.is_empty() {
-            true => "elect its replica".to_owned(),
+        let elect = if others.is_empty() {
+            "elect its replica".to_owned()
+        } else {
             // The election would choose one of these, which may lack messages.
-            false => format!("elect its replica while {} is stopped", Brokers(others)),
+            format!("elect its replica while {} is stopped", Brokers(others))
+        };
+        let if_lost = match awaited.len() {
+            1 => "If that broker is permanently lost",
+            _ => "If these brokers are permanently lost",
         };
         let condition = match (awaited.is_empty(), &without_directory[..]) {
-            (false, []) => "If it is gone for good, ".to_owned(),
+            (false, []) => format!("{if_lost}, "),
             (false, brokers) => format!(
-                "If it is gone for good, repair the missing log directory of {}, restart that broker and {elect}. If that \
-                 directory is gone for good, too, ",
+                "{if_lost}, repair the missing log directory of {}, restart that broker and {elect}. If that \
+                 directory is permanently lost too, ",
                 Brokers(brokers)
             ),
-            (true, []) => "To go on without them, ".to_owned(),
+            (true, []) => "To continue without them, ".to_owned(),
             (true, brokers) => {
                 // A single one was the last leader, and leads again without an election.
                 let then = match brokers.len() {
                     1 => String::new(),
-                    _ => format!(" If it does not lead then, {elect}."),
+                    _ => format!(" If it does not become the leader, {elect}."),
                 };
                 format!(
-                    "Repair the directory and restart the broker, without the empty copy that it may have made in another \
-                     directory.{then} If the directory is gone for good, "
+                    "Repair the directory, delete any empty copy of the partition in the broker's other directories, \
+                     and restart the broker.{then} If the directory is permanently lost, "
                 )
             }
         };
-        let choice = match others.is_empty() {
+        let choice = if others.is_empty() {
             // The broker creates no new replica while the failed directory is in `log.dirs`.
-            true => {
-                let empty = [&without_directory[..], others_without_directory].concat();
-                let brokers = Brokers(&empty);
-                format!("start {brokers} without its missing directory and elect the empty replica")
-            }
+            let empty = [&without_directory[..], others_without_directory].concat();
+            let brokers = Brokers(&empty);
+            format!("start {brokers} without its missing directory and elect the empty replica")
+        } else {
             // If no broker with messages is running, the command elects an empty replica.
-            false => {
-                let brokers = Brokers(others);
-                format!(
-                    "make sure that {brokers} runs, and elect its replica, which may lack messages"
-                )
-            }
+            let brokers = Brokers(others);
+            format!(
+                "make sure that {brokers} is running, and elect its replica, which may lack messages"
+            )
         };
         let name = self
             .partitions

@@ -1,7 +1,7 @@
 //! Numbers over all partitions, for metrics. They are updated with each partition that changes, so reading them takes
 //! no time however many partitions there are (`ControllerMetricsChanges`).
 
-use super::{mark::Mark, topic::Topic};
+use super::mark::Mark;
 use crate::metadata::partitions::Partition;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,9 +52,9 @@ impl Counts {
         self.imbalanced += u64::from(!after.has_preferred_leader());
     }
 
-    /// Updates the numbers after a topic was deleted.
-    pub(super) fn remove(&mut self, topic: &Topic) {
-        for (mark, count) in topic.marks() {
+    /// Updates the numbers after a topic was deleted. `marks` says how many of its partitions had each mark.
+    pub(super) fn remove(&mut self, marks: impl Iterator<Item = (Mark, u32)>) {
+        for (mark, count) in marks {
             let count = u64::from(count);
             match mark {
                 // Every partition has exactly one of these two marks.

@@ -214,10 +214,10 @@ impl Topics {
     pub(super) fn replay_topic(&mut self, record: &TopicRecord) -> Result<(), String> {
         let TopicRecord { name, topic_id, .. } = record;
         if self.contains(name) {
-            return Err(format!("there is a topic {name} already"));
+            return Err(format!("topic {name} already exists"));
         }
         if self.topics.contains_key(topic_id) {
-            return Err(format!("there is a topic with the id {topic_id} already"));
+            return Err(format!("a topic with the id {topic_id} already exists"));
         }
         let name: Arc<str> = name.as_str().into();
         if has_collision_chars(&name) {
@@ -292,7 +292,7 @@ impl Topics {
         for (mark, _) in topic.marks() {
             self.marked.remove(&(mark, id));
         }
-        self.counts.remove(&topic);
+        self.counts.remove(topic.marks());
         Ok(name.to_string())
     }
 

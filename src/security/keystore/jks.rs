@@ -84,7 +84,11 @@ fn read_entries(content: &Bytes) -> wire::Result<Vec<Entry>> {
                 Entry::Key { encrypted, chain }
             }
             2 => Entry::Trusted(certificate(&mut reader, version)?),
-            other => return Err(Malformed::new(format!("an entry is of kind {other}"))),
+            other => {
+                return Err(Malformed::new(format!(
+                    "an entry has the unknown type {other}"
+                )));
+            }
         });
     }
     Ok(entries)

@@ -57,7 +57,7 @@ fn only_key_entry(
         (Some(entry), 0) => Ok(entry),
         (None, _) => Err("it has no private key".to_owned()),
         (Some(_), others) => Err(format!(
-            "it has {} private keys, and a node uses one: delete the others",
+            "it has {} private keys, but a node uses only one: delete the others",
             others + 1
         )),
     }
@@ -77,8 +77,8 @@ pub fn trusted_certificates(
     match trusted.is_empty() {
         false => Ok(trusted),
         true => Err(
-            "it has no trusted certificate. Add one with keytool -importcert; in a file that openssl pkcs12 has written, \
-             Java does not trust any either"
+            "it has no trusted certificate. Add one with keytool -importcert. Java, too, trusts no certificate in a \
+             file that openssl pkcs12 has written"
                 .to_owned(),
         ),
     }

@@ -27,7 +27,7 @@ pub fn key_entry(bytes: &[u8], key_password: Option<&str>) -> Result<KeyEntry, S
     let chain = certificates(bytes)?;
     match chain.is_empty() {
         false => Ok(KeyEntry { key, chain }),
-        true => Err("it has no certificate beside the private key".to_owned()),
+        true => Err("it has a private key but no certificate".to_owned()),
     }
 }
 
@@ -50,5 +50,5 @@ fn sections(bytes: &[u8]) -> Result<Vec<Section>, String> {
         })
     });
     let sections: Option<Vec<Section>> = sections.collect();
-    sections.ok_or_else(|| "a section of it is damaged, or has no end".to_owned())
+    sections.ok_or_else(|| "a PEM section is damaged or has no END line".to_owned())
 }

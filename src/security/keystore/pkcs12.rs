@@ -12,7 +12,7 @@ pub fn key_entries(
 ) -> Result<Vec<KeyEntry>, String> {
     if key_password.is_some_and(|key_password| key_password != password) {
         return Err(
-            "in a PKCS12 store, keytool gives a key the password of the store: remove ssl.key.password".to_owned(),
+            "in a PKCS12 store, keytool encrypts the key with the store's password: remove ssl.key.password".to_owned(),
         );
     }
     let archive = read(bytes, password)?;
@@ -81,7 +81,7 @@ fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
 fn read(bytes: &[u8], password: &str) -> Result<Pkcs12Archive, String> {
     Pkcs12Archive::from_pkcs12(bytes, password).map_err(|error| match error {
         Error::MacError(_) | Error::Pkcs5Error(_) | Error::UnpadError => WRONG_PASSWORD.to_owned(),
-        Error::DerError(_) => "the file is damaged, or no keystore".to_owned(),
+        Error::DerError(_) => "the file is damaged or is not a keystore".to_owned(),
         other => other.to_string(),
     })
 }

@@ -1,4 +1,4 @@
-//! The client's side of a log-in (`SaslClientAuthenticator`).
+//! The client's side of an authentication (`SaslClientAuthenticator`).
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +15,7 @@ use crate::protocol::{
 const HANDSHAKE_VERSION: i16 = 1;
 const AUTHENTICATE_VERSION: i16 = 2;
 
-/// The mechanism and the credentials with which a node logs in to other controllers.
+/// The mechanism and the credentials with which a node authenticates to other controllers.
 #[derive(Debug)]
 pub struct Login {
     /// `sasl.mechanism.controller.protocol`.
@@ -27,12 +27,12 @@ pub struct Login {
     pub is_token: bool,
 }
 
-/// A log-in that has not ended. For each response, [`LogIn::next`] returns the next request.
+/// An authentication in progress. For each response, [`LogIn::next`] returns the next request.
 pub struct LogIn {
     login: Arc<Login>,
     nonce: String,
     state: State,
-    /// How long the server accepts requests without another log-in. 0 if there is no limit.
+    /// How long the server accepts requests without re-authentication. 0 if there is no limit.
     session_lifetime_ms: i64,
 }
 
@@ -60,13 +60,13 @@ impl LogIn {
         }
     }
 
-    /// Returns after what time the client has to log in again, with a margin. `None` if it does not have to.
+    /// Returns after what time the client has to re-authenticate, with a margin. `None` if it does not have to.
     pub fn session_lifetime(&self) -> Option<Duration> {
         let lifetime_ms = u64::try_from(self.session_lifetime_ms).ok()?;
         (lifetime_ms > 0).then(|| Duration::from_millis(lifetime_ms) * 9 / 10)
     }
 
-    /// Returns the next request with its version, or `None` once the client has logged in. Fails with the reason if the
+    /// Returns the next request with its version, or `None` once the client has authenticated. Fails with the reason if the
     /// server refuses. With SCRAM, this may take two seconds, because it derives a key.
     pub fn next(&mut self, response: Option<Response>) -> Result<Option<(Request, i16)>, String> {
         let answer = match response {
@@ -103,7 +103,7 @@ impl LogIn {
                 self.session_lifetime_ms = response.session_lifetime_ms;
                 response.auth_bytes
             }
-            Some(_) => return Err("it answered another request".to_owned()),
+            Some(_) => return Err("it sent an unexpected response type".to_owned()),
         };
         let message = self.respond(&answer)?;
         Ok(message.map(|message| {
@@ -124,7 +124,7 @@ impl LogIn {
             is_token,
         } = &*self.login;
         let (state, message) = match std::mem::replace(&mut self.state, State::Done) {
-            State::Begun | State::Done => return Err("it answered too early".to_owned()),
+            State::Begun | State::Done => return Err("it sent a response out of order".to_owned()),
             State::Named => match mechanism {
                 Mechanism::Plain => (State::Sent, Some(plain::message(name, password.secret()))),
                 Mechanism::OAuthBearer => return Err("this node has no token".to_owned()),

@@ -52,7 +52,7 @@ impl fmt::Display for Mechanism {
     }
 }
 
-/// What a server knows about a client that has logged in.
+/// What a server knows about a client that has authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     pub principal: Principal,
@@ -377,7 +377,7 @@ mod tests {
         );
     }
 
-    /// A client that has not logged in must not write lines into the log, nor long ones.
+    /// A client that has not authenticated must not write lines into the log, nor long ones.
     #[test]
     fn an_unknown_mechanism_is_escaped_and_truncated_in_the_log() {
         let settings = settings(None);
@@ -392,7 +392,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever a client sends, it gets an answer or is refused, and never logs in by chance.
+        /// Whatever a client sends, it gets an answer or is refused, and never authenticates by chance.
         #[test]
         fn arbitrary_sasl_messages_are_answered_or_rejected(
             at in 0..3_usize,

@@ -1,4 +1,4 @@
-//! The password with which a node logs in, and what SCRAM derives from it.
+//! The password with which a node authenticates, and what SCRAM derives from it.
 
 use std::{
     collections::BTreeMap,

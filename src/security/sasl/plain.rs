@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Identity, Refusal};
 use crate::security::Secret;
 
-/// Returns the message with which a client logs in.
+/// Returns the message with which a client authenticates.
 pub fn message(user: &str, password: &Secret) -> Vec<u8> {
     format!("\0{user}\0{}", password.reveal()).into_bytes()
 }

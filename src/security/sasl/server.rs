@@ -1,4 +1,4 @@
-//! The server's side of a log-in (`SaslServerAuthenticator`).
+//! The server's side of an authentication (`SaslServerAuthenticator`).
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -38,7 +38,7 @@ pub struct Settings {
 #[derive(Clone, Debug)]
 pub struct Enabled {
     pub users: Users,
-    /// `connections.max.reauth.ms`, if it is set: how long a client may go on without another log-in.
+    /// `connections.max.reauth.ms`, if it is set: how long a client may continue without re-authentication.
     pub max_session_ms: Option<i64>,
 }
 
@@ -82,16 +82,16 @@ pub struct Context<'a> {
     pub nonce: &'a str,
 }
 
-/// A client that has logged in.
+/// A client that has authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     pub identity: Identity,
     pub mechanism: Mechanism,
-    /// How long the client may go on without another log-in. `None` if there is no limit.
+    /// How long the client may continue without re-authentication. `None` if there is no limit.
     pub lifetime_ms: Option<u64>,
 }
 
-/// A log-in that has not ended.
+/// An authentication in progress.
 pub struct Authentication<'a> {
     settings: &'a Settings,
     /// The session that the client renews, if it has one.
@@ -115,7 +115,7 @@ enum State<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Answer {
     pub message: Vec<u8>,
-    /// Set once the client has logged in.
+    /// Set once the client has authenticated.
     pub session: Option<Session>,
 }
 

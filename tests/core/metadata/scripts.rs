@@ -1,7 +1,7 @@
 //! Runs the scripts in `scripts/metadata`. They show the requests of brokers and clients, the controller's responses,
 //! and the records that it writes. Each script covers one topic, and names the Kafka classes whose rules it follows.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use crate::{metadata_world::World, script};
 
@@ -13,7 +13,7 @@ fn metadata_scripts() {
 /// The last cell of each row in the table of differences from Kafka must name an existing script or test file.
 #[test]
 fn differences_from_kafka_are_shown_by_scripts() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = testing::repository("");
     let table = fs::read_to_string(root.join("docs/DIFFERENCES.md")).expect("the table");
     let rows = table.lines().filter(|line| line.starts_with("| "));
     let rows: Vec<&str> = rows.filter(|row| !row.starts_with("| what ")).collect();

@@ -1,7 +1,7 @@
-//! A shortcut for the usual change when a broker fails or stops: the broker leaves the ISR of a healthy partition, and enough
+//! A fast path for the most common change when a broker fails or stops: the broker leaves the ISR of a healthy partition, and enough
 //! replicas stay. Hundreds of thousands of partitions may change like this at once.
 //!
-//! The rules are in [`partition_change`](super::partition_change). A test checks that the shortcut gives the same records.
+//! The rules are in [`partition_change`](super::partition_change). A test checks that the fast path gives the same records.
 
 use super::{NO_LEADER_CHANGE, Partition};
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Makes the records with which the broker `leaving` leaves the ISRs of healthy partitions.
-pub(super) struct Shortcut<'a> {
+pub(super) struct FastPath<'a> {
     state: &'a State,
     leaving: NodeId,
     /// Whether a leader gets a new epoch when its ISR shrinks.
@@ -22,10 +22,10 @@ pub(super) struct Shortcut<'a> {
     record: MetadataRecord,
 }
 
-impl<'a> Shortcut<'a> {
-    pub fn new(state: &'a State, leaving: NodeId) -> Shortcut<'a> {
+impl<'a> FastPath<'a> {
+    pub fn new(state: &'a State, leaving: NodeId) -> FastPath<'a> {
         let version = state.metadata_version();
-        Shortcut {
+        FastPath {
             state,
             leaving,
             bumps_epoch: version.is_some_and(|it| it.is_leader_epoch_bump_required_on_isr_shrink()),
@@ -33,7 +33,7 @@ impl<'a> Shortcut<'a> {
         }
     }
 
-    /// Returns the record for a partition, or `None` if this is not the usual case.
+    /// Returns the record for a partition, or `None` if the fast path does not apply.
     #[inline]
     pub fn change(
         &mut self,
@@ -178,11 +178,11 @@ mod tests {
     }
 
     #[test]
-    fn the_shortcut_gives_the_records_of_the_general_rules() {
+    fn the_fast_path_gives_the_records_of_the_general_rules() {
         const CASES: usize = 50_000;
         let (mut rng, options) = (ChaCha8Rng::seed_from_u64(1), &Options::default());
         let (key, id) = (TopicIdPartition::default(), BROKERS[0]);
-        let mut shortcuts = 0;
+        let mut taken = 0;
         for _ in 0..CASES {
             let (state, created) = (&any_state(&mut rng), any_partition(&mut rng));
             let Ok(partition) = &Partition::of_record(&created) else {
@@ -192,18 +192,14 @@ mod tests {
                 min_isr: rng.random_range(0..=4),
                 election: [Election::Online, Election::Unclean][rng.random_range(0..2)],
             };
-            if let Some(shortcut) = Shortcut::new(state, id).change(rules.min_isr, key, partition) {
+            if let Some(record) = FastPath::new(state, id).change(rules.min_isr, key, partition) {
                 let event = BrokerEvent { state, options, id };
                 let general = event.change(rules, Movement::leaving(id), key, partition);
                 let general = general.map(MetadataRecord::from);
-                assert_eq!(
-                    Some(shortcut),
-                    general.as_ref(),
-                    "{partition:?} in {state:?}"
-                );
-                shortcuts += 1;
+                assert_eq!(Some(record), general.as_ref(), "{partition:?} in {state:?}");
+                taken += 1;
             }
         }
-        assert!(shortcuts > CASES / 10, "only {shortcuts} cases were usual");
+        assert!(taken > CASES / 10, "only {taken} cases took the fast path");
     }
 }
