@@ -22,7 +22,7 @@ case "$1" in
         case "$word" in
         # Common mistakes: two words, letters swapped, or a web page has turned the hyphen into a dash.
         - | -daemon | --daemon | –daemon | —daemon | -deamon | --deamon)
-            echo "\`$word\` is not understood here: -daemon is one word, with one hyphen, and comes first. $usage" >&2
+            echo "\`$word\` is not valid here: write -daemon as one word with one hyphen, before the file. $usage" >&2
             exit 1
             ;;
         esac
@@ -35,7 +35,7 @@ shift
 "$kraftd" server --check "$@" || exit 1
 logs=${LOG_DIR:-$(dirname "$bin")/logs}
 if ! (mkdir -p "$logs" && true >>"$logs/kafkaServer.out"); then
-    echo "cannot write $logs/kafkaServer.out: set LOG_DIR to a folder in which this user may write" >&2
+    echo "cannot write $logs/kafkaServer.out: set LOG_DIR to a directory that this user can write to" >&2
     exit 1
 fi
 # Appends, so that the reason why the last process ended stays in the log.

@@ -36,6 +36,7 @@ static COMPLAINTS: NonBlockingOutput = NonBlockingOutput::new("standard error", 
 });
 
 /// Prints a line to standard output.
+#[macro_export]
 macro_rules! say {
     ($($text:tt)*) => {
         $crate::console::say_line(format_args!($($text)*))
@@ -43,13 +44,14 @@ macro_rules! say {
 }
 
 /// Prints a line to standard error.
+#[macro_export]
 macro_rules! complain {
     ($($text:tt)*) => {
         $crate::console::complain_line(format_args!($($text)*))
     };
 }
 
-pub(crate) use {complain, say};
+pub use {complain, say};
 
 pub fn say_line(text: fmt::Arguments) {
     RESULTS.write(format!("{text}\n").as_bytes());
@@ -100,9 +102,10 @@ pub fn abort_soon() {
 /// lost. Output that a reader did not wait for (`| head`) does not count as lost.
 pub fn ended(code: ExitCode) -> ExitCode {
     flush();
-    match code == ExitCode::SUCCESS && OUTPUT_LOST.load(Ordering::Relaxed) {
-        true => ExitCode::FAILURE,
-        false => code,
+    if code == ExitCode::SUCCESS && OUTPUT_LOST.load(Ordering::Relaxed) {
+        ExitCode::FAILURE
+    } else {
+        code
     }
 }
 

@@ -1,9 +1,11 @@
 //! The `kraftd` binary.
 
+mod cli;
+
 use std::process::ExitCode;
 
 use clap::Parser;
-use kraftd::{cli, console};
+use kraftd::console;
 
 fn main() -> ExitCode {
     console::ended(match cli::Arguments::try_parse() {

@@ -1,7 +1,7 @@
 //! The rules of a graceful shutdown: when a process that was told to stop may exit, and when it must.
 //!
 //! The code is pure, so that the scripts in `tests/core/scripts/stopping` can test every case. The driver of a
-//! controller (`driver/mod.rs`) and the supervisor of several processes (`cli/server/supervisor.rs`) pass in what
+//! controller (`driver/mod.rs`) and the supervisor of several processes (`supervisor/nodes.rs`) pass in what
 //! they observe, and act on the result.
 //!
 //! 1. SIGTERM, SIGINT and SIGHUP start a graceful shutdown. Wrappers, terminals and init systems send them more
@@ -10,8 +10,8 @@
 //! 2. Brokers stop before controllers. A Java broker asks the active controller for permission to shut down,
 //!    and waits five minutes for it if there is none. So a supervisor stops its broker first, and a controller
 //!    continues to serve while brokers shut down ([`ControllerStop`]).
-//! 3. Everything has a time limit. A controller exits after [`CONTROLLER_PATIENCE`] at the latest. A supervisor kills a process that takes longer than [`must_kill`]
-//!    allows.
+//! 3. Everything has a time limit. A controller exits after [`CONTROLLER_TIMEOUT`] at the latest. A supervisor kills a
+//!    process that takes longer than [`must_kill`] allows.
 
 use std::time::Duration;
 
@@ -34,18 +34,18 @@ const TIME_TO_SPREAD: Duration = Duration::from_millis(200);
 
 /// How long a stopping controller waits for a new leader while brokers shut down. Replacing a killed leader
 /// takes less.
-const LEADER_PATIENCE: Duration = Duration::from_secs(4);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long a stopping leader waits for the election of another one, since its vote may be needed.
 pub const HAND_OVER_TIME: Duration = Duration::from_millis(500);
 
 /// How long a stopping process waits for a stalled disk. Everything that was acknowledged is already durable.
-pub const DISK_PATIENCE: Duration = Duration::from_secs(10);
+pub const DISK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a controller may take to stop. It takes longer than all steps together only if its disk stalls.
-pub const CONTROLLER_PATIENCE: Duration = TIME_FOR_BROKERS
+pub const CONTROLLER_TIMEOUT: Duration = TIME_FOR_BROKERS
     .saturating_add(HAND_OVER_TIME)
-    .saturating_add(DISK_PATIENCE)
+    .saturating_add(DISK_TIMEOUT)
     .saturating_add(Duration::from_secs(5));
 
 /// How often a stopping controller checks whether the brokers still need it.
@@ -114,9 +114,10 @@ impl ControllerStop {
     pub fn next(&mut self, now: Time, cluster: Cluster, is_dispensable: bool) -> Step {
         if let Some(since) = self.handed_over {
             let limit = since + HAND_OVER_TIME;
-            return match is_dispensable || now >= limit {
-                true => Step::End,
-                false => Step::ServeUntil(limit),
+            return if is_dispensable || now >= limit {
+                Step::End
+            } else {
+                Step::ServeUntil(limit)
             };
         }
         if cluster.has_leader {
@@ -141,7 +142,7 @@ impl ControllerStop {
             cluster.registered_brokers > 0 && now < self.last_arrival + TIME_TO_ANNOUNCE;
         // Only a leader can permit brokers to shut down. Wait for an election, but not longer.
         let may_permit_shutdown =
-            cluster.leaving_brokers > 0 && now < self.last_led + LEADER_PATIENCE;
+            cluster.leaving_brokers > 0 && now < self.last_led + LEADER_TIMEOUT;
         let change_is_recent = self
             .last_change
             .is_some_and(|change| now < change + TIME_TO_SPREAD);
@@ -158,28 +159,28 @@ pub enum Role {
 }
 
 /// How long any process may take to stop.
-const STOP_PATIENCE: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a broker may take to stop while there is a leader that can permit it. The broker itself waits five
 /// minutes for the permission.
-pub const BROKER_PATIENCE: Duration = Duration::from_secs(6 * 60);
+pub const BROKER_TIMEOUT: Duration = Duration::from_secs(6 * 60);
 
-/// A broker that takes longer than [`STOP_PATIENCE`] is killed if there has been no leader for this long. An
+/// A broker that takes longer than [`STOP_TIMEOUT`] is killed if there has been no leader for this long. An
 /// election takes only seconds, and a killed broker must check its whole log at its next start.
-const BROKER_LEADER_PATIENCE: Duration = Duration::from_secs(30);
+const BROKER_LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// When a supervisor begins to look for the leader that a stopping broker needs, counted from the signal to the
 /// broker.
-pub const LOOK_FOR_LEADER_AFTER: Duration = STOP_PATIENCE.saturating_sub(BROKER_LEADER_PATIENCE);
+pub const LOOK_FOR_LEADER_AFTER: Duration = STOP_TIMEOUT.saturating_sub(BROKER_LEADER_TIMEOUT);
 
 /// Returns whether a supervisor kills a process that it told to stop `since_asked` ago. `without_leader` is how
 /// long the supervisor has found no leader.
 pub fn must_kill(role: Role, since_asked: Duration, without_leader: Duration) -> bool {
-    since_asked >= STOP_PATIENCE
+    since_asked >= STOP_TIMEOUT
         && match role {
             Role::Controller => true,
             Role::Broker => {
-                since_asked >= BROKER_PATIENCE || without_leader >= BROKER_LEADER_PATIENCE
+                since_asked >= BROKER_TIMEOUT || without_leader >= BROKER_LEADER_TIMEOUT
             }
         }
 }

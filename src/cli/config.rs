@@ -3,24 +3,25 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use super::{
-    fail,
-    node_file::{self, NodeFile},
-};
-use crate::{
+use kraftd::{
     config::values::Origin,
     console::{complain, say},
     keys::broker_keys::{BROKER_KEYS, Usage},
     properties,
 };
 
+use super::{
+    fail,
+    node_file::{self, NodeFile},
+};
+
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// The configuration file of a node. If none is named, it is that of the `kraftd server` that runs here, or
+    /// The configuration file of a node. Default: the file of the `kraftd server` that runs on this machine, or else
     /// config/controller.properties.
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
-    /// A property that wins over the file's, as at the start of the node.
+    /// Override a property of the file, as `kraftd server` does. May be repeated.
     #[arg(long = "override", value_name = "PROPERTY=VALUE")]
     overrides: Vec<String>,
 }
@@ -64,7 +65,7 @@ fn print(mut file: NodeFile, arguments: &Arguments) -> Result<(), String> {
         ("environment".to_owned(), of(Origin::Environment)),
         ("--override".to_owned(), of(Origin::Override)),
         (
-            "Kafka's defaults, of the keys that controllers use".to_owned(),
+            "Kafka's defaults for the keys that controllers use".to_owned(),
             defaults.collect(),
         ),
     ] {
@@ -82,9 +83,10 @@ fn line(key: &str, value: &str) -> String {
         .replace(' ', "\\ ")
         .replace('=', "\\=")
         .replace(':', "\\:");
-    let key = match key.starts_with(['#', '!']) {
-        true => format!("\\{key}"),
-        false => key,
+    let key = if key.starts_with(['#', '!']) {
+        format!("\\{key}")
+    } else {
+        key
     };
     format!("{key}={}", properties::escape(value))
 }

@@ -10,9 +10,9 @@ use std::{
     process::ExitCode,
 };
 
-use super::fail;
+use kraftd::console::say;
 
-use crate::console::say;
+use super::fail;
 
 /// Marks the scripts that this command has installed. It replaces and removes no others, except for Kafka's,
 /// which it keeps.
@@ -50,7 +50,7 @@ const COMMANDS: &[(&str, &str, &str)] = &[
 
 /// If the configuration file is for a broker only, Kafka's own script runs (`serves.rs`). If it is for both
 /// roles, the broker is that of this installation.
-const BROKERS_TO_KAFKA: &str = r#"# It leaves to Kafka's own script, kept beside it, what concerns a broker alone.
+const BROKERS_TO_KAFKA: &str = r#"# If the command concerns only a broker, Kafka's original script runs it.
 bin=$(dirname "$(readlink -f "$0")")
 case $("$bin/kraftd.sh" serves COMMAND -- "$@") in
 kafka) exec "$bin/ORIGINAL" "$@" ;;
@@ -67,17 +67,18 @@ set -- --java-too "$@"
 
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// The Kafka folder: the one that has Kafka's bin/ in it.
+    /// The Kafka installation: the folder that contains bin/.
     dir: PathBuf,
-    /// Put Kafka's own scripts back, and remove what was installed.
+    /// Restore Kafka's original scripts and remove kraftd.
     #[arg(long)]
     undo: bool,
 }
 
 pub fn run(arguments: &Arguments) -> ExitCode {
-    let done = match arguments.undo {
-        false => install(&arguments.dir),
-        true => undo(&arguments.dir),
+    let done = if arguments.undo {
+        undo(&arguments.dir)
+    } else {
+        install(&arguments.dir)
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -95,7 +96,7 @@ struct Script {
 /// The owner of the existing file with the name of a script.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Owner {
-    Nobody,
+    Missing,
     Kraftd,
     Kafka,
 }
@@ -122,7 +123,7 @@ impl Script {
         let was_kafkas = || fs::symlink_metadata(self.kept()).is_ok();
         match self.owner {
             Owner::Kraftd => true,
-            Owner::Nobody => was_kafkas(),
+            Owner::Missing => was_kafkas(),
             Owner::Kafka => false,
         }
     }
@@ -137,15 +138,16 @@ fn kept(path: &Path) -> PathBuf {
 fn owner(path: &Path) -> Result<Owner, String> {
     let failed = |error| format!("cannot read {}: {error}", path.display());
     match fs::symlink_metadata(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Owner::Nobody),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Owner::Missing),
         Err(error) => Err(failed(error)),
         // kraftd installs only regular files.
         Ok(found) if !found.is_file() => Ok(Owner::Kafka),
         Ok(_) => {
             let text = fs::read(path).map_err(failed)?;
-            match String::from_utf8_lossy(&text).contains(MARK) {
-                true => Ok(Owner::Kraftd),
-                false => Ok(Owner::Kafka),
+            if String::from_utf8_lossy(&text).contains(MARK) {
+                Ok(Owner::Kraftd)
+            } else {
+                Ok(Owner::Kafka)
             }
         }
     }
@@ -165,8 +167,7 @@ fn scripts(bin: &Path) -> Result<Vec<Script>, String> {
         };
         let original = paths.iter().find(is_of_kafka).ok_or_else(|| {
             format!(
-                "{} is no Kafka folder: there is no {}. Name the folder that holds the bin/ of a Kafka \
-                 distribution.",
+                "{} is not a Kafka installation: {} does not exist. Specify the folder that contains Kafka's bin/.",
                 bin.parent().unwrap_or(bin).display(),
                 paths[0].display()
             )
@@ -191,14 +192,14 @@ fn install(dir: &Path) -> Result<(), String> {
             .contains(&script.path)
         {
             return Err(format!(
-                "{path} is there already, and not by this command. Move it away first."
+                "{path} already exists and was not installed by this command. Move it away first."
             ));
         }
         if fs::symlink_metadata(&kept).is_ok() {
             let kept = kept.display();
             return Err(format!(
-                "{path} is not kraftd's, although {kept} is there: Kafka was unpacked over it again, it \
-                 seems. If {kept} is the older of the two, delete it and run this again."
+                "{path} is not kraftd's script, although {kept} exists. Kafka was probably unpacked over this \
+                 installation. If {kept} is the older of the two, delete it and run the command again."
             ));
         }
     }
@@ -214,15 +215,15 @@ fn install(dir: &Path) -> Result<(), String> {
         let mut kept = String::new();
         if script.owner == Owner::Kafka {
             rename(&script.path, &script.kept())?;
-            kept = format!("; Kafka's own is now {name}{KEPT}");
+            kept = format!("; Kafka's original is now {name}{KEPT}");
         }
         put(&script.path, script.text.as_bytes())?;
-        say!("bin/{name}: kraftd's{kept}");
+        say!("bin/{name}: installed{kept}");
     }
     let shown = dir.display();
     say!(
-        "Controllers are kraftd's from their next start on, brokers stay Kafka's. `kraftd install-scripts \
-         --undo {shown}` takes this back."
+        "From their next start, controllers run on kraftd. Brokers still run on Kafka. To revert this, run `kraftd \
+         install-scripts --undo {shown}`."
     );
     Ok(())
 }
@@ -234,7 +235,7 @@ fn undo(dir: &Path) -> Result<(), String> {
     if ours.is_empty() {
         let bin = dir.join("bin");
         return Err(format!(
-            "there are no scripts of kraftd in {}",
+            "no kraftd scripts are installed in {}",
             bin.display()
         ));
     }
@@ -242,7 +243,7 @@ fn undo(dir: &Path) -> Result<(), String> {
         let kept = script.kept();
         if fs::symlink_metadata(&kept).is_ok() {
             rename(&kept, &script.path)?;
-            say!("bin/{}: Kafka's own again", script.name());
+            say!("bin/{}: restored Kafka's original", script.name());
         } else {
             remove(&script.path)?;
             say!("bin/{}: removed", script.name());
@@ -250,7 +251,7 @@ fn undo(dir: &Path) -> Result<(), String> {
     }
     for script in others.iter().filter(|script| script.kept().exists()) {
         let name = script.name();
-        say!("bin/{name}: not kraftd's, left as it is, and {name}{KEPT} too");
+        say!("bin/{name}: not installed by kraftd; kept it and {name}{KEPT}");
     }
     let libexec = dir.join(LIBEXEC);
     remove(&libexec.join("kraftd"))?;

@@ -14,7 +14,7 @@ use super::fail;
 
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// The folder that they are written below, for example ~/.local/share or /usr/local/share.
+    /// The directory to write to, for example ~/.local/share or /usr/local/share.
     dir: PathBuf,
 }
 
@@ -29,7 +29,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     let dir = &arguments.dir;
     match write(dir) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(format!("cannot write below {}: {error}", dir.display())),
+        Err(error) => fail(format!("cannot write to {}: {error}", dir.display())),
     }
 }
 

@@ -1,38 +1,37 @@
 //! The command line. Each command has a module, and further modules hold what several commands share.
 
-mod as_owner;
-pub mod check;
-pub mod cluster;
-pub mod config;
-mod directory_lock;
-pub mod dump;
-pub mod install_scripts;
+mod check;
+mod cluster;
+mod config;
+mod dump;
+mod install_scripts;
+mod internal;
 mod manual;
 mod node_file;
-mod processes;
-pub mod quickstart;
-pub mod recover;
-pub mod server;
+mod quickstart;
+mod recover;
+mod running_servers;
+mod server;
 mod serves;
-pub mod split;
-pub mod status;
-pub mod stop;
-pub mod storage;
+mod split;
+mod status;
+mod stop;
+mod storage;
 mod usage;
 
 use std::{
-    os::unix::process::CommandExt,
-    path::PathBuf,
-    process::{self, ExitCode, Stdio},
+    fs,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    process::ExitCode,
     sync::mpsc,
     thread,
     time::Duration,
 };
 
 use clap::{CommandFactory, Parser, Subcommand};
-
-use self::server::tethered::ending_with_us;
-use crate::{config::CONTAINER_SWITCH, console::complain, server::signals};
+use kraftd::{console::complain, server::signals, supervisor::as_owner};
+use rustix::process::geteuid;
 
 /// The release of Kafka whose commands kraftd replaces.
 const KAFKA_RELEASE: &str = "4.4.0";
@@ -49,43 +48,43 @@ pub struct Arguments {
 enum Command {
     /// Run a controller (`kafka-server-start.sh`).
     Server(server::Arguments),
-    /// Tell everything that is wrong with the files of a cluster's nodes, before any is started.
+    /// Check the configuration files of a cluster before its nodes are started.
     Check(check::Arguments),
-    /// Print the configuration of a node, and where each value comes from.
+    /// Print the configuration of a node and the origin of each value.
     Config(config::Arguments),
-    /// Split a file with process.roles=broker,controller into one for each role.
+    /// Split a file with process.roles=broker,controller into one file per role.
     Split(split::Arguments),
-    /// Print what logs and snapshots hold, also while their node runs.
+    /// Print the records in metadata logs and snapshots, even of a running node.
     Dump(dump::Arguments),
-    /// Show how the quorum is doing, and what is wrong with it.
+    /// Show the state of the quorum and diagnose its problems.
     Status(status::Arguments),
-    /// Stop the controllers of this machine (`kafka-server-stop.sh`).
+    /// Stop the controllers on this machine (`kafka-server-stop.sh`).
     Stop(stop::Arguments),
-    /// Format log directories and look at them (`kafka-storage.sh`).
+    /// Format and inspect log directories (`kafka-storage.sh`).
     #[command(subcommand, args_override_self = true)]
     Storage(storage::Command),
-    /// Let a quorum that has lost most of its disks begin anew with the best log that is left.
+    /// Recover a quorum that has lost most of its disks from the best remaining log.
     Recover(recover::Arguments),
-    /// Format, start and stop the controllers of several hosts over ssh.
+    /// Format, start and stop the controllers on several hosts over ssh.
     Cluster(cluster::Arguments),
-    /// Format and start three controllers on this machine, to try them out.
+    /// Run three controllers on this machine to try kraftd.
     Quickstart(quickstart::Arguments),
     /// Write man pages and shell completions.
     Manual(manual::Arguments),
-    /// Put kraftd behind the scripts of a Kafka folder: controllers become kraftd's, brokers stay Kafka's.
+    /// Make the scripts of a Kafka installation run controllers with kraftd. Brokers still run on Kafka.
     InstallScripts(install_scripts::Arguments),
-    /// Say whether kraftd or Kafka serves a command line: asked by the scripts of `install-scripts`.
+    /// Print whether kraftd or Kafka handles a command line. The scripts of `install-scripts` use this.
     #[command(hide = true)]
     Serves(serves::Arguments),
-    /// Become a command that ends with its parent: what a supervisor starts.
+    /// Run a command, and stop it when the parent process exits.
     #[command(hide = true)]
-    Tethered(server::tethered::Arguments),
-    /// Run kraftd with the rights of a process's owner: what root does before it reads another user's files.
+    Tethered(internal::Tethered),
+    /// Run kraftd as the owner of a process. Root uses this to read the files of other users.
     #[command(hide = true)]
-    AsOwnerOf(as_owner::Arguments),
+    AsOwnerOf(internal::AsOwnerOf),
     /// Print which node a process runs.
     #[command(hide = true)]
-    NodeOf(processes::Arguments),
+    NodeOf(internal::NodeOf),
 }
 
 /// Where `server.properties` is.
@@ -145,54 +144,39 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::Manual(arguments) => manual::run(&arguments),
         Command::InstallScripts(arguments) => install_scripts::run(&arguments),
         Command::Serves(arguments) => serves::run(&arguments),
-        Command::Tethered(arguments) => server::tethered::run(&arguments),
-        Command::AsOwnerOf(arguments) => as_owner::run(&arguments),
-        Command::NodeOf(arguments) => processes::run(&arguments),
+        Command::Tethered(arguments) => internal::tethered(&arguments),
+        Command::AsOwnerOf(arguments) => internal::as_owner_of(&arguments),
+        Command::NodeOf(arguments) => internal::node_of(&arguments),
     }
-}
-
-/// Returns a command that runs this program again. The container switch is removed from its environment,
-/// because the configuration file already contains the properties from the environment.
-fn ourselves(words: &[&str]) -> Result<process::Command, String> {
-    let kraftd = std::env::current_exe().map_err(|error| error.to_string())?;
-    let mut command = process::Command::new(kraftd);
-    command.args(words).env_remove(CONTAINER_SWITCH);
-    Ok(command)
 }
 
 /// How long a command waits for a disk that may hang.
-const DISK_PATIENCE: Duration = Duration::from_secs(1);
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns what is read from a disk, or `None` if the disk takes too long.
-fn patiently<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+fn read_with_timeout<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (done, result) = mpsc::channel();
     let thread = thread::Builder::new().spawn(move || done.send(read()));
     thread.ok()?;
-    result.recv_timeout(DISK_PATIENCE).ok()
+    result.recv_timeout(DISK_TIMEOUT).ok()
 }
 
-/// Runs a command without showing its output, and ends it with this process. Ctrl-C reaches only this process. If the
-/// command fails, returns its error output. Call this from the main thread.
-fn in_silence(command: &process::Command, input: Stdio) -> Result<(), String> {
-    let mut command = ending_with_us(command);
-    let output = command.process_group(0).stdin(input).output();
-    let output = output.map_err(|error| error.to_string())?;
-    let error = String::from_utf8_lossy(&output.stderr);
-    match output.status.success() {
-        true => Ok(()),
-        false if error.trim().is_empty() => Err(output.status.to_string()),
-        false => Err(error.trim().to_owned()),
-    }
+/// Returns advice if a directory belongs to another user. That user's node could not open files that this process
+/// creates there.
+fn advice_for_owner(dir: &Path) -> Option<String> {
+    let own = geteuid().as_raw();
+    let owner = fs::metadata(dir).map_or(own, |dir| dir.uid());
+    (owner != own).then(|| {
+        let (shown, owner) = (dir.display(), as_owner::user_name(owner));
+        format!(
+            "{shown} belongs to {owner}, and the node could not open files that another user creates there. Run this \
+             command as {owner}"
+        )
+    })
 }
 
 /// Reports an error on standard error, and returns the exit code of Kafka's tools.
 fn fail(error: impl std::fmt::Display) -> ExitCode {
     complain!("{error}");
-    ExitCode::FAILURE
-}
-
-/// Like [`fail`], but also logs the error.
-fn fail_in_log(reason: String) -> ExitCode {
-    crate::server::report(&reason);
     ExitCode::FAILURE
 }

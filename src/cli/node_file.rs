@@ -8,13 +8,16 @@ use std::{
     process::ExitCode,
 };
 
+use kraftd::{
+    config::{ConfigError, Environment, PROVIDERS, Problem, values::Values},
+    supervisor::as_owner,
+};
 use rustix::process::{Pid, geteuid};
 
 use super::{
-    as_owner, fail,
-    processes::{self, Server, user_name},
+    fail,
+    running_servers::{self, Server},
 };
-use crate::config::{ConfigError, Environment, PROVIDERS, Problem, values::Values};
 
 const DEFAULT_FILE: &str = "config/controller.properties";
 
@@ -85,14 +88,15 @@ impl NodeFile {
             Some(foreign) => foreign.user,
         };
         let values = Values::read(path, overrides, &Environment::default())?;
-        match values.is_set(PROVIDERS) {
-            false => Ok(values),
-            true => Err(Problem::new(format!(
-                "{PROVIDERS}: a kraftd server of {0} names this file, so no secrets are read for it. Run the command as \
-                 {0}, or name the file",
-                user_name(user)
+        if values.is_set(PROVIDERS) {
+            Err(Problem::new(format!(
+                "{PROVIDERS}: this file was found through a kraftd server of {0}, so its secrets are not read. Run \
+                 the command as {0}, or specify the file",
+                as_owner::user_name(user)
             ))
-            .into()),
+            .into())
+        } else {
+            Ok(values)
         }
     }
 
@@ -116,7 +120,9 @@ impl NodeFile {
 fn own_server(path: &Path) -> Option<Owned> {
     let path = fs::canonicalize(path).ok()?;
     let runs_it = |server: &Server| fs::canonicalize(&server.file).is_ok_and(|file| file == path);
-    let servers = processes::kraftd_servers().into_iter().filter(runs_it);
+    let servers = running_servers::kraftd_servers()
+        .into_iter()
+        .filter(runs_it);
     let mut processes = servers.filter_map(|server| Owned::of(&server));
     processes.find(|process| !process.is_foreign())
 }
@@ -124,7 +130,7 @@ fn own_server(path: &Path) -> Option<Owned> {
 fn find() -> Result<NodeFile, String> {
     // The files of some servers are not accessible: those in containers, and those whose directories are
     // private.
-    let running = processes::kraftd_servers().into_iter();
+    let running = running_servers::kraftd_servers().into_iter();
     let running = running.filter(Server::names_configuration);
     let running = running.filter_map(|server| {
         Some(NodeFile {
@@ -145,14 +151,15 @@ fn choose(mut running: Vec<NodeFile>, default: &Path) -> Result<NodeFile, String
         (_, Some(at)) => Ok(running.remove(at)),
         (0, None) if default.is_file() => Ok(NodeFile::at(default)),
         (0, None) => Err(format!(
-            "name the node's file: no kraftd server is seen to run here, and there is no {}",
+            "specify the node's configuration file: no running kraftd server was found on this machine, and {} does \
+             not exist",
             default.display()
         )),
         _ => {
             let files = running.iter().map(|it| it.path.display().to_string());
             let files: Vec<String> = files.collect();
             Err(format!(
-                "several kraftd servers run here; name the file of one: {}",
+                "several kraftd servers are running on this machine; specify the file of one: {}",
                 files.join(", ")
             ))
         }
@@ -196,7 +203,7 @@ mod tests {
             assert_eq!(password(trusted), Ok(Some("open-sesame".to_owned())));
         }
         let refused: String = password(Some(own + 1)).expect_err("a provider");
-        assert!(refused.contains("or name the file"), "{refused}");
+        assert!(refused.contains("or specify the file"), "{refused}");
     }
 
     #[test]
@@ -213,7 +220,10 @@ mod tests {
         assert_eq!(choose(vec![run()], &sample), Ok(run()));
         assert_eq!(choose(vec![], &sample), Ok(node(&sample, &[])));
         let said = choose(vec![], &missing).expect_err("no file");
-        assert!(said.starts_with("name the node's file: "), "{said}");
+        assert!(
+            said.starts_with("specify the node's configuration file: "),
+            "{said}"
+        );
         let both = || vec![run(), node(&two, &[])];
         let said = choose(both(), &sample).expect_err("two");
         let files = format!("{}, {}", one.display(), two.display());

@@ -4,8 +4,7 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use clap::{ArgMatches, CommandFactory};
-
-use crate::{
+use kraftd::{
     config::{Environment, values::Values},
     console::say,
 };
@@ -14,7 +13,7 @@ use crate::{
 pub struct Arguments {
     /// kafka-server-start or kafka-storage.
     command: String,
-    /// What follows it.
+    /// The arguments of that command.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     arguments: Vec<String>,
 }

@@ -1,38 +1,33 @@
-//! `kraftd split FILE`: a file with `process.roles=broker,controller` becomes one for kraftd and one for Java's
+//! `kraftd split FILE`: splits a file with `process.roles=broker,controller` into one for kraftd and one for Java's
 //! Kafka.
 
 use std::{
-    fs::{self, OpenOptions, Permissions},
-    io::Write,
-    os::unix::fs::{OpenOptionsExt, PermissionsExt},
+    fs,
     path::{Path, PathBuf},
     process::ExitCode,
 };
 
-use super::{
-    fail,
-    server::role_files::{Half, Halves, join},
-};
-use crate::{
+use kraftd::{
     config::{CheckedFile, Environment, Identity},
     console::{complain, say},
     log::{kafka, meta_properties},
+    supervisor::role_files::{RoleFile, RoleFiles, join},
 };
 
-/// The mode of a file that only its owner reads and writes.
-const OWNER_ONLY: u32 = 0o600;
+use super::fail;
 
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// The file of a node with both roles.
+    /// The configuration file of a node with both roles.
     file: PathBuf,
-    /// Where controller.properties and broker.properties go, if not beside it.
+    /// The directory for controller.properties and broker.properties. Default: the directory of FILE.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// The broker's node.id, if not the controller's plus 100, or the next hundred that leads to no voter.
+    /// The node.id of the broker. Default: the controller's id plus 100, or plus the next multiple of 100 that avoids
+    /// the ids of the voters.
     #[arg(long, value_name = "ID")]
     broker_id: Option<i32>,
-    /// Replace files that are there and say something else.
+    /// Replace existing files that have different content.
     #[arg(long)]
     overwrite: bool,
 }
@@ -50,7 +45,7 @@ fn split(arguments: &Arguments) -> Result<(), String> {
         CheckedFile::load(file).map_err(|error| error.to_string())?;
     if !(identity.is_broker && identity.is_controller) {
         return Err(format!(
-            "{}: process.roles={} is one role already; only a file with process.roles=broker,controller \
+            "{}: process.roles={} has only one role. Only a file with process.roles=broker,controller \
              can be split",
             file.display(),
             identity.values.text("process.roles").unwrap_or_default()
@@ -61,7 +56,7 @@ fn split(arguments: &Arguments) -> Result<(), String> {
     }
     let made = "by `kraftd split`";
     let environment = Environment::of_process();
-    let halves = Halves::of(
+    let role_files = RoleFiles::of(
         file,
         &[],
         &environment,
@@ -69,34 +64,37 @@ fn split(arguments: &Arguments) -> Result<(), String> {
         arguments.broker_id,
         made,
     );
-    let halves = halves.map_err(|error| format!("{}: {error}", file.display()))?;
+    let role_files = role_files.map_err(|error| format!("{}: {error}", file.display()))?;
     let dir = arguments.out.as_deref();
     let dir = dir.unwrap_or_else(|| file.parent().unwrap_or(Path::new("")));
     let (controller, broker) = (
         dir.join("controller.properties"),
         dir.join("broker.properties"),
     );
-    let written = [(&controller, &halves.controller), (&broker, &halves.broker)];
+    let written = [
+        (&controller, &role_files.controller),
+        (&broker, &role_files.broker),
+    ];
     if !arguments.overwrite {
         written
             .iter()
-            .try_for_each(|(path, half)| refuse_to_replace(path, half))?;
+            .try_for_each(|(path, role_file)| refuse_to_replace(path, role_file))?;
     }
     fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
-    for (path, half) in written {
-        write(path, half)?;
+    for (path, role_file) in written {
+        role_file.write(path).map_err(|error| error.to_string())?;
     }
     say!(
         "{}: process.roles=controller, {}",
         controller.display(),
-        describe(&halves.controller)
+        describe(&role_files.controller)
     );
     say!(
         "{}: process.roles=broker, {}",
         broker.display(),
-        describe(&halves.broker)
+        describe(&role_files.broker)
     );
-    tell_of_data(file, &identity)?;
+    report_existing_data(file, &identity)?;
     let (controller, broker) = (controller.display(), broker.display());
     say!(
         "\nFormat both with the cluster id that all nodes share, and start them:\n\
@@ -110,56 +108,43 @@ fn split(arguments: &Arguments) -> Result<(), String> {
 }
 
 /// Refuses to replace an existing file with other content.
-fn refuse_to_replace(path: &Path, half: &Half) -> Result<(), String> {
+fn refuse_to_replace(path: &Path, role_file: &RoleFile) -> Result<(), String> {
     match fs::read(path) {
-        Ok(found) if found != half.text => Err(format!(
-            "{} exists already, and nothing was written. --out names another directory, --overwrite replaces \
-             it.",
+        Ok(found) if found != role_file.text => Err(format!(
+            "{} already exists, so nothing was written. Use --out to choose another directory, or --overwrite to \
+             replace it.",
             path.display()
         )),
         _ => Ok(()),
     }
 }
 
-/// Writes a half so that only its owner can read it, because it may contain passwords.
-pub fn write(path: &Path, half: &Half) -> Result<(), String> {
-    let file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(OWNER_ONLY)
-        .open(path);
-    let written = file.and_then(|mut file| {
-        file.set_permissions(Permissions::from_mode(OWNER_ONLY))?;
-        file.write_all(&half.text)
-    });
-    written.map_err(|error| format!("cannot write {}: {error}", path.display()))
-}
-
-fn describe(half: &Half) -> String {
+fn describe(role_file: &RoleFile) -> String {
     format!(
         "node.id={}, listeners={}, log.dirs={}",
-        half.node_id,
-        join(&half.listeners),
-        half.log_dirs.join(",")
+        role_file.node_id,
+        join(&role_file.listeners),
+        role_file.log_dirs.join(",")
     )
 }
 
-/// Says what the split does not move.
-fn tell_of_data(file: &Path, identity: &Identity) -> Result<(), String> {
+/// Warns about existing data, which the split does not move.
+fn report_existing_data(file: &Path, identity: &Identity) -> Result<(), String> {
     for dir in identity.all_dirs() {
         let found = meta_properties::read(&dir).map_err(|error| error.to_string())?;
         let Some(found) = found else { continue };
         say!(
-            "\n{} is formatted for cluster {}: the broker's half needs the same id.",
+            "\n{} is formatted for cluster {}: format the broker with the same cluster id.",
             dir.display(),
             found.cluster_id
         );
         if kafka::partition_of_java(&dir).is_some() {
             say!(
-                "It holds partitions of node {id} of a Java Kafka, which the halves do not take over: partitions belong to\n\
-                 the id of their broker. Nothing in it was changed. Go on running this node from {file} with Java's Kafka, or\n\
-                 first move its replicas to other brokers (kafka-reassign-partitions.sh).",
+                "It holds partitions that node {id} wrote on Java's Kafka. The new nodes cannot take them over, \
+                 because partitions\n\
+                 belong to the id of their broker. Nothing in it was changed. Keep running this node from {file} with \
+                 Java's\n\
+                 Kafka, or first move its replicas to other brokers (kafka-reassign-partitions.sh).",
                 id = found.node_id,
                 file = file.display()
             );

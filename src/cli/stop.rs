@@ -10,23 +10,28 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd::{
+    console::{complain, say},
+    procfs,
+    protocol::NodeId,
+    supervisor::nodes::POLL,
+};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{
     fail,
-    processes::{self, Kind, Process, Server},
-    server::supervisor::POLL,
-};
-use crate::{
-    console::{complain, say},
-    protocol::NodeId,
+    running_servers::{self, Kind, Process, Server},
 };
 
-/// Part of the error if a process has not ended in time. `kraftd cluster` looks for it.
+/// Kafka's message if no server matches. `kraftd cluster` looks for it in the output of its hosts.
+pub const NO_SERVER: &str = "No kafka server to stop";
+
+/// Part of the error if a process has not exited in time. `kraftd cluster` looks for it, too. Its hosts may run another
+/// release, so these words must not change.
 pub const STILL_RUNS: &str = "still runs after";
 
 /// How many seconds `--wait` waits if it has no number.
-const PATIENCE: u64 = 60;
+const DEFAULT_WAIT_SECONDS: u64 = 60;
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -36,14 +41,14 @@ pub struct Arguments {
     /// Stop only the node with this id.
     #[arg(long, value_name = "ID", value_parser = node_id)]
     node_id: Option<NodeId>,
-    /// Return only when what was stopped has ended, or fail after so many seconds (60, if none are given). A
-    /// controller stays up to ten seconds for brokers that are shutting down.
+    /// Wait until the nodes have exited, and fail if that takes longer than SECONDS (default: 60). A controller keeps
+    /// running for up to 10 seconds while brokers shut down.
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "60")]
     wait: Option<String>,
-    /// Stop the servers of Java's Kafka, too, as Kafka's own script does.
+    /// Also stop Java Kafka servers, as Kafka's own script does.
     #[arg(long)]
     java_too: bool,
-    /// Stop only nodes that were started from this file: other clusters may have nodes with the same ids here.
+    /// Stop only nodes that were started from this file. Other clusters on this machine may use the same node ids.
     #[arg(long, value_name = "FILE", hide = true)]
     of_file: Option<PathBuf>,
     #[arg(hide = true)]
@@ -53,7 +58,7 @@ pub struct Arguments {
 fn node_id(text: &str) -> Result<NodeId, &'static str> {
     let id = text.parse().ok().filter(|id| *id >= 0);
     id.map(NodeId)
-        .ok_or("no node.id: expected a number from 0 on")
+        .ok_or("not a node.id: expected a number of 0 or more")
 }
 
 /// The signals that the variable `SIGNAL` may name, with or without the prefix SIG, or by number.
@@ -80,11 +85,11 @@ fn stop(arguments: &Arguments) -> Result<ExitCode, String> {
             "When both node-id and process-role are provided, the value for node-id will take precedence"
         );
     }
-    tell_what_is_ignored(arguments);
-    let processes = processes::all();
+    warn_about_ignored_arguments(arguments);
+    let processes = running_servers::all();
     let servers = processes.iter().filter(|process| {
         let server = process.server.as_ref();
-        // The second question may read the server's file, which may be on a disk that hangs.
+        // `is_ours` comes second because it may read the server's file, which may be on a disk that hangs.
         !process.is_part_of_node(&processes)
             && server.is_some_and(|server| arguments.is_ours(server))
     });
@@ -92,7 +97,7 @@ fn stop(arguments: &Arguments) -> Result<ExitCode, String> {
     let wanted = with_quickstarts(wanted.collect(), &processes);
     if wanted.is_empty() {
         // Kafka's script also prints this to standard output.
-        say!("No kafka server to stop");
+        say!("{NO_SERVER}");
         return Ok(ExitCode::FAILURE);
     }
     let Outcome {
@@ -100,23 +105,27 @@ fn stop(arguments: &Arguments) -> Result<ExitCode, String> {
         mut failures,
     } = signal_all(&wanted, &processes, signal);
     if let Some(wait) = &arguments.wait {
-        let patience = Duration::from_secs(wait.parse().unwrap_or(PATIENCE));
-        failures.extend(wait_for_end(&signalled, patience).err());
+        let timeout = Duration::from_secs(wait.parse().unwrap_or(DEFAULT_WAIT_SECONDS));
+        failures.extend(wait_for_end(&signalled, timeout).err());
     }
-    match failures.is_empty() {
-        true => Ok(ExitCode::SUCCESS),
-        false => Err(failures.join("\n")),
+    if failures.is_empty() {
+        Ok(ExitCode::SUCCESS)
+    } else {
+        Err(failures.join("\n"))
     }
 }
 
 /// Warns about ignored arguments. Kafka's script accepts and ignores any other words, and users often name the
 /// configuration file there.
-fn tell_what_is_ignored(arguments: &Arguments) {
+fn warn_about_ignored_arguments(arguments: &Arguments) {
     let mut words = arguments.ignored.clone();
     let no_seconds = |word: &&String| word.parse::<u64>().is_err();
     words.extend(arguments.wait.iter().filter(no_seconds).cloned());
     if !words.is_empty() {
-        complain!("ignored: {}; --node-id=N stops one node", words.join(" "));
+        complain!(
+            "ignoring {}. To stop a single node, use --node-id=N",
+            words.join(" ")
+        );
     }
 }
 
@@ -124,10 +133,10 @@ fn tell_what_is_ignored(arguments: &Arguments) {
 /// then stops them in order.
 fn with_quickstarts<'a>(wanted: Vec<&'a Process>, processes: &'a [Process]) -> Vec<&'a Process> {
     let is_wanted = |process: &Process| wanted.iter().any(|wanted| wanted.pid == process.pid);
-    let go_on = processes
+    let remaining = processes
         .iter()
         .filter(|process| process.is(Kind::Kraftd) && !is_wanted(process));
-    let needed: Vec<Pid> = go_on
+    let needed: Vec<Pid> = remaining
         .filter_map(|process| Some(process.supervisor(processes)?.pid))
         .collect();
     let mut all: Vec<&Process> = Vec::new();
@@ -150,7 +159,7 @@ struct Outcome<'a> {
 }
 
 /// Sends the signal to all processes, to Java's first: its brokers need permission from a controller, which
-/// waits for them ([`crate::stopping`]).
+/// waits for them ([`kraftd::stopping`]).
 fn signal_all<'a>(wanted: &[&'a Process], processes: &'a [Process], signal: Signal) -> Outcome<'a> {
     // These signals end a supervisor before it can stop its nodes, so the nodes need them as well.
     let ends = [Signal::KILL, Signal::ABORT].contains(&signal);
@@ -191,22 +200,22 @@ impl<'a> Outcome<'a> {
     }
 }
 
-fn wait_for_end(processes: &[&Process], patience: Duration) -> Result<(), String> {
+fn wait_for_end(processes: &[&Process], timeout: Duration) -> Result<(), String> {
     let started = Instant::now();
     for process in processes {
         while process.runs() {
-            if started.elapsed() >= patience {
-                let has_exited = processes::has_exited(process.pid);
-                let (process, seconds) = (process.describe(), patience.as_secs());
+            if started.elapsed() >= timeout {
+                let has_exited = procfs::has_exited(process.pid);
+                let (process, seconds) = (process.describe(), timeout.as_secs());
                 if has_exited {
                     return Err(format!(
-                        "{process} has ended, but its disk hangs (dmesg and iostat say more). Its directory is free \
-                         when the disk works."
+                        "{process} has exited, but is still blocked on disk I/O (check dmesg and iostat). Its \
+                         directory stays locked until the disk responds."
                     ));
                 }
                 return Err(format!(
-                    "{process} {STILL_RUNS} {seconds} s; its log says what it waits for. --wait with more \
-                     seconds waits longer, SIGNAL=KILL ends it at once."
+                    "{process} {STILL_RUNS} {seconds} s. Its log says what it is waiting for. Increase --wait to wait \
+                     longer, or set SIGNAL=KILL to kill it."
                 ));
             }
             thread::sleep(POLL);
@@ -219,7 +228,7 @@ impl Arguments {
     /// Whether this command may stop the server. That includes the Java broker of a node with both roles, whose
     /// supervisor may have been killed.
     fn is_ours(&self, server: &Server) -> bool {
-        self.java_too || server.kind == Kind::Kraftd || server.is_half()
+        self.java_too || server.kind == Kind::Kraftd || server.is_combined_broker()
     }
 
     fn is_wanted(&self, process: &Process) -> bool {
@@ -231,10 +240,10 @@ impl Arguments {
         {
             return false;
         }
-        if server.is_in_container() {
+        if procfs::is_in_container(server.pid) {
             let (pid, file) = (process.pid.as_raw_nonzero(), server.file.display());
             complain!(
-                "process {pid} ({file}) goes on: it runs in a container, and has to be stopped there"
+                "process {pid} ({file}) was not stopped, because it runs in a container. Stop it there"
             );
             return false;
         }

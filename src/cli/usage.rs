@@ -22,8 +22,8 @@ pub fn lacks_cluster_id(words: &[String]) -> bool {
         && next.is_none_or(|next| super::storage::format::cluster_id(next).is_err())
 }
 
-pub const NO_CLUSTER_ID: &str = "hint: no cluster id follows -t: is the variable set? `kraftd storage random-uuid` makes an \
-                                 id, once for the whole cluster\n\
+pub const NO_CLUSTER_ID: &str = "hint: no cluster id follows -t: is the variable set? `kraftd storage random-uuid` \
+                                 generates an id. Run it once for the whole cluster\n\
                                  kafka-storage: error: argument --cluster-id/-t: expected one argument";
 
 /// Returns a hint if a command of `kafka-storage` was typed without `storage`.

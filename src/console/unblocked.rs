@@ -10,6 +10,8 @@ use std::{
 
 use tracing::warn;
 
+use crate::words::counted;
+
 /// Size of the buffer for text that has not been written yet.
 const MAX_WAITING_BYTES: usize = 1 << 20;
 /// How long a process that is about to end waits for its last lines to be written.
@@ -95,17 +97,19 @@ impl NonBlockingOutput {
             let mut queue = queue.unwrap_or_else(PoisonError::into_inner);
             queue.is_writing = true;
             let lines = mem::take(&mut queue.waiting);
-            let dropped = match lines.is_empty() {
-                true => mem::take(&mut queue.dropped_lines),
-                false => 0,
+            let dropped = if lines.is_empty() {
+                mem::take(&mut queue.dropped_lines)
+            } else {
+                0
             };
             drop(queue);
             match dropped {
                 0 => (self.write)(&lines),
                 // This message comes back here through the log, in the log's format.
                 _ => warn!(
-                    "{} was blocked: {dropped} lines were dropped here",
-                    self.name
+                    "{} was blocked: dropped {} here",
+                    self.name,
+                    counted(dropped, "line")
                 ),
             }
             self.queue().is_writing = false;

@@ -19,7 +19,7 @@ use super::{
 const HOSTS: [&str; 3] = ["hadoop102", "hadoop103", "hadoop104"];
 
 /// Timeout. Three JVMs and whatever else runs on the machine share two cores.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The user's profile on each host. The hosts share `/tmp`. Without the last option, two JVMs with the same process
 /// id on two hosts would use the same file for performance data, and print warnings about it among the messages.
@@ -92,7 +92,7 @@ const UNRELATED_BROKER: &str = "#!/bin/sh\nwhile :; do sleep 1; done\n";
 
 /// Uses the program of this build, in a folder like the one in the tarball.
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn the_tutorial_works_as_typed() {
     let _turn = turn();
     follow(|module, _| {
@@ -194,7 +194,7 @@ impl Lesson {
             "bin/kafka-server-start.sh - daemon config/kraft/server.properties",
         );
         let said = String::from_utf8_lossy(&two_words.stderr).into_owned();
-        assert!(said.contains("-daemon is one word"), "{said}");
+        assert!(said.contains("write -daemon as one word"), "{said}");
         for host in HOSTS {
             let start = "bin/kafka-server-start.sh -daemon config/kraft/server.properties";
             let started = self.typed(host, start);
@@ -214,7 +214,7 @@ impl Lesson {
     /// Waits until each broker has started this many times.
     fn wait_until_all_serve(&self, times: usize) {
         for host in HOSTS {
-            wait_for(&format!("the broker of {host}"), PATIENCE, || {
+            wait_for(&format!("the broker of {host}"), TIMEOUT, || {
                 let log = self.log(host);
                 let text = fs::read(&log).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
@@ -258,7 +258,7 @@ impl Lesson {
     #[track_caller]
     fn wait_until_nothing_runs(&self) {
         for host in HOSTS {
-            wait_for(&format!("the end of what runs on {host}"), PATIENCE, || {
+            wait_for(&format!("the end of what runs on {host}"), TIMEOUT, || {
                 let said = self.typed(host, "cat /proc/[0-9]*/cmdline");
                 let said = String::from_utf8_lossy(&said.stdout).into_owned();
                 match said.contains("kraftd\0server\0") || said.contains("kafka.Kafka\0/opt") {
@@ -349,7 +349,7 @@ impl Lesson {
             .opt("hadoop102")
             .join("module/kafka2/bin/kraftd.sh");
         let kraftd = kraftd.display().to_string();
-        let (hosts, patience) = (HOSTS.join(","), PATIENCE.as_secs().to_string());
+        let (hosts, timeout) = (HOSTS.join(","), TIMEOUT.as_secs().to_string());
         let words = [
             &kraftd,
             "cluster",
@@ -363,7 +363,7 @@ impl Lesson {
             "--config",
             "config/kraft/server.properties",
             "--timeout",
-            &patience,
+            &timeout,
         ];
         let words = [&words[..], &place, further].concat();
         run_to_end(

@@ -55,7 +55,7 @@ fn create_topic(cluster: &Cluster, name: &str) {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn check_confirms_that_a_java_quorum_can_be_replaced() {
     let _turn = turn();
     // There is a snapshot soon, and the log after it.
@@ -80,12 +80,13 @@ fn check_confirms_that_a_java_quorum_can_be_replaced() {
         "{upgraded}"
     );
     commit(&cluster, 3, &requests::allow_reading("alice", "orders"));
-    let warning = "warning: the metadata has 1 ACL. Give kraftd the authorizer.class.name";
+    let warning =
+        "warning: the metadata has 1 ACL. Configure kraftd with the authorizer.class.name";
     assert_verdict("voters in the log, an ACL", node, true, &[warning]);
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn check_refuses_a_voter_that_is_a_broker_with_replicas() {
     let _turn = turn();
     let mut cluster = Cluster::unformatted(&Settings::new(Kind::Java(RELEASE), 1, 0));
@@ -102,12 +103,13 @@ fn check_refuses_a_voter_that_is_a_broker_with_replicas() {
     let node = &cluster.controllers[0];
     assert_verdict("both roles, no replicas", node, true, &[]);
     create_topic(&cluster, "orders");
-    let reason = "node 1 is a controller and a broker with 3 replicas";
+    let reason =
+        "node 1 is both a controller and a broker, and kraftd cannot take over its 3 replicas";
     assert_verdict("both roles", node, false, &[reason, CANNOT]);
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn check_refuses_controllers_of_old_releases() {
     let _turn = turn();
     let mut settings = Settings::new(Kind::Java("3.2.3"), 1, 0);
@@ -153,7 +155,7 @@ fn check_refuses_controllers_of_old_releases() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn check_refuses_levels_that_kraftd_does_not_support() {
     let _turn = turn();
     let old = Settings::new(Kind::Java("3.9.2"), 1, 0).at_version("3.3-IV0");
@@ -170,7 +172,7 @@ fn check_refuses_levels_that_kraftd_does_not_support() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn check_refuses_a_java_class_in_the_settings() {
     let _turn = turn();
     let cluster = Cluster::format_quickly(&Settings::new(Kind::Java(RELEASE), 1, 0));
@@ -184,7 +186,7 @@ fn check_refuses_a_java_class_in_the_settings() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn check_refuses_a_migration_from_zookeeper() {
     let _turn = turn();
     let port = free_port();
@@ -218,7 +220,7 @@ fn check_refuses_a_migration_from_zookeeper() {
 
 /// Follows a Java controller with a real broker, through restarts of both, until a level is raised too far.
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn check_follows_a_java_quorum_until_it_cannot_be_replaced() {
     let _turn = turn();
     let mut settings = Settings::new(Kind::Java(RELEASE), 1, 1)
@@ -297,7 +299,7 @@ impl Follower {
     /// Returns how many snapshots it has found equal to its own replay.
     pub fn snapshots(&self) -> usize {
         let said = self.said();
-        said.matches("holds the metadata that kraftd has replayed")
+        said.matches("matches the metadata that kraftd has replayed")
             .count()
     }
 

@@ -114,7 +114,7 @@ fn a_recovery_with_the_log_of_a_broker_loses_nothing() {
     assert!(partition(&cluster).exists());
 }
 
-/// The broker ends, as docs/OPERATIONS.md says, and goes on with a new copy of the metadata.
+/// The broker ends, as docs/TROUBLESHOOTING.md says, and goes on with a new copy of the metadata.
 #[test]
 fn a_broker_ahead_of_the_recovered_log_stops_and_copies_it() {
     let _turn = turn();

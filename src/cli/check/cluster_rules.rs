@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Findings, Node, names::Names, one_line};
-use crate::{
+use kraftd::{
     config::{
         HTTP_LISTENER, Voter, address_mismatch,
         listeners::{Listener, is_any},
@@ -13,6 +12,8 @@ use crate::{
     keys::broker_keys::{BROKER_KEYS, Usage},
     protocol::NodeId,
 };
+
+use super::{Findings, Node, names::Names, one_line};
 
 const VOTERS: &str = "controller.quorum.voters";
 
@@ -82,7 +83,7 @@ fn same_voters(nodes: &[Node], _: &Names, findings: &mut Findings) {
             findings.error(
                 node.file,
                 format!(
-                    "{VOTERS} is not that of {}: it {}. It must be the same on every node.",
+                    "{VOTERS} differs from {}: it {}. It must be the same on every node.",
                     reference.file.display(),
                     differs.join(" and ")
                 ),
@@ -98,7 +99,7 @@ fn odd_voters(nodes: &[Node], _: &Names, findings: &mut Findings) {
         findings.warning(
             node.file,
             format!(
-                "{VOTERS} names {number} controllers, of which no more may fail than of {}. Take an odd number.",
+                "{VOTERS} has {number} controllers, which tolerate no more failures than {} would. Use an odd number.",
                 number - 1
             ),
         );
@@ -112,8 +113,8 @@ fn distinct_voters(nodes: &[Node], names: &Names, findings: &mut Findings) {
         let same = others
             .find(|other| other.port == voter.port && names.are_one(&other.host, &voter.host));
         if let Some(other) = same {
-            let text = format!("{VOTERS} has {other} and {voter}, which are one address.");
-            findings.error(node.file, format!("{text} Each controller has its own."));
+            let text = format!("{VOTERS} has {other} and {voter}, which are the same address.");
+            findings.error(node.file, format!("{text} Each controller needs its own."));
         }
     }
 }
@@ -127,8 +128,9 @@ fn missing_files(nodes: &[Node], _: &Names, findings: &mut Findings) {
     };
     for voter in &node.voters {
         if !given.contains(&voter.id) {
-            let text =
-                format!("{VOTERS} has {voter}, of which no file was given: it was not checked.");
+            let text = format!(
+                "{VOTERS} has {voter}, which was not checked because its file was not specified."
+            );
             findings.warning(node.file, text);
         }
     }
@@ -145,19 +147,19 @@ fn own_ids(nodes: &[Node], _: &Names, findings: &mut Findings) {
                 owners.insert(id, (node, is_controller));
                 continue;
             };
-            let what = match node.id == Some(id) {
-                true => format!("node.id={id}"),
-                false => format!("the broker beside this controller gets node.id={id}, which"),
+            let what = if node.id == Some(id) {
+                format!("node.id={id}")
+            } else {
+                format!("the broker beside this controller gets node.id={id}, which")
             };
-            let remedy = match is_controller == *others {
-                true => "Give each node an id of its own",
-                false => {
-                    "Brokers and controllers share one space of ids: give the broker another one"
-                }
+            let remedy = if is_controller == *others {
+                "Give each node a unique id"
+            } else {
+                "Brokers and controllers cannot share an id: give the broker another one"
             };
             let role = role(*others);
             let other = other.file.display();
-            let text = format!("{what} is that of the {role} in {other}, too. {remedy}.");
+            let text = format!("{what} is also the id of the {role} in {other}. {remedy}.");
             findings.error(node.file, text);
         }
     }
@@ -175,8 +177,8 @@ fn own_ids(nodes: &[Node], _: &Names, findings: &mut Findings) {
             findings.error(
                 node.file,
                 format!(
-                    "node.id={id} is that of a controller in {VOTERS} of {other}, too. Brokers and controllers \
-                     share one space of ids: give the broker another one."
+                    "node.id={id} is also the id of a controller in {VOTERS} of {other}. Brokers and controllers \
+                     cannot share an id: give the broker another one."
                 ),
             );
         }
@@ -184,9 +186,10 @@ fn own_ids(nodes: &[Node], _: &Names, findings: &mut Findings) {
 }
 
 fn role(is_controller: bool) -> &'static str {
-    match is_controller {
-        true => "controller",
-        false => "broker",
+    if is_controller {
+        "controller"
+    } else {
+        "broker"
     }
 }
 
@@ -232,7 +235,7 @@ fn controllers_protocol(nodes: &[Node], _: &Names, findings: &mut Findings) {
                 node.file,
                 format!(
                     "listener.security.protocol.map has {own} for the controllers' listener {}, but {other} has \
-                     {served}. Have both the same.",
+                     {served}. Use the same protocol in both.",
                     names[0]
                 ),
             );
@@ -263,8 +266,8 @@ fn authorizers(nodes: &[Node], _: &Names, findings: &mut Findings) {
         let class = node.values.text(AUTHORIZER).unwrap_or_default();
         if !class.is_empty() {
             let text = format!(
-                "{AUTHORIZER} is set here, but not in {}. Topics and configurations are created, altered and deleted \
-                 by the controllers, and there every client may do it. Set it on all nodes.",
+                "{AUTHORIZER} is set here, but not in {}. Controllers create, alter and delete topics and \
+                 configurations, and without an authorizer they allow this for every client. Set it on all nodes.",
                 open.file.display()
             );
             findings.warning(node.file, text);
@@ -287,8 +290,8 @@ fn bootstrap_servers(nodes: &[Node], names: &Names, findings: &mut Findings) {
                 findings.error(
                     node.file,
                     format!(
-                        "{BOOTSTRAP_SERVERS} has {host}:{port}, which is no controller by {VOTERS} of {other}. Name \
-                         one of those, or all."
+                        "{BOOTSTRAP_SERVERS} has {host}:{port}, which is not a controller in {VOTERS} of {other}. \
+                         List one or more of those controllers."
                     ),
                 );
             }
@@ -329,7 +332,7 @@ fn own_ports(nodes: &[Node], names: &Names, findings: &mut Findings) {
                 findings.error(
                     node.file,
                     format!(
-                        "{key} has port {port}, as {} has on the same host. Give each a port of its own.",
+                        "{key} has port {port}, which {} also uses on the same host. Use different ports.",
                         other.file.display()
                     ),
                 );
@@ -343,7 +346,7 @@ fn own_ports(nodes: &[Node], names: &Names, findings: &mut Findings) {
             if others.iter().any(|other| overlap(http, *other)) {
                 let port = http.2;
                 let text = format!(
-                    "{HTTP_LISTENER} has port {port}, as listeners has. Give each a port of its own."
+                    "{HTTP_LISTENER} has port {port}, which listeners also uses. Use different ports."
                 );
                 findings.error(node.file, text);
             }
@@ -358,7 +361,7 @@ fn own_directories(nodes: &[Node], names: &Names, findings: &mut Findings) {
             findings.error(
                 node.file,
                 format!(
-                    "log.dirs has {}, as {} has on the same host. Give each node directories of its own.",
+                    "log.dirs has {}, which {} also uses on the same host. Give each node its own directories.",
                     dir.display(),
                     other.file.display()
                 ),
@@ -392,8 +395,8 @@ fn heartbeats(nodes: &[Node], _: &Names, findings: &mut Findings) {
                 node.file,
                 format!(
                     "{interval} ({heartbeat_ms} ms) must be less than or equal to half of the {timeout} \
-                     ({session_ms} ms in {}). Decrease the one or increase the other, or brokers are fenced for \
-                     one heartbeat that is late.",
+                     ({session_ms} ms in {}). Decrease the interval or increase the timeout. Otherwise one late \
+                     heartbeat gets a broker fenced.",
                     controller.file.display()
                 ),
             );
@@ -447,7 +450,8 @@ fn same_settings(nodes: &[Node], _: &Names, findings: &mut Findings) {
             findings.warning(
                 node.file,
                 format!(
-                    "{}: not as in {}, so that what holds changes with the leader. Have the same on all controllers.",
+                    "{}: different from {}, so the behaviour of the cluster depends on which controller is the \
+                     leader. Use the same values on all controllers.",
                     differing.join(", "),
                     first.file.display()
                 ),

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{counted, one_line};
-use crate::{
+use kraftd::{
     client::{
         connection::Connector,
         quorum::{self, FETCH_VERSION},
@@ -23,9 +22,12 @@ use crate::{
             describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
         },
     },
+    words::counted,
 };
 
-/// Served by all controllers, also before a log-in.
+use super::one_line;
+
+/// Served by all controllers, even before authentication.
 const API_VERSIONS_VERSION: i16 = 3;
 
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
@@ -92,8 +94,8 @@ impl LiveNodes {
             let replicas = partitions.filter(|(_, it)| it.replicas.contains(&id));
             let replicas = Some(replicas.count()).filter(|count| *count > 0)?;
             Some(format!(
-                "node {id} is a controller and a broker with {}, which kraftd cannot keep. Move its replicas to other \
-                 brokers with kafka-reassign-partitions.sh",
+                "node {id} is both a controller and a broker, and kraftd cannot take over its {}. Move its replicas \
+                 to other brokers with kafka-reassign-partitions.sh",
                 counted(replicas, "replica")
             ))
         };
@@ -106,7 +108,7 @@ impl LiveNodes {
     pub fn warnings(&self) -> Vec<String> {
         let unknown = [
             self.voters.is_empty().then(|| {
-                "the leader did not name the voters, so their releases and roles were not checked".to_owned()
+                "the leader did not report the voters, so their releases and roles were not checked".to_owned()
             }),
             self.settings.as_ref().err().map(|reason| {
                 format!("the settings of the leader were not checked: {reason}. Run kraftd check FILE on each controller")
@@ -114,7 +116,7 @@ impl LiveNodes {
         ];
         let silent = self.voters.iter().filter(|(_, apis)| apis.is_none());
         let silent = silent.map(|(id, _)| {
-            format!("controller {id} does not answer, so its release was not checked")
+            format!("controller {id} does not respond, so its release was not checked")
         });
         unknown.into_iter().flatten().chain(silent).collect()
     }
@@ -125,9 +127,10 @@ pub fn unsupported_levels(finalized: &[FinalizedFeatureKey]) -> Vec<String> {
     let error = |feature: &FinalizedFeatureKey| {
         let (name, level) = (&feature.name, feature.max_version_level);
         let range = features::supported_range(name, false);
-        let remedy = match level < range.min {
-            true => ". Raise it with kafka-features.sh upgrade",
-            false => "",
+        let remedy = if level < range.min {
+            ". Raise it with kafka-features.sh upgrade"
+        } else {
+            ""
         };
         (!range.contains(level)).then(|| {
             format!(
@@ -164,10 +167,13 @@ fn old_release(answer: &ApiVersionsResponse) -> Option<String> {
     let fetch = apis.find(|api| api.api_key == ApiKey::FETCH.0)?;
     let mut features = answer.supported_features.iter();
     let is_preview = !features.any(|feature| feature.name == METADATA_VERSION);
-    let release = match fetch.max_version < FETCH_VERSION {
-        true if is_preview => "3.0 to 3.2, in which KRaft was a preview",
-        true => "3.3 to 3.8",
-        false => return None,
+    if fetch.max_version >= FETCH_VERSION {
+        return None;
+    }
+    let release = if is_preview {
+        "3.0 to 3.2, in which KRaft was a preview"
+    } else {
+        "3.3 to 3.8"
     };
     Some(format!(
         "runs Kafka {release}. Upgrade the controllers to 3.9 or later, and the brokers to 3.3 or later"
@@ -198,14 +204,15 @@ fn settings(node: &Voter, connector: &Connector) -> Result<Values, String> {
         ..Default::default()
     };
     let address = (node.host.as_str(), node.port);
-    let answer = connector.ask(address, &request.into(), DESCRIBE_CONFIGS_VERSION)?;
+    let answer = connector.ask(address, &request.into(), DESCRIBE_CONFIGS_VERSION);
+    let answer = answer.map_err(|error| error.to_string())?;
     let Response::DescribeConfigs(answer) = answer else {
         unreachable!("an answer is decoded as that of its request");
     };
     let mut set = BTreeMap::new();
     for result in answer.results {
         if !result.error_code.is_ok() {
-            return Err(format!("it answers with {}", result.error_code.name()));
+            return Err(format!("it returned {}", result.error_code.name()));
         }
         let configs = result.configs.into_iter();
         let configs = configs.filter(|config| config.config_source != ConfigSource::Default as i8);
@@ -237,7 +244,7 @@ mod tests {
         };
         assert_eq!(
             nodes.warnings(),
-            ["controller 2 does not answer, so its release was not checked"]
+            ["controller 2 does not respond, so its release was not checked"]
         );
     }
 

@@ -9,12 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{
-    counted,
-    live_nodes::{self, LiveNodes, unsupported_levels},
-};
-use crate::{
-    cli::fail,
+use kraftd::{
     client::{
         connection::{Connector, RequestError},
         remote_log::{self, RemoteLog},
@@ -27,14 +22,18 @@ use crate::{
         features::{METADATA_VERSION, VersionRange},
         records::MetadataRecord,
     },
-    server::Trouble,
+    transport::PeerError,
+    words::counted,
 };
+
+use super::live_nodes::{self, LiveNodes, unsupported_levels};
+use crate::cli::fail;
 
 /// How often `--follow` looks for new records.
 const POLL: Duration = Duration::from_secs(1);
 
 /// How long `--follow` waits for a leader that can be reached.
-const LEADER_PATIENCE: Duration = Duration::from_secs(60);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// For how many batches `--follow` keeps the state. The leader offers a snapshot only when it has written all of it, and the
 /// log has grown by then.
@@ -49,7 +48,7 @@ pub fn run(addresses: &[String], file: Option<&Path>, follow: bool) -> ExitCode 
 }
 
 fn check(addresses: &[String], file: Option<&Path>, follow: bool) -> Result<ExitCode, String> {
-    let connector = Connector::of_file(file, remote_log::PATIENCE);
+    let connector = Connector::of_file(file, remote_log::TIMEOUT);
     let connector = connector.map_err(|error| error.to_string())?;
     let addresses = addresses
         .iter()
@@ -108,7 +107,7 @@ fn first_that_answers<T>(
         match open((host, *port)) {
             Ok(opened) => return Ok(opened),
             Err(error) => {
-                let hint = hint((host, *port), error.trouble, connector);
+                let hint = hint((host, *port), error.kind, connector);
                 errors.push(format!("{host}:{port}: {error}{hint}"));
             }
         }
@@ -116,8 +115,8 @@ fn first_that_answers<T>(
     Err(errors.join("\n"))
 }
 
-fn hint(address: (&str, u16), trouble: Trouble, connector: &Connector) -> String {
-    if !matches!(trouble, Trouble::NotKafka | Trouble::Closed) {
+fn hint(address: (&str, u16), kind: PeerError, connector: &Connector) -> String {
+    if !matches!(kind, PeerError::NotKafka | PeerError::Closed) {
         return String::new();
     }
     if let Some(reason) = live_nodes::too_old(address, connector) {
@@ -210,7 +209,7 @@ impl Copy {
         };
         if instead_of_records.is_some() {
             return Err(format!(
-                "the leader has deleted the records from offset {} on before kraftd could read them. Run the command again",
+                "the leader deleted the records from offset {} on before kraftd could read them. Run the command again",
                 self.end.offset
             ));
         }
@@ -225,7 +224,7 @@ impl Copy {
         }
         match self.errors().first() {
             Some(error) => Err(format!(
-                "{error}. This has changed while kraftd was following"
+                "{error}. This changed while kraftd was following the log"
             )),
             None => Ok(()),
         }
@@ -244,11 +243,12 @@ impl Copy {
         let state = loaded.map_err(|error| error.to_string())?.state;
         if let Some(record) = first_difference(&state, replayed) {
             return Err(format!(
-                "snapshot {id} holds other metadata than kraftd has replayed up to there, first in a {record} record. \
-                 Keep Java's controllers, and report this with the output of kraftd dump for both"
+                "snapshot {id} differs from the metadata that kraftd has replayed up to that offset. The first \
+                 difference is in a {record} record. Keep the Java controllers, and report this with the output of \
+                 kraftd dump for the snapshot and the log"
             ));
         }
-        say!("Snapshot {id} holds the metadata that kraftd has replayed.");
+        say!("Snapshot {id} matches the metadata that kraftd has replayed.");
         self.loaded = id.offset;
         Ok(())
     }
@@ -267,7 +267,7 @@ impl Copy {
                     self.log = log;
                     return Ok(());
                 }
-                Err(error) if lost.elapsed() > LEADER_PATIENCE => return Err(error),
+                Err(error) if lost.elapsed() > LEADER_TIMEOUT => return Err(error),
                 Err(_) => thread::sleep(POLL),
             }
         }
@@ -283,7 +283,7 @@ impl Copy {
             version.unwrap_or("unknown"),
             counted(self.state.brokers.iter().count(), "broker"),
             counted(self.state.topics.iter().count(), "topic"),
-            counted(partitions.sum(), "partition"),
+            counted(partitions.sum::<usize>(), "partition"),
         )
     }
 
@@ -292,7 +292,7 @@ impl Copy {
         let mut errors = Vec::new();
         let offers = self.state.brokers.supported(METADATA_VERSION);
         let previews = offers.filter(|(_, range)| *range == VersionRange::DISABLED);
-        errors.extend(previews.map(|(id, _)| format!("broker {id} cannot stay: {PREVIEW}")));
+        errors.extend(previews.map(|(id, _)| format!("broker {id} is not supported: {PREVIEW}")));
         errors.extend(unsupported_levels(&self.state.features.finalized()));
         errors
     }
@@ -302,13 +302,15 @@ impl Copy {
         let mut warnings = Vec::new();
         if !self.state.acls.is_empty() {
             warnings.push(format!(
-                "the metadata has {}. Give kraftd the authorizer.class.name and the super.users of these controllers",
+                "the metadata has {}. Configure kraftd with the authorizer.class.name and super.users of these \
+                 controllers",
                 counted(self.state.acls.len(), "ACL")
             ));
         }
         if !self.state.tokens.is_empty() {
             warnings.push(
-                "there are delegation tokens. Give kraftd the delegation.token.secret.key of these controllers"
+                "the metadata has delegation tokens. Configure kraftd with the delegation.token.secret.key of these \
+                 controllers"
                     .to_owned(),
             );
         }
@@ -363,8 +365,9 @@ fn load(log: &mut RemoteLog, id: OffsetAndEpoch) -> Result<State, String> {
 
 #[cfg(test)]
 mod tests {
+    use kraftd::protocol::records::{BrokerFeature, RegisterBrokerRecord};
+
     use super::*;
-    use crate::protocol::records::{BrokerFeature, RegisterBrokerRecord};
 
     fn with_broker(offset: i64, features: [&str; 2]) -> State {
         let feature = |name: &str| BrokerFeature {

@@ -1,5 +1,4 @@
-//! What stands in the way of nodes on this machine: names, ports, directories. Nothing is changed, and nodes
-//! that run already are left alone.
+//! Checks host names, ports and directories on this machine. Changes nothing, and does not disturb running nodes.
 
 use std::{
     collections::BTreeSet,
@@ -7,19 +6,21 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd::{
+    config::tls,
+    log::{LogError, directory, ensemble::Ensemble, meta_properties, snapshot_file},
+    protocol::{NodeId, control_records::newest_voters},
+    server::{http, listener, security::Tls},
+    status,
+    supervisor::combined,
+    words::listed,
+};
 use rustix::{
     fs::{Access, access, statvfs},
     io::Errno,
 };
 
 use super::{Findings, Node, names::Names};
-use crate::{
-    cli::{server::combined, status::text::ids},
-    config::tls,
-    log::{LogError, directory, ensemble::Ensemble, meta_properties, snapshot_file},
-    protocol::{NodeId, control_records::newest_voters},
-    server::{http, listener, security::Tls, status},
-};
 
 pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
     unknown_names(nodes, names, findings);
@@ -49,7 +50,7 @@ pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
     quorums(nodes.iter().filter(is_here), findings);
 }
 
-/// Controllers that were formatted as the first ones of different quorums.
+/// Reports controllers that were formatted as the first voters of different quorums.
 fn quorums<'a>(nodes: impl Iterator<Item = &'a Node<'a>>, findings: &mut Findings) {
     let mut first: Option<(&Path, Vec<NodeId>)> = None;
     for node in nodes.filter(|node| node.is_controller) {
@@ -68,18 +69,19 @@ fn quorums<'a>(nodes: impl Iterator<Item = &'a Node<'a>>, findings: &mut Finding
             findings.error(
                 node.file,
                 format!(
-                    "It was formatted for a new quorum with the voters {}, but {} for one with {}. Only the first controller \
-                     of a cluster gets --standalone. Format an empty directory for this one with --no-initial-controllers.",
-                    ids(&voters),
+                    "This controller was formatted for a new quorum with the voters {}, but {} for one with the \
+                     voters {}. Use --standalone only for the first controller of a cluster. Format an empty \
+                     directory for this one with --no-initial-controllers.",
+                    listed(&voters),
                     file.display(),
-                    ids(others)
+                    listed(others)
                 ),
             );
         }
     }
 }
 
-/// Keystores and truststores that a start could not use.
+/// Reports keystores and truststores that cannot be used.
 fn certificates(node: &Node, findings: &mut Findings) {
     for listener in node.controller_listeners() {
         let settings = tls::Tls::of(&node.values, &listener.name, &listener.security_protocol);
@@ -89,7 +91,7 @@ fn certificates(node: &Node, findings: &mut Findings) {
     }
 }
 
-/// File systems that take no more, or nothing at all. The directories may have to be made yet.
+/// Reports file systems that are full or read-only. The directories may not exist yet.
 fn disks(node: &Node, findings: &mut Findings) {
     /// A new log and its first snapshot take less.
     const NEEDED_MIB: u64 = 16;
@@ -111,8 +113,8 @@ fn disks(node: &Node, findings: &mut Findings) {
                 findings.error(
                     node.file,
                     format!(
-                        "The disk of {} has {free_mib} MiB free, and a node needs {NEEDED_MIB} MiB to begin with. Free \
-                         space there, or name a directory on another disk.",
+                        "The disk of {} has {free_mib} MiB free, and a node needs {NEEDED_MIB} MiB to start. Free up \
+                         space, or use a directory on another disk.",
                         dir.display()
                     ),
                 );
@@ -121,7 +123,7 @@ fn disks(node: &Node, findings: &mut Findings) {
     }
 }
 
-/// Each name once: the files of all nodes have the same ones.
+/// Reports host names that do not resolve. Each is reported once, because all files have the same names.
 fn unknown_names(nodes: &[Node], names: &Names, findings: &mut Findings) {
     let mut told = BTreeSet::new();
     for node in nodes {
@@ -132,8 +134,8 @@ fn unknown_names(nodes: &[Node], names: &Names, findings: &mut Findings) {
                 findings.error(
                     node.file,
                     format!(
-                        "{key} has {host}, which does not resolve here ({why}). Correct it, or add the name to \
-                         DNS or /etc/hosts."
+                        "{key} has {host}, which does not resolve on this machine ({why}). Correct the name, or add \
+                         it to DNS or /etc/hosts."
                     ),
                 );
             }
@@ -144,11 +146,11 @@ fn unknown_names(nodes: &[Node], names: &Names, findings: &mut Findings) {
 fn ports(node: &Node, findings: &mut Findings) {
     for own in node.listeners.iter().filter(|own| own.port != 0) {
         if let Err(why) = listener::bind(own) {
-            findings.error(node.file, why);
+            findings.error(node.file, why.to_string());
         }
     }
     if let Some(Err(why)) = node.http_listener.as_ref().map(http::bind) {
-        findings.error(node.file, why);
+        findings.error(node.file, why.to_string());
     }
 }
 
@@ -170,8 +172,8 @@ fn directories<'a>(
             findings.error(
                 node.file,
                 format!(
-                    "{} is not formatted, but holds {name}, left from before, or by another node. Move that \
-                     away, or name an empty directory.",
+                    "{} is not formatted, but contains {name} from an earlier run or another node. Move that away, or \
+                     use an empty directory.",
                     dir.display()
                 ),
             );
@@ -186,8 +188,9 @@ fn directories<'a>(
         findings.error(
             node.file,
             format!(
-                "{} was written by node {id} as a Java Kafka, and kraftd does not take it over. Go on with Java, or first \
-                 move the broker's replicas to other brokers (kafka-reassign-partitions.sh).",
+                "{} was written by node {id} when it ran on Java's Kafka, and kraftd cannot take it over. Keep \
+                 running the node with Java, or first move the broker's replicas to other brokers \
+                 (kafka-reassign-partitions.sh).",
                 partition.display()
             ),
         );
@@ -202,8 +205,8 @@ fn directories<'a>(
                 findings.error(
                     node.file,
                     format!(
-                        "{} was formatted for cluster {found}, but {} has cluster {first}. Find out which of them \
-                         has the metadata, and format an empty directory of the other with that id.",
+                        "{} was formatted for cluster {found}, but {} has cluster {first}. Find out which node has \
+                         the metadata, and format an empty directory for the other node with that cluster id.",
                         metadata_log_dir.display(),
                         file.display()
                     ),
@@ -220,12 +223,13 @@ fn directories<'a>(
         }
         Err(_) if leftovers => {}
         Err(_) if ensemble.formatted.is_empty() && ensemble.unreadable.is_empty() => {
-            let (option, new) = match joins {
-                true => (
+            let (option, new) = if joins {
+                (
                     " --no-initial-controllers",
-                    " Only the first controller of a new cluster gets --standalone instead.",
-                ),
-                false => ("", ""),
+                    " For the first controller of a new cluster, use --standalone instead.",
+                )
+            } else {
+                ("", "")
             };
             findings.warning(
                 node.file,
@@ -241,12 +245,12 @@ fn directories<'a>(
     }
 }
 
-/// Something that was left in a directory, if there is anything that counts; the log first.
+/// Returns the name of a leftover entry in a directory, preferring the metadata log.
 fn first_entry(dir: &Path) -> Option<String> {
-    // What file systems make, and what each start makes anew, of which `rm -rf DIR/*` leaves `.lock`.
-    const NOTHING: [&str; 3] = ["lost+found", directory::LOCK_NAME, status::NAME];
+    // The file system or a start creates these. `rm -rf DIR/*` leaves `.lock` behind.
+    const HARMLESS: [&str; 3] = ["lost+found", directory::LOCK_NAME, status::SOCKET_NAME];
     let entries = fs::read_dir(dir).ok()?.filter_map(Result::ok);
     let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    let names = names.filter(|name| !NOTHING.contains(&name.as_str()));
+    let names = names.filter(|name| !HARMLESS.contains(&name.as_str()));
     names.min_by_key(|name| (name != directory::NAME, name.clone()))
 }

@@ -14,12 +14,7 @@ use std::{
     process::ExitCode,
 };
 
-use self::names::Names;
-use super::{
-    fail,
-    server::{java_kafka, role_files::Halves},
-};
-use crate::{
+use kraftd::{
     config::{
         CheckedFile, Environment, HttpListener, Monitoring, Problem, Voter, Warning, java_classes,
         listeners::{self, Listener, Protocols, in_order, is_any},
@@ -28,18 +23,23 @@ use crate::{
     },
     console::say,
     protocol::NodeId,
+    supervisor::{java_kafka, role_files::RoleFiles},
+    words::counted,
 };
+
+use self::names::Names;
+use super::fail;
 
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// The configuration files of all nodes of a cluster, or of some.
+    /// The configuration files of some or all nodes of a cluster.
     #[arg(required_unless_present = "cluster", value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Check instead whether kraftd can replace the controllers of a running quorum. Any of them will do; separate several
-    /// with commas. If they use TLS or SASL, add the FILE of one of them.
+    /// Instead of checking files, check whether kraftd can replace the controllers of a running quorum. Specify one or
+    /// more of them, separated by commas. If they use TLS or SASL, add the FILE of one of them.
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     cluster: Vec<String>,
-    /// With --cluster: go on until stopped, and compare kraftd's replay of the log with each new snapshot of the quorum.
+    /// With --cluster: keep running, and compare kraftd's replay of the log with each new snapshot of the quorum.
     #[arg(long, requires = "cluster")]
     follow: bool,
 }
@@ -49,7 +49,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         let file = match &arguments.files[..] {
             [] => None,
             [file] => Some(file.as_path()),
-            _ => return fail("with --cluster, name one FILE at most"),
+            _ => return fail("with --cluster, specify at most one FILE"),
         };
         return live_quorum::run(&arguments.cluster, file, arguments.follow);
     }
@@ -150,13 +150,6 @@ impl Findings {
     }
 }
 
-pub fn counted(number: usize, what: &str) -> String {
-    match number {
-        1 => format!("1 {what}"),
-        number => format!("{number} {what}s"),
-    }
-}
-
 /// Formats a problem and its hint as sentences on one line.
 pub fn one_line(problem: &Problem) -> String {
     let message = sentence(&visible(&problem.message));
@@ -176,9 +169,10 @@ pub fn one_line(problem: &Problem) -> String {
 
 fn sentence(text: &str) -> String {
     let text = text.replace('\n', " ");
-    match text.ends_with(['.', '?', '!']) {
-        true => text,
-        false => text + ".",
+    if text.ends_with(['.', '?', '!']) {
+        text
+    } else {
+        text + "."
     }
 }
 
@@ -247,32 +241,34 @@ impl<'a> Node<'a> {
             node.listeners = parse("listeners", true);
             node.advertised = parse("advertised.listeners", false);
         }
-        node.judge(findings);
+        node.validate(findings);
         Some(node)
     }
 
     /// Applies the checks that a node does at its start.
-    fn judge(&mut self, findings: &mut Findings) {
+    fn validate(&mut self, findings: &mut Findings) {
         let (file, values) = (self.file, &self.values);
         findings.warnings(file, &values.warnings);
         let checked = CheckedFile::of(values.clone()).and_then(|checked| {
             findings.warnings(file, &checked.warnings);
             let identity = checked.identity;
-            let has_halves = identity.is_broker && identity.is_controller;
+            let has_both_roles = identity.is_broker && identity.is_controller;
             let environment = Environment::of_process();
-            let halves =
-                has_halves.then(|| Halves::of(file, &[], &environment, &identity, None, ""));
-            halves.transpose()
+            let role_files =
+                has_both_roles.then(|| RoleFiles::of(file, &[], &environment, &identity, None, ""));
+            role_files.transpose()
         });
         match checked {
-            Ok(halves) => self.broker_id = halves.map(|halves| halves.broker.node_id),
+            Ok(role_files) => {
+                self.broker_id = role_files.map(|role_files| role_files.broker.node_id)
+            }
             Err(error) => findings.problems(file, &error.problems),
         }
         if self.is_broker
             && self.is_controller
             && let Err(error) = java_kafka::check_home()
         {
-            findings.error(file, error);
+            findings.error(file, error.to_string());
         }
         // Check these even if there are other errors.
         if self.is_controller {
@@ -284,11 +280,6 @@ impl<'a> Node<'a> {
     pub fn own_voter(&self) -> Option<&Voter> {
         let id = self.id.filter(|_| self.is_controller)?;
         self.voters.iter().find(|voter| voter.id == id)
-    }
-
-    pub fn is_controllers(&self, listener: &Listener) -> bool {
-        let names = self.values.list("controller.listener.names");
-        names.unwrap_or_default().contains(&listener.name)
     }
 
     /// Returns the listeners of this controller, in the order of `controller.listener.names`.

@@ -11,18 +11,19 @@ use std::{
     time::Duration,
 };
 
-use rustix::process::{Pid, Signal, kill_process};
-
-use super::{ANSWER_PATIENCE, quorum::Quorum};
-use crate::{
-    cli::{server::role_files::Halves, stop::STILL_RUNS},
+use kraftd::{
     config::{
         ConfigError, Endpoints, Environment, Identity, Problem, Voter, listeners::is_any,
         values::Values,
     },
     log::meta_properties,
     protocol::NodeId,
+    supervisor::role_files::RoleFiles,
 };
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{ANSWER_TIMEOUT, quorum::Quorum};
+use crate::cli::stop::{NO_SERVER, STILL_RUNS};
 
 /// How to access the hosts, and where kraftd is installed on them.
 pub struct Access<'a> {
@@ -33,7 +34,7 @@ pub struct Access<'a> {
     /// The installation of Java's Kafka on each host, if `KAFKA_HOME` is not set there.
     pub java_broker: Option<&'a str>,
     /// How long a command on a host may take. If its disk hangs, ssh would wait for ever.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 /// A host that runs a controller.
@@ -56,8 +57,19 @@ pub struct Broker {
     pub port: u16,
 }
 
-pub const HOW_TO_REACH: &str = "hint: --dir says where kraftd lies on each host (the directory with bin in it, from \
-                            where ssh begins), --config which file there, and --ssh how to get there";
+pub const HOW_TO_REACH: &str = "hint: --dir is kraftd's directory on each host (it contains bin; a relative path \
+                                starts where ssh logs in), --config is the configuration file in it, and --ssh is the \
+                                command that connects";
+
+/// The result of `kafka-server-stop.sh` on a host.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum StopOutcome {
+    /// The node has got the signal. With `--wait`, it has also exited.
+    Done,
+    NotRunning,
+    /// The node has not exited within the time that `--wait` allows.
+    StillRunning,
+}
 
 /// The exit code of ssh if ssh itself has failed, not the remote command.
 const SSH_FAILED: i32 = 255;
@@ -79,13 +91,13 @@ impl<'a> Host<'a> {
         let identity = identity.map_err(|error| wrong(&error))?;
         if !identity.is_controller {
             return Err(wrong(
-                &"no controller's file: process.roles must be controller, or broker,controller",
+                &"not the file of a controller: process.roles must be controller, or broker,controller",
             ));
         }
-        let halves = identity
+        let role_files = identity
             .is_broker
-            .then(|| Halves::of(&copied, &[], &environment, &identity, None, ""));
-        let halves = halves.transpose().map_err(|error| wrong(&error))?;
+            .then(|| RoleFiles::of(&copied, &[], &environment, &identity, None, ""));
+        let role_files = role_files.transpose().map_err(|error| wrong(&error))?;
         let file = identity.metadata_log_dir.join("meta.properties");
         let file = quote(&file.to_string_lossy());
         let found = run(
@@ -102,7 +114,7 @@ impl<'a> Host<'a> {
             access,
             name,
             cluster_id: formatted.map(|properties| properties.cluster_id),
-            broker: halves.and_then(|halves| broker(&halves, &controller)),
+            broker: role_files.and_then(|role_files| broker(&role_files, &controller)),
             controller,
             identity,
         })
@@ -144,35 +156,29 @@ impl<'a> Host<'a> {
         ))
     }
 
-    /// Tells this node to stop, but no other kraftd of the host. Returns whether it was running.
-    pub fn stop(&self) -> Result<bool, String> {
-        self.stop_with("")
-    }
-
-    /// Waits until the node's process has ended. Returns false if it still runs after `patience`. This tells the
-    /// node once more to stop, which changes nothing.
-    pub fn ends_within(&self, patience: Duration) -> Result<bool, String> {
-        match self.stop_with(&format!(" --wait={}", patience.as_secs())) {
-            Err(error) if error.contains(STILL_RUNS) => Ok(false),
-            ended => ended.map(|_was_running| true),
-        }
-    }
-
-    fn stop_with(&self, option: &str) -> Result<bool, String> {
-        let config = quote(self.access.config);
-        let stopped = self.run(&format!(
-            "bin/kafka-server-stop.sh --node-id={} --of-file={config}{option}",
-            self.node_id()
-        ));
-        match stopped {
-            Err(error) if error.contains("No kafka server to stop") => Ok(false),
-            stopped => stopped.map(|()| true),
+    /// Stops this node, but no other kraftd on the host, and waits for its exit if `wait` is given. Stopping a node
+    /// that is already shutting down changes nothing.
+    pub fn stop(&self, wait: Option<Duration>) -> Result<StopOutcome, String> {
+        let (id, config) = (self.node_id(), quote(self.access.config));
+        let wait = wait.map_or(String::new(), |wait| format!(" --wait={}", wait.as_secs()));
+        let command = format!("bin/kafka-server-stop.sh --node-id={id} --of-file={config}{wait}");
+        let output = execute(self.access, self.name, &command)?;
+        // Like Kafka's script, the command exits with 1 for every failure. Only its output tells them apart.
+        let printed = all_output(&output);
+        if output.status.success() {
+            Ok(StopOutcome::Done)
+        } else if printed.contains(NO_SERVER) {
+            Ok(StopOutcome::NotRunning)
+        } else if printed.contains(STILL_RUNS) {
+            Ok(StopOutcome::StillRunning)
+        } else {
+            Err(failure(self.name, &command, &output))
         }
     }
 
     /// Returns what `kraftd status --json` says on this host, or why it fails.
     pub fn status(&self) -> Result<String, String> {
-        let (config, ms) = (quote(self.access.config), ANSWER_PATIENCE.as_millis());
+        let (config, ms) = (quote(self.access.config), ANSWER_TIMEOUT.as_millis());
         // The exit code is 1 if there is no leader.
         let command = format!(
             "{{ bin/kraftd status --json --timeout {ms} -c {config} 2>&1 || [ $? = 1 ]; }}"
@@ -204,10 +210,11 @@ fn controller(name: &str, identity: &Identity) -> Result<Voter, Problem> {
     let endpoints = Endpoints::of(identity)?;
     let listener = endpoints.advertised_controller_listener();
     let listener = listener.ok_or_else(|| Problem::new("listeners has no controller listener"))?;
-    let host = match is_any(&listener.host) {
+    let host = if is_any(&listener.host) {
         // ssh takes `user@host`, too.
-        true => name.rsplit('@').next().unwrap_or(name),
-        false => &listener.host,
+        name.rsplit('@').next().unwrap_or(name)
+    } else {
+        &listener.host
     };
     Ok(Voter {
         id: identity.node_id,
@@ -218,54 +225,71 @@ fn controller(name: &str, identity: &Identity) -> Result<Voter, Problem> {
 
 /// Returns where to check whether the broker of a host is running: its own address if its listener names one,
 /// else that of the controller.
-fn broker(halves: &Halves, controller: &Voter) -> Option<Broker> {
-    let listener = halves.broker.listeners.first()?;
-    let host = match is_any(&listener.host) {
-        true => &controller.host,
-        false => &listener.host,
+fn broker(role_files: &RoleFiles, controller: &Voter) -> Option<Broker> {
+    let listener = role_files.broker.listeners.first()?;
+    let host = if is_any(&listener.host) {
+        &controller.host
+    } else {
+        &listener.host
     };
     Some(Broker {
-        id: halves.broker.node_id,
+        id: role_files.broker.node_id,
         host: host.to_owned(),
         port: listener.port,
     })
 }
 
-/// Runs a command line in kraftd's directory on a host, and returns its output.
+/// Runs a command line on a host, and returns its standard output if it succeeds.
 fn run(access: &Access, host: &str, command: &str) -> Result<String, String> {
+    let output = execute(access, host, command)?;
+    if output.status.success() {
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    } else {
+        Err(failure(host, command, &output))
+    }
+}
+
+/// Runs a command line in kraftd's directory on a host. Fails only if ssh cannot be started or times out.
+fn execute(access: &Access, host: &str, command: &str) -> Result<Output, String> {
     let mut words = access.ssh.split_whitespace();
-    let ssh = words.next().ok_or("--ssh names no command")?;
+    let ssh = words.next().ok_or("--ssh is empty")?;
     let mut remote = Command::new(ssh);
     remote.args(words).arg(host);
     remote.arg(format!("cd {} && {command}", quote(access.dir)));
-    let output = output_within(remote, access.patience)
+    let output = output_within(remote, access.timeout)
         .map_err(|error| format!("{host}: cannot run {ssh}: {error}"))?;
-    let output = output.ok_or_else(|| {
-        let seconds = access.patience.as_secs();
+    output.ok_or_else(|| {
+        let seconds = access.timeout.as_secs();
         format!(
-            "{host}: `{command}` has not ended within {seconds} s. Does a disk of the host hang?"
+            "{host}: `{command}` did not finish within {seconds} s. Check whether a disk of the host is stalled."
         )
-    })?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-    }
-    let said = [output.stderr, output.stdout].concat();
-    let said = String::from_utf8_lossy(&said).trim().to_owned();
-    Err(match output.status.code() {
-        Some(SSH_FAILED) => format!("{host}: not reached over ssh: {said}"),
-        _ => format!("{host}: `{command}` failed ({}): {said}", output.status),
     })
 }
 
-/// Runs a command, and returns its output. If it takes longer than `patience`, kills it and returns `None`.
-fn output_within(mut command: Command, patience: Duration) -> io::Result<Option<Output>> {
+/// Describes a command that has failed on a host.
+fn failure(host: &str, command: &str, output: &Output) -> String {
+    let printed = all_output(output);
+    match output.status.code() {
+        Some(SSH_FAILED) => format!("{host}: unreachable over ssh: {printed}"),
+        _ => format!("{host}: `{command}` failed ({}): {printed}", output.status),
+    }
+}
+
+/// Returns the standard error of a command, followed by its standard output.
+fn all_output(output: &Output) -> String {
+    let bytes = [&output.stderr[..], &output.stdout[..]].concat();
+    String::from_utf8_lossy(&bytes).trim().to_owned()
+}
+
+/// Runs a command, and returns its output. If it takes longer than `timeout`, kills it and returns `None`.
+fn output_within(mut command: Command, timeout: Duration) -> io::Result<Option<Output>> {
     command.stdin(Stdio::null());
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let child = command.spawn()?;
     let pid = Pid::from_child(&child);
     let (said, end) = mpsc::channel();
     thread::spawn(move || said.send(child.wait_with_output()));
-    match end.recv_timeout(patience) {
+    match end.recv_timeout(timeout) {
         Ok(output) => output.map(Some),
         Err(_) => {
             let _ended = kill_process(pid, Signal::KILL);

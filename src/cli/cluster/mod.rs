@@ -13,58 +13,61 @@ use std::{
 };
 
 use indicatif::{ProgressBar, ProgressStyle};
-
-use self::{
-    host::{Access, Broker, HOW_TO_REACH, Host},
-    quorum::Quorum,
-};
-use super::{fail, status::text};
-use crate::{
+use kraftd::{
     client::connection::Connector,
     config::{Voter, listeners::host_port},
     console::{complain, say},
     log::meta_properties,
     protocol::NodeId,
+    status::text,
+    words::listed,
 };
+
+use self::{
+    host::{Access, Broker, HOW_TO_REACH, Host, StopOutcome},
+    quorum::Quorum,
+};
+use super::fail;
 
 #[derive(clap::Args)]
 pub struct Arguments {
+    /// What to do on the hosts.
     action: Action,
     /// The hosts of the controllers.
     #[arg(long, value_delimiter = ',', required = true, value_name = "HOST,...")]
     hosts: Vec<String>,
-    /// How to reach them: gets a host and a command line.
+    /// The command that connects to a host. It gets the host and a command line as arguments.
     #[arg(long, default_value = SSH, value_name = "COMMAND")]
     ssh: String,
-    /// Where kraftd lies on each host: the directory with bin in it.
+    /// The directory of kraftd on each host. It contains bin.
     #[arg(long, default_value = "kraftd")]
     dir: String,
-    /// The node's file on each host, from there.
+    /// The configuration file on each host, relative to --dir.
     #[arg(
         long,
         default_value = "config/controller.properties",
         value_name = "PATH"
     )]
     config: String,
-    /// The folder of Java's Kafka on each host, whose brokers run beside the controllers where the file has
-    /// process.roles=broker,controller. KAFKA_HOME of the host, unless it is given.
+    /// The Kafka installation on each host that runs the broker if the file has process.roles=broker,controller.
+    /// Default: KAFKA_HOME on the host.
     #[arg(long, value_name = "DIR")]
     with_java_broker: Option<String>,
-    /// The hosts with a new disk. They are formatted although other hosts are formatted already.
+    /// The hosts with a new disk. They are formatted even if other hosts are already formatted.
     #[arg(long, value_delimiter = ',', value_name = "HOST,...")]
     new_disk: Vec<String>,
-    /// How long to wait for a leader and every controller, or for the nodes to end, in seconds.
+    /// How long to wait for the nodes to start and elect a leader, or to exit.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     timeout: u64,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 enum Action {
-    /// Format what is not formatted, start the nodes, and wait until all answer and one leads.
+    /// Format unformatted hosts, start the nodes, and wait until all respond and a leader is elected.
     Start,
-    /// Stop the nodes, and wait for their end.
+    /// Stop the nodes and wait until they have exited.
     Stop,
-    /// Show the leader and the lag of each voter; fails if there is no leader, or a host cannot be reached.
+    /// Show the leader and the lag of each voter. Fails if there is no leader or a host is unreachable.
     Status,
 }
 
@@ -72,10 +75,10 @@ enum Action {
 const SSH: &str = "ssh -o ConnectTimeout=10 -o ServerAliveInterval=5";
 
 /// How long a command on a host may take, in addition to `--timeout`.
-const COMMAND_PATIENCE: Duration = Duration::from_secs(30);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a node may take to answer.
-pub const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
+pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(100);
 
 pub fn run(arguments: &Arguments) -> ExitCode {
@@ -84,9 +87,9 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         dir: &arguments.dir,
         config: &arguments.config,
         java_broker: arguments.with_java_broker.as_deref(),
-        patience: Duration::from_secs(arguments.timeout) + COMMAND_PATIENCE,
+        timeout: Duration::from_secs(arguments.timeout) + COMMAND_TIMEOUT,
     };
-    let patience = Duration::from_secs(arguments.timeout);
+    let timeout = Duration::from_secs(arguments.timeout);
     let mut failed = Failed::default();
     let names = arguments.hosts.iter().map(String::as_str);
     let read = |name| failed.note(name, Host::read(&access, name));
@@ -98,12 +101,12 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         _ if hosts.is_empty() => Ok(()),
         Action::Start => {
             let new_disk = &arguments.new_disk;
-            check(&hosts).and_then(|()| start(hosts, new_disk, &mut failed, patience))
+            check(&hosts).and_then(|()| start(hosts, new_disk, &mut failed, timeout))
         }
-        Action::Stop => stop(hosts, &mut failed, patience),
+        Action::Stop => stop(hosts, &mut failed, timeout),
         Action::Status => status(&hosts).and_then(|()| check(&hosts)),
     };
-    match done.and_then(|()| failed.told()) {
+    match done.and_then(|()| failed.result()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => fail(error),
     }
@@ -123,10 +126,14 @@ impl<'a> Failed<'a> {
     }
 
     /// Returns an error if a host has failed.
-    fn told(&self) -> Result<(), String> {
-        match self.0.is_empty() {
-            true => Ok(()),
-            false => Err(format!("failed for {}, as said above", self.0.join(", "))),
+    fn result(&self) -> Result<(), String> {
+        if self.0.is_empty() {
+            Ok(())
+        } else {
+            Err(format!(
+                "failed on {}: see the errors above",
+                self.0.join(", ")
+            ))
         }
     }
 }
@@ -136,7 +143,7 @@ fn check(hosts: &[Host]) -> Result<(), String> {
     let nodes: BTreeSet<NodeId> = hosts.iter().map(Host::node_id).collect();
     if nodes.len() < hosts.len() {
         return Err(format!(
-            "two of these hosts have the same node.id: {}. Give each its own, in its file there.",
+            "two of these hosts have the same node.id: {}. Set a unique node.id in the file on each host.",
             list(hosts, |host| host.node_id().to_string())
         ));
     }
@@ -168,7 +175,7 @@ fn start<'a>(
     mut hosts: Vec<Host<'a>>,
     new_disk: &[String],
     failed: &mut Failed<'a>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(), String> {
     let cluster_id = cluster_id(&hosts, failed)?;
     let is_new_cluster = hosts.iter().all(|host| host.cluster_id.is_none());
@@ -180,8 +187,8 @@ fn start<'a>(
     });
     if first_voters.is_some() && !failed.0.is_empty() && !hosts.is_empty() {
         return Err(format!(
-            "not all voters of the new quorum could be formatted, so no node was started. Correct that, delete what was \
-             formatted now ({}), and start again",
+            "not all voters of the new quorum could be formatted, so no node was started. Fix the error, delete the \
+             directories that were just formatted ({}), and run the command again",
             list(&hosts, |host| host
                 .identity
                 .metadata_log_dir
@@ -193,19 +200,20 @@ fn start<'a>(
     if hosts.is_empty() {
         return Ok(());
     }
-    wait_for_controllers(&hosts, patience)?;
+    wait_for_controllers(&hosts, timeout)?;
     let brokers = hosts.iter().filter_map(|host| host.broker.as_ref());
     let brokers: Vec<&Broker> = brokers.collect();
     let serve = || brokers.iter().all(|broker| serves(broker).is_ok());
-    let all_serve = brokers.is_empty() || wait("waiting for the brokers", patience, serve);
+    let all_serve = brokers.is_empty() || wait("waiting for the brokers", timeout, serve);
     status(&hosts)?;
-    match all_serve {
-        true => Ok(()),
-        false => Err(format!(
-            "not all brokers serve after {} s; see {}. --timeout gives them longer",
-            patience.as_secs(),
+    if all_serve {
+        Ok(())
+    } else {
+        Err(format!(
+            "not all brokers accept connections after {} s; see {}. Increase --timeout to wait longer",
+            timeout.as_secs(),
             logs(&hosts)
-        )),
+        ))
     }
 }
 
@@ -232,16 +240,16 @@ fn format_one(
     let has_voters_in_log = host.identity.has_voters_in_log();
     if !may_format {
         let (name, dir) = (host.name, host.identity.metadata_log_dir.display());
-        let never_led = match has_voters_in_log {
-            true => {
-                ". If this cluster has never had a leader, delete what is formatted on the other hosts instead: its voters \
-                     must be formatted together"
-            }
-            false => "",
+        let never_led = if has_voters_in_log {
+            ". If this cluster has never had a leader, delete the formatted directories on the other hosts instead: \
+             its voters must be formatted together"
+        } else {
+            ""
         };
         return Err(format!(
-            "{name}: {dir} is not formatted, but other hosts are. If a disk should be mounted there, mount it: without it, the \
-             node would forget what it has acknowledged. If the disk is new, add --new-disk {name}{never_led}"
+            "{name}: {dir} is not formatted, but other hosts are. If a disk should be mounted there, mount it: \
+             without it, the node would lose the records that it has acknowledged. If the disk is new, add --new-disk \
+             {name}{never_led}"
         ));
     }
     host.format(cluster_id, first_voters)?;
@@ -253,41 +261,41 @@ fn format_one(
 }
 
 fn start_one(host: &Host) -> Result<(), String> {
-    let did = match host.answers() {
-        true => "runs already",
-        false => {
-            host.start()?;
-            "started"
-        }
+    let did = if host.answers() {
+        "is already running"
+    } else {
+        host.start()?;
+        "started"
     };
     say!("{}: node {} {did}", host.name, host.node_id());
     Ok(())
 }
 
-const JOINS_BY_HAND: &str = "it is no voter yet. If the voters have it with its old disk, remove that one \
-                             (kafka-metadata-quorum.sh remove-controller). Then add it (add-controller)";
+const JOINS_BY_HAND: &str = "this controller is not a voter yet. If it is still listed as a voter with its old disk, \
+                             remove that voter (kafka-metadata-quorum.sh remove-controller). Then add this one \
+                             (add-controller)";
 
 /// Waits until there is a leader, and the controller of each host answers.
-fn wait_for_controllers(hosts: &[Host], patience: Duration) -> Result<(), String> {
+fn wait_for_controllers(hosts: &[Host], timeout: Duration) -> Result<(), String> {
     let ready = || {
         let quorum = Quorum::ask(hosts);
         quorum.leader().is_some() && quorum.silent().next().is_none()
     };
     let what = "waiting for the controllers to elect a leader";
-    if wait(what, patience, ready) {
+    if wait(what, timeout, ready) {
         return Ok(());
     }
-    let seconds = patience.as_secs();
+    let seconds = timeout.as_secs();
     let quorum = Quorum::ask(hosts);
     let silent = logs(quorum.silent());
     match show(hosts, &quorum) {
         // The leader was elected just after the timeout.
         Ok(()) if silent.is_empty() => Ok(()),
         Ok(()) => Err(format!(
-            "not answering after {seconds} s; see {silent}. --timeout gives them longer"
+            "not all controllers respond after {seconds} s; see {silent}. Increase --timeout to wait longer"
         )),
         Err(_no_leader) => Err(format!(
-            "no leader was elected within {seconds} s; see {}, and what `kraftd status` says on a host",
+            "no leader was elected within {seconds} s; see {}, and run `kraftd status` on one of the hosts",
             logs(hosts)
         )),
     }
@@ -305,15 +313,16 @@ fn cluster_id(hosts: &[Host], failed: &Failed) -> Result<String, String> {
     }
     if !failed.0.is_empty() {
         return Err(format!(
-            "none of the other hosts is formatted, and {} may have a cluster id: nothing is formatted or started \
-             until that is known",
+            "none of the other hosts is formatted, and {} may already have a cluster id. Nothing was formatted or \
+             started",
             failed.0.join(", ")
         ));
     }
     match others(hosts) {
         None => Ok(meta_properties::random_uuid().to_string()),
         Some(others) => Err(format!(
-            "none of these hosts is formatted, and {others}, which may have a cluster id. Name all hosts with --hosts."
+            "none of these hosts is formatted, and {others}, which may already have a cluster id. List all hosts in \
+             --hosts."
         )),
     }
 }
@@ -325,15 +334,15 @@ fn others(hosts: &[Host]) -> Option<String> {
     let servers = identity.bootstrap_servers.len();
     if identity.voters.is_empty() {
         return (servers > hosts.len())
-            .then(|| format!("controller.quorum.bootstrap.servers names {servers} controllers"));
+            .then(|| format!("controller.quorum.bootstrap.servers lists {servers} controllers"));
     }
     let named = |voter: &&Voter| hosts.iter().any(|host| host.node_id() == voter.id);
     let missing = identity.voters.iter().filter(|voter| !named(voter));
     let missing: Vec<NodeId> = missing.map(|voter| voter.id).collect();
     (!missing.is_empty()).then(|| {
         format!(
-            "controller.quorum.voters names others: {}",
-            text::ids(&missing)
+            "controller.quorum.voters lists other controllers ({})",
+            listed(&missing)
         )
     })
 }
@@ -341,34 +350,35 @@ fn others(hosts: &[Host]) -> Option<String> {
 fn stop<'a>(
     mut hosts: Vec<Host<'a>>,
     failed: &mut Failed<'a>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(), String> {
     hosts.retain(|host| {
-        let did = match failed.note(host.name, host.stop()) {
-            Some(true) => "stops",
-            Some(false) => "does not run",
+        let did = match failed.note(host.name, host.stop(None)) {
+            Some(StopOutcome::Done | StopOutcome::StillRunning) => "is stopping",
+            Some(StopOutcome::NotRunning) => "is not running",
             None => return false,
         };
         say!("{}: node {} {did}", host.name, host.node_id());
         true
     });
-    let progress = spinner("waiting for the nodes to end");
+    let progress = spinner("waiting for the nodes to exit");
     let begun = Instant::now();
     hosts.retain(|host| {
-        let ended = host.ends_within(patience.saturating_sub(begun.elapsed()));
+        let outcome = host.stop(Some(timeout.saturating_sub(begun.elapsed())));
         // A node that runs in a container, or from another file, is not found on its host, but answers.
         failed
-            .note(host.name, ended)
-            .is_some_and(|ended| !ended || host.answers())
+            .note(host.name, outcome)
+            .is_some_and(|outcome| outcome == StopOutcome::StillRunning || host.answers())
     });
     progress.finish_and_clear();
-    match hosts.is_empty() {
-        true => Ok(()),
-        false => Err(format!(
-            "still running after {} s; see {}. --timeout gives them longer",
+    if hosts.is_empty() {
+        Ok(())
+    } else {
+        Err(format!(
+            "still running after {} s; see {}. Increase --timeout to wait longer",
             begun.elapsed().as_secs(),
             logs(&hosts)
-        )),
+        ))
     }
 }
 
@@ -388,7 +398,8 @@ fn show(hosts: &[Host], quorum: &Quorum) -> Result<(), String> {
     say!("{}", text::columns(&rows).trim_end());
     let Some(leader) = quorum.leader() else {
         return Err(
-            "No leader. Start the hosts that do not answer; `kraftd status` on one that does says what is wrong"
+            "No leader. Start the controllers that are unavailable. For a diagnosis, run `kraftd status` on a host \
+             whose controller is running"
                 .to_owned(),
         );
     };
@@ -401,7 +412,7 @@ fn show(hosts: &[Host], quorum: &Quorum) -> Result<(), String> {
 fn broker_row(broker: &Broker) -> [String; 5] {
     let state = match serves(broker) {
         Ok(()) => "broker".to_owned(),
-        Err(error) => format!("does not answer: {error}"),
+        Err(error) => format!("unavailable: {error}"),
     };
     let address = host_port(&broker.host, broker.port);
     [&broker.id.to_string(), &address, &state, "-", "-"].map(str::to_owned)
@@ -409,16 +420,16 @@ fn broker_row(broker: &Broker) -> [String; 5] {
 
 /// Checks whether a Java broker accepts connections. It does so once a controller has unfenced it.
 fn serves(broker: &Broker) -> Result<(), String> {
-    let connected = Connector::new(ANSWER_PATIENCE).connect((&broker.host, broker.port));
+    let connected = Connector::new(ANSWER_TIMEOUT).connect((&broker.host, broker.port));
     connected.map(drop).map_err(|error| error.to_string())
 }
 
 /// Waits for a condition and shows progress. Returns whether it became true in time.
-fn wait(what: &'static str, patience: Duration, mut until: impl FnMut() -> bool) -> bool {
+fn wait(what: &'static str, timeout: Duration, mut until: impl FnMut() -> bool) -> bool {
     let progress = spinner(what);
     let started = Instant::now();
     let mut done = until();
-    while !done && started.elapsed() < patience {
+    while !done && started.elapsed() < timeout {
         thread::sleep(POLL);
         done = until();
     }

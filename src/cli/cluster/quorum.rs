@@ -3,13 +3,13 @@
 
 use std::thread;
 
-use serde::Deserialize;
-
-use super::host::Host;
-use crate::{
+use kraftd::{
     config::listeners::host_port,
     protocol::{Epoch, NodeId, Offset},
 };
+use serde::Deserialize;
+
+use super::host::Host;
 
 /// The fields of a report that matter here (`kraftd status --json`).
 #[derive(Deserialize)]
@@ -61,7 +61,7 @@ impl<'a> Quorum<'a> {
             let asked = hosts.iter().map(|host| scope.spawn(|| report(host)));
             let asked: Vec<_> = asked.collect();
             let wait = |asked: thread::ScopedJoinHandle<'_, _>| {
-                let failed = |_| Err("kraftd failed to ask it".to_owned());
+                let failed = |_| Err("the status query panicked".to_owned());
                 asked.join().unwrap_or_else(failed)
             };
             hosts.iter().zip(asked.into_iter().map(wait)).collect()
@@ -80,7 +80,7 @@ impl<'a> Quorum<'a> {
         hosts.filter(|host| !self.answers(host.node_id()))
     }
 
-    /// Returns id, address, state, log end and lag of each voter, and of the hosts' controllers that are no voters.
+    /// Returns id, address, state, log end and lag of each voter, and of the hosts' controllers that are not voters.
     pub fn rows(&self) -> Vec<[String; 5]> {
         let voters = self.best().map_or(&[][..], |report| &report.voters);
         let mut rows: Vec<_> = voters.iter().map(|voter| self.row(voter)).collect();
@@ -90,9 +90,9 @@ impl<'a> Quorum<'a> {
                 continue;
             }
             let state = match report {
-                _ if self.answers(id) => "no voter".to_owned(),
-                Ok(_) => "does not run".to_owned(),
-                Err(error) => format!("does not answer: {error}"),
+                _ if self.answers(id) => "not a voter".to_owned(),
+                Ok(_) => "not running".to_owned(),
+                Err(error) => format!("unavailable: {error}"),
             };
             let address = controller.address();
             rows.push([&id.to_string(), &address, &state, "-", "-"].map(str::to_owned));
@@ -122,8 +122,8 @@ impl<'a> Quorum<'a> {
     fn row(&self, voter: &Voter) -> [String; 5] {
         let leader = self.leader().map(|leader| leader.id);
         let state = match (&voter.trouble_reason, voter.leader_id) {
-            (Some(reason), _) if !self.answers(voter.id) => format!("does not answer: {reason}"),
-            _ if voter.is_foreign => "of another cluster".to_owned(),
+            (Some(reason), _) if !self.answers(voter.id) => format!("unavailable: {reason}"),
+            _ if voter.is_foreign => "wrong cluster".to_owned(),
             (_, None) => "knows no leader".to_owned(),
             (_, Some(known)) if Some(known) != leader => format!("waits for leader {known}"),
             (_, Some(known)) if known == voter.id => "leader".to_owned(),

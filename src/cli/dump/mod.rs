@@ -1,6 +1,6 @@
-//! `kraftd dump`: what logs and snapshots hold, a line per batch and per record. Reads the directories of kraftd and of
-//! Java controllers, also while their node runs, files of batches (`.checkpoint` files, and the log segments of Java),
-//! and what a running quorum has committed, of which any controller's address will do.
+//! `kraftd dump`: prints logs and snapshots, with one line per batch and per record. It reads the directories of kraftd
+//! and Java controllers (even of running ones), `.checkpoint` files, Java's log segments, and the committed log of a
+//! running quorum through any of its controllers.
 
 mod record;
 
@@ -13,10 +13,7 @@ use std::{
     thread,
 };
 
-use serde_json::{Value, json};
-
-use super::fail;
-use crate::{
+use kraftd::{
     client::{
         connection::{Connector, RequestError},
         remote_log::{self, RemoteLog},
@@ -28,22 +25,26 @@ use crate::{
         reader, snapshot_file,
     },
     protocol::{Offset, record_batch::RecordBatch},
-    server::{Trouble, signals::StopSignals},
+    server::signals::StopSignals,
+    transport::PeerError,
 };
+use serde_json::{Value, json};
+
+use super::fail;
 
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// Directories of the metadata log, of kraftd or a Java controller; .checkpoint files and log segments; or
-    /// HOST:PORT of a running controller.
+    /// Metadata log directories of kraftd or a Java controller, .checkpoint files, log segments, or HOST:PORT of a
+    /// running controller.
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
-    /// Only the records, without a line for each batch.
+    /// Print only the records, without a line for each batch.
     #[arg(long)]
     records: bool,
-    /// A JSON object for each record, and nothing else, whether or not --records is given.
+    /// Print one JSON object per record. Implies --records.
     #[arg(long)]
     json: bool,
-    /// With HOST:PORT: the file of a node, whose certificates and log-in the controller accepts.
+    /// With HOST:PORT: the configuration file of a node whose certificates and credentials the controller accepts.
     #[arg(short = 'c', long = "config", value_name = "FILE")]
     config: Option<PathBuf>,
 }
@@ -66,27 +67,27 @@ impl From<io::Error> for Ended {
 
 impl From<LogError> for Ended {
     fn from(error: LogError) -> Ended {
-        // Nothing is to be done about it here: a voter may repair it when it starts.
+        // Leave out the advice in the error: a voter may repair its log when it starts.
         if let LogError::Corrupt { path, reason, .. } = &error {
             let path = path.display();
             return Ended::Failed(format!(
-                "{path}: {reason}. What comes before that is above."
+                "{path}: {reason}. The records before that point are printed above."
             ));
         }
         Ended::Failed(error.to_string())
     }
 }
 
-/// Held while a log is opened, for which there is a temporary directory.
+/// Held while a log is being opened, which needs a temporary directory.
 static OPENING: Mutex<()> = Mutex::new(());
 
 fn while_opening() -> MutexGuard<'static, ()> {
     OPENING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Ends the process at a signal, when no temporary directory would be left behind.
-fn end_when_told() -> io::Result<()> {
-    /// What a shell says of a command that a signal has ended is this and its number.
+/// Makes a signal end the process, as soon as that leaves no temporary directory behind.
+fn exit_on_signal() -> io::Result<()> {
+    /// Added to the number of the signal in the exit code, as in shells.
     const BY_A_SIGNAL: i32 = 128;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -101,7 +102,7 @@ fn end_when_told() -> io::Result<()> {
 }
 
 pub fn run(arguments: &Arguments) -> ExitCode {
-    if let Err(error) = end_when_told() {
+    if let Err(error) = exit_on_signal() {
         return fail(format!("cannot listen for signals: {error}"));
     }
     for path in &arguments.paths {
@@ -125,13 +126,13 @@ fn dump(path: &Path, arguments: &Arguments) -> Result<(), Ended> {
         None if path.is_dir() => dump_directory(path, arguments, &mut out),
         None => dump_file(path, arguments, &mut out),
     };
-    // What was read before a damage is worth being seen.
+    // Print what was read before an error, too.
     let flushed = out.flush();
     dumped?;
     Ok(flushed?)
 }
 
-/// The log of a node, and before it the snapshot that it continues.
+/// Prints the snapshot at which the log of a node starts, and then the log.
 fn dump_directory(path: &Path, arguments: &Arguments, out: &mut impl Write) -> Result<(), Ended> {
     let dir = reader::metadata_directory(path);
     let opened = {
@@ -149,7 +150,7 @@ fn dump_directory(path: &Path, arguments: &Arguments, out: &mut impl Write) -> R
             )));
         }
         return Err(Ended::Failed(format!(
-            "{} has no metadata log. Name the directory of metadata.log.dir or log.dirs.",
+            "{} has no metadata log. Specify a directory from metadata.log.dir or log.dirs.",
             path.display()
         )));
     };
@@ -160,7 +161,7 @@ fn dump_directory(path: &Path, arguments: &Arguments, out: &mut impl Write) -> R
     dump_batches(&dir, log, arguments, out)
 }
 
-/// The log of a Java controller, and before it the oldest snapshot if the log does not begin at offset zero.
+/// Prints the log of a Java controller. If it does not start at offset zero, prints the oldest snapshot first.
 fn dump_java_log(dir: &Path, arguments: &Arguments, out: &mut impl Write) -> Result<(), Ended> {
     let segments = segments::list(dir)?;
     let begin = segments.first().map_or(Offset(0), |segment| segment.base);
@@ -180,19 +181,19 @@ fn dump_java_log(dir: &Path, arguments: &Arguments, out: &mut impl Write) -> Res
 
 fn dump_file(path: &Path, arguments: &Arguments, out: &mut impl Write) -> Result<(), Ended> {
     let mut batches = snapshot_file::batches_of(path)?.peekable();
-    // What begins with no batch is nothing that was damaged, but something else.
+    // If even the first batch is invalid, this is probably another kind of file.
     if let Some(LogError::Corrupt { reason, .. }) = batches.peek().and_then(|it| it.as_ref().err())
     {
         return Err(Ended::Failed(format!(
-            "{} is no log and no snapshot: it does not begin with a whole record batch ({reason}). Name a \
-             .checkpoint file, a log segment of a Java controller, or a directory of log.dirs.",
+            "{} is neither a log nor a snapshot: it does not begin with a complete record batch ({reason}). Specify a \
+             .checkpoint file, a log segment of a Java controller, or a directory from log.dirs.",
             path.display()
         )));
     }
     dump_batches(path, batches, arguments, out)
 }
 
-/// What a running quorum has committed, called by the address that was asked.
+/// Prints the committed log of a running quorum. `path` is the address as the user typed it.
 fn dump_quorum(
     path: &Path,
     address: (&str, u16),
@@ -201,15 +202,15 @@ fn dump_quorum(
 ) -> Result<(), Ended> {
     let file = arguments.config.as_deref();
     let failed = |error: RequestError| {
-        let hint = match error.trouble {
-            Trouble::NotKafka | Trouble::Closed if file.is_none() => {
+        let hint = match error.kind {
+            PeerError::NotKafka | PeerError::Closed if file.is_none() => {
                 ". If this listener uses TLS or SASL, add --config with the file of one of its controllers"
             }
             _ => "",
         };
         Ended::Failed(format!("{}: {error}{hint}", path.display()))
     };
-    let connector = Connector::of_file(file, remote_log::PATIENCE);
+    let connector = Connector::of_file(file, remote_log::TIMEOUT);
     let connector = connector.map_err(|error| Ended::Failed(error.to_string()))?;
     let (mut log, snapshot) = RemoteLog::open(address, &connector).map_err(failed)?;
     if let Some(id) = snapshot {
@@ -246,21 +247,22 @@ where
             };
             // An unreadable record must not hide those after it.
             let payload = described.unwrap_or_else(|error| json!({"error": error.to_string()}));
-            match arguments.json {
-                true => write_json(path, &batch, record.offset, payload, out)?,
-                false => writeln!(
+            if arguments.json {
+                write_json(path, &batch, record.offset, payload, out)?
+            } else {
+                writeln!(
                     out,
                     "| offset: {} epoch: {} payload: {payload}",
                     record.offset,
                     batch.epoch()
-                )?,
+                )?
             }
         }
     }
     Ok(())
 }
 
-/// The names are those of `kafka-dump-log.sh`, where it has the same.
+/// Prints the header of a batch, with the field names of `kafka-dump-log.sh`.
 fn write_batch(batch: &RecordBatch, out: &mut impl Write) -> io::Result<()> {
     writeln!(
         out,

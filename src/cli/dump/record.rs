@@ -2,9 +2,7 @@
 //! `kafka-dump-log.sh --cluster-metadata-decoder`, but with secrets hidden.
 
 use bytes::Bytes;
-use serde_json::{Value, json};
-
-use crate::{
+use kraftd::{
     keys::broker_keys::BrokerKey,
     metadata::configs::ResourceType,
     protocol::{
@@ -14,6 +12,7 @@ use crate::{
         wire::{Malformed, Reader, Result},
     },
 };
+use serde_json::{Value, json};
 
 /// Replaces a secret value, as in Kafka's own logs.
 const HIDDEN: &str = "[hidden]";
@@ -29,10 +28,9 @@ pub fn metadata(value: &Bytes) -> Result<Value> {
     let mut reader = Reader::new(value);
     let (_frame_version, key) = (reader.uvarint()?, reader.uvarint()?);
     let version = i16::try_from(reader.uvarint()?)
-        .map_err(|_| Malformed::new("record version beyond 16 bits"))?;
+        .map_err(|_| Malformed::new("the record version does not fit in 16 bits"))?;
     let kind = MetadataRecord::ALL.iter().find(|kind| kind.key == key);
-    let kind =
-        kind.ok_or_else(|| Malformed::new(format!("no metadata record has the key {key}")))?;
+    let kind = kind.ok_or_else(|| Malformed::new(format!("unknown metadata record key {key}")))?;
     if !(kind.min_version..=kind.max_version).contains(&version) {
         let (min, max) = (kind.min_version, kind.max_version);
         return Err(Malformed::unsupported_version(version, min, max).within(kind.schema.name));
@@ -52,7 +50,7 @@ pub fn control(key: &Bytes, value: &Bytes) -> Result<Value> {
         .iter()
         .find(|(kind, _, _)| *kind == number);
     let (_, name, schema) =
-        kind.ok_or_else(|| Malformed::new(format!("no control record has the type {number}")))?;
+        kind.ok_or_else(|| Malformed::new(format!("unknown control record type {number}")))?;
     let mut reader = Reader::new(value);
     let version = reader.clone().i16()?;
     let data = json::record(schema, &mut reader, version)?;

@@ -2,6 +2,7 @@
 //! it.
 
 use std::{
+    error::Error,
     fs::{self, File},
     io,
     path::{Path, PathBuf},
@@ -9,27 +10,25 @@ use std::{
     time::Duration,
 };
 
+use kraftd::{
+    console::{complain, say},
+    supervisor::{
+        child_process::CANNOT_RUN,
+        nodes::{Nodes, Role},
+    },
+};
 use rustix::fs::syncfs;
 use tokio::net::TcpStream;
 
 use super::{Site, check_is_free, tool};
-use crate::{
-    cli::{
-        KAFKA_RELEASE,
-        server::{
-            supervisor::{Nodes, Role},
-            tethered::CANNOT_RUN,
-        },
-    },
-    console::{complain, say},
-};
+use crate::cli::KAFKA_RELEASE;
 
 const MESSAGE: &str = "hello from a Kafka broker on kraftd controllers";
 const TOPIC: &str = "quickstart";
 /// How long a broker may take to start. It usually takes about ten seconds.
-const BROKER_PATIENCE: Duration = Duration::from_secs(120);
+const BROKER_TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(super) async fn run(site: &Site, nodes: &mut Nodes) -> Result<(), String> {
+pub(super) async fn run(site: &Site, nodes: &mut Nodes) -> Result<(), Box<dyn Error>> {
     let jars = fetch(&site.dir).await?;
     let properties = site.dir.join("broker.properties");
     site.format(&properties)?;
@@ -40,14 +39,15 @@ pub(super) async fn run(site: &Site, nodes: &mut Nodes) -> Result<(), String> {
     nodes.start_logging(Role::Broker, "broker-4", broker, &site.dir)?;
     wait_for_broker(site, nodes).await?;
     let bootstrap = format!("localhost:{}", site.broker_port);
-    say!("\nA Kafka {KAFKA_RELEASE} broker runs at {bootstrap}.");
+    say!("\nA Kafka {KAFKA_RELEASE} broker is running at {bootstrap}.");
     produce(&jars, &bootstrap).await?;
     say!("Sent to topic {TOPIC}:   {MESSAGE}");
     let received = consume(&jars, &bootstrap).await?;
-    say!("Read back from it:       {received}");
-    match received == MESSAGE {
-        true => Ok(()),
-        false => Err(format!("the message came back as `{received}`")),
+    say!("Read from topic {TOPIC}: {received}");
+    if received == MESSAGE {
+        Ok(())
+    } else {
+        Err(format!("the consumer read a different message: `{received}`").into())
     }
 }
 
@@ -57,7 +57,7 @@ async fn fetch(dir: &Path) -> Result<PathBuf, String> {
     if jars.join("complete").exists() {
         return Ok(jars);
     }
-    complain!("getting Kafka through Maven");
+    complain!("downloading Kafka with Maven");
     // An interrupted run may have left a part of a file, which Maven would keep.
     let _nothing_there = fs::remove_dir_all(&jars);
     fs::create_dir_all(&jars).map_err(|error| error.to_string())?;
@@ -76,7 +76,7 @@ async fn fetch(dir: &Path) -> Result<PathBuf, String> {
     let output = output.map_err(|error| format!("cannot run mvn: {error}"))?;
     if output.status.code() == Some(i32::from(CANNOT_RUN)) {
         return Err(format!(
-            "{}. Install Maven and a JDK of 17 or later.",
+            "{}. Install Maven and JDK 17 or later.",
             String::from_utf8_lossy(&output.stderr).trim_end()
         ));
     }
@@ -90,7 +90,7 @@ async fn fetch(dir: &Path) -> Result<PathBuf, String> {
     // Signals are handled meanwhile.
     let marked = tokio::task::spawn_blocking(move || mark_complete(&folder)).await;
     let marked = marked.map_err(io::Error::from).flatten();
-    marked.map_err(|error| format!("cannot keep Kafka in {}: {error}", jars.display()))?;
+    marked.map_err(|error| format!("cannot store Kafka in {}: {error}", jars.display()))?;
     Ok(jars)
 }
 
@@ -123,7 +123,7 @@ fn java(jars: &Path) -> Command {
     command
 }
 
-async fn wait_for_broker(site: &Site, nodes: &mut Nodes) -> Result<(), String> {
+async fn wait_for_broker(site: &Site, nodes: &mut Nodes) -> Result<(), Box<dyn Error>> {
     complain!("waiting for the broker");
     let started = std::time::Instant::now();
     // The broker opens its listener once a controller has unfenced it.
@@ -132,9 +132,9 @@ async fn wait_for_broker(site: &Site, nodes: &mut Nodes) -> Result<(), String> {
         .is_err()
     {
         nodes.check()?;
-        if started.elapsed() > BROKER_PATIENCE {
+        if started.elapsed() > BROKER_TIMEOUT {
             let log = site.dir.join("broker-4.log");
-            return Err(format!("the broker did not start; see {}", log.display()));
+            return Err(format!("the broker did not start; see {}", log.display()).into());
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
@@ -147,9 +147,10 @@ async fn produce(jars: &Path, bootstrap: &str) -> Result<(), String> {
     command.args(["--bootstrap-server", bootstrap, "--topic", TOPIC]);
     let output = tool::output(&command, &format!("{MESSAGE}\n")).await;
     let status = output.map_err(|error| error.to_string())?.status;
-    match status.success() {
-        true => Ok(()),
-        false => Err(format!("the console producer failed ({status})")),
+    if status.success() {
+        Ok(())
+    } else {
+        Err(format!("the console producer failed ({status})"))
     }
 }
 
@@ -170,7 +171,7 @@ async fn consume(jars: &Path, bootstrap: &str) -> Result<String, String> {
     let text = String::from_utf8_lossy(&output.stdout);
     text.lines().next_back().map(str::to_owned).ok_or_else(|| {
         format!(
-            "nothing came back from topic {TOPIC}: {}",
+            "the consumer read no message from topic {TOPIC}: {}",
             String::from_utf8_lossy(&output.stderr)
         )
     })

@@ -5,18 +5,14 @@ mod kafka;
 mod tool;
 
 use std::{
+    error::Error,
     fs::{self, File},
     path::{Path, PathBuf},
     process::ExitCode,
     time::{Duration, Instant},
 };
 
-use super::{
-    directory_lock, fail, ourselves,
-    server::supervisor::{Nodes, POLL, Role, supervise},
-    storage,
-};
-use crate::{
+use kraftd::{
     client::{connection::Connector, quorum},
     config::Voter,
     console::{self, complain, say},
@@ -24,14 +20,22 @@ use crate::{
     properties,
     protocol::NodeId,
     server::{listener, signals::Startup},
+    supervisor::{
+        SupervisorError,
+        child_process::kraftd_command,
+        directory_lock,
+        nodes::{Nodes, POLL, Role, supervise},
+    },
 };
+
+use super::{fail, storage};
 
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// The folder that everything is kept in.
+    /// The directory for configuration files, data and logs.
     #[arg(long, default_value = "quickstart-data")]
     dir: PathBuf,
-    /// The ports of the three controllers, with commas or blanks between them.
+    /// The ports of the three controllers, separated by commas or spaces.
     #[arg(
         long,
         value_delimiter = ',',
@@ -40,21 +44,21 @@ pub struct Arguments {
         value_name = "PORT,PORT,PORT"
     )]
     ports: Vec<u16>,
-    /// Get Kafka through Maven, start a broker, and send a message through it.
+    /// Download Kafka with Maven, start a broker, and send a message through it.
     #[arg(long)]
     with_kafka: bool,
-    /// The port of that broker.
+    /// The port of the broker.
     #[arg(long, default_value_t = 9092)]
     broker_port: u16,
-    /// End as soon as everything is up and was shown to work.
+    /// Exit as soon as a leader is elected and, with --with-kafka, the message has been read back.
     #[arg(long)]
     stop_when_ready: bool,
 }
 
 /// How long the controllers may take to elect a leader.
-const LEADER_PATIENCE: Duration = Duration::from_secs(30);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a controller may take to answer whether it is the leader.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub fn run(arguments: Arguments) -> ExitCode {
     if arguments.ports.len() != 3 {
@@ -65,7 +69,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
     all.sort_unstable();
     if let Some(pair) = all.windows(2).find(|pair| pair[0] == pair[1]) {
         return fail(format!(
-            "--ports and --broker-port: {} stands twice, and each node needs its own",
+            "--ports and --broker-port: port {} is specified twice. Each node needs its own port",
             pair[0]
         ));
     }
@@ -73,16 +77,21 @@ pub fn run(arguments: Arguments) -> ExitCode {
     if let Err(error) = console::unblock_command() {
         return fail(format!("cannot start a thread: {error}"));
     }
-    let prepared = Startup::begin().and_then(|startup| Ok((startup, Site::prepare(&arguments)?)));
-    match prepared {
-        Ok((startup, site)) => supervise(startup, async |nodes| {
-            quickstart(&arguments, &site, nodes).await
-        }),
-        Err(error) => fail(error),
-    }
+    prepare_and_supervise(&arguments).unwrap_or_else(fail)
 }
 
-async fn quickstart(arguments: &Arguments, site: &Site, nodes: &mut Nodes) -> Result<(), String> {
+fn prepare_and_supervise(arguments: &Arguments) -> Result<ExitCode, Box<dyn Error>> {
+    let startup = Startup::begin()?;
+    let site = Site::prepare(arguments)?;
+    let work = async |nodes: &mut Nodes| quickstart(arguments, &site, nodes).await;
+    Ok(supervise(startup, work)?)
+}
+
+async fn quickstart(
+    arguments: &Arguments,
+    site: &Site,
+    nodes: &mut Nodes,
+) -> Result<(), Box<dyn Error>> {
     nodes.replaces_controllers = true;
     let ports = (1..).zip(&site.ports);
     let voters = ports.map(|(id, port)| Voter {
@@ -93,7 +102,7 @@ async fn quickstart(arguments: &Arguments, site: &Site, nodes: &mut Nodes) -> Re
     nodes.quorum.voters = voters.collect();
     site.start_controllers(nodes)?;
     let leader = site.wait_for_leader(nodes).await?;
-    site.tell(leader);
+    site.print_summary(leader);
     if arguments.with_kafka {
         kafka::run(site, nodes).await?;
     }
@@ -106,10 +115,10 @@ async fn quickstart(arguments: &Arguments, site: &Site, nodes: &mut Nodes) -> Re
         file.display()
     );
     say!(
-        "Kill that one (kill -9), and another takes over at once. The killed one is started again."
+        "If you kill the leader (kill -9), another controller takes over at once, and the killed one is restarted."
     );
-    say!("\nRunning. Ctrl-C stops everything; the same command starts it again.");
-    nodes.watch().await
+    say!("\nRunning. Ctrl-C stops everything; the same command restarts it.");
+    Ok(nodes.watch().await?)
 }
 
 /// The directory of a quickstart, and its settings.
@@ -133,7 +142,7 @@ impl Site {
         let lock = lock.map_err(|error| format!("cannot lock {}: {error}", dir.display()))?;
         let lock = lock.ok_or_else(|| {
             format!(
-                "Another quickstart runs in {}. Stop it, or name another folder with --dir.",
+                "Another quickstart is running in {}. Stop it, or choose another directory with --dir.",
                 dir.display()
             )
         })?;
@@ -161,7 +170,8 @@ impl Site {
         for id in 1..=3 {
             let properties =
                 site.write(&format!("controller-{id}.properties"), &site.controller(id))?;
-            site.format(&properties)?;
+            site.format(&properties)
+                .map_err(|error| error.to_string())?;
         }
         site.write("broker.properties", &site.broker())?;
         Ok(site)
@@ -175,8 +185,8 @@ impl Site {
     }
 
     /// Formats the directories of a node with this cluster's id.
-    pub(super) fn format(&self, properties: &Path) -> Result<(), String> {
-        storage::format_in_silence(&self.cluster_id, properties)
+    pub(super) fn format(&self, properties: &Path) -> Result<(), SupervisorError> {
+        storage::format_quietly(&self.cluster_id, properties)
     }
 
     fn voters(&self) -> String {
@@ -219,20 +229,20 @@ impl Site {
         properties::escape(&self.dir.join(name).to_string_lossy())
     }
 
-    fn start_controllers(&self, nodes: &mut Nodes) -> Result<(), String> {
+    fn start_controllers(&self, nodes: &mut Nodes) -> Result<(), SupervisorError> {
         for id in 1..=3 {
             let name = format!("controller-{id}");
-            let mut command = ourselves(&["server", "--supervised"])?;
+            let mut command = kraftd_command(&["server", "--supervised"])?;
             command.arg(self.dir.join(format!("{name}.properties")));
             nodes.start_logging(Role::Controller, &name, command, &self.dir)?;
         }
         Ok(())
     }
 
-    async fn wait_for_leader(&self, nodes: &mut Nodes) -> Result<NodeId, String> {
+    async fn wait_for_leader(&self, nodes: &mut Nodes) -> Result<NodeId, Box<dyn Error>> {
         let started = Instant::now();
         complain!("waiting for the controllers to elect a leader");
-        while started.elapsed() < LEADER_PATIENCE {
+        while started.elapsed() < LEADER_TIMEOUT {
             nodes.check()?;
             if let Some(leader) = leader(self.ports.clone()).await {
                 return Ok(leader);
@@ -241,28 +251,29 @@ impl Site {
         }
         Err(format!(
             "no leader was elected within {} s; see the logs in {}",
-            LEADER_PATIENCE.as_secs(),
+            LEADER_TIMEOUT.as_secs(),
             self.dir.display()
-        ))
+        )
+        .into())
     }
 
-    fn tell(&self, leader: NodeId) {
+    fn print_summary(&self, leader: NodeId) {
         say!(
-            "Three controllers of cluster {} run; {leader} leads.",
+            "Three controllers of cluster {} are running. The leader is controller {leader}.",
             self.cluster_id
         );
         for (id, port) in (1..).zip(&self.ports) {
             let log = self.dir.join(format!("controller-{id}.log"));
             say!("  controller {id}  localhost:{port}  log {}", log.display());
         }
-        say!("\nBrokers find them with this line in their server.properties:");
+        say!("\nTo connect a broker, add this line to its server.properties:");
         say!("  controller.quorum.voters={}", self.voters());
         let file = self.dir.join("broker.properties");
         let (id, file) = (&self.cluster_id, file.display());
-        say!("\nA ready file for a Kafka 4.3 or 4.4 broker is {file}:");
+        say!("\nOr start a Kafka 4.3 or 4.4 broker with the prepared file:");
         say!("  kraftd storage format -t {id} -c {file}");
         say!("  KAFKA/bin/kafka-server-start.sh {file}");
-        say!("(--with-kafka does that, with a Kafka it gets through Maven.)");
+        say!("(--with-kafka downloads Kafka with Maven and does this for you.)");
     }
 }
 
@@ -280,9 +291,8 @@ fn check_is_free(port: u16, option: &str) -> Result<(), String> {
 /// Returns the leader, if one of the controllers on these ports is. Asks in a separate thread, so that signals
 /// are handled meanwhile.
 async fn leader(ports: Vec<u16>) -> Option<NodeId> {
-    let ask = move |port| {
-        quorum::committing_leader(("localhost", port), &Connector::new(ANSWER_PATIENCE))
-    };
+    let ask =
+        move |port| quorum::committing_leader(("localhost", port), &Connector::new(ANSWER_TIMEOUT));
     let leader = tokio::task::spawn_blocking(move || ports.into_iter().find_map(ask));
     leader.await.ok().flatten()
 }

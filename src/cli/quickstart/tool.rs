@@ -6,9 +6,8 @@ use std::{
     process::{Child, Command, Output},
 };
 
+use kraftd::supervisor::{child_process::tethered, nodes::POLL};
 use rustix::process::{Pid, Signal, kill_process_group};
-
-use crate::cli::server::{supervisor::POLL, tethered::tethered};
 
 /// A program and all processes that it has started. They are killed when this is dropped.
 struct Tool(Child);

@@ -2,20 +2,21 @@
 
 use std::path::Path;
 
-use super::{Arguments, situation::Situation};
-use crate::{
-    cli::status::text::ids,
-    log::{directory, lost_majority::Begun},
+use kraftd::{
+    log::{directory, lost_majority::Restarted},
+    words::listed,
 };
 
-/// Says how to decide for the best log.
-pub fn decide(arguments: &Arguments, situation: &Situation) -> String {
+use super::{Arguments, situation::Situation};
+
+/// Returns the command that confirms the recovery from the best log.
+pub fn confirmation(arguments: &Arguments, situation: &Situation) -> String {
     let mut command = format!("kraftd recover {}", arguments.file.display());
     for copy in &arguments.copies {
         command += &format!(" {}", copy.display());
     }
     format!(
-        "Nothing was changed. If no better log can be found, let node {} go on with this one:\n  {command} \
+        "Nothing was changed. If you cannot find a more complete log, recover node {} from this one:\n  {command} \
          --accept-loss-from {}",
         situation.node_id(),
         situation.best.end.offset
@@ -23,43 +24,44 @@ pub fn decide(arguments: &Arguments, situation: &Situation) -> String {
 }
 
 /// Says what was done, and what to do with the other controllers and with the brokers.
-pub fn after(file: &Path, situation: &Situation, begun: &Begun) -> String {
-    let controllers = match situation.has_voters_in_log() {
-        true => add_others(file, situation),
-        false => share_log(file, situation, begun),
+pub fn after(file: &Path, situation: &Situation, restarted: &Restarted) -> String {
+    let controllers = if situation.has_voters_in_log() {
+        add_others(file, situation)
+    } else {
+        share_log(file, situation, restarted)
     };
     format!(
-        "Node {} has the log up to offset {} now, and begins epoch {}. Its directory from before is kept:\n  {}\n\n\
+        "Node {} now has the log up to offset {} and starts epoch {}. Its previous directory is kept in:\n  {}\n\n\
          Controllers:\n{controllers}\n{BROKERS}",
         situation.node_id(),
         situation.best.end.offset,
-        begun.end.epoch,
-        begun.kept.display()
+        restarted.end.epoch,
+        restarted.kept.display()
     )
 }
 
-/// Static voters stay the voters, and enough of them must have the log.
-fn share_log(file: &Path, situation: &Situation, begun: &Begun) -> String {
+/// Returns the steps for a static quorum. Its voters stay the same, and a majority of them must have the log.
+fn share_log(file: &Path, situation: &Situation, restarted: &Restarted) -> String {
     let (have, lack) = situation.others();
     let missing = situation.needed_logs().saturating_sub(1 + have.len());
     let share = format!(
-        "Give this log to {missing} more of the voters {}, before you start any controller. A majority must have it.\n   \
-         On this host:\n     scp -r {}/{} HOST:/tmp/recovered\n   \
-         On the other host, the first command only if its directory is not formatted:\n     \
+        "Before you start any controller, copy this log to {missing} more of these voters: {}. A majority must have \
+         it.\n   On this host:\n     scp -r {}/{} HOST:/tmp/recovered\n   \
+         On the other host (skip the first command if its directory is already formatted):\n     \
          kraftd storage format -t {} -c FILE\n     \
          kraftd recover FILE /tmp/recovered --accept-loss-from {}",
-        ids(&lack),
+        listed(&lack),
         situation.metadata_log_dir().display(),
         directory::NAME,
         situation.cluster_id().unwrap_or("CLUSTER_ID"),
-        begun.end.offset,
+        restarted.end.offset,
     );
     let start = format!(
-        "Start the controllers that have the log. `kraftd status {}` shows when one of them leads.",
+        "Start the controllers that have the log. `kraftd status {}` shows when they have elected a leader.",
         file.display()
     );
     let start_others =
-        "Start the other controllers. Format the directories of those with new disks first.";
+        "Start the other controllers. If a controller has a new disk, format it first.";
     let steps = [
         (missing > 0).then_some(share),
         Some(start),
@@ -71,12 +73,12 @@ fn share_log(file: &Path, situation: &Situation, begun: &Begun) -> String {
         .collect()
 }
 
-/// This node is the only voter in the log, and others are added to it.
+/// Returns the steps for a quorum whose voters are in the log. This node is the only voter, and the others are added.
 fn add_others(file: &Path, situation: &Situation) -> String {
     format!(
-        "1. Start node {}. It is the only voter now: `kraftd status {}` shows when it leads.\n\
-         2. Add the others one by one. Each needs an empty directory, also if it still has an old log:\n     \
-         kraftd storage format -t {} -c FILE --no-initial-controllers\n     \
+        "1. Start node {}. It is now the only voter. `kraftd status {}` shows when it is the leader.\n\
+         2. Add the other controllers one at a time. Each needs an empty directory, even if it still has an old \
+         log:\n     kraftd storage format -t {} -c FILE --no-initial-controllers\n     \
          kafka-server-start.sh -daemon FILE\n     \
          kafka-metadata-quorum.sh --command-config FILE --bootstrap-controller HOST:PORT add-controller\n",
         situation.node_id(),
@@ -87,9 +89,9 @@ fn add_others(file: &Path, situation: &Situation) -> String {
 
 const BROKERS: &str = "\
 Brokers:
-- Those that run go on. One that has read records which are lost now ends with \"The leader requested truncation to
-  offset ..., which is below the current high watermark\". Move its __cluster_metadata-0 out of its log directory, and start
-  it again.
-- Do the same before you start a broker that does not run now. Its messages are in other directories: leave those alone.
+- Running brokers continue. A broker that has read records that are now lost exits with \"The leader requested
+  truncation to offset ..., which is below the current high watermark\". Move __cluster_metadata-0 out of its log
+  directory and restart it.
+- Do the same before you start a broker that is down now. Do not touch its other directories: they hold its messages.
 
-If a lost disk comes back, start no controller on it. Move its __cluster_metadata-0 out of the log directory.";
+If a lost disk comes back, do not start a controller on it. Move __cluster_metadata-0 out of its log directory.";

@@ -1,8 +1,8 @@
-//! `kraftd recover`: lets a quorum begin anew that has lost most of its logs.
+//! `kraftd recover`: restarts a quorum that has lost most of its logs.
 //!
-//! Without a decision it only reads: it shows what is left in the node's own directory and in copies from other hosts, which
-//! log is the best, and what would be lost. The decision names the offset from which everything is given up, so an
-//! administrator must have seen it first.
+//! Without `--accept-loss-from` it only reads: it shows what is left in the node's own directory and in copies from
+//! other hosts, which log is the best, and what would be lost. The option takes the offset from which records are lost,
+//! so an administrator must have seen that report first.
 
 mod instructions;
 mod report;
@@ -14,9 +14,7 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use self::situation::Situation;
-use super::{fail, storage::first_voters::FirstVoters};
-use crate::{
+use kraftd::{
     config::{CheckedFile, Identity},
     console::say,
     log::{
@@ -29,16 +27,20 @@ use crate::{
     },
 };
 
+use self::situation::Situation;
+use super::{fail, storage::first_voters::FirstVoters};
+
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// The configuration file of the controller that gets the log. It must not run.
+    /// The configuration file of the controller to recover. The controller must be stopped.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Copies of the metadata logs of other nodes, brokers included: __cluster_metadata-0, or the directory that it is in.
+    /// Copies of the metadata logs of other nodes, including brokers. Specify __cluster_metadata-0 or its parent
+    /// directory.
     #[arg(value_name = "DIR")]
     copies: Vec<PathBuf>,
-    /// Let the quorum begin anew with the best of these logs, and give up everything that was committed from this offset
-    /// on, where that log ends.
+    /// Recover from the best of these logs, which must end at OFFSET. Everything that was committed from that offset on
+    /// is lost. Without this option, the command only reports what it finds.
     #[arg(long, value_name = "OFFSET")]
     accept_loss_from: Option<i64>,
 }
@@ -55,7 +57,7 @@ fn recover(arguments: &Arguments) -> Result<(), String> {
     let CheckedFile { identity, .. } = CheckedFile::load(file).map_err(text)?;
     if !identity.is_controller {
         return Err(format!(
-            "{} is the file of a broker. Name that of a controller, and the directory of the broker after it",
+            "{} configures a broker. Specify the file of a controller, followed by the directory of the broker",
             file.display()
         ));
     }
@@ -70,34 +72,35 @@ fn recover(arguments: &Arguments) -> Result<(), String> {
     let logs: Vec<&Survivor> = found.iter().flatten().collect();
     let Some(best) = best(&logs) else {
         return Err(
-            "None of these directories has a log that can be read. Copy __cluster_metadata-0 of other nodes to this host, \
-             brokers included, and name the copies"
+            "None of these directories has a readable log. Copy __cluster_metadata-0 from other nodes, including \
+             brokers, to this host, and add the copies to the command"
                 .to_owned(),
         );
     };
     let situation = Situation::new(&identity, &logs, best);
-    let obstacle = situation.whole_logs().or_else(|| situation.obstacle());
+    let obstacle = situation.intact_logs().or_else(|| situation.obstacle());
     match (arguments.accept_loss_from, obstacle) {
         (None, obstacle) => {
-            if situation.whole_logs().is_none() {
+            if situation.intact_logs().is_none() {
                 say!("{}", report::loss(&situation));
             }
             let next = obstacle.map(|obstacle| format!("{obstacle}."));
             say!(
                 "{}",
-                next.unwrap_or_else(|| instructions::decide(arguments, &situation))
+                next.unwrap_or_else(|| instructions::confirmation(arguments, &situation))
             );
             Ok(())
         }
         (Some(_), Some(obstacle)) => Err(format!("Nothing was changed. {obstacle}")),
         (Some(offset), None) if offset != best.end.offset.0 => Err(format!(
-            "Nothing was changed. The best log ends at offset {}, not at {offset}: see above what is lost from there on",
+            "Nothing was changed. The best log ends at offset {}, not at {offset}. The report above shows what would \
+             be lost",
             best.end.offset
         )),
         (Some(_), None) => {
             let quorum = new_quorum(&identity, &logs, &situation, now_ms)?;
-            let begun = lost_majority::begin_anew(own, best, &quorum).map_err(text)?;
-            say!("{}", instructions::after(file, &situation, &begun));
+            let restarted = lost_majority::restart_quorum(own, best, &quorum).map_err(text)?;
+            say!("{}", instructions::after(file, &situation, &restarted));
             Ok(())
         }
     }
@@ -122,13 +125,17 @@ fn new_quorum(
         directory_id,
     };
     let epoch = lost_majority::next_epoch(logs, now_ms);
-    let first_records = match situation.best.voters.is_some() {
-        true => only_voter(identity, own)?,
-        false => Vec::new(),
+    let first_records = if situation.best.voters.is_some() {
+        only_voter(identity, own)?
+    } else {
+        Vec::new()
     };
     Ok(NewQuorum {
         own,
-        epoch: epoch.ok_or("There is no later epoch. Only a new cluster has epochs again")?,
+        epoch: epoch.ok_or(
+            "The epoch has reached its maximum, so this quorum cannot be recovered. Create a new \
+                            cluster",
+        )?,
         first_records,
         now_ms,
     })

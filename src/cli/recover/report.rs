@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use chrono::DateTime;
-
-use super::situation::Situation;
-use crate::{
-    cli::status::text::{ago, ids},
+use kraftd::{
     log::{LogError, directory, lost_majority::Survivor},
     protocol::{Offset, Uuid},
+    status::text::ago,
+    words::listed,
 };
+
+use super::situation::Situation;
 
 /// Describes what was found in a directory.
 pub fn directory(dir: &Path, found: &Result<Survivor, LogError>, now_ms: i64) -> String {
@@ -19,7 +20,7 @@ pub fn directory(dir: &Path, found: &Result<Survivor, LogError>, now_ms: i64) ->
         Ok(log) => lines.extend(log_lines(log, now_ms)),
     }
     if directory::is_in_use(dir).unwrap_or_default() {
-        lines.push("a node runs on it".to_owned());
+        lines.push("in use by a running node".to_owned());
     }
     lines.join("\n  ") + "\n"
 }
@@ -30,7 +31,7 @@ fn log_lines(log: &Survivor, now_ms: i64) -> Vec<String> {
             format!("node {}, directory id {}", owner.id, owner.directory_id)
         }
         Some(owner) => format!("node {}", owner.id),
-        None => "no file says of which node it is".to_owned(),
+        None => "node id unknown".to_owned(),
     };
     if !log.has_records() {
         return vec![owner, "no records".to_owned()];
@@ -41,14 +42,14 @@ fn log_lines(log: &Survivor, now_ms: i64) -> Vec<String> {
         format!(", written {time} ({ago})")
     });
     let committed = match log.committed_end {
-        Offset(0) => "not known".to_owned(),
+        Offset(0) => "unknown".to_owned(),
         end => format!("at least up to offset {end}"),
     };
     let voters = match &log.voters {
         None => "not in the log".to_owned(),
         Some(voters) => {
             let voters = voters.voters.iter().map(|voter| voter.voter_id);
-            ids(&voters.collect::<Vec<_>>())
+            listed(voters)
         }
     };
     vec![
@@ -62,7 +63,7 @@ fn log_lines(log: &Survivor, now_ms: i64) -> Vec<String> {
         format!("committed: {committed}"),
         format!("voters: {voters}"),
         match &log.loss {
-            None => "whole: nothing is missing that this node has acknowledged".to_owned(),
+            None => "intact: the log has every record that this node acknowledged".to_owned(),
             Some(loss) => format!("DAMAGED: {loss}"),
         },
     ]
@@ -74,22 +75,22 @@ fn time(ms: i64) -> Option<String> {
     Some(time.format("%Y-%m-%d %H:%M:%S UTC").to_string())
 }
 
-/// Says which log is the best, and what a quorum loses that goes on with it.
+/// Says which log is the best, and what a recovery from it loses.
 pub fn loss(situation: &Situation) -> String {
     let best = situation.best;
     let since = best.last_record_ms.and_then(time);
     let since = since.map_or(String::new(), |since| format!(", after {since}"));
     let mut text = format!(
         "The best of these logs is in {}.\n\
-         A quorum that goes on with it loses everything that was committed from offset {} on{since}:\n\
-         changes of topics, partitions, configurations, users and ACLs. If partitions have changed their leaders since,\n\
-         messages can be lost, too.\n",
+         Recovering from it loses everything that was committed from offset {} on{since}:\n\
+         changes to topics, partitions, configurations, users and ACLs. If partition leaders have changed since then,\n\
+         messages can be lost too.\n",
         best.dir.display(),
         best.end.offset
     );
     if !situation.has_log_of_broker() {
-        text += "\nBrokers copy this log, and often have more of it than the controllers that are left. Copy \
-                 __cluster_metadata-0 of\neach broker to this host, and name the copies after FILE.\n";
+        text += "\nBrokers replicate this log, and often have more of it than the remaining controllers. Copy \
+                 __cluster_metadata-0\nfrom each broker to this host, and add the copies after FILE.\n";
     }
     text
 }

@@ -1,18 +1,21 @@
-//! The voters of the quorum, and whether it may begin anew: not while a majority could still come back.
+//! The voters of the quorum, and whether it may be recovered. It may not while a majority could still come back.
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
-use crate::{
-    cli::{processes::advice_for_owner, server::combined, status::text::ids},
+use kraftd::{
     client::{connection::Connector, probe},
     config::{Identity, Voter},
     log::{directory, ensemble::Ensemble, lost_majority::Survivor},
     protocol::{NodeId, ReplicaKey, Uuid},
     raft::majority,
+    supervisor::combined,
+    words::listed,
 };
 
+use crate::cli::advice_for_owner;
+
 /// How long the other controllers may take to answer.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Situation<'a> {
     identity: &'a Identity,
@@ -100,13 +103,13 @@ impl<'a> Situation<'a> {
         owners.any(|owner| !owner.is_some_and(is_voter))
     }
 
-    /// Returns why the quorum must not begin anew now, and what to do instead.
+    /// Returns why the quorum must not be recovered now, and what to do instead.
     pub fn obstacle(&self) -> Option<String> {
         let dir = &self.identity.metadata_log_dir;
         let shown = dir.display();
         if directory::is_in_use(dir).unwrap_or_default() {
             return Some(format!(
-                "Node {} runs on {shown}. Stop it first",
+                "Node {} is running on {shown}. Stop it first",
                 self.node_id()
             ));
         }
@@ -129,7 +132,7 @@ impl<'a> Situation<'a> {
         let partition = dirs.find_map(|dir| combined::partition_of_java(&dir))?;
         Some(format!(
             "{} belongs to a Java broker that runs in one process with this controller. Run this command for another \
-             controller, and name {} as a copy",
+             controller, and specify {} as a copy",
             partition.display(),
             self.metadata_log_dir().display()
         ))
@@ -141,7 +144,7 @@ impl<'a> Situation<'a> {
             |log: &&&Survivor| log.cluster_id.as_deref().is_some_and(|id| id != expected);
         let other = self.logs.iter().find(is_other)?;
         Some(format!(
-            "{} belongs to cluster {}, and the others to {expected}. Leave it out",
+            "{} belongs to cluster {}, but the other directories belong to {expected}. Remove it from the command",
             other.dir.display(),
             other.cluster_id.as_deref().unwrap_or_default()
         ))
@@ -150,26 +153,27 @@ impl<'a> Situation<'a> {
     fn no_voter(&self) -> Option<String> {
         let is_static = !self.has_voters_in_log();
         (is_static && self.identity.own_voter().is_none()).then(|| {
-            "The log has no voters, so they must be in the configuration. Set controller.quorum.voters as on the other nodes"
+            "The log does not list the voters, so the configuration must. Set controller.quorum.voters as on the \
+             other nodes"
                 .to_owned()
         })
     }
 
-    /// Returns advice if enough voters have whole logs: they elect a leader without any loss.
-    pub fn whole_logs(&self) -> Option<String> {
+    /// Returns advice if enough voters have intact logs: they elect a leader without any loss.
+    pub fn intact_logs(&self) -> Option<String> {
         let is_voter = |owner: &ReplicaKey| self.voters.iter().any(|(key, _)| key.matches(*owner));
-        let whole = self
+        let intact = self
             .logs
             .iter()
             .filter(|log| log.has_records() && log.loss.is_none());
-        let whole = whole.filter_map(|log| log.owner).filter(is_voter);
-        let whole: BTreeSet<NodeId> = whole.map(|owner| owner.id).collect();
-        let whole = Vec::from_iter(whole);
-        (whole.len() >= self.needed_logs()).then(|| {
+        let intact = intact.filter_map(|log| log.owner).filter(is_voter);
+        let intact: BTreeSet<NodeId> = intact.map(|owner| owner.id).collect();
+        let intact = Vec::from_iter(intact);
+        (intact.len() >= self.needed_logs()).then(|| {
             format!(
-                "No recovery is needed: enough voters have whole logs to elect a leader ({}). Start them, each with its own \
-                 directory. Format empty directories for the others",
-                ids(&whole)
+                "No recovery is needed: enough voters have intact logs to elect a leader ({}). Start them, each with \
+                 its own directory. Format empty directories for the others",
+                listed(&intact)
             )
         })
     }
@@ -180,16 +184,16 @@ impl<'a> Situation<'a> {
             .filter(|it| it.id != self.node_id())
             .cloned()
             .collect();
-        let connector = Connector::of(self.identity, PATIENCE);
+        let connector = Connector::of(self.identity, TIMEOUT);
         let answers = probe::all(&others, self.cluster_id(), &connector);
         let answers = others.iter().zip(answers);
         let running = answers.filter(|(_, answer)| answer.as_ref().is_ok_and(|it| !it.is_foreign));
         let running: Vec<NodeId> = running.map(|(voter, _)| voter.id).collect();
         (!running.is_empty()).then(|| {
             format!(
-                "Other controllers run: {}. Their logs may have more. Stop them, copy __cluster_metadata-0 of each to this host, \
-                 and name the copies",
-                ids(&running)
+                "Other controllers are running: {}. Their logs may be more complete. Stop them, copy \
+                 __cluster_metadata-0 from each to this host, and add the copies to the command",
+                listed(&running)
             )
         })
     }

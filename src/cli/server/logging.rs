@@ -7,6 +7,7 @@ use std::{
     fmt,
 };
 
+use kraftd::console;
 use tracing::{Event, Subscriber, level_filters::LevelFilter};
 use tracing_log::NormalizeEvent;
 use tracing_subscriber::{
@@ -19,8 +20,6 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-use crate::console;
-
 /// Log levels, for example `warn` or `info,kraftd.raft=warn`. Takes precedence over both of Kafka's variables.
 const OUR_LEVELS: &str = "KRAFTD_LOG";
 const OUR_FORMAT: &str = "KRAFTD_LOG_FORMAT";
@@ -32,8 +31,8 @@ const LOGGERS: &str = "KAFKA_LOG4J_LOGGERS";
 /// preallocated space begins. kraftd itself reports lost records.
 const QUIET: &str = "raft_engine=error";
 
-/// The modules of kraftd for which a level can be set (`lib.rs`). The names of their submodules are not
-/// checked.
+/// The modules of kraftd for which a level can be set (`cli`, and those of `core.rs` and `lib.rs`). The names of their
+/// submodules are not checked.
 const MODULES: &[&str] = &[
     "cli",
     "client",
@@ -45,12 +44,19 @@ const MODULES: &[&str] = &[
     "log",
     "metadata",
     "meters",
+    "procfs",
+    "properties",
     "protocol",
     "raft",
     "security",
     "server",
+    "status",
     "stopping",
+    "stored",
+    "supervisor",
     "time",
+    "transport",
+    "words",
 ];
 
 const TIME: &str = "%Y-%m-%d %H:%M:%S,%3f";
@@ -112,19 +118,18 @@ impl Logging {
         // Don't let the library report write errors on standard error: it would panic if that cannot be written
         // either.
         let lines = lines.log_internal_errors(false);
-        match self.is_json {
-            true => lines.json().flatten_event(true).init(),
-            false => {
-                let time = ChronoLocal::new(TIME.to_owned());
-                lines.event_format(KafkaLine { time }).init();
-            }
+        if self.is_json {
+            lines.json().flatten_event(true).init()
+        } else {
+            let time = ChronoLocal::new(TIME.to_owned());
+            lines.event_format(KafkaLine { time }).init();
         }
         Ok(())
     }
 }
 
-const OUR_FORM: &str = "Expected a level (off, error, warn, info, debug or trace), or a list with parts of kraftd \
-                        that have one of their own: info,kraftd.server=debug";
+const OUR_FORM: &str = "Expected a level (off, error, warn, info, debug or trace), or a list that also sets the \
+                        levels of single loggers, for example info,kraftd.server=debug";
 
 /// Builds the filter from `KRAFTD_LOG`. Modules that it does not name keep their usual level.
 fn ours(text: &str) -> Result<String, String> {
@@ -137,7 +142,7 @@ fn ours(text: &str) -> Result<String, String> {
         let target = target.trim().replace('.', "::");
         if !is_ours(&target) {
             return Err(format!(
-                "{OUR_LEVELS}: there is no `{}`: parts are kraftd, raft_engine and kraftd.{}. {OUR_FORM}",
+                "{OUR_LEVELS}: unknown logger `{}`: the loggers are kraftd, raft_engine and kraftd.{}. {OUR_FORM}",
                 target.replace("::", "."),
                 MODULES.join(", kraftd.")
             ));
@@ -149,7 +154,8 @@ fn ours(text: &str) -> Result<String, String> {
 
 fn our_level(name: &str) -> Result<LevelFilter, String> {
     let name = name.trim();
-    level(OUR_LEVELS, name).map_err(|_| format!("{OUR_LEVELS}: `{name}` is no level. {OUR_FORM}"))
+    level(OUR_LEVELS, name)
+        .map_err(|_| format!("{OUR_LEVELS}: `{name}` is not a log level. {OUR_FORM}"))
 }
 
 /// Whether this target exists in kraftd.
@@ -214,7 +220,7 @@ fn level(variable: &str, name: &str) -> Result<LevelFilter, String> {
         "DEBUG" => Ok(LevelFilter::DEBUG),
         "TRACE" | "ALL" => Ok(LevelFilter::TRACE),
         _ => Err(format!(
-            "{variable}: `{name}` is no level: expected OFF, FATAL, ERROR, WARN, INFO, DEBUG, TRACE or ALL"
+            "{variable}: `{name}` is not a log level: expected OFF, FATAL, ERROR, WARN, INFO, DEBUG, TRACE or ALL"
         )),
     }
 }
@@ -324,14 +330,17 @@ mod tests {
             EnvFilter::try_new(expected).expect("a filter");
         }
         for (text, named) in [
-            ("verbose", "KRAFTD_LOG: `verbose` is no level"),
+            ("verbose", "KRAFTD_LOG: `verbose` is not a log level"),
             (
                 "info,kraftd.rft=debug",
-                "KRAFTD_LOG: there is no `kraftd.rft`",
+                "KRAFTD_LOG: unknown logger `kraftd.rft`",
             ),
-            ("info,raft=debug", "KRAFTD_LOG: there is no `raft`"),
-            ("kraftd.raft", "KRAFTD_LOG: `kraftd.raft` is no level"),
-            ("kraftd=loud", "KRAFTD_LOG: `loud` is no level"),
+            ("info,raft=debug", "KRAFTD_LOG: unknown logger `raft`"),
+            (
+                "kraftd.raft",
+                "KRAFTD_LOG: `kraftd.raft` is not a log level",
+            ),
+            ("kraftd=loud", "KRAFTD_LOG: `loud` is not a log level"),
         ] {
             let error = ours(text).expect_err("an error");
             assert!(error.starts_with(named), "{error}");
@@ -340,9 +349,10 @@ mod tests {
 
     #[test]
     fn every_module_has_a_logger() {
-        let library = include_str!("../../lib.rs").lines();
-        let modules = library.filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';'));
-        let modules: std::collections::BTreeSet<&str> = modules.collect();
+        let roots = [include_str!("../../core.rs"), include_str!("../../lib.rs")];
+        let lines = roots.into_iter().flat_map(str::lines);
+        let modules = lines.filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';'));
+        let modules: std::collections::BTreeSet<&str> = modules.chain(["cli"]).collect();
         assert_eq!(modules.into_iter().collect::<Vec<_>>(), MODULES);
     }
 
@@ -356,8 +366,10 @@ mod tests {
     #[test]
     fn an_invalid_log_level_is_reported() {
         let wrong = |root, loggers| filter(root, loggers).expect_err("an error");
-        assert!(wrong(Some("LOUD"), None).starts_with("KAFKA_LOG4J_ROOT_LOGLEVEL: `LOUD` is no"));
-        assert!(wrong(None, Some("kafka=")).starts_with("KAFKA_LOG4J_LOGGERS: `` is no level"));
+        assert!(wrong(Some("LOUD"), None).starts_with("KAFKA_LOG4J_ROOT_LOGLEVEL: `LOUD` is not"));
+        assert!(
+            wrong(None, Some("kafka=")).starts_with("KAFKA_LOG4J_LOGGERS: `` is not a log level")
+        );
         assert!(wrong(None, Some("kafka")).contains("expected logger=LEVEL"));
     }
 }

@@ -1,53 +1,49 @@
 //! `kafka-server-start.sh FILE`: runs a controller. If the file asks for a broker, too, runs Java's Kafka
 //! beside it.
 
-pub(super) mod combined;
-pub(super) mod java_kafka;
 mod logging;
-mod quorum;
-pub(super) mod role_files;
-pub(super) mod supervisor;
-pub mod tethered;
 
 use std::{
+    error::Error,
     panic,
     path::PathBuf,
     process::{self, ExitCode},
 };
 
-use tracing::{info, warn};
-
-use self::{logging::Logging, tethered::stop_at_end_of_input};
-use super::{KAFKA_RELEASE, fail_in_log, status};
-use crate::{
+use kraftd::{
     config::Config,
     console::{self, complain, say},
     log::engine,
     server::{self, signals::Startup},
+    supervisor::{child_process::stop_at_end_of_input, combined},
 };
+use tracing::{info, warn};
+
+use self::logging::Logging;
+use super::KAFKA_RELEASE;
 
 #[derive(clap::Args)]
 pub struct Arguments {
     /// The configuration file of the node.
     #[arg(required = true)]
     pub(super) file: Option<PathBuf>,
-    /// A property that wins over the file's; may be given several times.
+    /// Override a property of the file. May be repeated.
     #[arg(long = "override", value_name = "PROPERTY=VALUE")]
     pub(super) overrides: Vec<String>,
-    /// The folder of the Java Kafka that runs the broker of process.roles=broker,controller. KAFKA_HOME, unless
-    /// it is given.
+    /// The Kafka installation that runs the broker if the file has process.roles=broker,controller. Default:
+    /// KAFKA_HOME.
     #[arg(long, value_name = "DIR")]
     with_java_broker: Option<PathBuf>,
-    /// Check the configuration and the directories, and end. Writes nothing.
+    /// Check the configuration and the directories, then exit. Writes nothing.
     #[arg(long)]
     pub(super) check: bool,
-    /// Print the release of Kafka that this stands for, and our own, and end.
+    /// Print the Kafka release that kraftd corresponds to and kraftd's own version, then exit.
     #[arg(long, exclusive = true)]
     version: bool,
-    /// The file with both roles that this one was made from.
+    /// The file with both roles from which this one was generated.
     #[arg(long, hide = true)]
     half_of: Option<PathBuf>,
-    /// End with our input.
+    /// Shut down when standard input is closed.
     #[arg(long, hide = true)]
     pub(super) supervised: bool,
     #[arg(hide = true)]
@@ -55,10 +51,13 @@ pub struct Arguments {
 }
 
 pub fn run(arguments: &Arguments) -> ExitCode {
-    start(arguments).unwrap_or_else(fail_in_log)
+    start(arguments).unwrap_or_else(|error| {
+        server::report(&error.to_string());
+        ExitCode::FAILURE
+    })
 }
 
-fn start(arguments: &Arguments) -> Result<ExitCode, String> {
+fn start(arguments: &Arguments) -> Result<ExitCode, Box<dyn Error>> {
     let Arguments {
         file: Some(file),
         overrides,
@@ -72,22 +71,23 @@ fn start(arguments: &Arguments) -> Result<ExitCode, String> {
     if !arguments.words.is_empty() {
         // This is Kafka's message.
         let words = arguments.words.join(",");
-        return Err(format!("Found non argument parameters: {words}"));
+        return Err(format!("Found non argument parameters: {words}").into());
     }
-    let startup = match *check {
-        true => None,
-        false => Some(Startup::begin()?),
+    let startup = if *check {
+        None
+    } else {
+        Some(Startup::begin()?)
     };
     // Errors name the file that the user edits. The file for a single role is generated at each start.
     let edited = arguments.half_of.as_ref().unwrap_or(file);
     let config = Config::load(file, overrides);
-    let mut config = config.map_err(|error| error.in_file(edited).to_string())?;
+    let mut config = config.map_err(|error| error.in_file(edited))?;
     let port_mismatch_warning = config.port_mismatch_warning();
     config.warnings.extend(port_mismatch_warning);
     let logging = Logging::from_env()?;
     // A check prints warnings. A start writes them to the log.
-    let is_told = *check && arguments.half_of.is_none();
-    for warning in config.warnings.iter().filter(|_| is_told) {
+    let prints_warnings = *check && arguments.half_of.is_none();
+    for warning in config.warnings.iter().filter(|_| prints_warnings) {
         complain!("{}: {warning}", file.display());
     }
     if config.identity.is_broker {
@@ -99,21 +99,29 @@ fn start(arguments: &Arguments) -> Result<ExitCode, String> {
             is_check: *check,
         };
         let Some(startup) = startup else {
-            return combined::check(&start).map(|()| ExitCode::SUCCESS);
+            combined::check(&start)?;
+            return Ok(ExitCode::SUCCESS);
         };
         logging.start()?;
-        return combined::run(&start, startup);
+        return Ok(combined::run(&start, startup)?);
     }
     if arguments.with_java_broker.is_some() {
         let file = file.display();
-        return Err(format!("--with-java-broker: {file} asks for no broker"));
+        return Err(
+            format!("--with-java-broker: process.roles in {file} does not include broker").into(),
+        );
     }
     let Some(startup) = startup else {
-        return server::check(&config).map(|()| ExitCode::SUCCESS);
+        server::check(&config)?;
+        return Ok(ExitCode::SUCCESS);
     };
     logging.start()?;
     let source = match &arguments.half_of {
-        Some(whole) => format!("{} (its half is {})", whole.display(), file.display()),
+        Some(whole) => format!(
+            "{} (through the generated {})",
+            whole.display(),
+            file.display()
+        ),
         None => file.display().to_string(),
     };
     info!("{}", describe(&config, &source, overrides));
@@ -124,8 +132,8 @@ fn start(arguments: &Arguments) -> Result<ExitCode, String> {
         stop_at_end_of_input();
     }
     stop_on_panic(config.identity.metadata_log_dir.clone());
-    let reporter = status::reporter(edited.clone(), config.identity.clone());
-    server::run(&config, startup, reporter).map(|()| ExitCode::SUCCESS)
+    server::run(&config, startup, edited)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Describes the node in the first line of the log. Of overridden properties it names only the keys, since a
@@ -134,14 +142,16 @@ fn describe(config: &Config, source: &str, overrides: &[String]) -> String {
     let identity = &config.identity;
     let keys = overrides.iter().filter_map(|text| text.split_once('='));
     let keys: Vec<&str> = keys.map(|(key, _)| key.trim()).collect();
-    let overridden = match keys.is_empty() {
-        true => String::new(),
-        false => format!(" (overridden: {})", keys.join(", ")),
+    let overridden = if keys.is_empty() {
+        String::new()
+    } else {
+        format!(" (overridden: {})", keys.join(", "))
     };
     let voters: Vec<String> = identity.voters.iter().map(ToString::to_string).collect();
-    let voters = match voters.is_empty() {
-        true => "in the log".to_owned(),
-        false => voters.join(","),
+    let voters = if voters.is_empty() {
+        "in the log".to_owned()
+    } else {
+        voters.join(",")
     };
     let listeners = config
         .listeners()

@@ -2,15 +2,17 @@
 
 use std::path::Path;
 
-use crate::{
-    cli::{processes::advice_for_owner, server::role_files::BROKER_DIR},
+use kraftd::{
     config::{CheckedFile, Identity},
     console::say,
     log::{
         ensemble::Ensemble,
         kafka::{self, Exported},
     },
+    supervisor::role_files::BROKER_DIR,
 };
+
+use crate::cli::advice_for_owner;
 
 pub fn run(file: &Path) -> Result<(), String> {
     let CheckedFile { identity, .. } = CheckedFile::load(file).map_err(text)?;
@@ -47,14 +49,14 @@ pub fn run(file: &Path) -> Result<(), String> {
             );
             if let Some(new) = new_directory_id {
                 say!(
-                    "This controller had lost records, so it is no voter any more. When it runs, remove the voter with its \
-                     old directory id, {directory_id}, and add this one, {new} (kafka-metadata-quorum.sh remove-controller \
-                     and add-controller)."
+                    "This controller had lost records, so it is no longer a voter. After you start it, remove the \
+                     voter with its old directory id, {directory_id}, and add this one, {new} \
+                     (kafka-metadata-quorum.sh remove-controller and add-controller)."
                 );
             }
         }
         Exported::Already => say!(
-            "{} has the log of a Java controller already. Start the Java controller with {}.",
+            "{} already has the log of a Java controller. Start the Java controller with {}.",
             dir.display(),
             file.display()
         ),
@@ -75,7 +77,7 @@ fn refuse_roles(file: &Path, identity: &Identity) -> Result<(), String> {
              controller.properties and one with broker.properties"
         )),
         (false, _) => Err(format!(
-            "{shown} is the file of a broker, which has nothing to export"
+            "{shown} configures a broker. Only the log of a controller can be exported"
         )),
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
+use kraftd::{
     config::{Endpoints, Identity},
     protocol::{NodeId, Uuid, control_records::ControlRecord},
     raft::{Endpoint, KRAFT_VERSIONS, Voter, VoterSet},
@@ -41,9 +41,10 @@ impl FirstVoters {
                 return Err(format!("Node id {id} was specified more than once."));
             }
         }
-        match voters.is_empty() {
-            true => Err("No voters given.".to_owned()),
-            false => Ok(FirstVoters(VoterSet::of(voters))),
+        if voters.is_empty() {
+            Err("No voters given.".to_owned())
+        } else {
+            Ok(FirstVoters(VoterSet::of(voters)))
         }
     }
 

@@ -9,9 +9,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use super::{first_voters::FirstVoters, parse_feature, random_uuid, scram, unknown_version};
-use crate::{
-    cli::directory_lock,
+use kraftd::{
     config::{CheckedFile, Identity},
     console::{complain, say},
     log::{
@@ -25,7 +23,10 @@ use crate::{
         features::{FEATURES, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion},
         records::{FeatureLevelRecord, MetadataRecord, UserScramCredentialRecord},
     },
+    supervisor::directory_lock,
 };
+
+use super::{first_voters::FirstVoters, parse_feature, random_uuid, scram, unknown_version};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -34,26 +35,26 @@ pub struct Arguments {
     /// The cluster ID to use.
     #[arg(short = 't', long, allow_hyphen_values = true, value_parser = cluster_id)]
     cluster_id: String,
-    /// If this option is passed, directories that are formatted already are left alone.
+    /// Skip directories that are already formatted.
     #[arg(short = 'g', long)]
     ignore_formatted: bool,
     /// The release version to use for the initial feature settings, for example 4.4 or 4.4-IV2.
     #[arg(short, long)]
     release_version: Option<String>,
-    /// The setting to use for a feature level, as name=level. May be given several times.
+    /// The setting to use for a feature level, as name=level. May be repeated.
     #[arg(short, long)]
     feature: Vec<String>,
-    /// Initialize a quorum of this controller alone, its voters kept in the log (KIP-853).
+    /// Initialize a dynamic quorum (KIP-853) with this controller as its only voter.
     #[arg(short, long, group = "quorum")]
     standalone: bool,
-    /// Initialize a controller that joins voters kept in the log (KIP-853).
+    /// Initialize a controller that joins an existing dynamic quorum (KIP-853).
     #[arg(short = 'N', long, group = "quorum")]
     no_initial_controllers: bool,
-    /// Initialize voters kept in the log (KIP-853), as id@host:port:directory,...
+    /// Initialize a dynamic quorum (KIP-853) with these voters, given as id@host:port:directory,...
     #[arg(short = 'I', long, group = "quorum")]
     initial_controllers: Option<String>,
     /// A SCRAM credential for the initial records: SCRAM-SHA-256=[name=alice,password=alice-secret], or
-    /// with iterations=, salt= and saltedpassword=. May be given several times.
+    /// with iterations=, salt= and saltedpassword=. May be repeated.
     #[arg(short = 'S', long)]
     add_scram: Vec<String>,
     /// Check whether the directories can be formatted, and write nothing.
@@ -63,14 +64,15 @@ pub struct Arguments {
 
 /// Parses a cluster id. An id may begin with a dash (KAFKA-15754). Any other word that does is the next option.
 pub fn cluster_id(text: &str) -> Result<String, &'static str> {
-    match text.starts_with('-') && text.len() != UUID_LETTERS {
-        true => Err("expected one argument"),
-        false => Ok(text.to_owned()),
+    if text.starts_with('-') && text.len() != UUID_LETTERS {
+        Err("expected one argument")
+    } else {
+        Ok(text.to_owned())
     }
 }
 
-const ONE_ID: &str = "`kraftd storage random-uuid` makes one, once for the whole cluster; all its nodes are formatted \
-                      with the same.";
+const ONE_ID: &str = "`kraftd storage random-uuid` generates an id. Run it once, and format all nodes of the cluster \
+                      with that id.";
 
 const UUID_LETTERS: usize = 22;
 
@@ -78,7 +80,7 @@ const UUID_LETTERS: usize = 22;
 fn doubt(cluster_id: &str) -> Option<String> {
     if cluster_id.contains(['<', '>', '$']) || cluster_id.eq_ignore_ascii_case("CLUSTER_ID") {
         return Some(format!(
-            "`{cluster_id}` looks like the place of a cluster id, not like one. {ONE_ID}"
+            "`{cluster_id}` looks like a placeholder, not a cluster id. {ONE_ID}"
         ));
     }
     // Don't parse it as a `Uuid`: the id in Kafka's documentation, which many clusters use, sets bits beyond 16
@@ -87,8 +89,8 @@ fn doubt(cluster_id: &str) -> Option<String> {
     let is_usual = cluster_id.len() == UUID_LETTERS && cluster_id.chars().all(is_letter);
     (!is_usual).then(|| {
         format!(
-            "the cluster id `{cluster_id}` is not of the usual form, 22 letters of URL-safe base64. Every node \
-             must be given this same one. {ONE_ID}"
+            "the cluster id `{cluster_id}` does not have the usual form (22 characters of URL-safe base64). Every \
+             node must use this same id. {ONE_ID}"
         )
     })
 }
@@ -98,7 +100,7 @@ pub fn run(arguments: Arguments) -> Result<(), String> {
         // This is Kafka's message for a missing id. Kafka accepts an empty one, but then cannot read the file
         // that it wrote.
         return Err(format!(
-            "You must specify the cluster id.\nhint: what follows -t is empty: is the variable set? {ONE_ID}"
+            "You must specify the cluster id.\nhint: the value of -t is empty: is the variable set? {ONE_ID}"
         ));
     }
     let file = &arguments.config.config;
@@ -126,9 +128,10 @@ pub fn run(arguments: Arguments) -> Result<(), String> {
     if arguments.check {
         return Ok(());
     }
-    let _lock = match unformatted.is_empty() {
-        true => None,
-        false => lock(&identity.metadata_log_dir)?,
+    let _lock = if unformatted.is_empty() {
+        None
+    } else {
+        lock(&identity.metadata_log_dir)?
     };
     let is_formatted = |dir: &PathBuf| meta_properties::path(dir).exists();
     if unformatted.iter().any(is_formatted) {
@@ -234,13 +237,14 @@ fn first_voters(arguments: &Arguments, identity: &Identity) -> Result<Option<Fir
         return FirstVoters::standalone(identity, random_uuid()).map(Some);
     }
     let joins = arguments.no_initial_controllers || !identity.voters.is_empty();
-    match identity.is_controller && !joins {
-        true => Err(
+    if identity.is_controller && !joins {
+        Err(
             "Because controller.quorum.voters is not set on this controller, you must specify one of the \
              following: --standalone, --initial-controllers, or --no-initial-controllers."
                 .to_owned(),
-        ),
-        false => Ok(None),
+        )
+    } else {
+        Ok(None)
     }
 }
 
@@ -332,7 +336,9 @@ fn unformatted(arguments: &Arguments, identity: &Identity) -> Result<Vec<PathBuf
         say!("I/O error trying to read log directory {shown}. Ignoring...");
         complain!("hint: {error}");
         if *dir == identity.metadata_log_dir && identity.is_controller {
-            complain!("hint: {shown} is for the metadata log: this node does not start without it");
+            complain!(
+                "hint: {shown} is the directory of the metadata log. This node cannot start without it"
+            );
         }
     }
     if ensemble.unformatted.is_empty() && ensemble.formatted.is_empty() {
@@ -350,13 +356,14 @@ fn unformatted(arguments: &Arguments, identity: &Identity) -> Result<Vec<PathBuf
 fn lock(metadata_log_dir: &Path) -> Result<Option<File>, String> {
     let is_formatted = || meta_properties::path(metadata_log_dir).exists();
     // A running node with both roles holds the same lock. Others of its directories may be formatted meanwhile.
-    let patience = Duration::from_secs(if is_formatted() { 1 } else { 10 });
+    let timeout = Duration::from_secs(if is_formatted() { 1 } else { 10 });
     let created = fs::create_dir_all(metadata_log_dir);
-    match created.and_then(|()| directory_lock::lock(metadata_log_dir, patience)) {
+    match created.and_then(|()| directory_lock::lock(metadata_log_dir, timeout)) {
         Ok(None) if !is_formatted() => {
             let dir = metadata_log_dir.display();
             Err(format!(
-                "Another process is formatting {dir}, or holds a lock on it for another reason (lsof {dir} names it)."
+                "Another process is formatting {dir}, or holds a lock on it for another reason. Run `lsof {dir}` to \
+                 find it."
             ))
         }
         locked => Ok(locked.ok().flatten()),
@@ -382,8 +389,8 @@ fn of_another_cluster(ensemble: &Ensemble, arguments: &Arguments) -> String {
     let mut found = ensemble.formatted.values();
     match found.find(|found| found.cluster_id != arguments.cluster_id) {
         Some(found) => format!(
-            "\nhint: if this node belongs to cluster {id}, format with -t {id}; if it shall begin anew in \
-             another, name an empty directory in log.dirs, or move what is there away",
+            "\nhint: if this node belongs to cluster {id}, format with -t {id}. To move it to another cluster, set \
+             log.dirs to an empty directory, or move the existing files away",
             id = found.cluster_id
         ),
         None => String::new(),
@@ -407,7 +414,7 @@ fn describe(version: MetadataVersion, records: &[MetadataRecord]) -> String {
             "UserScramCredentialRecord(name='{name}', mechanism={mechanism}, salt=[hidden], \
              storedKey=[hidden], serverKey=[hidden], iterations={iterations})"
         ),
-        other => panic!("no bootstrap record: {other:?}"),
+        other => panic!("not a bootstrap record: {other:?}"),
     };
     let records = records.iter().map(describe);
     let records = records.map(|record| format!("ApiMessageAndVersion({record} at version 0)"));

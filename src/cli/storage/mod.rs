@@ -11,9 +11,7 @@ use std::{
 };
 
 use clap::Subcommand;
-
-use super::{ConfigFile, fail, in_silence, ourselves};
-use crate::{
+use kraftd::{
     config::Identity,
     console::say,
     log::{
@@ -21,7 +19,13 @@ use crate::{
         meta_properties::{self, MetaProperties, random_uuid},
     },
     protocol::features::{FEATURES, Feature, METADATA_VERSION, MetadataVersion},
+    supervisor::{
+        SupervisorError,
+        child_process::{kraftd_command, run_quietly},
+    },
 };
+
+use super::{ConfigFile, fail};
 
 /// Long options may be shortened, as with Kafka's tool.
 #[derive(Subcommand)]
@@ -48,7 +52,7 @@ pub enum Command {
     },
     /// Print a random UUID.
     RandomUuid,
-    /// Turn the log of a stopped kraftd node into one for a Java controller.
+    /// Convert the log of a stopped kraftd node for a Java controller.
     #[command(infer_long_args = true)]
     Export(ConfigFile),
 }
@@ -71,8 +75,8 @@ pub fn run(command: Command) -> ExitCode {
     }
 }
 
-/// Formats what is not formatted yet for a node that is about to run beside others.
-pub fn format_in_silence(cluster_id: &str, properties: &Path) -> Result<(), String> {
+/// Formats the unformatted directories of a node, without printing anything.
+pub fn format_quietly(cluster_id: &str, properties: &Path) -> Result<(), SupervisorError> {
     let format = [
         "storage",
         "format",
@@ -80,9 +84,9 @@ pub fn format_in_silence(cluster_id: &str, properties: &Path) -> Result<(), Stri
         "--cluster-id",
         cluster_id,
     ];
-    let mut command = ourselves(&format)?;
+    let mut command = kraftd_command(&format)?;
     command.arg("--config").arg(properties);
-    in_silence(&command, Stdio::null())
+    run_quietly(&command, Stdio::null())
 }
 
 fn info(config: PathBuf) -> Result<(), String> {
@@ -128,9 +132,10 @@ fn info(config: PathBuf) -> Result<(), String> {
         say!("Found metadata: {}\n", describe(&properties));
     }
     print_list("Found problem", ":", "s:", &problems);
-    match problems.is_empty() {
-        true => Ok(()),
-        false => std::process::exit(1),
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        std::process::exit(1)
     }
 }
 
@@ -171,9 +176,10 @@ fn version_mapping(release: Option<String>) -> Result<(), String> {
 }
 
 pub(super) fn unknown_version(text: &str, unstable: bool) -> String {
-    let newest = match unstable {
-        true => MetadataVersion::LATEST_TESTING,
-        false => MetadataVersion::LATEST_PRODUCTION,
+    let newest = if unstable {
+        MetadataVersion::LATEST_TESTING
+    } else {
+        MetadataVersion::LATEST_PRODUCTION
     };
     let known = MetadataVersion::all().filter(|version| *version <= newest);
     let names: Vec<String> = known.map(|version| version.to_string()).collect();
@@ -229,9 +235,10 @@ fn feature_dependencies(features: &[String]) -> Result<(), String> {
             say!("{name}={level} requires:");
         }
         for (other, level) in dependencies {
-            match *other == METADATA_VERSION {
-                true => say!("    {other}={level} ({})", MetadataVersion(*level)),
-                false => say!("    {other}={level}"),
+            if *other == METADATA_VERSION {
+                say!("    {other}={level} ({})", MetadataVersion(*level))
+            } else {
+                say!("    {other}={level}")
             }
         }
     }

@@ -7,12 +7,12 @@ use base64::{
     Engine, alphabet,
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
-
-use super::random_uuid;
-use crate::{
+use kraftd::{
     protocol::records::UserScramCredentialRecord,
     security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, Mechanism},
 };
+
+use super::random_uuid;
 
 const DEFAULT_ITERATIONS: i32 = MIN_ITERATIONS;
 

@@ -145,7 +145,7 @@ fn the_cluster_command_formats_starts_and_stops_all_hosts() {
 
     let some = site.cluster("start", "one,two");
     assert_eq!(some.status.code(), Some(1), "the third may have an id");
-    assert!(text(&some.stderr).contains("Name all hosts"), "{some:?}");
+    assert!(text(&some.stderr).contains("List all hosts"), "{some:?}");
     assert_eq!(site.identity("one"), "");
 
     let started = site.cluster("start", &hosts);
@@ -159,7 +159,7 @@ fn the_cluster_command_formats_starts_and_stops_all_hosts() {
 
     let again = site.cluster("start", &hosts);
     assert!(again.status.success(), "{again:?}");
-    assert_eq!(text(&again.stdout).matches("runs already").count(), 3);
+    assert_eq!(text(&again.stdout).matches("is already running").count(), 3);
 
     let stopped = site.cluster("stop", &hosts);
     assert!(stopped.status.success(), "{stopped:?}");
@@ -176,22 +176,18 @@ fn the_cluster_command_formats_starts_and_stops_all_hosts() {
     );
     assert!(
         told.ends_with(
-            "no leader was elected within 1 s; see one:kraftd/logs/kafkaServer.out, and what `kraftd status` \
-             says on a host\n"
+            "no leader was elected within 1 s; see one:kraftd/logs/kafkaServer.out, and run `kraftd status` on one of the hosts\n"
         ),
         "{told}"
     );
-    assert!(
-        text(&alone.stdout).contains("does not answer: "),
-        "{alone:?}"
-    );
+    assert!(text(&alone.stdout).contains("unavailable: "), "{alone:?}");
     let stopped = site.cluster("stop", &hosts);
     let expected = [0, 1, 2].map(|at| (HOSTS[at], site.first_id + at));
     let [one, two, three] = expected;
     assert_eq!(
         text(&stopped.stdout),
         format!(
-            "{}: node {} stops\n{}: node {} does not run\n{}: node {} does not run\n",
+            "{}: node {} is stopping\n{}: node {} is not running\n{}: node {} is not running\n",
             one.0, one.1, two.0, two.1, three.0, three.1
         )
     );
@@ -204,7 +200,7 @@ fn the_cluster_command_supports_voters_in_the_log() {
     let some = site.cluster("start", "one,two");
     assert_eq!(some.status.code(), Some(1), "the third may have an id");
     assert!(
-        text(&some.stderr).contains("names 3 controllers"),
+        text(&some.stderr).contains("lists 3 controllers"),
         "{some:?}"
     );
 
@@ -225,7 +221,10 @@ fn the_cluster_command_supports_voters_in_the_log() {
     let started = site.cluster_with("start", &hosts, &["--new-disk", "three"]);
     assert!(started.status.success(), "{started:?}");
     let told = text(&started.stdout);
-    assert!(told.contains("three: it is no voter yet. "), "{told}");
+    assert!(
+        told.contains("three: this controller is not a voter yet. "),
+        "{told}"
+    );
     assert!(site.cluster("stop", &hosts).status.success());
 }
 
@@ -239,7 +238,7 @@ fn a_new_quorum_starts_only_if_all_voters_could_be_formatted() {
     let failed = site.cluster("start", &hosts);
     let said = text(&failed.stderr);
     assert!(
-        said.contains("delete what was formatted now (one data, three data), and start again"),
+        said.contains("delete the directories that were just formatted (one data, three data), and run the command again"),
         "{said}"
     );
     assert!(!text(&failed.stdout).contains("started"), "{failed:?}");
@@ -281,7 +280,7 @@ fn the_cluster_command_needs_no_certificates_of_its_own() {
     assert!(started.status.success(), "{started:?}");
     site.wait_until_two_follow();
     let again = site.cluster("start", &hosts);
-    assert_eq!(text(&again.stdout).matches("runs already").count(), 3);
+    assert_eq!(text(&again.stdout).matches("is already running").count(), 3);
 }
 
 /// The other hosts are shown, stopped and started as usual. The output and the exit code report the host that was
@@ -289,14 +288,14 @@ fn the_cluster_command_needs_no_certificates_of_its_own() {
 #[test]
 fn an_unreachable_host_does_not_affect_the_others() {
     const UNREACHED: &str =
-        "two: not reached over ssh: ssh: connect to host two: No route to host\n";
+        "two: unreachable over ssh: ssh: connect to host two: No route to host\n";
     let site = Site::new();
     let hosts = HOSTS.join(",");
     site.set_reachable("two", false);
     let refused = site.cluster("start", &hosts);
     let said = text(&refused.stderr);
     assert!(said.starts_with(UNREACHED), "{said}");
-    assert!(said.contains("two may have a cluster id"), "{said}");
+    assert!(said.contains("two may already have a cluster id"), "{said}");
     assert_eq!(site.identity("one"), "", "nobody knows the id");
 
     site.set_reachable("two", true);
@@ -311,7 +310,10 @@ fn an_unreachable_host_does_not_affect_the_others() {
     assert_eq!(shown.matches(" leader ").count(), 1, "{shown}");
     assert_eq!(shown.matches(" follower ").count(), 2, "{shown}");
     assert!(said.starts_with(UNREACHED), "{said}");
-    assert!(said.ends_with("failed for two, as said above\n"), "{said}");
+    assert!(
+        said.ends_with("failed on two: see the errors above\n"),
+        "{said}"
+    );
 
     let stopped = site.cluster("stop", &hosts);
     let expected = format!("{} stops\n{} stops\n", site.node(0), site.node(2));
@@ -323,7 +325,7 @@ fn an_unreachable_host_does_not_affect_the_others() {
     let (shown, said) = (text(&again.stdout), text(&again.stderr));
     let expected = format!("{} started\n{} started\n", site.node(0), site.node(2));
     assert!(shown.starts_with(&expected), "{shown}");
-    assert!(!shown.contains("does not answer"), "{shown}");
+    assert!(!shown.contains("unavailable"), "{shown}");
     assert_eq!(again.status.code(), Some(1));
     assert!(said.starts_with(UNREACHED), "{said}");
 }
@@ -342,7 +344,7 @@ fn a_start_fails_if_a_controller_does_not_respond() {
     let said = text(&started.stderr);
     assert!(
         said.ends_with(
-            "not answering after 20 s; see three:kraftd/logs/kafkaServer.out. --timeout gives them longer\n"
+            "not all controllers respond after 20 s; see three:kraftd/logs/kafkaServer.out. Increase --timeout to wait longer\n"
         ),
         "{said}"
     );
@@ -395,7 +397,9 @@ fn a_node_that_does_not_respond_is_not_reported_as_stopped() {
     kill_process(one, Signal::CONT).expect("it runs");
     let said = text(&stopped.stderr);
     assert!(
-        said.ends_with(" s; see one:kraftd/logs/kafkaServer.out. --timeout gives them longer\n"),
+        said.ends_with(
+            " s; see one:kraftd/logs/kafkaServer.out. Increase --timeout to wait longer\n"
+        ),
         "{said}"
     );
     assert_eq!(stopped.status.code(), Some(1));
@@ -408,7 +412,7 @@ fn a_missing_directory_is_reported_with_its_option() {
     assert_eq!(missing.status.code(), Some(1));
     let said = text(&missing.stderr);
     assert!(
-        said.contains("elsewhere") && said.contains("hint: --dir says where kraftd lies"),
+        said.contains("elsewhere") && said.contains("hint: --dir is kraftd's directory"),
         "{said}"
     );
 }

@@ -159,9 +159,8 @@ impl Site {
 
 fn refusal(why: &str) -> String {
     format!(
-        "{FILE} has process.roles=broker, controller. kraftd is the controller of such a node; the broker is \
-         Java's Kafka. {why}\n\
-         Either set KAFKA_HOME to the folder of a Java Kafka, 3.3 or later (or add --with-java-broker DIR): the \
+        "{FILE} has process.roles=broker, controller. kraftd runs the controller of such a node, and needs Java's Kafka for the broker. {why}\n\
+         Either set KAFKA_HOME to the folder of Kafka 3.3 or later (or add --with-java-broker DIR): the \
          same command then runs both.\n\
          Or run `kraftd split {FILE}` once: it writes controller.properties for kraftd and broker.properties for \
          Java's Kafka.\n"
@@ -171,20 +170,22 @@ fn refusal(why: &str) -> String {
 #[test]
 fn a_start_without_java_reports_the_alternatives() {
     let site = Site::formatted(40);
-    site.refused(None, &refusal("None is named."));
-    site.refused(Some(Path::new("")), &refusal("None is named."));
+    site.refused(None, &refusal("No Kafka installation was specified."));
+    site.refused(
+        Some(Path::new("")),
+        &refusal("No Kafka installation was specified."),
+    );
     // In the tutorial (tests/java/lesson.rs), KAFKA_HOME is the folder in which kraftd is installed.
     let ours = site.home().to_owned();
     let why = format!(
-        "KAFKA_HOME: {} is no folder of Java's Kafka: there is no libs/kafka_*.jar in it. Unpack Kafka, and \
-         name its folder.",
+        "KAFKA_HOME: {} is not a Kafka installation: it has no libs/kafka_*.jar. Unpack Kafka and specify its folder.",
         ours.display()
     );
     site.refused(Some(&ours), &refusal(&why));
     // The release that the tutorial uses.
     let old = site.kafka("3.0.0");
     let why = format!(
-        "KAFKA_HOME: {} is Kafka 3.0.0, whose brokers cannot work with this controller. Take Kafka 3.3 or \
+        "KAFKA_HOME: {} is Kafka 3.0.0, whose brokers kraftd does not support. Use Kafka 3.3 or \
          later.",
         old.display()
     );
@@ -246,8 +247,9 @@ fn a_directory_with_partitions_of_a_java_node_is_rejected() {
     fs::write(partition.join("00000000000000000000.log"), "").expect("a segment");
     let before = listing(&data);
     let id = site.id;
-    let reason =
-        format!("/data/topic-0 was written by node {id} as a Java Kafka, and is not taken over");
+    let reason = format!(
+        "/data/topic-0 was written by node {id} when it ran on Java's Kafka, and kraftd cannot take it over"
+    );
     let output = site.typed(&[START, FILE], Some(&kafka));
     let said = text(&output.stderr);
     assert!(!output.status.success() && said.contains(&reason), "{said}");
@@ -267,7 +269,7 @@ fn an_empty_mount_point_is_rejected_and_unchanged() {
     let reason = format!(
         "No `meta.properties` found in {} (have you run `kafka-storage.sh` to format the directory?). If a disk \
          should be mounted there, mount it. If the directory is new, run that command with --ignore-formatted and \
-         the cluster.id of the others, or take the directory out of log.dirs.\n",
+         the cluster.id of the others, or remove the directory from log.dirs.\n",
         disk.display()
     );
     site.refused(Some(&kafka), &reason);
@@ -456,7 +458,7 @@ fn if_controller_or_broker_ends_the_other_is_stopped() {
     fs::write(site.home().join("end"), "").expect("writes");
     assert_eq!(running.wait().expect("ends").code(), Some(1));
     let log = site.log();
-    let reason = format!("ERROR broker {} ended (exit status: 7)", site.id + 100);
+    let reason = format!("ERROR broker {} exited (exit status: 7)", site.id + 100);
     let (words, ended) = (log.find("it is out of heap"), log.find(&reason));
     assert!(
         words.is_some() && words < ended && ended < log.find("shut down completed"),
@@ -480,7 +482,7 @@ fn if_controller_or_broker_ends_the_other_is_stopped() {
     assert!(killed.success());
     assert_eq!(running.wait().expect("ends").code(), Some(1));
     let log = site.log();
-    let reason = format!("controller {} ended (signal: 9 (SIGKILL))", site.id);
+    let reason = format!("controller {} exited (signal: 9 (SIGKILL))", site.id);
     assert!(
         log.find(&reason)
             .is_some_and(|at| Some(at) < log.find("the broker ended")),
@@ -557,7 +559,7 @@ fn a_broker_that_goes_to_the_background_is_stopped() {
     assert_eq!(running.wait().expect("ends").code(), Some(1));
     let log = site.log();
     let broker = log.find("the broker ended");
-    let reason = format!("broker {} ended (exit status: 0)", site.id + 100);
+    let reason = format!("broker {} exited (exit status: 0)", site.id + 100);
     assert!(broker.is_some() && broker < log.find(&reason), "{log}");
     site.all_ended();
 }
@@ -588,10 +590,10 @@ fn a_start_logs_that_its_broker_waits_for_a_leader() {
     let mut running = site.start();
     let broker = site.id + 100;
     site.wait_for(&format!(
-        "broker {broker} is started when the quorum has a leader; it has none yet (see kraftd status {FILE})\n"
+        "broker {broker} will start when the quorum has a leader. It has none yet (see kraftd status {FILE})\n"
     ));
     let first = format!(
-        "starts controller {} from {FILE} (its half is {}/data/controller.properties): ",
+        "starts controller {} from {FILE} (through the generated {}/data/controller.properties): ",
         site.id,
         site.home().display()
     );
@@ -599,7 +601,7 @@ fn a_start_logs_that_its_broker_waits_for_a_leader() {
     let mut second = other.command(&[START, "config/controller.properties"]);
     let mut second = second.stdout(Stdio::null()).spawn().expect("starts");
     site.wait_for(&format!(
-        "the quorum has a leader: broker {broker} is started\n"
+        "the quorum has a leader: starting broker {broker}\n"
     ));
     site.wait_for(&site.hello());
     // Stop both at once. A single one would wait half a second for a successor.

@@ -133,20 +133,19 @@ fn check_and_format_reject_what_a_start_with_both_roles_rejects() {
     for (lines, message) in [
         (
             "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\n",
-            "FILE: ssl.truststore.location is not set\nhint: name a truststore with the authority that has signed the \
-             certificates of the nodes. Java trusts public authorities in this case, and kraftd trusts none"
+            "FILE: ssl.truststore.location is not set\nhint: set it to a truststore with the certificate authority that \
+             signed the certificates of the nodes. Unlike Java, kraftd does not fall back to public authorities"
                 .to_owned(),
         ),
         (
             "create.topic.policy.class.name=org.example.Policy\n",
             "FILE: create.topic.policy.class.name=org.example.Policy names a Java class, which kraftd cannot run\nhint: \
-             without it, the controller would decide differently: remove the key if the cluster can do without it"
+             the controller would make different decisions without this class: remove the key if the cluster does not need it"
                 .to_owned(),
         ),
         (
             "controller.quorum.voters=1@0.0.0.0:PORT\n",
-            "FILE: Host string (0.0.0.0) is not routeable\nhint: controller.quorum.voters has it for voter 1: write the \
-             name or the address by which the others reach it"
+            "FILE: Host string (0.0.0.0) is not routeable\nhint: controller.quorum.voters has this host for voter 1: use a name or address at which other nodes can reach that voter"
                 .to_owned(),
         ),
         (

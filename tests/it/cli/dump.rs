@@ -25,6 +25,7 @@ use rustix::{
     process::{Pid, Signal, kill_process},
 };
 use serde_json::{Value, json};
+use testing::limit::in_time;
 
 use crate::{
     cli::home::{self, wait_until},
@@ -242,7 +243,7 @@ fn dump_reports_a_file_that_is_not_a_log() {
     let shown = dump(&[], &file);
     assert_eq!(shown.status.code(), Some(1));
     let error = String::from_utf8_lossy(&shown.stderr);
-    assert!(error.contains("is no log and no snapshot"), "{error}");
+    assert!(error.contains("is neither a log nor a snapshot"), "{error}");
     assert!(
         !error.to_lowercase().contains("move the file away"),
         "{error}"
@@ -310,10 +311,7 @@ fn an_interrupted_dump_leaves_no_temporary_folder() {
         let files = entries(&entries(&temporary)[0]);
         assert!(files.iter().all(|file| file.is_symlink()), "{files:?}");
         send(&child, signal);
-        fs::OpenOptions::new()
-            .write(true)
-            .open(&stuck)
-            .expect("somebody reads");
+        in_time(|| fs::OpenOptions::new().write(true).open(&stuck)).expect("the dump reads");
         // It ends by the signal, or because it has just finished.
         child.wait().expect("ends");
         assert_eq!(entries(&temporary), [] as [PathBuf; 0], "{signal:?}");
@@ -334,7 +332,7 @@ fn a_dump_with_a_blocked_output_can_be_interrupted() {
     for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
         let mut child = dumping(&data, &temporary).spawn().expect("starts");
         let mut out = child.stdout.take().expect("a pipe");
-        out.read_exact(&mut [0]).expect("the first of it");
+        in_time(|| out.read_exact(&mut [0])).expect("the first of it");
         assert_eq!(entries(&temporary), [] as [PathBuf; 0]);
         // The rest of its output does not fit into the pipe.
         assert!(child.try_wait().expect("a child").is_none());

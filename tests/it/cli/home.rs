@@ -16,13 +16,14 @@ use std::{
 };
 
 use rustix::process::getuid;
+use testing::limit::in_time;
 
 pub use crate::programs::{copy_program, write_program};
 
 pub const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 pub const START: &str = "bin/kafka-server-start.sh";
 pub const STOP: &str = "bin/kafka-server-stop.sh";
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the first of the node ids for this test run. No other run on this machine uses them, because `stop` looks
 /// for nodes on the whole machine.
@@ -118,6 +119,7 @@ impl Node {
         const REQUEST: &[u8] = b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\xff\xff";
         let ask = || {
             let mut stream = TcpStream::connect(("localhost", self.port))?;
+            stream.set_read_timeout(Some(TIMEOUT))?;
             stream.write_all(REQUEST)?;
             stream.read_exact(&mut [0; 4])
         };
@@ -131,7 +133,7 @@ impl Node {
 
     #[track_caller]
     pub fn wait_until(&self, what: &str, probe: impl FnMut() -> bool) {
-        assert!(becomes_true(probe), "in vain: {what}; {}", self.log());
+        assert!(becomes_true(probe), "timed out: {what}; {}", self.log());
     }
 }
 
@@ -143,12 +145,12 @@ impl Drop for Node {
 
 #[track_caller]
 pub fn wait_until(what: &str, probe: impl FnMut() -> bool) {
-    assert!(becomes_true(probe), "in vain: {what}");
+    assert!(becomes_true(probe), "timed out: {what}");
 }
 
 fn becomes_true(mut probe: impl FnMut() -> bool) -> bool {
     let started = Instant::now();
-    while started.elapsed() < PATIENCE {
+    while started.elapsed() < TIMEOUT {
         if probe() {
             return true;
         }
@@ -192,7 +194,7 @@ pub fn fake_kafka(dir: &Path, release: &str, start: &str) -> PathBuf {
 /// Taken by tests with nodes that `stop` finds without an id. The lock is held as long as the file is open.
 pub fn lock_shared() -> File {
     let file = nodes_of_all_runs();
-    file.lock_shared().expect("a lock");
+    in_time(|| file.lock_shared()).expect("a lock");
     file
 }
 
@@ -200,7 +202,7 @@ pub fn lock_shared() -> File {
 /// other test runs, and by tests that compare all that `stop` reports.
 pub fn lock_exclusive() -> File {
     let file = nodes_of_all_runs();
-    file.lock().expect("a lock");
+    in_time(|| file.lock()).expect("a lock");
     file
 }
 
@@ -221,7 +223,7 @@ impl JavaServer {
         command.args(["-c", SERVER, "kafka.Kafka", file]);
         let mut child = command.stdout(Stdio::piped()).spawn().expect("starts");
         let mut output = child.stdout.take().expect("a pipe");
-        output.read_exact(&mut [0]).expect("it heeds signals now");
+        in_time(|| output.read_exact(&mut [0])).expect("it handles signals now");
         JavaServer(child)
     }
 

@@ -146,8 +146,7 @@ fn installed_scripts_use_kraftd_only_for_controllers() {
         "{}",
         text(&installed.stderr)
     );
-    let line =
-        "bin/kafka-storage.sh: kraftd's; Kafka's own is now kafka-storage.sh.kafka-original\n";
+    let line = "bin/kafka-storage.sh: installed; Kafka's original is now kafka-storage.sh.kafka-original\n";
     assert!(said.contains(line), "{said}");
     let id = "MkU3OEVBNTcwNTJENDM2Qk";
     for name in ["kafka-storage.sh", "kafka-storage"] {
@@ -243,7 +242,7 @@ fn undo_restores_the_folder() {
     assert_eq!(site.contents(), before);
     let again = site.install(&["--undo"]);
     assert_eq!(again.status.code(), Some(1));
-    assert!(text(&again.stderr).starts_with("there are no scripts of kraftd in "));
+    assert!(text(&again.stderr).starts_with("no kraftd scripts are installed in "));
 }
 
 /// A full disk or a kill may interrupt the installation after Kafka's script was renamed and before ours was written.
@@ -269,13 +268,13 @@ fn an_installation_does_not_overwrite_other_scripts() {
     assert_eq!(refused.status.code(), Some(1));
     let said = text(&refused.stderr);
     assert!(
-        said.contains("kafka-storage.sh is not kraftd's, although "),
+        said.contains("kafka-storage.sh is not kraftd's script, although "),
         "{said}"
     );
     assert_eq!(site.contents(), before);
     let undone = site.install(&["--undo"]);
     let said = text(&undone.stdout);
-    let line = "bin/kafka-storage.sh: not kraftd's, left as it is, and kafka-storage.sh.kafka-original too\n";
+    let line = "bin/kafka-storage.sh: not installed by kraftd; kept it and kafka-storage.sh.kafka-original\n";
     assert!(
         undone.status.code() == Some(0) && said.contains(line),
         "{said}"
@@ -290,7 +289,7 @@ fn an_installation_does_not_overwrite_other_scripts() {
     let before = site.contents();
     let refused = site.install(&[]);
     assert!(
-        text(&refused.stderr).contains("bin/kraftd is there already"),
+        text(&refused.stderr).contains("bin/kraftd already exists"),
         "{refused:?}"
     );
     assert_eq!(site.contents(), before);
@@ -305,7 +304,7 @@ fn a_folder_without_kafka_is_rejected() {
     let said = text(&refused.stderr);
     assert_eq!(refused.status.code(), Some(1));
     assert!(
-        said.contains("kafka is no Kafka folder: there is no "),
+        said.contains("kafka is not a Kafka installation: "),
         "{said}"
     );
     assert!(site.contents().is_empty());

@@ -120,7 +120,7 @@ fn a_folder_is_used_by_one_quickstart() {
     let refused = run_once(&quickstart.dir, free_ports(), &[]);
     let said = text(&refused.stderr);
     assert_eq!(refused.status.code(), Some(1), "{said}");
-    assert!(said.contains("Another quickstart runs in "), "{said}");
+    assert!(said.contains("Another quickstart is running in "), "{said}");
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn a_controller_that_has_lost_its_directory_starts_anew() {
         let ended = run_once(folder.path(), ports, &[]);
         assert!(ended.status.success(), "{ended:?}");
         let said = text(&ended.stdout);
-        let (cluster, _) = said.split_once(" run; ").expect("a leader");
+        let (cluster, _) = said.split_once(" are running. ").expect("a leader");
         cluster.to_owned()
     };
     let before = cluster();
@@ -144,18 +144,20 @@ fn a_killed_leader_is_replaced_and_restarted() {
     let mut quickstart = Quickstart::start(|_, _| ());
     quickstart.wait_for("\nRunning. ");
     let said_first = quickstart.output();
-    let (before, _) = said_first.split_once(" leads.\n").expect("a leader");
-    let leader = before.chars().next_back().expect("its id");
+    let (_, after) = said_first
+        .split_once("The leader is controller ")
+        .expect("a leader");
+    let leader = after.chars().next().expect("its id");
     let killed = process_of(&quickstart.file(leader)).expect("it runs");
     kill_process(killed, Signal::KILL).expect("it runs");
     quickstart.wait_for(&format!(
-        "controller-{leader} ended (signal: 9 (SIGKILL)), and is started again.\n"
+        "controller-{leader} exited (signal: 9 (SIGKILL)) and was restarted.\n"
     ));
     let asked = if leader == '1' { '2' } else { '1' };
-    wait_until("three voters that can be counted on", || {
+    wait_until("three available voters", || {
         let mut status = kraftd(&["status", "--timeout", "5000"]);
         let status = status.arg(quickstart.file(asked)).output();
-        text(&status.expect("runs").stdout).contains("; 3 of 3 voters can be counted on")
+        text(&status.expect("runs").stdout).contains("; 3 of 3 voters available")
     });
     assert_ne!(process_of(&quickstart.file(leader)), Some(killed));
 
@@ -170,7 +172,7 @@ fn a_controller_that_was_stopped_is_not_restarted() {
     let mut stop = kraftd(&["stop", "--wait", "--of-file"]);
     let stopped = stop.arg(quickstart.file('1')).output().expect("runs");
     assert_eq!(stopped.status.code(), Some(0), "{stopped:?}");
-    quickstart.wait_for("controller-1 was told to stop, and is not started again.\n");
+    quickstart.wait_for("controller-1 was stopped and will not be restarted.\n");
     for id in ['2', '3'] {
         let process = process_of(&quickstart.file(id)).expect("it runs");
         kill_process(process, Signal::TERM).expect("it runs");
@@ -183,7 +185,7 @@ fn a_controller_that_was_stopped_is_not_restarted() {
 #[test]
 fn stop_ends_the_whole_quickstart() {
     const NOBODY: u32 = 65534;
-    if !getuid().is_root() {
+    if !testing::can_run(getuid().is_root(), "it needs root") {
         return;
     }
     let _peace = home::lock_exclusive();
@@ -201,7 +203,7 @@ fn stop_ends_the_whole_quickstart() {
     let code = ended.and_then(|status| status.code());
     assert_eq!(code, Some(0), "{stopped:?}");
     let said = quickstart.output();
-    assert!(!said.contains(" ended ("), "{said}");
+    assert!(!said.contains(" exited ("), "{said}");
     assert_eq!(process_of(&quickstart.file('1')), None);
 }
 

@@ -213,17 +213,17 @@ fn copy(from: &Path, to: &Path) {
 #[test]
 fn static_voters_recover_from_one_log() {
     let mut quorum = Quorum::start(false);
-    quorum.assert_refused(0, &["--accept-loss-from=1"], "Node 1 runs on");
+    quorum.assert_refused(0, &["--accept-loss-from=1"], "Node 1 is running on");
     quorum.kill_all();
     let other = quorum.data(1).display().to_string();
-    let whole = "No recovery is needed: enough voters have whole logs to elect a leader (1, 2)";
+    let whole = "No recovery is needed: enough voters have intact logs to elect a leader (1 and 2)";
     quorum.assert_refused(0, &[&other[..], "--accept-loss-from=1"], whole);
     quorum.lose_disk(1);
     quorum.lose_disk(2);
     quorum.start_node(2);
     wait_until("the other controller", || {
         let report = quorum.kraftd(&["recover"], 0, &[]);
-        text(&report.stdout).contains("Other controllers run: 3")
+        text(&report.stdout).contains("Other controllers are running: 3")
     });
     quorum.kill_all();
     quorum.assert_refused(0, &["--accept-loss-from=1"], "The best log ends at offset ");
@@ -237,7 +237,7 @@ fn static_voters_recover_from_one_log() {
 
     let next = quorum.recover(0, &[]);
     assert!(
-        next.contains("Give this log to 1 more of the voters 2, 3"),
+        next.contains("copy this log to 1 more of these voters: 2 and 3"),
         "{next}"
     );
     let copied = quorum.dir.path().join("copied");
@@ -262,7 +262,7 @@ fn a_voter_in_the_log_recovers_as_the_only_voter() {
     quorum.lose_disk(1);
     quorum.lose_disk(2);
     let next = quorum.recover(0, &[]);
-    assert!(next.contains("It is the only voter now"), "{next}");
+    assert!(next.contains("It is now the only voter"), "{next}");
     quorum.start_node(0);
     wait_until("a leader", || quorum.is_leading(0));
     assert!(quorum.has_value(0));
@@ -270,7 +270,7 @@ fn a_voter_in_the_log_recovers_as_the_only_voter() {
     quorum.start_node(1);
     wait_until("two voters", || {
         let status = quorum.kraftd(&["status"], 0, &["--timeout", "1000"]);
-        text(&status.stdout).contains("2 of 2 voters can be counted on")
+        text(&status.stdout).contains("2 of 2 voters available")
     });
     assert!(quorum.has_value(1));
 }

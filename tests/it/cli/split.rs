@@ -200,7 +200,7 @@ fn existing_files_are_not_overwritten() {
     fs::write(site.path("broker.properties"), "mine=1\n").expect("writes");
     site.refused(
         &[],
-        "broker.properties exists already, and nothing was written",
+        "broker.properties already exists, so nothing was written",
     );
     assert_eq!(site.read("broker.properties"), "mine=1\n");
     assert!(!site.path("controller.properties").exists());
@@ -220,7 +220,7 @@ fn the_brokers_id_can_be_chosen() {
     let site = Site::new(LESSON);
     site.refused(
         &["--broker-id", "3"],
-        "3 is one of controller.quorum.voters",
+        "3 is the id of a voter in controller.quorum.voters",
     );
     site.refused(&["--broker-id=-1"], "must not be negative");
     assert!(!site.has_role_files());
@@ -267,14 +267,14 @@ fn every_node_gets_a_unique_id() {
         assert_eq!(taken.len(), all, "{list}: {taken:?}");
     }
     let full = LESSON.replace("4@", "2147483647@");
-    Site::new(full).refused(&[], "give this one with --broker-id");
+    Site::new(full).refused(&[], "Specify one with --broker-id");
 }
 
 #[test]
 fn files_that_cannot_be_split_are_reported() {
     let controller = LESSON.replace("broker, controller", "controller");
     let controller = controller.replace("PLAINTEXT://:9092,CONTROLLER", "CONTROLLER");
-    Site::new(controller).refused(&[], "is one role already");
+    Site::new(controller).refused(&[], "has only one role");
     for (change, reason) in [
         (
             ("broker, controller", "controller"),
@@ -321,7 +321,7 @@ fn existing_data_is_reported() {
     let site = Site::new(&file);
     format(&site);
     let formatted = format!(
-        "\n{shown} is formatted for cluster MkU3OEVBNTcwNTJENDM2Qk: the broker's half needs the same id.\n"
+        "\n{shown} is formatted for cluster MkU3OEVBNTcwNTJENDM2Qk: format the broker with the same cluster id.\n"
     );
     let said = text(&site.split(&[]).stdout);
     assert!(said.contains(&formatted), "{said}");
@@ -344,9 +344,9 @@ fn existing_data_is_reported() {
 fn assert_migration_reported(site: &Site, formatted: &str) {
     let said = text(&site.split(&[]).stdout);
     let note = format!(
-        "{formatted}It holds partitions of node 2 of a Java Kafka, which the halves do not take over: partitions belong \
-         to\nthe id of their broker. Nothing in it was changed. Go on running this node from server.properties with \
-         Java's Kafka, or\nfirst move its replicas to other brokers (kafka-reassign-partitions.sh).\n"
+        "{formatted}It holds partitions that node 2 wrote on Java's Kafka. The new nodes cannot take them over, because partitions\n\
+             belong to the id of their broker. Nothing in it was changed. Keep running this node from server.properties with Java's\n\
+             Kafka, or first move its replicas to other brokers (kafka-reassign-partitions.sh).\n"
     );
     assert!(said.contains(&note), "{said}");
 }

@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    io::Read,
     net::TcpListener,
     os::unix::process::{CommandExt, ExitStatusExt},
     path::{Path, PathBuf},
@@ -15,6 +14,7 @@ use rustix::{
     process::{Pid, Signal, getuid, kill_process},
 };
 use serde_json::json;
+use testing::limit::in_time;
 use tokio::signal::unix::SignalKind;
 
 use crate::cli::home::{self, JavaServer, Node, START, STOP, text};
@@ -106,7 +106,7 @@ fn an_invalid_command_line_is_reported() {
         ),
         (
             &["--with-java-broker", "/opt/kafka", FILE],
-            "--with-java-broker: config/controller.properties asks for no broker\n",
+            "--with-java-broker: process.roles in config/controller.properties does not include broker\n",
         ),
     ] {
         let output = site.typed(&[&[START], words].concat());
@@ -144,7 +144,7 @@ fn misspelled_daemon_options_are_explained() {
         assert_eq!(
             text(&output.stderr),
             format!(
-                "`{wrong}` is not understood here: -daemon is one word, with one hyphen, and comes first. \
+                "`{wrong}` is not valid here: write -daemon as one word with one hyphen, before the file. \
                  USAGE: {} [-daemon] server.properties [--override property=value]*\n",
                 site.home().join(START).display()
             )
@@ -252,22 +252,12 @@ fn a_daemon_detaches_from_its_terminal_and_pipes() {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    let mut started = command.spawn().expect("starts");
-    let (mut out, mut err) = (String::new(), String::new());
-    started
-        .stdout
-        .take()
-        .expect("a pipe")
-        .read_to_string(&mut out)
-        .expect("reads to its end");
-    started
-        .stderr
-        .take()
-        .expect("a pipe")
-        .read_to_string(&mut err)
-        .expect("reads to its end");
-    assert_eq!((out.as_str(), err.as_str()), ("", ""));
-    assert_eq!(started.wait().expect("ends").code(), Some(0));
+    // Both pipes must reach their end, although the daemon still runs.
+    let started = command.spawn().expect("starts");
+    let started = in_time(|| started.wait_with_output()).expect("ends");
+    assert_eq!(text(&started.stdout), "");
+    assert_eq!(text(&started.stderr), "");
+    assert_eq!(started.status.code(), Some(0));
     site.wait_until("serves", || site.serves());
     let pid = server_of(site.home());
     let process = PathBuf::from(format!("/proc/{pid}"));
@@ -358,7 +348,7 @@ fn stop_ends_only_the_selected_nodes() {
     let no_id = site.typed(&[STOP, "--node-id", "abc"]);
     let said = text(&no_id.stderr);
     assert!(
-        said.contains("'abc'") && said.contains("no node.id: expected a number from 0 on"),
+        said.contains("'abc'") && said.contains("not a node.id: expected a number of 0 or more"),
         "{said}"
     );
     assert_eq!(no_id.status.code(), Some(1));
@@ -598,7 +588,7 @@ fn stop_ignores_extra_arguments_as_kafkas_does() {
     let output = site.typed(&[STOP, FILE, &id, "--wait", FILE]);
     assert_eq!(
         text(&output.stderr),
-        format!("ignored: {FILE} {FILE}; --node-id=N stops one node\n")
+        format!("ignoring {FILE} {FILE}. To stop a single node, use --node-id=N\n")
     );
     assert_eq!(output.status.code(), Some(0));
     let ended = running.try_wait().expect("our child");
@@ -610,7 +600,7 @@ fn stop_ignores_extra_arguments_as_kafkas_does() {
 #[test]
 fn stop_continues_after_a_node_of_another_user() {
     const NOBODY: u32 = 65534;
-    if !getuid().is_root() {
+    if !testing::can_run(getuid().is_root(), "it needs root") {
         return;
     }
     let _peace = home::lock_exclusive();
@@ -659,7 +649,7 @@ fn java_servers_are_stopped_only_with_the_option() {
     let said = text(&output.stderr);
     assert!(
         said.starts_with(&format!("process {} of ", java.id()))
-            && said.contains(&format!(" {node} still runs after 0 s; ")),
+            && said.contains(&format!(" {node} still runs after 0 s. ")),
         "{said}"
     );
     assert_eq!(output.status.code(), Some(1));

@@ -140,8 +140,7 @@ fn a_directory_of_another_cluster_or_node_is_not_formatted() {
         &other,
         &format!(
             "Invalid cluster.id in: {}/meta.properties. Expected AAAAAAAAAAAAAAAAAAAAAg, but read \
-             {CLUSTER_ID}\nhint: if this node belongs to cluster {CLUSTER_ID}, format with -t {CLUSTER_ID}; if it \
-             shall begin anew in another, name an empty directory in log.dirs, or move what is there away",
+             {CLUSTER_ID}\nhint: if this node belongs to cluster {CLUSTER_ID}, format with -t {CLUSTER_ID}. To move it to another cluster, set log.dirs to an empty directory, or move the existing files away",
             site.data().display()
         ),
     );
@@ -163,12 +162,11 @@ fn a_directory_with_a_log_but_no_id_is_not_formatted() {
     fs::create_dir_all(&log).expect("creates");
     fs::write(log.join("voter-state"), "").expect("writes");
     let reason = format!(
-        "{} was left from before, or by another node, and its meta.properties is gone. If it is this node's, \
-         bring back the meta.properties that it was formatted with. If the node shall begin anew, move \
-         __cluster_metadata-0 away, format an empty one with the same cluster id, and start while the other \
-         voters are up. \
-         If the voters are in the log, remove the old one then, and add this one. \
-         If this is the only voter, restore a backup instead: no other node has its records.",
+        "{} is left over from this or another node, and its meta.properties is missing. If it belongs to this node, \
+         restore the original meta.properties. To restart the node with an empty log, move __cluster_metadata-0 \
+         away, format an empty one with the same cluster id, and start while the other voters are up. If the voters \
+         are in the log, then remove the old voter and add this one. If this is the only voter, restore a backup \
+         instead: no other node has its records.",
         log.display()
     );
     assert_refused(&site.format(&[]), &reason);
@@ -201,7 +199,7 @@ fn an_empty_cluster_id_is_rejected_and_an_odd_one_gets_a_hint() {
         let output = site.format(&["-t", id]);
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(
-            said.starts_with("You must specify the cluster id.\nhint: what follows -t is empty: is the variable set?"),
+            said.starts_with("You must specify the cluster id.\nhint: the value of -t is empty: is the variable set?"),
             "{said}"
         );
         assert_eq!(output.status.code(), Some(1));
@@ -210,12 +208,12 @@ fn an_empty_cluster_id_is_rejected_and_an_odd_one_gets_a_hint() {
     for (id, doubt) in [
         (
             "CLUSTER_ID",
-            "hint: `CLUSTER_ID` looks like the place of a cluster id",
+            "hint: `CLUSTER_ID` looks like a placeholder, not a cluster id",
         ),
-        ("<id>", "hint: `<id>` looks like the place"),
+        ("<id>", "hint: `<id>` looks like a placeholder"),
         (
             "prod",
-            "hint: the cluster id `prod` is not of the usual form",
+            "hint: the cluster id `prod` does not have the usual form",
         ),
     ] {
         let site = Site::controller();
@@ -242,7 +240,7 @@ fn a_missing_cluster_id_is_explained() {
         file.to_str().expect("a path in ASCII"),
     ]);
     let said = String::from_utf8_lossy(&output.stderr);
-    let told = "hint: no cluster id follows -t: is the variable set? `kraftd storage random-uuid` makes an id, once for the \
+    let told = "hint: no cluster id follows -t: is the variable set? `kraftd storage random-uuid` generates an id. Run it once for the \
                 whole cluster\nkafka-storage: error: argument --cluster-id/-t: expected one argument\n";
     assert!(said.ends_with(told), "{said}");
     assert_eq!(output.status.code(), Some(1));
@@ -538,8 +536,7 @@ fn format_skips_an_unreadable_directory() {
     let why = |dir: &str| {
         format!(
             "hint: cannot read {dir}/meta.properties: Not a directory (os error 20). log.dirs and metadata.log.dir \
-             name \
-             directories\n"
+             must name directories\n"
         )
     };
     let said = format!(
@@ -558,8 +555,9 @@ fn format_skips_an_unreadable_directory() {
         said.ends_with("No available log directories to format.\n"),
         "{said}"
     );
-    let needed =
-        format!("hint: {metadata} is for the metadata log: this node does not start without it\n");
+    let needed = format!(
+        "hint: {metadata} is the directory of the metadata log. This node cannot start without it\n"
+    );
     assert!(said.contains(&needed), "{said}");
     assert_eq!(output.status.code(), Some(1));
 }

@@ -16,12 +16,12 @@ use rustix::{
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Locks a directory until the result is dropped. Returns `None` if another process has held the lock for as long as
-/// `patience`. If the file system does not support such locks, this succeeds without one.
-pub fn lock(dir: &Path, patience: Duration) -> io::Result<Option<File>> {
+/// `timeout`. If the file system does not support such locks, this succeeds without one.
+pub fn lock(dir: &Path, timeout: Duration) -> io::Result<Option<File>> {
     let begun = Instant::now();
     let directory = File::open(dir)?;
     while flock(&directory, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
-        if begun.elapsed() >= patience {
+        if begun.elapsed() >= timeout {
             return Ok(None);
         }
         thread::sleep(PAUSE);

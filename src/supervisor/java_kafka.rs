@@ -11,6 +11,25 @@ const VARIABLE: &str = "KAFKA_HOME";
 /// The oldest release whose brokers are supported. In earlier ones, KRaft was a preview.
 const OLDEST: (u32, u32) = (3, 3);
 
+/// Why a folder cannot be used. `origin` is the option or the variable that names it.
+#[derive(Debug, thiserror::Error)]
+pub enum JavaKafkaError {
+    #[error(
+        "{origin}: {home} is not a Kafka installation: it has no libs/kafka_*.jar. Unpack Kafka and specify its folder."
+    )]
+    NotKafka { origin: &'static str, home: PathBuf },
+    #[error(
+        "{origin}: {home} is Kafka {version}, whose brokers kraftd does not support. Use Kafka {}.{} or later.",
+        OLDEST.0,
+        OLDEST.1
+    )]
+    TooOld {
+        origin: &'static str,
+        home: PathBuf,
+        version: String,
+    },
+}
+
 pub struct JavaKafka {
     home: PathBuf,
 }
@@ -18,22 +37,18 @@ pub struct JavaKafka {
 impl JavaKafka {
     /// Returns the installation that `--with-java-broker` or else `KAFKA_HOME` names, or `None` if neither is
     /// given.
-    pub fn find(named: Option<&Path>) -> Result<Option<JavaKafka>, String> {
+    pub fn find(named: Option<&Path>) -> Result<Option<JavaKafka>, JavaKafkaError> {
         let Some(home) = named.map(Path::to_owned).or_else(home) else {
             return Ok(None);
         };
-        let source = match named {
+        let origin = match named {
             Some(_) => "--with-java-broker",
             None => VARIABLE,
         };
-        let shown = home.display();
-        let version = version(&home).ok_or_else(|| {
-            format!(
-                "{source}: {shown} is no folder of Java's Kafka: there is no libs/kafka_*.jar in it. Unpack \
-                 Kafka, and name its folder."
-            )
-        })?;
-        check_release(source, &home, &version)?;
+        let Some(version) = version(&home) else {
+            return Err(JavaKafkaError::NotKafka { origin, home });
+        };
+        check_release(origin, &home, &version)?;
         Ok(Some(JavaKafka { home }))
     }
 
@@ -47,7 +62,7 @@ impl JavaKafka {
 }
 
 /// Fails if `KAFKA_HOME` names a release whose brokers are not supported.
-pub fn check_home() -> Result<(), String> {
+pub fn check_home() -> Result<(), JavaKafkaError> {
     let Some(home) = home() else { return Ok(()) };
     version(&home).map_or(Ok(()), |version| check_release(VARIABLE, &home, &version))
 }
@@ -57,16 +72,14 @@ fn home() -> Option<PathBuf> {
     home.map(PathBuf::from)
 }
 
-fn check_release(source: &str, home: &Path, version: &str) -> Result<(), String> {
+fn check_release(origin: &'static str, home: &Path, version: &str) -> Result<(), JavaKafkaError> {
     let mut numbers = version.split('.').map(|number| number.parse().ok());
     match (numbers.next().flatten(), numbers.next().flatten()) {
-        (Some(major), Some(minor)) if (major, minor) < OLDEST => Err(format!(
-            "{source}: {} is Kafka {version}, whose brokers cannot work with this controller. Take Kafka {}.{} or \
-             later.",
-            home.display(),
-            OLDEST.0,
-            OLDEST.1
-        )),
+        (Some(major), Some(minor)) if (major, minor) < OLDEST => Err(JavaKafkaError::TooOld {
+            origin,
+            home: home.to_owned(),
+            version: version.to_owned(),
+        }),
         _ => Ok(()),
     }
 }

@@ -3,11 +3,13 @@
 //! for settings that the two cannot share.
 
 use std::{
-    fs,
-    io::ErrorKind,
+    fs::{self, OpenOptions, Permissions},
+    io::{ErrorKind, Write},
+    os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
+use super::SupervisorError;
 use crate::{
     config::{
         ConfigError, Endpoints, Environment, Identity, OWN_KEYS, Problem, Voter,
@@ -20,9 +22,9 @@ use crate::{
 
 /// Both files. The broker needs its own id, because controllers and brokers share one range of ids. It also
 /// needs its own directories, because `meta.properties` names one node.
-pub struct Halves {
-    pub controller: Half,
-    pub broker: Half,
+pub struct RoleFiles {
+    pub controller: RoleFile,
+    pub broker: RoleFile,
     /// The directory of the controller's metadata log.
     pub metadata_log_dir: PathBuf,
     pub voters: Vec<Voter>,
@@ -31,12 +33,31 @@ pub struct Halves {
     pub identity: Identity,
 }
 
-pub struct Half {
+/// The configuration file for one role.
+pub struct RoleFile {
     pub node_id: NodeId,
     pub listeners: Vec<Listener>,
     pub log_dirs: Vec<String>,
     /// The content of the file, in Java's encoding ISO 8859-1.
     pub text: Vec<u8>,
+}
+
+impl RoleFile {
+    /// Writes the file so that only its owner can read it, because it may contain passwords.
+    pub fn write(&self, path: &Path) -> Result<(), SupervisorError> {
+        const OWNER_ONLY: u32 = 0o600;
+        let file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(OWNER_ONLY)
+            .open(path);
+        let written = file.and_then(|mut file| {
+            file.set_permissions(Permissions::from_mode(OWNER_ONLY))?;
+            file.write_all(&self.text)
+        });
+        written.map_err(|error| SupervisorError::io(format!("write {}", path.display()), error))
+    }
 }
 
 /// A property that differs from the original file. If `value` is `None`, the property is left out.
@@ -52,7 +73,7 @@ pub const BROKER_DIR: &str = "broker";
 
 const CORDONED: &str = "cordoned.log.dirs";
 
-impl Halves {
+impl RoleFiles {
     /// Splits a file. `identity` was read from the file, the environment and the overrides. `made` is a note
     /// for the header of both files that says how they were created.
     pub fn of(
@@ -62,7 +83,7 @@ impl Halves {
         identity: &Identity,
         broker_id: Option<i32>,
         made: &str,
-    ) -> Result<Halves, ConfigError> {
+    ) -> Result<RoleFiles, ConfigError> {
         let environment = environment.keys()?;
         let bytes = match fs::read(path) {
             Err(error) if error.kind() == ErrorKind::NotFound && !environment.is_empty() => {
@@ -94,7 +115,7 @@ impl Halves {
         };
         let controller = controller_changes(identity, &of_controller)?;
         let broker = broker_changes(identity, broker_id, &why_this_id, &of_broker)?;
-        let half = |node_id: NodeId, what: &str, changes: &[Change], listeners| Half {
+        let role_file = |node_id: NodeId, what: &str, changes: &[Change], listeners| RoleFile {
             node_id,
             listeners,
             log_dirs: log_dirs(identity, changes),
@@ -109,14 +130,14 @@ impl Halves {
             ),
         };
         let id = identity.node_id;
-        Ok(Halves {
-            controller: half(
+        Ok(RoleFiles {
+            controller: role_file(
                 id,
                 &format!("Controller {id}, for kraftd"),
                 &controller,
                 of_controller,
             ),
-            broker: half(
+            broker: role_file(
                 broker_id,
                 &format!("Broker {broker_id}, for Java's Kafka"),
                 &broker,
@@ -172,17 +193,17 @@ fn derived(identity: &Identity) -> Result<(NodeId, String), ConfigError> {
     let id = distance.and_then(|distance| identity.node_id.0.checked_add(distance));
     match (id, distance) {
         (Some(id), Some(distance)) => {
-            let free = match identity.voters.is_empty() {
-                true => "",
-                false => "; no voter has it",
+            let free = if identity.voters.is_empty() {
+                ""
+            } else {
+                "; no voter has it"
             };
             let why =
                 format!("the id of its controller plus {distance}, on every host alike{free}");
             Ok((NodeId(id), why))
         }
         _ => Err(ConfigError::invalid(
-            "the ids of controller.quorum.voters leave no room for those of the brokers: give this one with \
-             --broker-id",
+            "cannot derive an id for the broker from the ids in controller.quorum.voters. Specify one with --broker-id",
         )),
     }
 }
@@ -193,11 +214,12 @@ fn chosen(id: i32, voters: &[Voter]) -> Result<NodeId, ConfigError> {
             "--broker-id {id}: a node.id must not be negative"
         )));
     }
-    match voters.iter().any(|voter| voter.id.0 == id) {
-        true => Err(ConfigError::invalid(format!(
-            "--broker-id {id}: {id} is one of controller.quorum.voters, and a broker must have another id"
-        ))),
-        false => Ok(NodeId(id)),
+    if voters.iter().any(|voter| voter.id.0 == id) {
+        Err(ConfigError::invalid(format!(
+            "--broker-id {id}: {id} is the id of a voter in controller.quorum.voters. A broker needs a different id"
+        )))
+    } else {
+        Ok(NodeId(id))
     }
 }
 
@@ -296,9 +318,10 @@ fn early_start(identity: &Identity, listeners: &[Listener]) -> Result<Option<Cha
     let is_here = |name: &&String| listeners.iter().any(|listener| listener.name == **name);
     let here: Vec<&str> = all.iter().filter(is_here).map(String::as_str).collect();
     let why = "those of this half";
-    Ok(Some(match here.is_empty() {
-        true => leave_out(EARLY_START, why),
-        false => set(EARLY_START, &here.join(","), why),
+    Ok(Some(if here.is_empty() {
+        leave_out(EARLY_START, why)
+    } else {
+        set(EARLY_START, &here.join(","), why)
     }))
 }
 
@@ -333,6 +356,7 @@ fn advertised(
     })
 }
 
+/// Formats listeners as the value of `listeners`.
 pub fn join(listeners: &[Listener]) -> String {
     let all: Vec<String> = listeners.iter().map(Listener::to_string).collect();
     all.join(",")

@@ -7,11 +7,11 @@ use tokio::{task::JoinHandle, time::timeout};
 use crate::{
     client::{connection::Connector, quorum},
     config::{Identity, Voter},
-    server::status::{self, NodeStatus},
+    status::{self, NodeStatus},
 };
 
 /// How long a controller may take to answer.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Where to look for the leader.
 #[derive(Clone, Default)]
@@ -23,7 +23,7 @@ pub struct Quorum {
     /// The metadata log of the controller on this host, if there is one. That controller is asked first, because it can
     /// answer while the names of the others do not resolve.
     pub metadata_log_dir: Option<PathBuf>,
-    /// The node whose file says how to connect to the controllers. `None` if they use neither TLS nor a log-in.
+    /// The node whose file says how to connect to the controllers. `None` if they use neither TLS nor SASL.
     pub identity: Option<Identity>,
 }
 
@@ -38,19 +38,19 @@ impl Quorum {
     /// Returns whether the controller on this host has a leader, or `None` if it does not answer.
     pub async fn has_leader_here(&self) -> Option<bool> {
         let dir = self.metadata_log_dir.clone();
-        let ask = move || status::ask(&dir?, ANSWER_PATIENCE).ok();
+        let ask = move || status::ask(&dir?, ANSWER_TIMEOUT).ok();
         let node = tokio::task::spawn_blocking(ask).await.ok()?;
         node.as_ref().map(has_leader)
     }
 
-    /// Returns whether the voters are known to have a leader. A disk or a name server may hang. Then `search` goes on, and the
-    /// next call waits for the same one.
+    /// Returns whether the voters are known to have a leader. A disk or a name server may hang. Then `search`
+    /// continues, and the next call waits for the same one.
     pub async fn has_leader(&mut self, search: &mut Option<JoinHandle<Search>>) -> bool {
         let running = search.get_or_insert_with(|| {
             let quorum = self.clone();
             tokio::task::spawn_blocking(move || quorum.search())
         });
-        let Ok(found) = timeout(ANSWER_PATIENCE, running).await else {
+        let Ok(found) = timeout(ANSWER_TIMEOUT, running).await else {
             return false;
         };
         *search = None;
@@ -62,13 +62,13 @@ impl Quorum {
 
     fn search(self) -> Search {
         let here = self.metadata_log_dir;
-        let here = here.and_then(|dir| status::ask(&dir, ANSWER_PATIENCE).ok());
+        let here = here.and_then(|dir| status::ask(&dir, ANSWER_TIMEOUT).ok());
         let in_log = here.as_ref().map(NodeStatus::voters_in_log);
         let mut voters = in_log
             .filter(|voters| !voters.is_empty())
             .unwrap_or(self.voters);
         let hangs = |node: &NodeStatus| {
-            node.has_hanging_disk() && node.quorum.leader_id == Some(node.node_id)
+            node.has_stalled_disk() && node.quorum.leader_id == Some(node.node_id)
         };
         if here.as_ref().is_some_and(hangs) {
             let has_leader = false;
@@ -79,7 +79,7 @@ impl Quorum {
             return Search { has_leader, voters };
         }
         // The certificates of the node may have been replaced since the last search.
-        let connector = Connector::like(self.identity.as_ref(), ANSWER_PATIENCE);
+        let connector = Connector::like(self.identity.as_ref(), ANSWER_TIMEOUT);
         let mut has_leader = quorum::has_leader(&voters, &connector);
         if !has_leader {
             let newest = quorum::voters_in_log(&self.bootstrap_servers, &connector);
@@ -92,7 +92,7 @@ impl Quorum {
     }
 }
 
-/// Whether a controller hears a leader that can commit.
+/// Whether a controller is in contact with a leader that can commit.
 fn has_leader(node: &NodeStatus) -> bool {
     node.quorum.hears_leader && node.quorum.high_watermark.is_some()
 }

@@ -1,4 +1,4 @@
-//! `kraftd as-owner-of PID ARGUMENTS...`: runs kraftd with the rights of the user who owns a process.
+//! Runs kraftd with the rights of the user who owns a process, through `kraftd as-owner-of PID ARGUMENTS...`.
 //!
 //! Any user can start a process that is called `kraftd server FILE`. If root asks which node that process runs,
 //! root must neither read the file nor run the config providers that it names.
@@ -16,18 +16,11 @@ use std::{
 use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
 use rustix::process::{Pid, geteuid, setsid};
 
-use super::{fail, server::tethered::OURSELVES};
+use super::{SupervisorError, child_process::OWN_EXECUTABLE};
 use crate::{config::ENVIRONMENT_OF, console};
 
-#[derive(clap::Args)]
-pub struct Arguments {
-    pid: i32,
-    #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-    arguments: Vec<String>,
-}
-
 /// How long a command may take if its output is read, and how much of the output is read.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_OUTPUT_BYTES: u64 = 64 << 10;
 
 /// Whether this process runs as root, and the other one belongs to another user.
@@ -37,15 +30,15 @@ pub fn is_needed(pid: Pid) -> bool {
 
 /// Returns the command that runs `kraftd ARGUMENTS...` as the owner of a process. It does not get the environment of this
 /// process, which the owner could read, but uses that of the other one ([`ENVIRONMENT_OF`]).
-pub fn command(pid: Pid, arguments: &[&str]) -> Command {
-    let mut command = Command::new(OURSELVES);
+fn command(pid: Pid, arguments: &[&str]) -> Command {
+    let mut command = Command::new(OWN_EXECUTABLE);
     let pid = pid.as_raw_nonzero().to_string();
     command.args(["as-owner-of", &pid]).args(arguments);
     command.env_clear().current_dir("/").stdin(Stdio::null());
     command
 }
 
-/// Returns what such a command prints. Fails if the command does not finish in time.
+/// Runs kraftd as the owner of a process, and returns its output. Fails if the command does not finish in time.
 pub fn output(pid: Pid, arguments: &[&str]) -> io::Result<String> {
     let mut command = command(pid, arguments);
     let mut child = command
@@ -55,7 +48,7 @@ pub fn output(pid: Pid, arguments: &[&str]) -> io::Result<String> {
     let stdout = child.stdout.take().map(|pipe| pipe.take(MAX_OUTPUT_BYTES));
     let (done, read) = mpsc::channel();
     thread::spawn(move || done.send(stdout.map(io::read_to_string)));
-    let printed = read.recv_timeout(PATIENCE);
+    let printed = read.recv_timeout(TIMEOUT);
     let _ended = child.kill();
     match printed {
         Ok(Some(text)) => {
@@ -67,13 +60,13 @@ pub fn output(pid: Pid, arguments: &[&str]) -> io::Result<String> {
     }
 }
 
-/// Runs such a command, and shows its output. The owner could read what root types if the command had root's terminal.
-pub fn show(pid: Pid, arguments: &[&str]) -> io::Result<ExitCode> {
+/// Runs kraftd as the owner of a process, and copies its output. The command does not get root's terminal, because the
+/// owner could then read what root types.
+pub fn show(pid: Pid, arguments: &[&str]) -> Result<ExitCode, SupervisorError> {
+    let failed = |error| SupervisorError::io("run kraftd as the owner of the node", error);
     let mut command = command(pid, arguments);
-    let mut child = command
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().map_err(failed)?;
     let errors = child.stderr.take();
     let errors = thread::spawn(|| errors.map(|mut pipe| io::copy(&mut pipe, &mut io::stderr())));
     let shown = child
@@ -81,10 +74,10 @@ pub fn show(pid: Pid, arguments: &[&str]) -> io::Result<ExitCode> {
         .take()
         .map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut console::Output));
     let _shown = errors.join();
-    let has_succeeded = child.wait()?.success();
+    let has_succeeded = child.wait().map_err(failed)?.success();
     match shown {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Ok(fail(format!("cannot write to standard output: {error}")))
+            Err(SupervisorError::io("write to standard output", error))
         }
         // The reader of our output may have exited.
         Ok(_) | Err(_) if has_succeeded => Ok(ExitCode::SUCCESS),
@@ -92,38 +85,43 @@ pub fn show(pid: Pid, arguments: &[&str]) -> io::Result<ExitCode> {
     }
 }
 
-pub fn run(arguments: &Arguments) -> ExitCode {
-    fail(become_owner(arguments))
-}
-
-/// Replaces this process by the command. Returns only if that fails, with the reason.
-fn become_owner(arguments: &Arguments) -> String {
-    let Some(owner) = Pid::from_raw(arguments.pid).and_then(Owner::of) else {
-        return format!("process {} has ended", arguments.pid);
+/// Implements `kraftd as-owner-of`: replaces this process with kraftd, run as the owner of process `pid`. Returns only
+/// if that fails.
+pub fn exec(pid: i32, arguments: &[String]) -> SupervisorError {
+    // The process belonged to another user when root checked. If it belongs to root now, a new process has its id.
+    let owner = Pid::from_raw(pid).and_then(Owner::of);
+    let Some(owner) = owner.filter(|owner| owner.uid != 0) else {
+        return SupervisorError::NoSuchProcess(pid);
     };
     let uid = owner.uid;
-    if uid == 0 {
-        // The process belonged to another user when root checked, so it has ended, and a new process has its
-        // id.
-        return format!("process {} has ended", arguments.pid);
-    }
     // Detach from the terminal. The owner can control processes that run with the same rights, and could type
     // commands into root's terminal through this one.
     if let Err(error) = setsid() {
-        return format!("cannot leave the terminal: {error}");
+        return SupervisorError::io("detach from the terminal", error);
     }
     if let Err(error) = owner.take_rights() {
-        return format!("cannot become user {uid}: {error}");
+        return SupervisorError::io(format!("become user {uid}"), error);
     }
-    let mut command = Command::new(OURSELVES);
-    command.args(&arguments.arguments);
-    command.env(ENVIRONMENT_OF, arguments.pid.to_string());
-    format!("cannot run as user {uid}: {}", command.exec())
+    let mut command = Command::new(OWN_EXECUTABLE);
+    command.args(arguments).env(ENVIRONMENT_OF, pid.to_string());
+    SupervisorError::io(format!("run as user {uid}"), command.exec())
 }
 
 /// Returns the user of a process.
 pub fn user(pid: Pid) -> Option<u32> {
     Owner::of(pid).map(|owner| owner.uid)
+}
+
+/// Returns the name of a user, or the user's number if there is no name for it.
+pub fn user_name(uid: u32) -> String {
+    let uid = uid.to_string();
+    let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let name = users.lines().find_map(|user| {
+        let mut fields = user.split(':');
+        let name = fields.next()?;
+        (fields.nth(1)? == uid).then(|| name.to_owned())
+    });
+    name.unwrap_or_else(|| format!("user {uid}"))
 }
 
 /// User and groups of a process.
@@ -156,9 +154,10 @@ impl Owner {
         let nobody = is_setuid.then_some((NOBODY, NOBODY));
         let (uid, gid) = pairs.find(|(uid, _)| *uid != 0).or(nobody).unwrap_or(first);
         // A setuid program may have taken root's groups.
-        let groups = match users.iter().all(|user| *user == uid) {
-            true => ids("Groups:")?,
-            false => Vec::new(),
+        let groups = if users.iter().all(|user| *user == uid) {
+            ids("Groups:")?
+        } else {
+            Vec::new()
         };
         Some(Owner { uid, gid, groups })
     }

@@ -1,5 +1,4 @@
-//! Stops the processes of a supervisor after the supervisor itself has ended, even if it was killed and could
-//! not stop them.
+//! Starts child processes that stop when this process exits, even if it is killed and cannot stop them.
 //!
 //! - A broker runs below `kraftd tethered PARENT COMMAND...`. The kernel signals that process when its parent
 //!   has ended, and it then asks the broker to stop. The start script may run the broker as a child and end
@@ -9,10 +8,11 @@
 
 use std::{
     collections::HashSet,
+    env,
     ffi::OsString,
     future, io,
     os::unix::process::CommandExt,
-    process::{self, Command, ExitCode},
+    process::{self, Command, ExitCode, Stdio},
     thread,
     time::Instant,
 };
@@ -26,17 +26,17 @@ use rustix::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::SupervisorError;
 use crate::{
-    cli::{
-        fail,
-        processes::{running_descendants, running_strays},
-    },
+    config::CONTAINER_SWITCH,
+    console::complain,
+    procfs::{running_descendants, running_strays},
     server::signals::StopSignals,
-    stopping::BROKER_PATIENCE,
+    stopping::BROKER_TIMEOUT,
 };
 
 /// The running program, even if its file has been replaced.
-pub const OURSELVES: &str = "/proc/self/exe";
+pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";
 
 /// The exit code if a command cannot be run, as in shells.
 pub const CANNOT_RUN: u8 = 127;
@@ -44,32 +44,45 @@ pub const CANNOT_RUN: u8 = 127;
 /// JVMs.
 const ENDED_BY_SIGNAL: i32 = 128;
 
-#[derive(clap::Args)]
-pub struct Arguments {
-    /// Become the command instead of waiting for it.
-    #[arg(long)]
-    exec: bool,
-    parent: i32,
-    #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-    command: Vec<OsString>,
+/// Returns a command that runs this program again. The container switch is removed from its environment, because the
+/// configuration file already contains the properties from the environment.
+pub fn kraftd_command(words: &[&str]) -> Result<Command, SupervisorError> {
+    let kraftd = env::current_exe();
+    let kraftd = kraftd.map_err(|error| SupervisorError::io("find the kraftd binary", error))?;
+    let mut command = Command::new(kraftd);
+    command.args(words).env_remove(CONTAINER_SWITCH);
+    Ok(command)
+}
+
+/// Runs a command without showing its output, and waits for it. The command gets SIGTERM if this process exits, and
+/// Ctrl-C reaches only this process. Call this from the main thread ([`tethered`]).
+pub fn run_quietly(command: &Command, input: Stdio) -> Result<(), SupervisorError> {
+    let mut child = with_wrapper(command, &["--exec"]);
+    let output = child.process_group(0).stdin(input).output();
+    let output = output.map_err(|error| {
+        SupervisorError::io(format!("run {}", command.get_program().display()), error)
+    })?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let reason = match String::from_utf8_lossy(&output.stderr).trim() {
+        "" => output.status.to_string(),
+        printed => printed.to_owned(),
+    };
+    Err(SupervisorError::CommandFailed(reason))
 }
 
 /// Returns a command that runs the given one below `kraftd tethered`, in a process group of its own. Start it
 /// from the main thread: the kernel reports the end of the thread that started it, not that of the process.
 pub fn tethered(command: &Command) -> Command {
-    let mut tethered = below_us(command, &[]);
+    let mut tethered = with_wrapper(command, &[]);
     tethered.process_group(0);
     tethered
 }
 
-/// Returns a command that does the same as the given one, but gets SIGTERM when this process ends. Start it from the main
-/// thread, too.
-pub fn ending_with_us(command: &Command) -> Command {
-    below_us(command, &["--exec"])
-}
-
-fn below_us(command: &Command, options: &[&str]) -> Command {
-    let mut tethered = Command::new(OURSELVES);
+/// Returns the command `kraftd tethered OPTIONS PARENT -- COMMAND`.
+fn with_wrapper(command: &Command, options: &[&str]) -> Command {
+    let mut tethered = Command::new(OWN_EXECUTABLE);
     tethered.arg0("kraftd").arg("tethered").args(options);
     tethered.args([&process::id().to_string(), "--"]);
     tethered.arg(command.get_program()).args(command.get_args());
@@ -85,43 +98,36 @@ fn below_us(command: &Command, options: &[&str]) -> Command {
     tethered
 }
 
-pub fn run(arguments: &Arguments) -> ExitCode {
-    let Arguments {
-        exec,
-        parent,
-        command,
-    } = arguments;
-    if *exec {
-        return match end_with_parent(*parent) {
-            Ok(()) => become_command(command),
-            Err(error) => fail(error),
-        };
-    }
+/// Implements `kraftd tethered`: runs the command, and returns its exit code when all processes below this one have
+/// exited.
+pub fn run(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build();
-    let watched = runtime.and_then(|runtime| runtime.block_on(watch(*parent, command)));
-    watched.unwrap_or_else(fail)
+        .build()?;
+    runtime.block_on(watch(parent, command))
+}
+
+/// Implements `kraftd tethered --exec`: replaces this process with the command, which gets SIGTERM when `parent` exits.
+/// Returns only if the command cannot be run. `command` must not be empty.
+pub fn exec(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
+    end_with_parent(parent)?;
+    let (program, words) = command.split_first().expect("a program");
+    let error = Command::new(program).args(words).exec();
+    complain!("cannot run {}: {error}", program.display());
+    Ok(ExitCode::from(CANNOT_RUN))
 }
 
 /// Makes the kernel send SIGTERM to this process when its parent ends.
 fn end_with_parent(parent: i32) -> io::Result<()> {
     set_parent_process_death_signal(Some(Signal::TERM))?;
     // The parent may have ended before this call.
-    match getppid().map(|parent| parent.as_raw_nonzero().get()) == Some(parent) {
-        true => Ok(()),
-        false => Err(io::Error::other(format!(
-            "process {parent}, which started this, has ended"
-        ))),
+    if getppid().map(|parent| parent.as_raw_nonzero().get()) == Some(parent) {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!(
+            "the parent process {parent} has exited"
+        )))
     }
-}
-
-/// Replaces this process by the command. Returns only if the command cannot be run.
-fn become_command(command: &[OsString]) -> ExitCode {
-    let (program, words) = command.split_first().expect("clap requires one");
-    let error = Command::new(program).args(words).exec();
-    fail(format!("cannot run {}: {error}", program.display()));
-    ExitCode::from(CANNOT_RUN)
 }
 
 /// Runs the command, and waits until it and all processes that it leaves behind have ended. Asks them to stop
@@ -135,7 +141,7 @@ async fn watch(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
     // Orphaned descendants become children of this process.
     set_child_subreaper(Some(getpid()))?;
     // `--exec` makes the kernel stop the command even if this process is killed.
-    let mut child = Command::new(OURSELVES);
+    let mut child = Command::new(OWN_EXECUTABLE);
     child.args(["tethered", "--exec", &process::id().to_string(), "--"]);
     let child = Pid::from_child(&child.args(command).spawn()?);
     let mut code = None;
@@ -165,7 +171,7 @@ async fn watch(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
         }
         let too_late = async {
             match asked {
-                Some(asked) => tokio::time::sleep_until((asked + BROKER_PATIENCE).into()).await,
+                Some(asked) => tokio::time::sleep_until((asked + BROKER_TIMEOUT).into()).await,
                 None => future::pending().await,
             }
         };
@@ -199,6 +205,6 @@ fn exit_code(status: WaitStatus) -> u8 {
 pub fn stop_at_end_of_input() {
     thread::spawn(|| {
         let _ended = io::copy(&mut io::stdin(), &mut io::sink());
-        let _we_run = kill_process(getpid(), Signal::TERM);
+        let _never_fails = kill_process(getpid(), Signal::TERM);
     });
 }

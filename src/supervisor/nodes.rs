@@ -2,6 +2,7 @@
 //! ends, all are stopped, unless it is to be started again. They are also stopped on a signal.
 
 use std::{
+    fmt::Display,
     fs::{File, OpenOptions},
     io::{self, PipeReader, PipeWriter, Read, Seek, SeekFrom},
     os::unix::process::{CommandExt, ExitStatusExt},
@@ -13,14 +14,12 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 
-use super::{quorum::Quorum, tethered::tethered};
+use super::{SupervisorError, child_process::tethered, quorum::Quorum};
+
 pub use crate::stopping::Role;
 use crate::{
-    cli::{
-        fail, fail_in_log,
-        processes::{has_exited, running_descendants, running_members},
-    },
     console::log_line,
+    procfs::{has_exited, running_descendants, running_members},
     server::{
         report, runtime,
         signals::{self, Startup},
@@ -33,9 +32,9 @@ pub const POLL: Duration = Duration::from_millis(50);
 /// How often controllers are asked for a leader while a broker is stopping.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// How long a controller may take to end after it has been interrupted.
-const INTERRUPT_PATIENCE: Duration = Duration::from_secs(1);
+const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait until killed processes are gone.
-const KILL_PATIENCE: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A controller that has exited this long ago, and still has a thread, waits for a hanging disk.
 const HANGS_AFTER: Duration = Duration::from_secs(1);
@@ -48,9 +47,9 @@ pub struct Nodes {
     /// Whether to restart a killed controller, and to continue without one that has shut down after a request.
     pub replaces_controllers: bool,
     /// SIGQUIT, which is passed on to the child processes: they log their status.
-    asked: Signals,
+    quit_signals: Signals,
     /// A pipe that controllers read from. They stop when its other end closes, after this process and all
-    /// brokers have ended (`tethered.rs`).
+    /// brokers have ended (`child_process.rs`).
     tether: (PipeReader, PipeWriter),
 }
 
@@ -62,50 +61,50 @@ struct Node {
     /// The file for its output. `None` if it inherits the output of this process.
     log: Option<PathBuf>,
     /// Whether it has shut down after a request, while the others continue.
-    is_missing: bool,
+    was_stopped: bool,
 }
 
-/// Runs `work` until it returns or a signal asks for a stop, and then stops every node.
-pub fn supervise(
+/// Runs `work` until it returns or a signal asks for a stop, and then stops every node. If `work` fails, logs its error
+/// and returns a failing exit code.
+pub fn supervise<E: Display>(
     startup: Startup,
-    work: impl AsyncFnOnce(&mut Nodes) -> Result<(), String>,
-) -> ExitCode {
-    match runtime::build() {
-        Ok(runtime) => {
-            let code = runtime.block_on(until_all_have_ended(startup, work));
-            // A request to a controller that does not answer may still be in flight.
-            runtime.shutdown_background();
-            code
-        }
-        Err(error) => fail(error),
-    }
+    work: impl AsyncFnOnce(&mut Nodes) -> Result<(), E>,
+) -> Result<ExitCode, SupervisorError> {
+    let runtime = runtime::build().map_err(|error| SupervisorError::io("start a thread", error))?;
+    let code = runtime.block_on(until_all_have_ended(startup, work));
+    // A request to a controller that does not answer may still be in flight.
+    runtime.shutdown_background();
+    code
 }
 
-async fn until_all_have_ended(
+async fn until_all_have_ended<E: Display>(
     startup: Startup,
-    work: impl AsyncFnOnce(&mut Nodes) -> Result<(), String>,
-) -> ExitCode {
-    let asked = match signal(SignalKind::quit()) {
-        Ok(asked) => asked,
-        Err(error) => return fail(format!("cannot listen for signals: {error}")),
-    };
+    work: impl AsyncFnOnce(&mut Nodes) -> Result<(), E>,
+) -> Result<ExitCode, SupervisorError> {
+    let quit_signals = signal(SignalKind::quit());
+    let quit_signals =
+        quit_signals.map_err(|error| SupervisorError::io("listen for signals", error))?;
     let mut signals = startup.end();
-    let mut nodes = match Nodes::none(asked) {
-        Ok(nodes) => nodes,
-        Err(error) => return fail(format!("cannot make a pipe: {error}")),
-    };
+    let mut nodes =
+        Nodes::new(quit_signals).map_err(|error| SupervisorError::io("create a pipe", error))?;
     let outcome = tokio::select! {
         biased;
         _ = signals.first() => Ok(()),
         done = work(&mut nodes) => done,
     };
     // Report the error before stopping the other nodes, which may take a while.
-    let code = outcome.map_or_else(fail_in_log, |()| ExitCode::SUCCESS);
+    let code = match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            report(&error.to_string());
+            ExitCode::FAILURE
+        }
+    };
     tokio::select! {
         () = nodes.stop() => {}
         () = signals.force_exit_requested() => nodes.kill().await,
     }
-    code
+    Ok(code)
 }
 
 /// Returns the last line of a log, which may be large.
@@ -130,9 +129,10 @@ impl Node {
         !self.has_ended() && !has_exited(self.group())
     }
 
-    fn restart(&mut self) -> Result<(), String> {
+    fn restart(&mut self) -> Result<(), SupervisorError> {
         let started = self.command.spawn();
-        self.child = started.map_err(|error| format!("cannot start {}: {error}", self.name))?;
+        self.child =
+            started.map_err(|error| SupervisorError::io(format!("start {}", self.name), error))?;
         Ok(())
     }
 
@@ -166,12 +166,12 @@ impl Node {
 }
 
 impl Nodes {
-    fn none(asked: Signals) -> io::Result<Nodes> {
+    fn new(quit_signals: Signals) -> io::Result<Nodes> {
         Ok(Nodes {
             running: Vec::new(),
             quorum: Quorum::default(),
             replaces_controllers: false,
-            asked,
+            quit_signals,
             tether: io::pipe()?,
         })
     }
@@ -183,16 +183,21 @@ impl Nodes {
         name: &str,
         command: Command,
         dir: &Path,
-    ) -> Result<(), String> {
+    ) -> Result<(), SupervisorError> {
         let log = dir.join(format!("{name}.log"));
         let started = self.spawn(role, name, command, Some(log));
-        started.map_err(|error| format!("cannot start {name}: {error}"))
+        started.map_err(|error| SupervisorError::io(format!("start {name}"), error))
     }
 
     /// Starts a process that inherits the output of this one.
-    pub fn start(&mut self, role: Role, name: &str, command: Command) -> Result<(), String> {
+    pub fn start(
+        &mut self,
+        role: Role,
+        name: &str,
+        command: Command,
+    ) -> Result<(), SupervisorError> {
         let started = self.spawn(role, name, command, None);
-        started.map_err(|error| format!("cannot start {name}: {error}"))
+        started.map_err(|error| SupervisorError::io(format!("start {name}"), error))
     }
 
     fn spawn(
@@ -224,15 +229,15 @@ impl Nodes {
             command,
             child,
             log,
-            is_missing: false,
+            was_stopped: false,
         });
         Ok(())
     }
 
     /// Restarts killed controllers if [`Nodes::replaces_controllers`] is set. Fails if another process has
     /// ended.
-    pub fn check(&mut self) -> Result<(), String> {
-        for node in self.running.iter_mut().filter(|node| !node.is_missing) {
+    pub fn check(&mut self) -> Result<(), SupervisorError> {
+        for node in self.running.iter_mut().filter(|node| !node.was_stopped) {
             let Ok(Some(status)) = node.child.try_wait() else {
                 continue;
             };
@@ -240,34 +245,39 @@ impl Nodes {
                 if status.signal() == Some(Signal::KILL.as_raw()) {
                     node.restart()?;
                     log_line(&format!(
-                        "{} ended ({status}), and is started again.",
+                        "{} exited ({status}) and was restarted.",
                         node.name
                     ));
                     continue;
                 }
                 if status.success() {
-                    node.is_missing = true;
+                    node.was_stopped = true;
                     log_line(&format!(
-                        "{} was told to stop, and is not started again.",
+                        "{} was stopped and will not be restarted.",
                         node.name
                     ));
                     continue;
                 }
             }
-            let why = match &node.log {
+            let reason = match &node.log {
                 Some(log) => last_line(log)
                     .unwrap_or_else(|error| format!("cannot read {}: {error}", log.display())),
-                None => "its last words are above, and what ran with it is stopped".to_owned(),
+                None => "see its output above. Stopping the other processes".to_owned(),
             };
-            return Err(format!("{} ended ({status}): {why}", node.name));
+            let name = node.name.clone();
+            return Err(SupervisorError::NodeExited {
+                name,
+                status,
+                reason,
+            });
         }
         Ok(())
     }
 
     /// Waits until all controllers have shut down after a request. Fails if a process has ended for another
     /// reason.
-    pub async fn watch(&mut self) -> Result<(), String> {
-        let serves = |node: &Node| node.role == Role::Controller && !node.is_missing;
+    pub async fn watch(&mut self) -> Result<(), SupervisorError> {
+        let serves = |node: &Node| node.role == Role::Controller && !node.was_stopped;
         while self.running.iter().any(serves) {
             self.check_after(POLL).await?;
         }
@@ -275,15 +285,15 @@ impl Nodes {
     }
 
     /// Waits for `pause`, and then fails if a process has ended.
-    pub async fn check_after(&mut self, pause: Duration) -> Result<(), String> {
+    pub async fn check_after(&mut self, pause: Duration) -> Result<(), SupervisorError> {
         self.pause(pause).await;
         self.check()
     }
 
     /// Waits for `pause`. If a SIGQUIT arrives, passes it on and returns early.
     async fn pause(&mut self, pause: Duration) {
-        let asked = self.asked.recv();
-        if tokio::time::timeout(pause, asked).await.is_ok() {
+        let quit = self.quit_signals.recv();
+        if tokio::time::timeout(pause, quit).await.is_ok() {
             let nodes = self.running.iter().map(Node::group);
             let processes = nodes.flat_map(|node| [vec![node], running_descendants(node)].concat());
             for process in processes {
@@ -307,7 +317,7 @@ impl Nodes {
     async fn wait_for_newest(&mut self) {
         let asked = Instant::now();
         let mut last_led = asked + LOOK_FOR_LEADER_AFTER;
-        let mut next_look = last_led;
+        let mut next_search = last_led;
         let mut search = None;
         let mut exited: Option<Instant> = None;
         while let Some(node) = self.running.last_mut()
@@ -316,21 +326,24 @@ impl Nodes {
             if node.role == Role::Controller && has_exited(node.group()) {
                 let exited = exited.get_or_insert_with(Instant::now);
                 if exited.elapsed() > HANGS_AFTER {
-                    return report(&format!("{} has ended, but its disk hangs", node.name));
+                    return report(&format!(
+                        "{} has exited, but is still blocked on disk I/O",
+                        node.name
+                    ));
                 }
             }
             if must_kill(node.role, asked.elapsed(), last_led.elapsed()) {
                 let (name, seconds) = (&node.name, asked.elapsed().as_secs());
                 report(&format!(
-                    "{name} is killed: it has not ended within {seconds} s"
+                    "killing {name}: it did not stop within {seconds} s"
                 ));
                 return self.kill_newest().await;
             }
-            if node.role == Role::Broker && next_look <= Instant::now() {
+            if node.role == Role::Broker && next_search <= Instant::now() {
                 if self.quorum.has_leader(&mut search).await {
                     last_led = Instant::now();
                 }
-                next_look = Instant::now() + ASK_EVERY;
+                next_search = Instant::now() + ASK_EVERY;
             }
             self.pause(POLL).await;
         }
@@ -346,7 +359,7 @@ impl Nodes {
             }
         }
         let begun = Instant::now();
-        while begun.elapsed() < SAME_SIGNAL + INTERRUPT_PATIENCE {
+        while begun.elapsed() < SAME_SIGNAL + INTERRUPT_TIMEOUT {
             let nodes = self.running.iter_mut();
             let mut controllers = nodes.filter(|node| node.role == Role::Controller);
             if !controllers.any(Node::runs) {
@@ -373,7 +386,7 @@ impl Nodes {
         let begun = Instant::now();
         let runs = |node: &mut Node| !node.has_ended() || !running_members(node.group()).is_empty();
         let hangs = |node: &Node| begun.elapsed() > HANGS_AFTER && has_exited(node.group());
-        while runs(node) && !hangs(node) && begun.elapsed() < KILL_PATIENCE {
+        while runs(node) && !hangs(node) && begun.elapsed() < KILL_TIMEOUT {
             node.kill();
             tokio::time::sleep(POLL).await;
         }

@@ -1,0 +1,59 @@
+//! Hidden commands that kraftd runs as its own child processes.
+
+use std::{ffi::OsString, process::ExitCode};
+
+use kraftd::{
+    console::say,
+    supervisor::{as_owner, child_process},
+};
+use rustix::process::Pid;
+
+use super::{fail, running_servers};
+
+#[derive(clap::Args)]
+pub struct Tethered {
+    /// Replace this process with the command instead of waiting for it.
+    #[arg(long)]
+    exec: bool,
+    parent: i32,
+    #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
+    command: Vec<OsString>,
+}
+
+pub fn tethered(arguments: &Tethered) -> ExitCode {
+    let code = if arguments.exec {
+        child_process::exec(arguments.parent, &arguments.command)
+    } else {
+        child_process::run(arguments.parent, &arguments.command)
+    };
+    code.unwrap_or_else(fail)
+}
+
+#[derive(clap::Args)]
+pub struct AsOwnerOf {
+    pid: i32,
+    #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
+    arguments: Vec<String>,
+}
+
+pub fn as_owner_of(arguments: &AsOwnerOf) -> ExitCode {
+    fail(as_owner::exec(arguments.pid, &arguments.arguments))
+}
+
+#[derive(clap::Args)]
+pub struct NodeOf {
+    pid: i32,
+}
+
+/// Prints the node that a server runs as JSON, for [`running_servers::Server::node`].
+pub fn node_of(arguments: &NodeOf) -> ExitCode {
+    let process = Pid::from_raw(arguments.pid).and_then(running_servers::process);
+    let Some(server) = process.and_then(|process| process.server) else {
+        return fail(format!("process {} is not a server", arguments.pid));
+    };
+    match serde_json::to_string(&server.read_node()) {
+        Ok(text) => say!("{text}"),
+        Err(error) => return fail(error),
+    }
+    ExitCode::SUCCESS
+}

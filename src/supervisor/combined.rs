@@ -1,0 +1,342 @@
+//! Runs a node with `process.roles=broker,controller` as two processes under one supervisor: kraftd as the controller,
+//! and Java's Kafka as the broker. Each process has its own generated configuration file ([`RoleFiles`]).
+
+use std::{
+    fs::File,
+    io::{self, Write},
+    path::{Path, PathBuf},
+    process::{Command, ExitCode},
+    time::{Duration, Instant},
+};
+
+use rustix::fs::{MemfdFlags, memfd_create};
+
+use super::{
+    SupervisorError,
+    child_process::{kraftd_command, run_quietly},
+    directory_lock,
+    java_kafka::{JavaKafka, JavaKafkaError},
+    nodes::{Nodes, Role, supervise},
+    quorum::Quorum,
+    role_files::{BROKER_DIR, RoleFile, RoleFiles},
+};
+use crate::{
+    config::{ConfigError, Environment, Identity},
+    console::log_line,
+    log::{LogError, directory, ensemble::Ensemble, kafka, meta_properties},
+    protocol::NodeId,
+    server::{
+        listener::{self, BindError},
+        signals::Startup,
+    },
+};
+
+/// How often the controllers are asked whether there is a leader.
+const ASK_EVERY: Duration = Duration::from_millis(250);
+/// How long to wait for a leader before logging that there is none. A running quorum and a single voter have one
+/// sooner.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long to wait for the directory lock. A check of the same file holds it for a moment.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// The names of the generated files, in the directory of the metadata log.
+const CONTROLLER_FILE: &str = "controller.properties";
+pub const BROKER_FILE: &str = "broker.properties";
+/// The words in the first line of these files that identify them. `kraftd stop` looks for them, also in files that an
+/// earlier release wrote.
+pub const GENERATED_MARK: &str = "at each start: change that file instead";
+
+/// The command line of the node, and the identity that its file gives it.
+pub struct Start<'a> {
+    pub file: &'a Path,
+    pub overrides: &'a [String],
+    pub identity: &'a Identity,
+    /// The value of `--with-java-broker`.
+    pub java_broker: Option<&'a Path>,
+    pub is_check: bool,
+}
+
+/// Why a node with both roles cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// `unusable` is `None` if no installation of Kafka was specified.
+    #[error(
+        "{file} has process.roles={roles}. kraftd runs the controller of such a node, and needs Java's Kafka for the \
+         broker. {}\n\
+         Either set KAFKA_HOME to the folder of Kafka 3.3 or later (or add --with-java-broker DIR): the same command \
+         then runs both.\n\
+         Or run `kraftd split {file}` once: it writes controller.properties for kraftd and broker.properties for \
+         Java's Kafka.",
+        .unusable.as_ref().map_or("No Kafka installation was specified.".to_owned(), ToString::to_string)
+    )]
+    NoJavaKafka {
+        file: PathBuf,
+        roles: String,
+        unusable: Option<JavaKafkaError>,
+    },
+    #[error("{file}: {source}")]
+    Config { file: PathBuf, source: ConfigError },
+    #[error(
+        "{partition} was written by node {node_id} when it ran on Java's Kafka, and kraftd cannot take it over: \
+         partitions belong to the id of their broker, and the broker beside kraftd would be node {broker_id}, in \
+         {broker_dir}. Nothing was changed. Keep running this node with Java's Kafka, or first move its replicas to \
+         other brokers (kafka-reassign-partitions.sh)."
+    )]
+    PartitionOfJava {
+        partition: PathBuf,
+        node_id: NodeId,
+        broker_id: NodeId,
+        broker_dir: PathBuf,
+    },
+    #[error(
+        "Another process is starting this node, or holds a lock on {0} for another reason. Run `lsof {0}` to find it."
+    )]
+    Locked(PathBuf),
+    #[error(
+        "{0} A broker that has lost its controllers waits for them for up to five minutes. To kill it, run \
+         SIGNAL=KILL kafka-server-stop.sh."
+    )]
+    BrokerStillRuns(LogError),
+    #[error("the broker's listener: {0}")]
+    BrokerListener(BindError),
+    #[error(transparent)]
+    Log(#[from] LogError),
+    #[error(transparent)]
+    Supervisor(#[from] SupervisorError),
+}
+
+/// Runs the controller and the broker until a signal arrives or one of them exits.
+pub fn run(start: &Start, startup: Startup) -> Result<ExitCode, StartError> {
+    let node = preflight(start)?;
+    node.write()?;
+    Ok(supervise(startup, async |nodes| node.run(nodes).await)?)
+}
+
+/// Returns an error if a start would fail. Writes nothing.
+pub fn check(start: &Start) -> Result<(), StartError> {
+    Ok(preflight(start)?.format_broker(&["--check"])?)
+}
+
+/// A node with both roles that has passed [`preflight`].
+struct CombinedNode {
+    file: PathBuf,
+    kafka: JavaKafka,
+    role_files: RoleFiles,
+    cluster_id: String,
+    /// The paths of the generated files.
+    controller: PathBuf,
+    broker: PathBuf,
+    /// Keeps another start from overwriting the generated files while this node runs. A check does not hold it.
+    _lock: Option<File>,
+}
+
+/// Checks whether the node can start. Writes nothing, because a running node may use the generated files.
+fn preflight(start: &Start) -> Result<CombinedNode, StartError> {
+    let (file, identity) = (start.file, start.identity);
+    let kafka = java_kafka(start)?;
+    let environment = Environment::of_process();
+    let role_files = RoleFiles::of(
+        file,
+        start.overrides,
+        &environment,
+        identity,
+        None,
+        GENERATED_MARK,
+    );
+    let role_files = role_files.map_err(|source| StartError::Config {
+        file: file.to_owned(),
+        source,
+    })?;
+    refuse_partitions_of_java(identity, role_files.broker.node_id)?;
+    let dir = &role_files.metadata_log_dir;
+    let cluster_id = cluster_id(identity)?;
+    let lock = lock(dir)?;
+    let lock = (!start.is_check).then_some(lock);
+    refuse_running_broker(&role_files.broker)?;
+    let (controller, broker) = (dir.join(CONTROLLER_FILE), dir.join(BROKER_FILE));
+    let mut check = kraftd_command(&["server", "--check", "--half-of"])?;
+    check.arg(file);
+    run_with_file(check, &role_files.controller, &controller)?;
+    for listener in &role_files.broker.listeners {
+        listener::bind(listener).map_err(StartError::BrokerListener)?;
+    }
+    Ok(CombinedNode {
+        file: file.to_owned(),
+        kafka,
+        role_files,
+        cluster_id,
+        controller,
+        broker,
+        _lock: lock,
+    })
+}
+
+/// Returns the installation of Kafka that runs the broker.
+fn java_kafka(start: &Start) -> Result<JavaKafka, StartError> {
+    let unusable = match JavaKafka::find(start.java_broker) {
+        Ok(Some(kafka)) => return Ok(kafka),
+        Ok(None) => None,
+        Err(error) => Some(error),
+    };
+    let roles = start.identity.values.text("process.roles");
+    Err(StartError::NoJavaKafka {
+        file: start.file.to_owned(),
+        roles: roles.unwrap_or_default().to_owned(),
+        unusable,
+    })
+}
+
+/// Locks the directory of the metadata log against other starts of this node.
+fn lock(dir: &Path) -> Result<File, StartError> {
+    let lock = directory_lock::lock(dir, LOCK_TIMEOUT);
+    let lock =
+        lock.map_err(|error| SupervisorError::io(format!("open {}", dir.display()), error))?;
+    lock.ok_or_else(|| match directory::is_in_use(dir) {
+        Ok(false) => StartError::Locked(dir.to_owned()),
+        Ok(true) | Err(_) => directory::in_use(dir).into(),
+    })
+}
+
+/// Fails if the broker of an earlier start still runs. A broker may outlive its supervisor for a while.
+fn refuse_running_broker(broker: &RoleFile) -> Result<(), StartError> {
+    for dir in broker.log_dirs.iter().map(Path::new) {
+        if directory::is_in_use(dir)? {
+            return Err(StartError::BrokerStillRuns(directory::in_use(dir)));
+        }
+    }
+    Ok(())
+}
+
+/// Runs a kraftd command on a file that has not been written yet. The command reads the file from its standard input,
+/// and its errors name `path`.
+fn run_with_file(
+    mut command: Command,
+    role_file: &RoleFile,
+    path: &Path,
+) -> Result<(), SupervisorError> {
+    const INPUT: &str = "/dev/stdin";
+    let in_memory = || -> io::Result<File> {
+        let mut file = File::from(memfd_create("role-file", MemfdFlags::CLOEXEC)?);
+        file.write_all(&role_file.text)?;
+        Ok(file)
+    };
+    let path = path.display().to_string();
+    let input = in_memory().map_err(|error| SupervisorError::io(format!("check {path}"), error))?;
+    command.arg(INPUT);
+    run_quietly(&command, input.into()).map_err(|error| match error {
+        SupervisorError::CommandFailed(output) => {
+            SupervisorError::CommandFailed(output.replace(INPUT, &path))
+        }
+        other => other,
+    })
+}
+
+/// Fails if the node has partitions from when it ran on Java's Kafka. The broker beside kraftd has another id and its
+/// own directories, so these partitions would be offline.
+fn refuse_partitions_of_java(identity: &Identity, broker_id: NodeId) -> Result<(), StartError> {
+    for dir in identity.all_dirs() {
+        if let Some(partition) = partition_of_java(&dir) {
+            return Err(StartError::PartitionOfJava {
+                partition,
+                node_id: identity.node_id,
+                broker_id,
+                broker_dir: dir.join(BROKER_DIR),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Returns a partition that this node has written to one of its log directories as a Java Kafka with both roles, if there is
+/// one.
+pub fn partition_of_java(dir: &Path) -> Option<PathBuf> {
+    // If the broker beside kraftd is formatted here, an earlier start has passed this check.
+    let is_known = meta_properties::path(&dir.join(BROKER_DIR)).exists();
+    (!is_known).then(|| kafka::partition_of_java(dir)).flatten()
+}
+
+/// Returns the cluster for which the directories were formatted. Fails if one of them was not: it may be the mount
+/// point of a disk that is not mounted.
+fn cluster_id(identity: &Identity) -> Result<String, LogError> {
+    let ensemble = Ensemble::load(&identity.metadata_log_dir, &identity.log_dirs);
+    let found = ensemble.verify(identity.node_id, identity.has_voters_in_log());
+    found.map(|found| found.cluster_id)
+}
+
+impl CombinedNode {
+    /// Formats the broker's directories for the cluster of the controller, and writes both files.
+    fn write(&self) -> Result<(), SupervisorError> {
+        self.format_broker(&[])?;
+        self.role_files.controller.write(&self.controller)?;
+        self.role_files.broker.write(&self.broker)
+    }
+
+    fn format_broker(&self, options: &[&str]) -> Result<(), SupervisorError> {
+        let format = ["storage", "format", "--ignore-formatted", "--cluster-id"];
+        let format = [&format[..], &[&self.cluster_id], options, &["--config"]].concat();
+        run_with_file(
+            kraftd_command(&format)?,
+            &self.role_files.broker,
+            &self.broker,
+        )
+    }
+
+    async fn run(&self, nodes: &mut Nodes) -> Result<(), SupervisorError> {
+        let (controller, broker) = (
+            self.role_files.controller.node_id,
+            self.role_files.broker.node_id,
+        );
+        nodes.quorum = Quorum {
+            voters: self.role_files.voters.clone(),
+            bootstrap_servers: self.role_files.bootstrap_servers.clone(),
+            metadata_log_dir: Some(self.role_files.metadata_log_dir.clone()),
+            identity: Some(self.role_files.identity.clone()),
+        };
+        let mut command = kraftd_command(&["server", "--supervised", "--half-of"])?;
+        command.arg(&self.file).arg(&self.controller);
+        nodes.start(
+            Role::Controller,
+            &format!("controller {controller}"),
+            command,
+        )?;
+        self.wait_for_leader(nodes).await?;
+        let command = self.kafka.broker(&self.broker);
+        nodes.start(Role::Broker, &format!("broker {broker}"), command)?;
+        nodes.watch().await
+    }
+
+    /// Waits until the quorum has a leader. A broker gives up after a minute without one, and an administrator may take
+    /// longer to start the other hosts.
+    async fn wait_for_leader(&self, nodes: &mut Nodes) -> Result<(), SupervisorError> {
+        let (broker, file) = (self.role_files.broker.node_id, self.file.display());
+        let started = Instant::now();
+        let (mut has_logged, mut search) = (false, None);
+        loop {
+            let is_late = started.elapsed() >= LEADER_TIMEOUT;
+            let has_leader = match nodes.quorum.has_leader_here().await {
+                Some(has_leader) => has_leader,
+                // The controller has no status socket, so ask the others. Their names can take long to resolve.
+                None if is_late => nodes.quorum.has_leader(&mut search).await,
+                None => false,
+            };
+            if has_leader {
+                break;
+            }
+            if is_late && !has_logged {
+                log_line(&format!(
+                    "broker {broker} will start when the quorum has a leader. It has none yet (see kraftd status \
+                     {file})"
+                ));
+                has_logged = true;
+            }
+            nodes.check_after(ASK_EVERY).await?;
+        }
+        if has_logged {
+            log_line(&format!(
+                "the quorum has a leader: starting broker {broker}"
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,32 @@
+//! Why a child process could not be started, or has failed.
+
+use std::{io, process::ExitStatus};
+
+#[derive(Debug, thiserror::Error)]
+pub enum SupervisorError {
+    /// A system call failed. `action` completes the sentence "cannot …".
+    #[error("cannot {action}: {source}")]
+    Io { action: String, source: io::Error },
+    /// A node has exited although it was not asked to stop.
+    #[error("{name} exited ({status}): {reason}")]
+    NodeExited {
+        name: String,
+        status: ExitStatus,
+        reason: String,
+    },
+    /// A command has failed. Holds its error output, or its exit status if it printed nothing.
+    #[error("{0}")]
+    CommandFailed(String),
+    /// The process with this id no longer exists.
+    #[error("process {0} has exited")]
+    NoSuchProcess(i32),
+}
+
+impl SupervisorError {
+    pub(super) fn io(action: impl Into<String>, source: impl Into<io::Error>) -> SupervisorError {
+        SupervisorError::Io {
+            action: action.into(),
+            source: source.into(),
+        }
+    }
+}
