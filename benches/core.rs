@@ -1,7 +1,7 @@
 //! Benchmarks the controller alone, without disk, network and threads. For several numbers of partitions, it measures
 //! how long the controller thread is busy with an operation until the records are ready to be appended. It also
 //! measures how long it takes to write and load a snapshot. Work after the commit is not measured: it is little,
-//! since the state is already updated. Most heartbeats never reach the controller (see `server/contacts.rs`).
+//! since the state is already updated. Most heartbeats never reach the controller (see `driver/shared/heartbeats.rs`).
 //!
 //! Run `cargo bench --bench core -- [PARTITIONS]`. To see where the time goes, run it under `perf record`.
 

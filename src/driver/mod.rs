@@ -5,28 +5,28 @@
 //! - [`perform`] performs the effects, of a controller or of raft alone. No other code looks at them.
 //! - [`Disk`] does the jobs for the log. Batches that wait share a sync (group commit).
 //! - [`Tail`] answers fetches of the newest batches from memory.
-//! - [`contacts`] handles heartbeats before they wait in any queue.
-//! - [`restore`] reads the state of a controller from its disk.
+//! - [`shared`] has what the connections use without waiting for the controller: heartbeats, ACL rules, members,
+//!   quotas and credentials.
+//! - [`restore()`] reads the state of a controller from its disk.
 
-mod client_quotas;
-pub mod contacts;
 mod disk;
 mod effects;
 mod responses;
 mod restore;
 mod restored_accounts;
+pub mod shared;
 mod tail;
 
 use std::{collections::BTreeMap, mem, sync::Arc};
 
-pub use disk::{Disk, Done, Load, Task};
+pub use disk::{Disk, Done, Load, MAX_UNSYNCED_BYTES, Task};
 pub use effects::{Io, perform};
-pub use responses::{snapshot_event, with_snapshot_part};
+pub use responses::{snapshot_event, with_records, with_snapshot_part};
 pub use restore::restore;
 pub use restored_accounts::RestoredAccounts;
 pub use tail::Tail;
 
-use self::contacts::{Contact, Contacts, Session, session_of};
+use self::shared::{Contact, Session, SharedState, session_of};
 use crate::{
     controller::{Caller, Controller, Effect},
     protocol::api::Request,
@@ -39,10 +39,10 @@ use crate::{
 /// performs all effects that [`Driver::next_effect`] returns.
 pub struct Driver {
     pub controller: Controller,
-    contacts: Arc<Contacts>,
+    shared: Arc<SharedState>,
     /// The heartbeats that the controller has not answered yet. It may have to commit records first.
     heartbeats: BTreeMap<Token, Session>,
-    /// Whether the controller has had an input since its brokers were last published.
+    /// Whether the controller has had an input since its state was last published.
     has_new_input: bool,
     /// Set once the node has been told to stop.
     stop: Option<ControllerStop>,
@@ -52,11 +52,10 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// `contacts` is shared with the connections.
-    pub fn new(controller: Controller, contacts: Arc<Contacts>) -> Driver {
+    pub fn new(controller: Controller, shared: Arc<SharedState>) -> Driver {
         Driver {
             controller,
-            contacts,
+            shared,
             heartbeats: BTreeMap::new(),
             has_new_input: true,
             stop: None,
@@ -69,8 +68,9 @@ impl Driver {
     /// heartbeat counts even while it waits in a queue, and that a timer has expired, if one has.
     pub fn begin(&mut self, now: Now) {
         self.has_new_input = true;
-        self.contacts.begin(now.time);
-        for ((broker, epoch), Contact { at, progress }) in self.contacts.take(now.time) {
+        self.shared.heartbeats.on_busy(now.time);
+        let contacts = self.shared.heartbeats.take_contacts(now.time);
+        for ((broker, epoch), Contact { at, progress }) in contacts {
             self.controller.on_contact(broker, epoch, at, progress);
         }
         let deadline = self.controller.deadline();
@@ -97,18 +97,12 @@ impl Driver {
     pub fn next_effect(&mut self, now: Now) -> Option<Effect> {
         loop {
             if mem::take(&mut self.has_new_input) {
-                self.contacts.set_rules(self.controller.rules());
-                self.contacts.publish(self.controller.known_brokers());
-                let state = self.controller.stable_state();
-                let registered = state.controllers.iter().map(|it| it.controller_id);
-                let controllers = registered.chain(self.controller.raft().voters().ids());
-                let end = self.controller.stable_end();
-                self.contacts.register(state, end, controllers.collect());
+                self.shared.publish(&self.controller);
             }
             if let Some(effect) = self.controller.next_effect() {
                 let answered = effects::answered(&effect);
                 if let Some(session) = answered.and_then(|token| self.heartbeats.remove(&token)) {
-                    self.contacts.on_answered(session);
+                    self.shared.heartbeats.on_answered(session);
                 }
                 return Some(effect);
             }
@@ -142,7 +136,7 @@ impl Driver {
 
     /// Must be called when the node begins to wait for its next input.
     pub fn rest(&self) {
-        self.contacts.end();
+        self.shared.heartbeats.on_idle();
     }
 
     /// Returns when to call [`Driver::begin`] if there is no input before.

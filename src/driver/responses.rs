@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Puts records into the response to a Fetch.
-pub(super) fn with_records(mut response: FetchResponse, records: Bytes) -> Response {
+pub fn with_records(mut response: FetchResponse, records: Bytes) -> Response {
     let topics = response.responses.iter_mut();
     if let Some(partition) = topics.flat_map(|topic| &mut topic.partitions).next() {
         partition.records = Some(records);
@@ -18,7 +18,7 @@ pub(super) fn with_records(mut response: FetchResponse, records: Bytes) -> Respo
     response.into()
 }
 
-/// Returns the event that reports the result of writing snapshot `id`. The node can go on without the snapshot if there
+/// Returns the event that reports the result of writing snapshot `id`. The node can continue without the snapshot if there
 /// was no room for it: its log is whole. Any other error is returned.
 pub fn snapshot_event(
     id: OffsetAndEpoch,
@@ -31,8 +31,8 @@ pub fn snapshot_event(
         }
         Err(error) if error.is_out_of_space() => {
             tracing::error!(
-                "cannot write snapshot {id}, and tries again in a minute. Until then the log grows, and this node stops when \
-                 there is no room for it either: {error}"
+                "cannot write snapshot {id}; retrying in a minute. Until then the log grows, and this node stops if \
+                 the log fills the disk: {error}"
             );
             Ok(LogEvent::SnapshotFailed { id })
         }
@@ -54,7 +54,7 @@ pub fn with_snapshot_part(
     match part {
         Ok(bytes) => partition.unaligned_records = bytes,
         Err(LogError::SnapshotNotFound(id)) => {
-            tracing::info!("a replica fetches snapshot {id}, which was deleted");
+            tracing::info!("a replica requested snapshot {id}, which has been deleted");
             partition.error_code = ErrorCode::SNAPSHOT_NOT_FOUND;
         }
         Err(error) => return Err(error),

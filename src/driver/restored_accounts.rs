@@ -1,5 +1,5 @@
 //! The SCRAM credentials that a controller finds on its disk at a start. Until it knows which records are committed, it
-//! lets other controllers log in with these: they could not elect a leader otherwise.
+//! lets other controllers authenticate with these: they could not elect a leader otherwise.
 
 use crate::{
     controller::Restored,

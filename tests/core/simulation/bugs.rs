@@ -2,7 +2,7 @@
 //! docs/BUG-BANK.md says where each comes from.
 
 use kraftd::{
-    driver::contacts::{Contact, Session},
+    driver::shared::{Contact, Session},
     log::Log,
     protocol::{
         ErrorCode, NodeId, Offset, OffsetAndEpoch,

@@ -1,5 +1,5 @@
 //! Queues the events of a process that is busy or paused, in the same lanes as the server. Heartbeats go through the
-//! connection first, which records their arrival and answers most of them (`driver/contacts.rs`).
+//! connection first, which records their arrival and answers most of them (`driver/shared/heartbeats.rs`).
 
 use kraftd::{
     controller::Lane,
@@ -122,15 +122,15 @@ impl World {
         if let Request::BrokerHeartbeat(heartbeat) = request {
             node.record_heartbeat((heartbeat.broker_id, heartbeat.broker_epoch), at);
             if node.busy_until <= time && !node.waits_for_disk {
-                node.contacts.end();
+                node.shared.heartbeats.on_idle();
             }
             if !late {
-                answer = node.contacts.on_heartbeat(heartbeat, at);
+                answer = node.shared.heartbeats.on_heartbeat(heartbeat, at);
                 let session = (heartbeat.broker_id, heartbeat.broker_epoch);
                 let read = answer.as_ref().map(|_| heartbeat.current_metadata_offset);
                 node.watch.leaving.on_arrival(session, read);
                 if forgets && answer.is_none() {
-                    node.contacts.on_answered(session);
+                    node.shared.heartbeats.on_answered(session);
                 }
             }
         }

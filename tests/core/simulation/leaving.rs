@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use kraftd::{
     controller::Controller,
-    driver::contacts::Session,
+    driver::shared::Session,
     protocol::{
         BrokerEpoch, NodeId, Offset, api::Request,
         messages::broker_heartbeat::BrokerHeartbeatRequest,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::{
     controller::Controller,
-    driver::contacts::Session,
+    driver::shared::Session,
     protocol::{
         BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
     },

@@ -3,8 +3,9 @@
 
 // `core` has only the addresses, not the sockets.
 use core::net::IpAddr;
-use std::time::Duration;
+use std::{sync::Mutex, time::Duration};
 
+use super::lock;
 use crate::{
     metadata::access::{
         quotas::{Quotas, SharedBy},
@@ -17,12 +18,16 @@ use crate::{
 /// How long a client pauses at most after a request.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
+/// The quotas in the metadata, and how much of them each client has used.
 #[derive(Debug)]
 pub struct ClientQuotas {
-    pub quotas: Quotas,
-    /// `quota.window.num` times `quota.window.size.seconds`: a client that has been idle may use at once what it is
-    /// allowed in this time.
-    pub burst_seconds: f64,
+    burst_seconds: f64,
+    inner: Mutex<Inner>,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    quotas: Quotas,
     connections: Buckets<IpAddr>,
     /// Processor time, in seconds.
     requests: Buckets<SharedBy>,
@@ -31,23 +36,28 @@ pub struct ClientQuotas {
 /// With the defaults of the keys.
 impl Default for ClientQuotas {
     fn default() -> ClientQuotas {
-        ClientQuotas {
-            quotas: Quotas::default(),
-            burst_seconds: 11.0,
-            connections: Buckets::default(),
-            requests: Buckets::default(),
-        }
+        ClientQuotas::new(11.0)
     }
 }
 
 impl ClientQuotas {
+    /// `burst_seconds` is `quota.window.num` times `quota.window.size.seconds`. A client that has been idle may use its
+    /// quota for this time at once.
+    pub fn new(burst_seconds: f64) -> ClientQuotas {
+        ClientQuotas {
+            burst_seconds,
+            inner: Mutex::default(),
+        }
+    }
+
     /// Counts a new connection. If its address opens too many, returns how many are allowed per second.
-    pub fn on_connection(&mut self, address: IpAddr, now: Time) -> Result<(), f64> {
-        let Some(per_second) = self.quotas.connection_rate(address) else {
+    pub fn on_connection(&self, address: IpAddr, now: Time) -> Result<(), f64> {
+        let mut inner = lock(&self.inner);
+        let Some(per_second) = inner.quotas.connection_rate(address) else {
             return Ok(());
         };
         let rate = self.rate(per_second);
-        let bucket = self.connections.of(address, rate, now);
+        let bucket = inner.connections.of(address, rate, now);
         if bucket.pause_ms(rate, now) > 0 {
             return Err(per_second);
         }
@@ -56,15 +66,21 @@ impl ClientQuotas {
     }
 
     /// Counts the processor time of a request. Returns for how long the client must pause.
-    pub fn on_request(&mut self, sender: &Sender, busy: Duration, now: Time) -> Duration {
-        let Some((client, percentage)) = self.quotas.of_sender(sender, "request_percentage") else {
+    pub fn on_request(&self, sender: &Sender, busy: Duration, now: Time) -> Duration {
+        let mut inner = lock(&self.inner);
+        let Some((client, percentage)) = inner.quotas.of_sender(sender, "request_percentage")
+        else {
             return Duration::ZERO;
         };
         let rate = self.rate(percentage / 100.0);
-        let bucket = self.requests.of(client, rate, now);
+        let bucket = inner.requests.of(client, rate, now);
         bucket.take(rate, busy.as_secs_f64(), now);
         let pause_ms = u64::try_from(bucket.pause_ms(rate, now)).unwrap_or(0);
         Duration::from_millis(pause_ms).min(LONGEST_PAUSE)
+    }
+
+    pub(super) fn publish(&self, quotas: &Quotas) {
+        lock(&self.inner).quotas = quotas.clone();
     }
 
     fn rate(&self, per_second: f64) -> Rate {
@@ -102,15 +118,14 @@ mod tests {
         });
         let mut state = State::default();
         state.replay(Offset(0), &record).expect("a quota");
-        ClientQuotas {
-            quotas: state.quotas,
-            ..ClientQuotas::default()
-        }
+        let quotas = ClientQuotas::default();
+        quotas.publish(&state.quotas);
+        quotas
     }
 
     #[test]
     fn an_address_can_open_only_so_many_connections_per_second() {
-        let mut quotas = default_quota("ip", "connection_creation_rate", 2.0);
+        let quotas = default_quota("ip", "connection_creation_rate", 2.0);
         let address = IpAddr::from(Ipv4Addr::LOCALHOST);
         let attempts = (0..100).map(|_| quotas.on_connection(address, Time(0)));
         let accepted = attempts.filter(Result::is_ok).count();
@@ -127,9 +142,9 @@ mod tests {
 
     #[test]
     fn a_client_that_uses_too_much_processor_time_pauses() {
-        let mut quotas = default_quota("user", "request_percentage", 10.0);
+        let quotas = default_quota("user", "request_percentage", 10.0);
         let sender = Sender::default();
-        let mut pause = |busy_ms| {
+        let pause = |busy_ms| {
             let busy = Duration::from_millis(busy_ms);
             quotas.on_request(&sender, busy, Time(0))
         };

@@ -1,0 +1,58 @@
+//! The ACL rules for heartbeats. A connection handles these itself, so they do not pass the controller's gate.
+
+use std::sync::Mutex;
+
+use super::lock;
+use crate::{
+    controller::{apis, gate},
+    metadata::access::Rules,
+    protocol::{api::ApiKey, messages::broker_heartbeat::BrokerHeartbeatResponse},
+    security::Sender,
+};
+
+/// A copy of the controller's ACL rules.
+#[derive(Debug, Default)]
+pub struct AccessRules {
+    rules: Mutex<Rules>,
+}
+
+impl AccessRules {
+    /// Returns the error response to a heartbeat if its sender is not authorized to send heartbeats.
+    pub fn refuse_heartbeat(&self, sender: &Sender) -> Option<BrokerHeartbeatResponse> {
+        let rules = lock(&self.rules).clone();
+        let api = apis::find(ApiKey::BROKER_HEARTBEAT).expect("heartbeats are served");
+        let refusal = gate::check(&rules, api, sender).err()?;
+        Some(BrokerHeartbeatResponse {
+            error_code: refusal.code,
+            ..Default::default()
+        })
+    }
+
+    pub(super) fn publish(&self, rules: &Rules) {
+        *lock(&self.rules) = rules.clone();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::{metadata::access::acls::Acls, protocol::ErrorCode};
+
+    /// Otherwise any client could keep a broker alive that has failed.
+    #[test]
+    fn heartbeats_of_unauthorized_clients_are_rejected() {
+        let shared = AccessRules::default();
+        let anyone = Sender::default();
+        assert!(
+            shared.refuse_heartbeat(&anyone).is_none(),
+            "there is no authorizer"
+        );
+        let mut rules = Rules::new(Some(Arc::default()));
+        rules.load(&Acls::default());
+        shared.publish(&rules);
+        let refusal = shared.refuse_heartbeat(&anyone).expect("a refusal");
+        assert_eq!(refusal.error_code, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    }
+}

@@ -1,0 +1,61 @@
+//! The state that the connections share with the controller thread, so that they need not wait for it.
+//!
+//! Each part has its own lock, which covers the values that must change together. No caller holds two locks.
+
+mod access_rules;
+mod client_quotas;
+mod credentials;
+mod heartbeats;
+mod members;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+pub use access_rules::AccessRules;
+pub use client_quotas::ClientQuotas;
+pub use credentials::Credentials;
+pub use heartbeats::{Contact, Heartbeats, Session, session_of};
+pub use members::Members;
+
+use super::RestoredAccounts;
+use crate::controller::Controller;
+
+/// What the connections know about the controller, and what they record for it.
+#[derive(Debug, Default)]
+pub struct SharedState {
+    pub heartbeats: Heartbeats,
+    pub rules: AccessRules,
+    pub members: Members,
+    pub quotas: ClientQuotas,
+    pub credentials: Arc<Credentials>,
+}
+
+impl SharedState {
+    /// See [`Credentials::new`] and [`ClientQuotas::new`] for the arguments.
+    pub fn new(restored: Option<RestoredAccounts>, burst_seconds: f64) -> SharedState {
+        SharedState {
+            quotas: ClientQuotas::new(burst_seconds),
+            credentials: Arc::new(Credentials::new(restored)),
+            ..SharedState::default()
+        }
+    }
+
+    /// Publishes the controller's current state to the connections.
+    ///
+    /// The order matters. The rules come before the brokers, so a new leader answers no heartbeat under older rules.
+    /// The credentials come last, so a client that authenticates with a new one is subject to its quotas at once.
+    pub(super) fn publish(&self, controller: &Controller) {
+        let state = controller.stable_state();
+        let registered = state.controllers.iter().map(|it| it.controller_id);
+        let controllers = registered.chain(controller.raft().voters().ids());
+        self.rules.publish(controller.rules());
+        self.heartbeats.publish(controller.known_brokers());
+        self.members.publish(&state.brokers, controllers.collect());
+        self.quotas.publish(&state.quotas);
+        self.credentials.publish(state, controller.stable_end());
+    }
+}
+
+/// Takes a lock, even if a thread has panicked while it held it.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
