@@ -68,7 +68,7 @@ struct World {
     asked: Vec<(Token, ApiKey)>,
 }
 
-/// Handles a frame as `server/connection.rs` does.
+/// Handles a frame as `server/connection/mod.rs` does.
 fn handle(frame: Bytes, at_home: bool, world: &mut Option<World>) -> wire::Result<()> {
     let mut reader = Reader::new(&frame);
     let header = RequestHeader::read(&mut reader)?;

@@ -32,8 +32,8 @@ pub fn read(dir: &Path) -> Result<Option<Vec<MetadataRecord>>, LogError> {
     let corrupt = |reason: String| LogError::Corrupt {
         path: path.clone(),
         reason,
-        remedy: "Only a new cluster needs it. If the cluster has begun, move the file away; if not, copy it \
-                 from another controller",
+        remedy: "Only a new cluster needs this file. If the cluster has started before, move the file away. \
+            Otherwise copy it from another controller",
     };
     let mut records = Vec::new();
     let mut is_complete = false;
@@ -56,7 +56,9 @@ pub fn read(dir: &Path) -> Result<Option<Vec<MetadataRecord>>, LogError> {
     }
     match is_complete {
         true => Ok(Some(records)),
-        false => Err(corrupt("it has no footer: it was cut off".to_owned())),
+        false => Err(corrupt(
+            "it has no footer: the file is truncated".to_owned(),
+        )),
     }
 }
 

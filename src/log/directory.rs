@@ -17,7 +17,7 @@ use rustix::{
 
 use tracing::warn;
 
-use super::{LogError, START_ANEW, bootstrap, durable, kafka, snapshot_file, voter_state};
+use super::{LogError, REPLACE_DIRECTORY, bootstrap, durable, kafka, snapshot_file, voter_state};
 use crate::protocol::{NodeId, ReplicaKey, Uuid};
 
 /// Name of the directory below `metadata.log.dir`, the same as in Kafka.
@@ -147,9 +147,9 @@ pub fn refuse_leftovers(metadata_log_dir: &Path) -> Result<(), LogError> {
     match fs::read_dir(&log).is_ok_and(|mut entries| !entries.all(is_of_format)) {
         false => Ok(()),
         true => Err(LogError::Refused(format!(
-            "{} was left from before, or by another node, and its meta.properties is gone. If it is this node's, \
-             bring back the meta.properties that it was formatted with. If the node shall begin anew, move {NAME} \
-             away, {START_ANEW}.",
+            "{} is left over from this or another node, and its meta.properties is missing. If it belongs to this \
+             node, restore the original meta.properties. To restart the node with an empty log, move {NAME} away, \
+             {REPLACE_DIRECTORY}.",
             log.display()
         ))),
     }
@@ -181,7 +181,7 @@ fn lock_holder(dir: &Path) -> Result<Option<Flock>, LogError> {
         opened => opened.map_err(LogError::io("cannot open", &path))?,
     };
     let held = fcntl_getlk(file, &query);
-    held.map_err(|error| LogError::io("cannot ask for the lock on", &path)(error.into()))
+    held.map_err(|error| LogError::io("cannot check the lock on", &path)(error.into()))
 }
 
 /// Name of the lock file. Kafka uses the same file and the same kind of lock (a POSIX record lock), so neither a

@@ -82,7 +82,7 @@ impl Ensemble {
             if let Some(other) = owners.insert(id, dir) {
                 return refuse(format!(
                     "Duplicate directory ID {id} found. It was the ID of {}, but also of {}. One of them is a copy: \
-                     move that away, and format an empty directory in its place with --ignore-formatted and the same \
+                     move it away, and format an empty directory in its place with --ignore-formatted and the same \
                      cluster id.",
                     other.display(),
                     dir.display()
@@ -119,18 +119,17 @@ impl Ensemble {
         let mut strays = strays.map(|other| other.join(directory::NAME));
         if let Some(stray) = strays.find(|stray| stray.exists()) {
             return refuse(format!(
-                "Found unexpected metadata location in data directory `{}` (the configured metadata \
-                 directory is {shown}). If the metadata log was moved, metadata.log.dir must say where \
-                 to; if it is a leftover, move it away.",
+                "Found unexpected metadata location in data directory `{}` (the configured metadata directory is \
+                 {shown}). If the metadata log was moved, set metadata.log.dir to its new location. If it is a \
+                 leftover, move it away.",
                 stray.display()
             ));
         }
         if let Some(empty) = self.unformatted.first() {
             return refuse(format!(
-                "No `meta.properties` found in {} (have you run `kafka-storage.sh` to format the \
-                 directory?). If a disk should be mounted there, mount it. If the directory is new, run \
-                 that command with --ignore-formatted and the cluster.id of the others, or take the \
-                 directory out of log.dirs.",
+                "No `meta.properties` found in {} (have you run `kafka-storage.sh` to format the directory?). If a \
+                 disk should be mounted there, mount it. If the directory is new, run that command with \
+                 --ignore-formatted and the cluster.id of the others, or remove the directory from log.dirs.",
                 empty.display()
             ));
         }
@@ -165,7 +164,7 @@ const FORMAT: &str = "run `kraftd storage format -t CLUSTER_ID -c FILE` with the
 const FORMAT_TO_JOIN: &str = "run `kraftd storage format -t CLUSTER_ID -c FILE --no-initial-controllers` with the id that \
                               all nodes of the cluster share. Only the first controller of a new cluster gets --standalone \
                               instead, and a new id (`kraftd storage random-uuid`).";
-const REFORMAT: &str = concat!("Move it away, ", start_anew!(), ".");
+const REFORMAT: &str = concat!("Move it away, ", replace_directory!(), ".");
 
 fn refuse<T>(why: String) -> Result<T, LogError> {
     Err(LogError::Refused(why))

@@ -1,12 +1,60 @@
-//! How a node goes on that has lost something, if the quorum keeps its voters in the log. `raft/amnesia.rs` says why.
+//! Detects lost records, and decides how their node restarts if the voters are in the log. `raft/amnesia.rs` gives the
+//! reasons.
 
+use super::LogError;
 use crate::{
     protocol::{
-        ReplicaKey,
+        Offset, OffsetAndEpoch, ReplicaKey,
         control_records::{self, ControlRecord, Voter},
     },
-    stored::QuorumState,
+    stored::{QuorumState, Standing},
 };
+
+/// Describes the loss if the log ends before the acknowledged end.
+pub(super) fn too_short(end: Offset, acknowledged: Offset) -> Option<String> {
+    (end < acknowledged)
+        .then(|| format!("the log ends at offset {end}, but {acknowledged} had been acknowledged"))
+}
+
+/// Describes the loss if the record before the acknowledged end is of another epoch than the acknowledged one. Two
+/// logs are equal up to a record only if it has the same epoch in both. So acknowledged records are gone.
+pub(super) fn epoch_mismatch(
+    found: OffsetAndEpoch,
+    acknowledged: OffsetAndEpoch,
+) -> Option<String> {
+    let (is, was) = (found.epoch.known()?, acknowledged.epoch.known()?);
+    (is != was).then(|| {
+        format!(
+            "the record before offset {} has epoch {is}, but a record of epoch {was} had been acknowledged",
+            found.offset
+        )
+    })
+}
+
+/// Returns the error for a voter that has lost records, and that its quorum may not be able to replace. `loss` is what
+/// this start has found. If that is `None`, an earlier start has saved the loss.
+pub(super) fn irreplaceable(
+    saved: &QuorumState,
+    is_only_voter: bool,
+    loss: Option<String>,
+) -> LogError {
+    let loss = loss.unwrap_or_else(|| match &saved.standing {
+        Standing::Amnesiac(reason) => reason.clone(),
+        Standing::Sound | Standing::Blank => String::new(),
+    });
+    LogError::Refused(if is_only_voter || saved.voters.len() == 1 {
+        format!(
+            "this is the only voter, and it has lost records: {loss}. Restore its log directory from a backup, or \
+             run `kraftd recover FILE` to see which records are left"
+        )
+    } else {
+        format!(
+            "this voter may be one of two, and it has lost records: {loss}. If the quorum has a leader, format an \
+             empty directory, and replace this voter by the new one. If not, keep the directories of all voters: \
+             `kraftd recover FILE` shows what is left, and how the quorum can continue"
+        )
+    })
+}
 
 /// Returns the keys of the newest voters in these records, in order.
 pub(super) fn newest_voters<'a>(
@@ -35,31 +83,36 @@ pub(super) struct Loss<'a> {
     pub is_damaged: bool,
 }
 
+/// How a node restarts after a loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum GoesOn {
+pub(super) enum Restart {
     /// It keeps its directory id. Raft decides later, with the leader's log.
-    AsItself,
+    AsSameReplica,
     /// It takes a new directory id, and is no voter until it is added.
-    AsAnotherReplica,
+    AsNewReplica,
     /// Its log must stay as it is. It may be the only copy, and the quorum could not replace this voter.
-    NotAtAll,
+    Refused,
 }
 
 impl Loss<'_> {
-    pub fn goes_on(&self) -> GoesOn {
+    pub fn restart(&self) -> Restart {
         let saved = &self.saved.voters[..];
         // Those in the log may not be the newest ones, or not be committed.
-        let voters = match saved.is_empty() {
-            true => self.newest_voters,
-            false => saved,
+        let voters = if saved.is_empty() {
+            self.newest_voters
+        } else {
+            saved
         };
         let is_irreplaceable = voters.contains(&self.own) && voters.len() <= 2;
-        match () {
-            () if is_irreplaceable => GoesOn::NotAtAll,
-            () if self.newest_voters.is_empty() || self.is_late_founder() => GoesOn::AsItself,
-            // The quorum may still be static. A founder has saved its voters at its first start, so it has lost them.
-            () if saved.is_empty() && self.first_voters.is_empty() => GoesOn::AsItself,
-            () => GoesOn::AsAnotherReplica,
+        // A founder has saved its voters at its first start. If it has none, it has lost them.
+        let may_be_static =
+            self.newest_voters.is_empty() || (saved.is_empty() && self.first_voters.is_empty());
+        if is_irreplaceable {
+            Restart::Refused
+        } else if may_be_static || self.is_late_founder() {
+            Restart::AsSameReplica
+        } else {
+            Restart::AsNewReplica
         }
     }
 
@@ -84,8 +137,8 @@ mod tests {
         ids.iter().map(key).collect()
     }
 
-    /// Returns how voter 1 goes on, with these saved voters, first voters and newest voters in the log.
-    fn goes_on(saved: &[i32], first: &[i32], newest: &[i32], is_damaged: bool) -> GoesOn {
+    /// Returns how voter 1 restarts, with these saved voters, first voters and newest voters in the log.
+    fn restart(saved: &[i32], first: &[i32], newest: &[i32], is_damaged: bool) -> Restart {
         let saved = QuorumState {
             voters: voters(saved),
             ..Default::default()
@@ -97,36 +150,41 @@ mod tests {
             newest_voters: &voters(newest),
             is_damaged,
         };
-        loss.goes_on()
+        loss.restart()
     }
 
     #[test]
     fn the_saved_voters_decide_how_a_lossy_voter_restarts() {
-        use GoesOn::{AsAnotherReplica, AsItself, NotAtAll};
-        assert_eq!(goes_on(&[], &[], &[], true), AsItself, "static");
-        assert_eq!(goes_on(&[], &[], &[1, 2, 3], true), AsItself, "uncommitted");
-        assert_eq!(goes_on(&[1, 2, 3], &[], &[], true), AsItself, "upgraded");
-        assert_eq!(goes_on(&[1, 2, 3], &[], &[1, 2, 3], true), AsAnotherReplica);
-        assert_eq!(goes_on(&[2, 3], &[], &[1, 2, 3], true), AsAnotherReplica);
-        assert_eq!(goes_on(&[1], &[1], &[1], true), NotAtAll);
-        // The log has lost the records that added the others.
-        assert_eq!(goes_on(&[1, 2], &[1], &[1], true), NotAtAll);
-        assert_eq!(goes_on(&[1, 2, 3], &[1], &[1], true), AsAnotherReplica);
-        assert_eq!(goes_on(&[1], &[], &[], true), NotAtAll);
-        // The quorum state is lost.
+        use Restart::{AsNewReplica, AsSameReplica, Refused};
+        assert_eq!(restart(&[], &[], &[], true), AsSameReplica, "static");
         assert_eq!(
-            goes_on(&[], &[1, 2, 3], &[1, 2, 3], false),
-            AsAnotherReplica
+            restart(&[], &[], &[1, 2, 3], true),
+            AsSameReplica,
+            "uncommitted"
         );
-        assert_eq!(goes_on(&[], &[1], &[1], true), NotAtAll);
-        assert_eq!(goes_on(&[], &[1], &[1, 2], false), NotAtAll);
+        assert_eq!(
+            restart(&[1, 2, 3], &[], &[], true),
+            AsSameReplica,
+            "upgraded"
+        );
+        assert_eq!(restart(&[1, 2, 3], &[], &[1, 2, 3], true), AsNewReplica);
+        assert_eq!(restart(&[2, 3], &[], &[1, 2, 3], true), AsNewReplica);
+        assert_eq!(restart(&[1], &[1], &[1], true), Refused);
+        // The log has lost the records that added the others.
+        assert_eq!(restart(&[1, 2], &[1], &[1], true), Refused);
+        assert_eq!(restart(&[1, 2, 3], &[1], &[1], true), AsNewReplica);
+        assert_eq!(restart(&[1], &[], &[], true), Refused);
+        // The quorum state is lost.
+        assert_eq!(restart(&[], &[1, 2, 3], &[1, 2, 3], false), AsNewReplica);
+        assert_eq!(restart(&[], &[1], &[1], true), Refused);
+        assert_eq!(restart(&[], &[1], &[1, 2], false), Refused);
     }
 
     #[test]
     fn an_initial_voter_that_starts_late_keeps_its_directory_id() {
         let all = [1, 2, 3];
-        assert_eq!(goes_on(&all, &all, &all, false), GoesOn::AsItself);
-        let changed = goes_on(&all, &all, &[1, 2, 3, 4], false);
-        assert_eq!(changed, GoesOn::AsAnotherReplica);
+        assert_eq!(restart(&all, &all, &all, false), Restart::AsSameReplica);
+        let changed = restart(&all, &all, &[1, 2, 3, 4], false);
+        assert_eq!(changed, Restart::AsNewReplica);
     }
 }

@@ -51,7 +51,8 @@ pub fn read(dir: &Path) -> Result<Option<MetaProperties>, LogError> {
 /// Parses the content of the file. Version 0 is from the time of ZooKeeper; a file without a
 /// version is read as version 0.
 pub fn parse(bytes: &[u8]) -> Result<MetaProperties, String> {
-    let properties = properties::parse(&properties::latin_1(bytes))?;
+    let properties = properties::parse(&properties::latin_1(bytes));
+    let properties = properties.map_err(|error| error.to_string())?;
     let value = |key: &str| {
         let value = properties.get(key).map(|value| value.trim());
         value.filter(|value| !value.is_empty())
@@ -66,7 +67,7 @@ pub fn parse(bytes: &[u8]) -> Result<MetaProperties, String> {
     let id = required(id_key)?;
     let node_id = id
         .parse()
-        .map_err(|_| format!("{id_key}={id} is no number"))?;
+        .map_err(|_| format!("{id_key}={id} is not a number"))?;
     let directory_id = value("directory.id").map(str::parse::<Uuid>).transpose();
     Ok(MetaProperties {
         cluster_id: required("cluster.id")?.to_owned(),
@@ -80,9 +81,9 @@ fn corrupt(path: &Path, reason: String) -> LogError {
         path: path.to_owned(),
         reason,
         remedy: concat!(
-            "Bring back what `kraftd storage format` wrote (version=1, cluster.id, node.id and directory.id); or \
-             move the directory away, ",
-            start_anew!()
+            "Restore the file that `kraftd storage format` wrote (version=1, cluster.id, node.id and directory.id), \
+             or move the directory away, ",
+            replace_directory!()
         ),
     }
 }

@@ -1,20 +1,19 @@
 //! The durable state of one node: the metadata log, the snapshots, and what a voter must remember apart from the
 //! log. No other module reads or writes these files.
 //!
-//! [`Log`] has two implementations: [`engine::EngineLog`] uses raft-engine, and
-//! [`memory::MemoryLog`] uses a simulated disk, which can lose power.
+//! [`engine::EngineLog`] implements [`Log`] on raft-engine. The tests also implement it on a simulated disk
+//! (`tests/support/src/memory_log.rs`). [`recovery`] decides for both what a start does.
 
 /// Instructions in error messages for giving a node an empty directory and getting its records back. They must be
 /// right for a quorum of any size, because this node may have the only copy of the log.
-macro_rules! start_anew {
+macro_rules! replace_directory {
     () => {
-        "format an empty one with the same cluster id, and start while the other voters are up. \
-         If the voters are in the log, remove the old one then, and add this one. \
-         If this is the only \
-         voter, restore a backup instead: no other node has its records"
+        "format an empty one with the same cluster id, and start while the other voters are up. If the voters are in \
+         the log, then remove the old voter and add this one. If this is the only voter, restore a backup instead: \
+         no other node has its records"
     };
 }
-const START_ANEW: &str = start_anew!();
+const REPLACE_DIRECTORY: &str = replace_directory!();
 
 pub mod bootstrap;
 pub mod directory;
@@ -24,9 +23,9 @@ pub mod ensemble;
 pub mod kafka;
 mod loss;
 pub mod lost_majority;
-pub mod memory;
 pub mod meta_properties;
 pub mod reader;
+pub mod recovery;
 pub mod snapshot_file;
 mod switch;
 mod voter_state;
@@ -75,21 +74,21 @@ fn remedy(error: &io::Error) -> &'static str {
             ". Free space on this disk and start again: nothing that was acknowledged is lost"
         }
         io::ErrorKind::PermissionDenied => {
-            ". The user that runs this node must be able to read and write there; was it formatted as another \
-             one? As root, chown -R USER DIR gives it the directory in log.dirs"
+            ". The user that runs this node must be able to read and write there. If another user formatted the \
+             directory in log.dirs, run chown -R USER DIR as root"
         }
         io::ErrorKind::ReadOnlyFilesystem => {
-            ". Mount the file system so that it can be written (after a disk error the system makes it \
-             read-only by itself: see its log)"
+            ". Mount the file system read-write. The kernel may have made it read-only after a disk error: see the \
+             system log"
         }
         _ if error.raw_os_error() == Some(Errno::IO.raw_os_error()) => {
             concat!(
-                ". The disk failed: the system's log says how. If it works again, start again. If not, give this node \
-                 a directory on another disk: ",
-                start_anew!()
+                ". The disk failed: see the system log. If the disk works again, restart this node. If not, give \
+                 this node a directory on another disk: ",
+                replace_directory!()
             )
         }
-        io::ErrorKind::NotADirectory => ". log.dirs and metadata.log.dir name directories",
+        io::ErrorKind::NotADirectory => ". log.dirs and metadata.log.dir must name directories",
         _ => "",
     }
 }
@@ -110,15 +109,9 @@ impl LogError {
     }
 }
 
-/// Whether a starting node replaces its log, which ends with `end`, by its newest snapshot: that ends beyond the log, is
-/// of a later epoch, or ends in the same place with another record.
-fn replaces_log(snapshot: OffsetAndEpoch, end: OffsetAndEpoch) -> bool {
-    snapshot != end && (snapshot.offset >= end.offset || snapshot.epoch > end.epoch)
-}
-
 /// Returns for each snapshot the size of the part of the log between the previous snapshot and this one.
 /// `batches` has the base offset and size of each batch.
-fn part_sizes<'a>(
+pub fn part_sizes<'a>(
     snapshots: impl Iterator<Item = &'a OffsetAndEpoch>,
     batches: impl Iterator<Item = (Offset, u64)>,
 ) -> impl Iterator<Item = u64> {
@@ -157,7 +150,7 @@ pub trait Log {
     /// but at least one batch if there is one.
     fn read(&mut self, from: Offset, max_bytes: usize) -> Result<Vec<RecordBatch>, LogError>;
 
-    /// Writes a chunk of a snapshot that is being fetched. A chunk at position 0 starts the file anew.
+    /// Writes a chunk of a snapshot that is being fetched. A chunk at position 0 restarts the file.
     fn write_snapshot_chunk(
         &mut self,
         id: OffsetAndEpoch,

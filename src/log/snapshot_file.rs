@@ -335,10 +335,12 @@ impl Batches {
             match (count, self.pending.len()) {
                 (0, 0) => return Ok(None),
                 (0, left) => {
-                    return Err(self.corrupt(format!("{left} bytes of a batch at its end")));
+                    return Err(
+                        self.corrupt(format!("it ends with an incomplete batch of {left} bytes"))
+                    );
                 }
                 (_, length) if length > MAX_SNAPSHOT_BATCH_BYTES => {
-                    return Err(self.corrupt("a batch longer than any".to_owned()));
+                    return Err(self.corrupt("a batch exceeds the maximum size".to_owned()));
                 }
                 (count, length) => longer.truncate(length + count),
             }
@@ -351,8 +353,8 @@ impl Batches {
         LogError::Corrupt {
             path: self.path.clone(),
             reason,
-            remedy: "Move the file away and start again: an older snapshot and the log may have the \
-                     same records, and if they have not, the start says what to do",
+            remedy: "Move the file away and start again. An older snapshot and the log may have the same records. If \
+                they do not, the next start says what to do",
         }
     }
 }

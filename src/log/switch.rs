@@ -27,7 +27,7 @@ pub enum Replaced {
     Java,
     /// That of kraftd, when it is exported.
     Kraftd,
-    /// That of a voter whose quorum has lost its majority, when the quorum begins anew.
+    /// That of a voter whose quorum has lost its majority, when the quorum restarts.
     WithoutMajority,
 }
 
@@ -100,7 +100,7 @@ impl Switch {
         }
         if self.replaced.is_old(&unfinished)? {
             let kept = self.keep()?;
-            info!("the files from before are in {}", kept.display());
+            info!("the previous files are in {}", kept.display());
             return Ok(());
         }
         fs::remove_dir_all(&unfinished).map_err(LogError::io("cannot delete", &unfinished))
@@ -129,8 +129,9 @@ impl Switch {
         let exchanged = renameat_with(CWD, new, CWD, &self.log, RenameFlags::EXCHANGE);
         exchanged.map_err(|error| match error {
             Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP => LogError::Refused(format!(
-                "the file system of {} cannot exchange two directories in one step (renameat2), so a crash could leave a \
-                 part of the log. Nothing was changed. Move the directory to another file system, such as ext4 or XFS",
+                "the file system of {} cannot exchange two directories in one step (renameat2), so a crash could \
+                 leave an incomplete log. Nothing was changed. Move the directory to another file system, such as \
+                 ext4 or XFS",
                 self.parent().display()
             )),
             error => LogError::io("cannot replace", &self.log)(error.into()),

@@ -204,10 +204,7 @@ impl VoterState {
         durable::settle(&file).map_err(LogError::io("cannot sync", &path))?;
         let newest = read_newest(&file).map_err(LogError::io("cannot read", &path))?;
         let Some(slot) = newest else {
-            return create(
-                path,
-                fresh("the file voter-state holds nothing that can be read"),
-            );
+            return create(path, fresh("the file voter-state is corrupt"));
         };
         slot.check_usable(&path, node_id, Some(directory_id))?;
         let mut state = VoterState { file, path, slot };
@@ -271,7 +268,7 @@ impl VoterState {
         }
     }
 
-    pub(super) fn has_loss(&self) -> bool {
+    fn has_loss(&self) -> bool {
         !self.slot.loss.is_empty()
     }
 
@@ -315,9 +312,6 @@ impl VoterState {
 
     /// Saves that the log has lost records which this voter had acknowledged.
     pub(super) fn save_loss(&mut self, reason: &str) -> Result<(), LogError> {
-        if !self.slot.loss.is_empty() {
-            return Ok(());
-        }
         self.slot.loss = shorten(reason);
         self.write()
     }
@@ -341,7 +335,7 @@ impl VoterState {
                     self.set_acknowledged_end(end);
                 }
                 if self.has_loss() {
-                    // The quorum may have begun anew with a shorter log.
+                    // The quorum may have restarted with a shorter log.
                     self.slot.committed_end = 0;
                 }
                 self.slot.was_sound = true;

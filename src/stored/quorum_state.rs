@@ -12,7 +12,7 @@ pub struct QuorumState {
     pub leader: Option<NodeId>,
     pub standing: Standing,
     /// The newest committed voters that the log had while it was whole. Empty if they are static. After damage they decide how
-    /// the node goes on.
+    /// the node restarts.
     pub voters: Vec<ReplicaKey>,
 }
 

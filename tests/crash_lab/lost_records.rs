@@ -197,7 +197,7 @@ fn recover(root: &Path) {
         first_records: voter_records(&[OLD]).to_vec(),
         now_ms: 7,
     };
-    lost_majority::begin_anew(root, &survivor, &quorum).expect("recovers");
+    lost_majority::restart_quorum(root, &survivor, &quorum).expect("recovers");
 }
 
 #[test]

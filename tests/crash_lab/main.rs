@@ -2,7 +2,7 @@
 //! every moment between two of these calls, the test makes disks as a power cut may leave them. A start on such a
 //! disk must find everything that was acknowledged, nothing that was never written, and no loss.
 //!
-//! `KRAFTD_CRASH_IMAGES=100000 cargo test --release --test crash_lab` makes that many disks. A failure prints the
+//! `KRAFTD_CRASH_IMAGES=100000 cargo test --test crash_lab` makes that many disks. A failure prints the
 //! command that makes its disk again.
 
 mod bank;
@@ -194,7 +194,7 @@ fn crash(seed: u64, events: &[Event], limit: u64, only: Option<u64>) -> u64 {
             if let Err(panicked) = checked {
                 eprintln!(
                     "while {:?}, event {} of {moments}; again with\n  KRAFTD_CRASH_SEED={seed} \
-                     KRAFTD_CRASH_IMAGE={image} cargo test --release --test crash_lab a_power_cut_at",
+                     KRAFTD_CRASH_IMAGE={image} cargo test --test crash_lab a_power_cut_at",
                     moment.step, moment.number
                 );
                 panic::resume_unwind(panicked);

@@ -136,7 +136,7 @@ fn start_is_cut(
         if let Err(panicked) = checked {
             eprintln!(
                 "at event {} of a history, then at event {number} of a start on what was left, {rot}, {cut:?}; \
-                 again with\n  KRAFTD_CRASH_SEED={seed} cargo test --release --test crash_lab during_a_start",
+                 again with\n  KRAFTD_CRASH_SEED={seed} cargo test --test crash_lab during_a_start",
                 moment.number,
                 rot = if rotten {
                     "and rotted"

@@ -49,7 +49,7 @@ use raft_engine::{Command, LogBatch};
 use tracing::info;
 
 use super::{
-    Log, LogError, START_ANEW,
+    Log, LogError, REPLACE_DIRECTORY,
     directory::{ENGINE_NAME, MetadataDirectory, NAME},
     snapshot_file,
     voter_state::VoterState,
@@ -62,7 +62,7 @@ pub(super) use create::create;
 use entry::Entries;
 use files::Files;
 pub use open::FILE_BYTES;
-pub(super) use open::{ENDINGS, epoch_mismatch, open_read_only, saved_start, too_short};
+pub(super) use open::{ENDINGS, open_read_only, saved_start};
 
 pub(super) type Engine = raft_engine::Engine<Files>;
 
@@ -266,9 +266,9 @@ impl EngineLog {
             return Ok(());
         }
         Err(LogError::Refused(format!(
-            "files in {} were deleted, moved or replaced while this node ran. It ends, since what it writes now could not \
-             be found again. Bring the directory back, or {START_ANEW}. The system deletes what is old in /tmp: log.dirs \
-             must name another place",
+            "files in {} were deleted, moved or replaced while this node was running. It stops because further \
+             writes would be lost. Restore the directory, or {REPLACE_DIRECTORY}. Do not put log.dirs in /tmp, where the \
+             system deletes old files",
             self.directory.path().display()
         )))
     }
@@ -327,9 +327,9 @@ impl Log for EngineLog {
             .partition_point(|position| position.base < end);
         if self.positions.get(kept).is_none_or(|next| next.base != end) {
             return Err(LogError::Refused(format!(
-                "A leader told to cut the log at offset {end}, within a batch of it: the logs of this \
-                 quorum do not come from the same leaders. Compare them with kafka-dump-log.sh before \
-                 any of them is started again."
+                "The leader asked to truncate the log at offset {end}, which is inside a batch: the logs of this \
+                 quorum were not written by the same leaders. Compare them with kafka-dump-log.sh before you restart \
+                 any voter."
             )));
         }
         self.voter_state
@@ -480,7 +480,7 @@ pub(super) fn corrupt(path: PathBuf, reason: String) -> LogError {
         reason,
         remedy: concat!(
             "Restore the files, or move the whole directory away, ",
-            start_anew!()
+            replace_directory!()
         ),
     }
 }

@@ -1,4 +1,4 @@
-//! Opens the log at a start: reads all of it, and truncates it at the first batch that cannot be read.
+//! Opens the log at a start: reads all of it, and repairs it as [`recovery`] decides.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -20,12 +20,13 @@ use super::{
 };
 use crate::{
     log::{
-        Epochs, LogError, Recovered,
+        LogError, Recovered,
         directory::MetadataDirectory,
-        durable, kafka,
-        loss::{GoesOn, Loss, newest_voters},
+        durable, kafka, loss,
         meta_properties::{self, MetaProperties},
-        part_sizes, reader, replaces_log, snapshot_file,
+        part_sizes, reader,
+        recovery::{self, ConfiguredVoters, Found, Scan, Step},
+        snapshot_file,
         voter_state::{self, VoterState},
     },
     protocol::{
@@ -57,26 +58,19 @@ impl EngineLog {
         node_id: NodeId,
         directory_id: Uuid,
     ) -> Result<(EngineLog, Recovered), LogError> {
-        EngineLog::open_as(directory, node_id, directory_id, FILE_BYTES, true)
+        let voters = ConfiguredVoters::One;
+        EngineLog::open_as(directory, node_id, directory_id, FILE_BYTES, voters)
     }
 
-    /// Like [`EngineLog::open`], for a node whose configuration names no voters. If the directory is blank, this is another
-    /// replica than any that had the id in `meta.properties`, which may come from a backup.
+    /// Like [`EngineLog::open`], for a node whose configuration names no voters. If the directory is blank, the node
+    /// takes a new directory id.
     pub fn open_joining(
         directory: MetadataDirectory,
         node_id: NodeId,
         directory_id: Uuid,
     ) -> Result<(EngineLog, Recovered), LogError> {
-        let (mut log, mut found) = EngineLog::open(directory, node_id, directory_id)?;
-        let is_blank = found.quorum_state.standing == Standing::Blank;
-        let has_voters = !newest_voters(found.voters.iter().map(|(_, record)| record)).is_empty();
-        if is_blank && found.end == Offset(0) && !has_voters {
-            let new = log.take_new_directory_id()?;
-            info!("this controller begins with an empty log, so it has a new directory id: {new}");
-            found.directory_id = Some(new);
-            found.quorum_state = log.voter_state.quorum_state();
-        }
-        Ok((log, found))
+        let voters = ConfiguredVoters::None;
+        EngineLog::open_as(directory, node_id, directory_id, FILE_BYTES, voters)
     }
 
     /// Like [`EngineLog::open`], with another file size: tests need many small files.
@@ -86,7 +80,8 @@ impl EngineLog {
         directory_id: Uuid,
         file_bytes: u64,
     ) -> Result<(EngineLog, Recovered), LogError> {
-        EngineLog::open_as(directory, node_id, directory_id, file_bytes, false)
+        let voters = ConfiguredVoters::Several;
+        EngineLog::open_as(directory, node_id, directory_id, file_bytes, voters)
     }
 
     fn open_as(
@@ -94,12 +89,13 @@ impl EngineLog {
         node_id: NodeId,
         directory_id: Uuid,
         file_bytes: u64,
-        is_only_voter: bool,
+        configured_voters: ConfiguredVoters,
     ) -> Result<(EngineLog, Recovered), LogError> {
         let own = ReplicaKey {
             id: node_id,
             directory_id,
         };
+        let is_only_voter = configured_voters == ConfiguredVoters::One;
         kafka::import(&directory, own, is_only_voter)?;
         snapshot_file::delete_leftovers(directory.path())?;
         let snapshots = snapshot_file::list(directory.path())?;
@@ -130,32 +126,85 @@ impl EngineLog {
             synced_end: Offset(start.offset),
             unwritten: Vec::new(),
         };
-        let first_voters = snapshot_file::first_voters(log.directory.path())?;
-        let Scanned {
-            mut epochs,
-            mut voters,
-            directory_id,
-        } = log.recover(is_only_voter, &first_voters)?;
-        if log.take_newer_snapshot(snapshots.into_keys())? {
-            epochs.clear();
-            voters = log.start_voters()?;
+        let recovered = log.recover(configured_voters, snapshots.into_keys().collect())?;
+        if let Standing::Amnesiac(reason) = &recovered.quorum_state.standing {
+            warn!(
+                "this voter has lost records that it had acknowledged ({reason}). It takes no part in elections \
+                 until it has copied all committed records. Keep the other voters running until then"
+            );
         }
-        log.delete_snapshots_before(log.start_id())?;
-        let snapshots = snapshot_file::list(log.directory.path())?;
-        log.check_start_snapshot(&snapshots)?;
-        log.directory.restrict_to_owner()?;
-        let snapshots = log.kept_snapshots(&snapshots);
-        let recovered = Recovered {
-            quorum_state: log.voter_state.quorum_state(),
-            start: log.start_id(),
-            end: log.end,
-            committed_end: log.voter_state.committed_end(),
-            epochs,
-            snapshots,
-            voters: all_voters(&first_voters, voters),
-            directory_id,
-        };
         Ok((log, recovered))
+    }
+
+    /// Reads the whole log, and performs the steps that [`recovery::plan`] returns for it.
+    fn recover(
+        &mut self,
+        configured_voters: ConfiguredVoters,
+        snapshots: Vec<OffsetAndEpoch>,
+    ) -> Result<Recovered, LogError> {
+        let first_voters = snapshot_file::first_voters(self.directory.path())?;
+        let mut scan = self.scan(&first_voters)?;
+        self.synced_end = self.end;
+        let acknowledged = self.voter_state.acknowledged_end();
+        let steps = recovery::plan(&Found {
+            path: self.directory.path(),
+            own: self.voter_state.owner(),
+            configured_voters,
+            first_voters: &first_voters,
+            saved: &self.voter_state.quorum_state(),
+            acknowledged,
+            at_acknowledged: self.id_of_end(acknowledged.offset),
+            start: self.start_id(),
+            end: self.id_of_end(self.end),
+            scan: &scan,
+            snapshots,
+        });
+        let mut directory_id = None;
+        for step in steps {
+            match step {
+                Step::Refuse(error) => return Err(error),
+                Step::SaveLoss(reason) => self.voter_state.save_loss(&reason)?,
+                Step::NewDirectoryIdAfterLoss => {
+                    let old = self.voter_state.owner().directory_id;
+                    let new = self.take_new_directory_id()?;
+                    warn!(
+                        "this controller has lost records, so it has taken a new directory id, {new}, and is no \
+                         longer a voter. Remove the voter with its old id, {old}, and add this one \
+                         (kafka-metadata-quorum.sh remove-controller and add-controller)"
+                    );
+                    directory_id = Some(new);
+                }
+                Step::TruncateCorrupt => self.cut_at(self.next_index())?,
+                Step::ReplaceWithSnapshot(id) => {
+                    info!(
+                        "snapshot {id} replaces the log, which ends at offset {}",
+                        self.end
+                    );
+                    self.begin_after(id)?;
+                    self.voter_state.save_acknowledged(id)?;
+                    scan = Scan::new(&first_voters, id.offset, self.start_voters()?);
+                }
+                Step::DeleteSnapshotsBefore(start) => self.delete_snapshots_before(start)?,
+                Step::RestrictPermissions => self.directory.restrict_to_owner()?,
+                Step::NewDirectoryIdToJoin => {
+                    let new = self.take_new_directory_id()?;
+                    info!(
+                        "this controller starts with an empty log, so it has a new directory id: {new}"
+                    );
+                    directory_id = Some(new);
+                }
+            }
+        }
+        Ok(Recovered {
+            quorum_state: self.voter_state.quorum_state(),
+            start: self.start_id(),
+            end: self.end,
+            committed_end: self.voter_state.committed_end(),
+            epochs: scan.epochs,
+            snapshots: self.kept_snapshots(&snapshot_file::list(self.directory.path())?),
+            voters: scan.voters,
+            directory_id,
+        })
     }
 
     /// Returns the snapshots with the size of each one's part of the log. `sizes` has the sizes of their files.
@@ -178,94 +227,18 @@ impl EngineLog {
         kept.collect()
     }
 
-    /// Returns the voters in the snapshot before the log, with the last offset that it covers.
-    fn start_voters(&self) -> Result<Vec<(Offset, ControlRecord)>, LogError> {
+    /// Returns the voters in the snapshot before the log.
+    fn start_voters(&self) -> Result<Vec<ControlRecord>, LogError> {
         let start = self.start_id();
         let dir = self.directory.path();
         if start.offset == Offset(0) || !snapshot_file::path(dir, start).exists() {
             return Ok(Vec::new());
         }
-        let records = snapshot_file::voters(dir, start)?.into_iter();
-        let offset = start.offset.plus(-1);
-        Ok(records.map(|record| (offset, record)).collect())
-    }
-
-    /// Reads the whole log, and truncates it at the first batch that cannot be read. The loss is saved before the log is
-    /// truncated, because a truncated log looks intact. If the quorum keeps its voters in the log, the node also takes a
-    /// new directory id before that.
-    fn recover(
-        &mut self,
-        is_only_voter: bool,
-        first_voters: &[ControlRecord],
-    ) -> Result<Scanned, LogError> {
-        let mut voters = self.start_voters()?;
-        let (epochs, damage) = self.scan(&mut voters)?;
-        self.synced_end = self.end;
-        let acknowledged = self.voter_state.acknowledged_end();
-        let loss = damage.as_ref().map(|(_, reason)| reason.clone());
-        let loss = loss
-            .or_else(|| too_short(self.end, acknowledged.offset))
-            .or_else(|| epoch_mismatch(self.id_of_end(acknowledged.offset), acknowledged));
-        let goes_on = self.goes_on(first_voters, &voters, loss.is_some());
-        if goes_on == GoesOn::NotAtAll || (is_only_voter && loss.is_some()) {
-            return Err(irreplaceable(&self.voter_state, is_only_voter, loss));
-        }
-        if let Some(loss) = &loss {
-            self.voter_state.save_loss(loss)?;
-        }
-        let directory_id = match goes_on {
-            GoesOn::AsAnotherReplica => {
-                let old = self.voter_state.owner().directory_id;
-                let new = self.take_new_directory_id()?;
-                warn!(
-                    "this controller has lost records, so it has taken a new directory id, {new}, and is no voter any more. \
-                     Remove the voter with its old id, {old}, and add this one (kafka-metadata-quorum.sh remove-controller \
-                     and add-controller)"
-                );
-                Some(new)
-            }
-            GoesOn::AsItself | GoesOn::NotAtAll => None,
-        };
-        if let Standing::Amnesiac(reason) = self.voter_state.quorum_state().standing {
-            warn!(
-                "this voter has lost records it once acknowledged ({reason}): it takes no part in \
-                 elections until it has copied what the quorum has committed. Keep the other voters \
-                 running until then"
-            );
-        }
-        if let Some((index, _)) = damage {
-            self.cut_at(index)?;
-        }
-        Ok(Scanned {
-            epochs,
-            voters,
-            directory_id,
-        })
-    }
-
-    /// Returns how this node goes on after a loss, which this start has found in the log, or which was saved before.
-    fn goes_on(
-        &self,
-        first_voters: &[ControlRecord],
-        voters: &[(Offset, ControlRecord)],
-        is_damaged: bool,
-    ) -> GoesOn {
-        if !is_damaged && !self.voter_state.has_loss() {
-            return GoesOn::AsItself;
-        }
-        let in_log = voters.iter().map(|(_, record)| record);
-        let loss = Loss {
-            own: self.voter_state.owner(),
-            saved: &self.voter_state.quorum_state(),
-            first_voters: &newest_voters(first_voters.iter()),
-            newest_voters: &newest_voters(first_voters.iter().chain(in_log)),
-            is_damaged,
-        };
-        loss.goes_on()
+        snapshot_file::voters(dir, start)
     }
 
     /// Gives this node a new directory id, so that it is another replica. The id is in two files. `voter-state` is written
-    /// first, and says how to go on after a crash.
+    /// first, and says how to continue after a crash.
     fn take_new_directory_id(&mut self) -> Result<Uuid, LogError> {
         let new = self.voter_state.next_directory_id();
         let new = new.unwrap_or_else(meta_properties::random_uuid);
@@ -284,63 +257,36 @@ impl EngineLog {
         Ok(new)
     }
 
-    /// Fills `positions` and `end`, adds the voters in the log to `voters`, and returns the epochs. If a batch cannot be
-    /// read, also returns its index and what is wrong with it, and ignores all later batches.
-    fn scan(
-        &mut self,
-        voters: &mut Vec<(Offset, ControlRecord)>,
-    ) -> Result<(Epochs, Option<(u64, String)>), LogError> {
-        let mut epochs = Epochs::new();
+    /// Reads the log up to the first batch that cannot be read, and fills `positions` and `end`.
+    fn scan(&mut self, first_voters: &[ControlRecord]) -> Result<Scan, LogError> {
+        let mut scan = Scan::new(first_voters, self.start_id().offset, self.start_voters()?);
         let begin = self.start.first_index;
         let first = self.engine.first_index(ENTRIES).unwrap_or(begin);
         if first > begin {
             let reason = format!(
-                "the log should begin with batch {begin}, but the first one there is {first}"
+                "the log should begin with batch {begin}, but it begins with batch {first}"
             );
             return Err(corrupt(self.directory.engine_path(), reason));
         }
         let last = self.engine.last_index(ENTRIES).unwrap_or_default();
         if last < begin {
             self.write(LogBatch::default(), Some(Command::Clean))?;
-            return Ok((epochs, None));
+            return Ok(scan);
         }
         for index in begin..=last {
-            let batch = match self.scan_entry(index) {
-                Ok(batch) => batch,
+            match self.scan_entry(index) {
+                Ok(batch) => {
+                    scan.push(&batch);
+                    self.push_position(&batch);
+                }
                 Err(reason) => {
                     let reason = format!("batch {index} at offset {}: {reason}", self.end);
-                    return Ok((epochs, Some((index, reason))));
+                    scan.corruption = Some(reason);
+                    break;
                 }
-            };
-            let newest = epochs.last().map(|(epoch, _)| *epoch);
-            if newest.is_none_or(|epoch| epoch < batch.epoch()) {
-                epochs.push((batch.epoch(), batch.base_offset()));
             }
-            voters.extend(batch.voter_records().unwrap_or_default());
-            self.push_position(&batch);
         }
-        Ok((epochs, None))
-    }
-
-    /// Replaces the log with the newest snapshot if a crash came after the snapshot was renamed but before the log was
-    /// truncated, or before the log below the snapshot was synced (`KafkaRaftLog.truncateToLatestSnapshot`). Returns
-    /// whether the log was replaced.
-    fn take_newer_snapshot(
-        &mut self,
-        ids: impl Iterator<Item = OffsetAndEpoch>,
-    ) -> Result<bool, LogError> {
-        let end = self.id_of_end(self.end);
-        let newest = ids.max_by_key(|id| id.offset);
-        let Some(id) = newest.filter(|id| replaces_log(*id, end)) else {
-            return Ok(false);
-        };
-        info!(
-            "the log, which ends at offset {}, gives way to snapshot {id}, and begins anew after it",
-            self.end
-        );
-        self.begin_after(id)?;
-        self.voter_state.save_acknowledged(id)?;
-        Ok(true)
+        Ok(scan)
     }
 
     fn scan_entry(&self, index: u64) -> Result<RecordBatch, String> {
@@ -349,92 +295,11 @@ impl EngineLog {
             .map_err(|error| error.to_string())?
             .ok_or("is missing")?;
         let batch = entry::batch(&entry)?;
-        match batch.base_offset() == self.end {
-            true => Ok(batch),
-            false => Err(format!("begins at offset {}", batch.base_offset())),
+        if batch.base_offset() != self.end {
+            return Err(format!("begins at offset {}", batch.base_offset()));
         }
+        Ok(batch)
     }
-
-    /// Fails if the log does not begin at offset zero and the snapshot before it is missing.
-    fn check_start_snapshot(
-        &self,
-        snapshots: &BTreeMap<OffsetAndEpoch, u64>,
-    ) -> Result<(), LogError> {
-        let start = self.start_id();
-        if start.offset > Offset(0) && !snapshots.contains_key(&start) {
-            return Err(LogError::Corrupt {
-                path: snapshot_file::path(self.directory.path(), start),
-                reason: format!(
-                    "the log begins at offset {}, but its snapshot is gone",
-                    start.offset
-                ),
-                remedy: concat!(
-                    "Bring the file back, or move the whole directory away, ",
-                    start_anew!()
-                ),
-            });
-        }
-        Ok(())
-    }
-}
-
-/// What [`EngineLog::recover`] finds in the log.
-struct Scanned {
-    epochs: Epochs,
-    voters: Vec<(Offset, ControlRecord)>,
-    /// The new directory id, if the node has taken one.
-    directory_id: Option<Uuid>,
-}
-
-/// Returns the voters with which the directory was formatted, which have no offset, and those in the log.
-fn all_voters(
-    first: &[ControlRecord],
-    in_log: Vec<(Offset, ControlRecord)>,
-) -> Vec<(Offset, ControlRecord)> {
-    let first = first.iter().cloned();
-    let first = first.map(|record| (Offset::NONE, record));
-    first.chain(in_log).collect()
-}
-
-pub(in crate::log) fn too_short(end: Offset, acknowledged: Offset) -> Option<String> {
-    (end < acknowledged)
-        .then(|| format!("the log ends at offset {end}, but {acknowledged} had been acknowledged"))
-}
-
-/// Describes the loss if the record before the acknowledged end is of another epoch than the acknowledged one. Two
-/// logs are equal up to a record only if it has the same epoch in both. So acknowledged records are gone.
-pub(in crate::log) fn epoch_mismatch(
-    found: OffsetAndEpoch,
-    acknowledged: OffsetAndEpoch,
-) -> Option<String> {
-    let (is, was) = (found.epoch.known()?, acknowledged.epoch.known()?);
-    (is != was).then(|| {
-        format!(
-            "the record before offset {} is of epoch {is}, but one of epoch {was} had been acknowledged",
-            found.offset
-        )
-    })
-}
-
-const RESTORE: &str =
-    "Restore its log directory from a backup, or see with `kraftd recover FILE` what is left of it";
-
-/// Refuses the start of a voter that its quorum may not be able to replace. `loss` is what this start has found; an earlier
-/// one may have saved another.
-fn irreplaceable(voter_state: &VoterState, is_only_voter: bool, loss: Option<String>) -> LogError {
-    let state = voter_state.quorum_state();
-    let loss = loss.unwrap_or(match state.standing {
-        Standing::Amnesiac(saved) => saved,
-        Standing::Sound | Standing::Blank => String::new(),
-    });
-    LogError::Refused(match is_only_voter || state.voters.len() == 1 {
-        true => format!("this is the only voter, and it has lost records: {loss}. {RESTORE}"),
-        false => format!(
-            "this voter may be one of two, and it has lost records: {loss}. If the quorum has a leader, format an empty \
-             directory, and replace this voter by the new one. If not, keep the directories of all voters: `kraftd recover \
-             FILE` shows what is left, and how the quorum can go on"
-        ),
-    })
 }
 
 /// Fails if the log has lost records, before anything is changed. When the engine opens a log, it truncates the
@@ -461,10 +326,11 @@ fn refuse_lossy_repair(
         return Ok(());
     };
     let voter_state = VoterState::open(path, own.id, own.directory_id, end > Offset(0))?;
-    match too_short(end, voter_state.acknowledged_end().offset) {
-        Some(loss) => Err(irreplaceable(&voter_state, is_only_voter, Some(loss))),
-        None => Ok(()),
-    }
+    let Some(loss) = loss::too_short(end, voter_state.acknowledged_end().offset) else {
+        return Ok(());
+    };
+    let saved = voter_state.quorum_state();
+    Err(loss::irreplaceable(&saved, is_only_voter, Some(loss)))
 }
 
 fn open_engine(directory: &MetadataDirectory, file_bytes: u64) -> Result<Engine, LogError> {
@@ -537,10 +403,7 @@ fn check_headers(path: &Path) -> Result<(), LogError> {
         }
         let has_padding = header[VERSION] == 2u64.to_be_bytes();
         if has_padding && header[PADDING].iter().any(|byte| *byte != 0) {
-            return Err(corrupt(
-                file,
-                "its header is not what was written".to_owned(),
-            ));
+            return Err(corrupt(file, "its header is corrupt".to_owned()));
         }
     }
     Ok(())

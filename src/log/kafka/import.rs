@@ -14,7 +14,7 @@ use crate::{
         LogError,
         directory::MetadataDirectory,
         engine,
-        loss::{GoesOn, Loss, newest_voters},
+        loss::{Loss, Restart, newest_voters},
         snapshot_file,
         switch::{Replaced, Switch, finish_interrupted, share_first_voters, share_snapshots},
         voter_state::VoterState,
@@ -83,9 +83,9 @@ pub fn examine(
 fn read(path: &Path, own: ReplicaKey, is_only_voter: bool) -> Result<JavaLog, LogError> {
     if let Some(partition) = path.parent().and_then(partition_of_java) {
         return Err(LogError::Refused(format!(
-            "{} belongs to a Java broker that runs in one process with the controller of this directory. kraftd would \
-             take the controller's log, and the broker could not start again. Nothing was changed. Go on with Java, or \
-             first move the broker's replicas to other brokers (kafka-reassign-partitions.sh)",
+            "{} belongs to a Java broker that runs in one process with the controller of this directory. kraftd \
+             would take the controller's log, and the broker could not start again. Nothing was changed. Continue \
+             with Java, or first move the broker's replicas to other brokers (kafka-reassign-partitions.sh)",
             partition.display()
         )));
     }
@@ -99,8 +99,8 @@ fn read(path: &Path, own: ReplicaKey, is_only_voter: bool) -> Result<JavaLog, Lo
         false => return Ok(java),
     };
     Err(LogError::Refused(format!(
-        "{which}, and its log has lost records: {loss}. Nothing was changed. Restore {} from a backup, or start the Java \
-         controller once, which goes on without them",
+        "{which}, and its log has lost records: {loss}. Nothing was changed. Restore {} from a backup, or start the \
+         Java controller once, which continues without them",
         path.display()
     )))
 }
@@ -123,7 +123,7 @@ fn is_irreplaceable(path: &Path, java: &JavaLog, own: ReplicaKey) -> Result<bool
         newest_voters: &newest_voters(voters.iter()),
         is_damaged: true,
     };
-    Ok(loss.goes_on() == GoesOn::NotAtAll)
+    Ok(loss.restart() == Restart::Refused)
 }
 
 /// Fills the new directory.

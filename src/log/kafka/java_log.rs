@@ -90,7 +90,7 @@ pub fn read(dir: &Path) -> Result<JavaLog, LogError> {
     }
     if let Some(id) = damaged.last().filter(|id| **id > end) {
         loss = loss.or(Some(format!(
-            "snapshot {id}, which ends after the log, is damaged"
+            "snapshot {id}, which ends after the log, is corrupt"
         )));
     }
     if segments.is_empty() && newest.is_none() {
@@ -131,7 +131,7 @@ fn quorum_state(
         Found::Whole(state) if state.epoch >= end.epoch => (state, None),
         Found::Whole(state) => {
             let (epoch, newer) = (state.epoch, end.epoch);
-            let reason = format!("quorum-state is of epoch {epoch}, but the log of epoch {newer}");
+            let reason = format!("quorum-state has epoch {epoch}, but the log has epoch {newer}");
             (QuorumState::default(), Some(reason))
         }
         Found::Damaged(reason) => {
@@ -159,10 +159,10 @@ fn quorum_state(
 fn no_start(dir: &Path, begin: Offset) -> LogError {
     LogError::Corrupt {
         path: dir.to_owned(),
-        reason: format!("the log begins at offset {begin}, and no whole snapshot precedes it"),
+        reason: format!("the log begins at offset {begin}, and no complete snapshot precedes it"),
         remedy: concat!(
-            "Bring the .checkpoint files back, or move the whole directory away, ",
-            start_anew!()
+            "Restore the .checkpoint files, or move the whole directory away, ",
+            replace_directory!()
         ),
     }
 }
@@ -216,8 +216,8 @@ fn control_records(batch: &RecordBatch, path: &Path) -> Result<Vec<ControlRecord
     let shown = path.display();
     let records = batch.control_records().map_err(|error| {
         LogError::Refused(format!(
-            "{shown} has a control record that this release of kraftd does not know ({error}). Nothing was changed. Go \
-             on with the Java controller"
+            "{shown} has a control record that this release of kraftd does not know ({error}). Nothing was changed. \
+             Continue with the Java controller"
         ))
     })?;
     Ok(records)
@@ -278,7 +278,7 @@ impl<'a> Scan<'a> {
                     Err(error) => return Err(error),
                 };
                 let end = self.end.offset;
-                let reason = format!("{} is damaged at offset {end}: {reason}", path.display());
+                let reason = format!("{} is corrupt at offset {end}: {reason}", path.display());
                 let goes_on = segments[at + 1..].iter().any(|later| later.bytes > 0)
                     || has_batch_after(segment, position, end)?;
                 return Ok(match goes_on {

@@ -1,5 +1,5 @@
 //! The log segments of a Java controller: files of record batches that are named by their first offset
-//! (`%020d.log`). Java builds its index files anew if they are missing, so kraftd neither reads nor writes them.
+//! (`%020d.log`). Java rebuilds its index files if they are missing, so kraftd neither reads nor writes them.
 
 use std::{
     fs::{self, File},

@@ -58,8 +58,8 @@ pub(super) fn read_quorum_state(dir: &Path) -> Result<Found<QuorumState>, LogErr
     };
     if !(0..=NEWEST_VERSION).contains(&state.data_version) {
         return Err(LogError::Refused(format!(
-            "{} has data_version {}, and this release of kraftd knows only 0 to {NEWEST_VERSION}. Nothing was changed. \
-             Go on with the Java controller, or take a newer kraftd",
+            "{} has data_version {}, and this release of kraftd knows only 0 to {NEWEST_VERSION}. Nothing was \
+             changed. Continue with the Java controller, or upgrade kraftd",
             dir.join(QUORUM_STATE).display(),
             state.data_version
         )));
@@ -120,7 +120,7 @@ pub(super) fn write_quorum_state(
     write(dir, QUORUM_STATE, &quorum_state_text(state, is_dynamic))
 }
 
-/// Reads where each epoch began. Java can build the file anew, so a damaged one counts as empty.
+/// Reads where each epoch began. Java can rebuild the file, so a damaged one counts as empty.
 pub(super) fn read_epochs(dir: &Path) -> Result<Epochs, LogError> {
     let text = read(dir, EPOCHS)?.unwrap_or_default();
     let parse = |line: &str| {

@@ -1,7 +1,7 @@
-//! Begins a quorum anew when most of its voters have lost their logs.
+//! Restarts a quorum when most of its voters have lost their logs.
 //!
 //! Without a majority there is no leader, and no other node can tell what was committed. So an administrator decides which
-//! records to give up. [`Survivor`] tells what is left of each log, and [`begin_anew`] makes one of them the log of a node.
+//! records to give up. [`Survivor`] tells what is left of each log, and [`restart_quorum`] makes one of them the log of a node.
 //!
 //! # Which log is the best
 //!
@@ -20,8 +20,8 @@
 //! If the voters are in the log, this node becomes the only one, with the first batch of the new epoch. If they are static,
 //! all nodes keep their list of voters. So the log must be given to a majority of them before any of them is started.
 
-mod begin_anew;
+mod new_quorum;
 mod survivor;
 
-pub use begin_anew::{Begun, NewQuorum, begin_anew, next_epoch};
+pub use new_quorum::{NewQuorum, Restarted, next_epoch, restart_quorum};
 pub use survivor::Survivor;

@@ -8,11 +8,11 @@ use std::{
 use crate::{
     log::{
         LogError,
-        engine::{epoch_mismatch, too_short},
         kafka::{
             is_java_log,
             java_log::{self, JavaLog},
         },
+        loss::{epoch_mismatch, too_short},
         meta_properties,
         reader::{self, LogReader},
         snapshot_file,
@@ -237,7 +237,7 @@ impl Survivor {
             damage = damage.or(self.take_batches(batches)?);
         } else {
             damage = Some(format!(
-                "snapshot {start}, which the log continues, is missing or damaged"
+                "snapshot {start}, which precedes the log, is missing or corrupt"
             ));
         }
         if let Some(newest) = snapshots.last().filter(|newest| **newest > self.end) {
@@ -255,7 +255,7 @@ impl Survivor {
                 self.take_state(saved.quorum_state());
             }
             None => {
-                let reason = || Some("the file voter-state is missing or damaged".to_owned());
+                let reason = || Some("the file voter-state is missing or corrupt".to_owned());
                 self.loss = self.loss.take().or_else(reason);
                 self.epoch = self.end.epoch;
             }

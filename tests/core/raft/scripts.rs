@@ -11,7 +11,6 @@ mod text;
 mod world;
 
 use kraftd::{
-    log::memory::Damage,
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
         messages::{
@@ -21,6 +20,7 @@ use kraftd::{
     },
     raft::Endpoint,
 };
+use testing::memory_log::Damage;
 
 use crate::script::{self, Command};
 use world::{Shows, World};

@@ -8,10 +8,7 @@ use std::{
 use kraftd::{
     controller::{self, SnapshotBatches},
     driver::{self, Disk, Done, Io, Task},
-    log::{
-        Log,
-        memory::{Damage, MemoryLog},
-    },
+    log::Log,
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
         api::{Request, Response},
@@ -27,6 +24,7 @@ use kraftd::{
 };
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+use testing::memory_log::{Damage, MemoryLog};
 
 use crate::search::{
     message::{Asker, Content, Message},
@@ -141,7 +139,8 @@ impl Quorum {
         let node = self.node(id);
         node.life += 1;
         node.jump();
-        let recovered = node.disk.log.recover();
+        let recovered = node.disk.log.open(id, voters.ids().count());
+        let recovered = recovered.map_err(|error| format!("{id} does not start: {error}"))?;
         let rng = ChaCha8Rng::seed_from_u64(0);
         node.raft = Some(Raft::new(options, voters, recovered, rng, node.now()));
         self.act(id, |_, _| {}, None)

@@ -12,11 +12,11 @@ use std::{
 };
 
 use kraftd::{
-    log::memory::MemoryLog,
     protocol::{Epoch, NodeId, Offset},
     raft::{Raft, SendError, majority},
     stored::Standing,
 };
+use testing::memory_log::MemoryLog;
 
 use crate::search::{
     message::{Asker, Content, Message},

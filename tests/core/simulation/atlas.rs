@@ -1,7 +1,9 @@
 //! Lists what can go wrong and what must hold, and where the simulation covers each. docs/FAULTS.md is generated from
 //! it: a test compares the two, and `UPDATE=1` rewrites the page.
 
-use std::{env, fmt::Debug, fs, path::Path};
+use std::{env, fmt::Debug, fs};
+
+use testing::repository;
 
 use crate::simulation::{
     coverage::Mark,
@@ -79,7 +81,7 @@ const HARMS: &[Harm] = &[
     harm(14, "clients reach some nodes and not others", &[CutClients], Nowhere, &[Mark::NotController]),
     harm(15, "links delay messages and deliver them in a burst", &[Clog], Nowhere, &[]),
     harm(16, "messages are lost, duplicated, reordered or late, or arrive after their sender has ended; connections break", &[Reset], In("plan.rs", "delay_one_in"), &[Mark::RequestOutlivedSender]),
-    harm(17, "half-open connections, truncated frames, one byte at a time", &[], Elsewhere("tests/faults, tests/it/mistakes, src/server/connection.rs"), &[]),
+    harm(17, "half-open connections, truncated frames, one byte at a time", &[], Elsewhere("tests/faults, tests/it/mistakes, src/server/connection/mod.rs"), &[]),
     harm(18, "a process is suspended and resumed", &[Pause], In("clients.rs", "sleep_ms"), &[]),
     harm(19, "clocks jump, or run fast or slow", &[WallClockJump], In("plan.rs", "skew_percent"), &[]),
     harm(20, "a host is out of CPU time or memory", &[Overload], Nowhere, &[]),
@@ -175,8 +177,7 @@ fn page() -> String {
 
 #[test]
 fn the_page_of_faults_is_up_to_date() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let path = root.join("docs/FAULTS.md");
+    let path = repository("docs/FAULTS.md");
     if env::var("UPDATE").is_ok() {
         fs::write(&path, page()).expect("a page that can be written");
     }
@@ -191,10 +192,9 @@ fn the_page_of_faults_is_up_to_date() {
 fn every_place_on_the_page_of_faults_exists() {
     let places = HARMS.iter().map(|harm| harm.place);
     let places = places.chain(RULES.iter().flat_map(|rule| rule.places.iter().copied()));
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     for place in places {
         if let In(file, what) = place {
-            let text = fs::read_to_string(root.join("tests/core/simulation").join(file));
+            let text = fs::read_to_string(repository("tests/core/simulation").join(file));
             let found = text.is_ok_and(|text| text.contains(what));
             assert!(found, "{file} has no {what:?}");
         }

@@ -2,7 +2,8 @@
 //! but never silently. Either nothing was lost, because the leader's disk was not damaged, or no leader is elected
 //! any more and the damaged voters report why.
 
-use kraftd::{log::memory::Damage, protocol::NodeId, raft::Raft, time::Time};
+use kraftd::{protocol::NodeId, raft::Raft, time::Time};
+use testing::memory_log::Damage;
 
 use crate::simulation::{
     for_each_seed,

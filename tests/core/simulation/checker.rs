@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kraftd::{
-    log::memory::MemoryLog,
     protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, record_batch::RecordBatch},
     raft::Raft,
 };
+use testing::memory_log::MemoryLog;
 
 use crate::simulation::{
     core::{Core, load},

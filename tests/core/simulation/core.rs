@@ -5,9 +5,9 @@ use kraftd::{
     controller::{Caller, Controller, Effect, LoadedSnapshot, LogEvent, RequestId, SnapshotLoader},
     driver::{
         Driver,
-        contacts::{Contact, Session},
+        shared::{Contact, Session},
     },
-    log::{LogError, memory::MemoryLog},
+    log::LogError,
     metadata::State,
     protocol::{
         NodeId, Offset, OffsetAndEpoch,
@@ -17,6 +17,7 @@ use kraftd::{
     raft::{Raft, SendError, Token},
     time::{Now, Time},
 };
+use testing::memory_log::MemoryLog;
 
 /// The cluster's id.
 pub const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAXQ";

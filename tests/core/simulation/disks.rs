@@ -4,15 +4,13 @@
 
 use kraftd::{
     controller::LogEvent,
-    log::{
-        Log, LogError,
-        memory::{Damage, MemoryLog},
-    },
+    log::{Log, LogError},
     protocol::{NodeId, Offset, OffsetAndEpoch},
     raft::DiskJob,
     stored::Standing,
 };
 use rand::{Rng, seq::IndexedRandom};
+use testing::memory_log::{Damage, MemoryLog};
 
 use crate::simulation::{
     bugs::PlantedBug,

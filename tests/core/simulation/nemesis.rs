@@ -5,12 +5,13 @@ use std::ops::Range;
 use kraftd::{
     controller::RequestId,
     driver::Task,
-    log::{Log, memory::Failure},
+    log::Log,
     protocol::{NodeId, Offset},
     raft::SendError,
     time::Time,
 };
 use rand::{Rng, seq::IteratorRandom};
+use testing::memory_log::Failure;
 
 use crate::simulation::{
     coverage::Mark,

@@ -7,14 +7,15 @@ use kraftd::{
     controller::{Lanes, RequestId, Restored},
     driver::{
         self, Disk, Load, Tail, Task,
-        contacts::{Contacts, Session},
+        shared::{Session, SharedState},
     },
-    log::{Recovered, memory::MemoryLog},
+    log::Recovered,
     protocol::{NodeId, Offset, OffsetAndEpoch, Uuid, api::Request, record_batch::RecordBatch},
     raft::{DiskJob, Raft, Token},
     stored::{QuorumState, Standing},
     time::{Now, Time},
 };
+use testing::memory_log::MemoryLog;
 
 use crate::simulation::{
     core::{Core, load},
@@ -66,7 +67,7 @@ pub struct Node {
     /// When the process next looks into its inbox.
     pub looks_at: Option<Time>,
     /// Heartbeats that have arrived, but have not been reported to the controller yet.
-    pub contacts: Arc<Contacts>,
+    pub shared: Arc<SharedState>,
     /// When each broker was last heard from during this run of the process.
     pub heard: BTreeMap<Session, Time>,
     /// Requests of this node that have no response yet.
@@ -138,7 +139,7 @@ impl Node {
             busy_until: Time(0),
             inbox: Lanes::default(),
             looks_at: None,
-            contacts: Arc::default(),
+            shared: Arc::default(),
             heard: BTreeMap::new(),
             pending: BTreeMap::new(),
             askers: BTreeMap::new(),
@@ -244,7 +245,7 @@ impl Node {
         self.unsaved = None;
         self.paused_until = None;
         self.looks_at = None;
-        self.contacts = Arc::default();
+        self.shared = Arc::default();
         self.heard.clear();
         self.watch = Watch::default();
         self.old_fetches.clear();

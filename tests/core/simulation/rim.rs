@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kraftd::{
     controller::{self, Controller, LogEvent, RequestId, SnapshotBatches, SnapshotOptions},
     driver::{self, Done, Driver, Io, Task, with_snapshot_part},
-    log::{Log, LogError, memory::MemoryLog},
+    log::{Log, LogError},
     metadata::{self, configs::ResourceType},
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch,
@@ -18,7 +18,7 @@ use kraftd::{
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use testing::voters::endpoint;
+use testing::{memory_log::MemoryLog, voters::endpoint};
 
 use crate::simulation::{
     bugs::{PlantedBug, READ_LATE_US},
@@ -49,9 +49,10 @@ impl World {
         }
         node.dark = false;
         let synced_end = node.disk.log.synced_end();
-        let found = match accepts_any {
-            true => Ok(node.disk.log.recover()),
-            false => node.disk.log.open(id),
+        let found = if accepts_any {
+            Ok(node.disk.log.recover())
+        } else {
+            node.disk.log.open(id, options.voters.ids().count())
         };
         let Some(found) = self.stop_on_disk_error(id, found) else {
             return;
@@ -71,7 +72,7 @@ impl World {
             true => {
                 let restored = node.restore(found);
                 let controller = Controller::new(options, restored, seed, now);
-                Core::Controller(Box::new(Driver::new(controller, node.contacts.clone())))
+                Core::Controller(Box::new(Driver::new(controller, node.shared.clone())))
             }
             false => {
                 let rng = ChaCha8Rng::seed_from_u64(seed);

@@ -5,7 +5,6 @@
 use std::ops::Range;
 
 use kraftd::{
-    log::memory::MemoryLog,
     protocol::{
         NodeId, ReplicaKey, Uuid, control_records::ControlRecord,
         messages::remove_raft_voter::RemoveRaftVoterRequest,
@@ -13,7 +12,7 @@ use kraftd::{
     raft::{Raft, Token},
 };
 use rand::{Rng, seq::IteratorRandom};
-use testing::voters::first_voters;
+use testing::{memory_log::MemoryLog, voters::first_voters};
 
 use crate::simulation::{
     assert_reached,
@@ -143,7 +142,7 @@ impl World {
     /// A node that has lost records ends when it learns that the voters are in the log. Its next start takes a new directory
     /// id.
     pub fn restart_as_another_replica(&mut self, id: NodeId, reason: &str) {
-        let is_expected = self.plan.voters_in_log && reason.contains("takes a new directory id");
+        let is_expected = self.plan.voters_in_log && reason.contains("give it a new directory id");
         assert!(is_expected, "node {id} gave up: {reason}");
         self.kill(id);
         self.after(REPAIR_US, Event::Start(id));

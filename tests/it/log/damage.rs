@@ -256,7 +256,7 @@ fn truncated_records_that_reappear_are_detected() {
     assert_eq!(recovered.end, Offset(50));
     let standing = recovered.quorum_state.standing;
     assert!(
-        matches!(&standing, Standing::Amnesiac(why) if why.contains("of epoch 1, but one of epoch 2")),
+        matches!(&standing, Standing::Amnesiac(why) if why.contains("has epoch 1, but a record of epoch 2")),
         "{standing:?}"
     );
 }

@@ -334,10 +334,7 @@ fn a_corrupt_file_header_allocates_no_memory() {
         rotten[place] = 0x3a;
         fs::write(&file, rotten).expect("writes");
         let refused = try_open(dir.path()).err().expect("a refusal").to_string();
-        assert!(
-            refused.contains("its header is not what was written"),
-            "{refused}"
-        );
+        assert!(refused.contains("its header is corrupt"), "{refused}");
         fs::write(&file, sound).expect("writes");
     }
     assert_eq!(offsets(&mut open(dir.path()).0, 0), [0, 1, 2]);
@@ -443,7 +440,7 @@ fn a_log_without_its_first_snapshot_is_rejected() {
     let metadata = dir.path().join("__cluster_metadata-0");
     fs::remove_file(kraftd::log::snapshot_file::path(&metadata, id)).expect("removes");
     let error = try_open(dir.path()).err().expect("refused").to_string();
-    assert!(error.contains("its snapshot is gone"), "{error}");
+    assert!(error.contains("its snapshot is missing"), "{error}");
 }
 
 #[test]
@@ -541,7 +538,7 @@ fn writes_fail_after_files_of_the_log_were_moved_away() {
         append_one(&mut log);
         let error = log.save_acknowledged().expect_err("a loss").to_string();
         assert!(
-            error.contains("deleted, moved or replaced while this node ran"),
+            error.contains("deleted, moved or replaced while this node was running"),
             "{error}"
         );
         fs::rename(&aside, taken).expect("brings back");

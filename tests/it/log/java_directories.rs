@@ -313,7 +313,7 @@ fn a_voter_with_a_corrupt_java_log_may_not_vote() {
     let mut flipped = whole.clone();
     flipped[third + 80] ^= 1;
     let java = Java::new(&[(FIRST, flipped)]);
-    let (recovered, batches) = java.assert_lost("is damaged at offset 2: RecordBatch: checksum");
+    let (recovered, batches) = java.assert_lost("is corrupt at offset 2: RecordBatch: checksum");
     assert_eq!(
         (recovered.quorum_state.epoch, batches),
         (Epoch(3), log[..2].to_vec())
@@ -321,11 +321,11 @@ fn a_voter_with_a_corrupt_java_log_may_not_vote() {
     // The batch seems to go on beyond the end of the file.
     let mut long = whole.clone();
     long[third + 9] = 0x7f;
-    Java::new(&[(FIRST, long)]).assert_lost("is damaged at offset 2");
+    Java::new(&[(FIRST, long)]).assert_lost("is corrupt at offset 2");
     let early = ("00000000000000000004.log", bytes(&log[4..]));
     let cut = bytes(&log[..4]).len() - 1;
     Java::new(&[(FIRST, whole[..cut].to_vec()), early.clone()])
-        .assert_lost("is damaged at offset 3");
+        .assert_lost("is corrupt at offset 3");
     Java::new(&[(FIRST, bytes(&log[..3])), early]).assert_lost("follows offset 3");
     let back = [bytes(&log), bytes(&[batch(Offset(10), 1, 9)])].concat();
     Java::new(&[(FIRST, back)])
@@ -346,7 +346,7 @@ fn a_voter_with_a_shortened_java_log_may_not_vote() {
     let java = Java::new(&[(FIRST, torn), (&name, snapshot(header()))]);
     let (recovered, _) = java.assert_lost("although there is a snapshot");
     assert_eq!(recovered.start, id);
-    Java::new(&[(FIRST, whole), (&name, vec![0; 99])]).assert_lost("is damaged");
+    Java::new(&[(FIRST, whole), (&name, vec![0; 99])]).assert_lost("is corrupt");
 }
 
 #[test]
@@ -363,7 +363,7 @@ fn a_voter_without_a_valid_java_vote_may_not_vote() {
         "quorum-state",
         VOTE.replace("\"leaderEpoch\":3", "\"leaderEpoch\":1"),
     );
-    java.assert_lost("quorum-state is of epoch 1, but the log of epoch 2");
+    java.assert_lost("quorum-state has epoch 1, but the log has epoch 2");
     Java::new(&[]).assert_lost("all log segments are missing");
 }
 
@@ -443,7 +443,7 @@ fn a_joining_node_with_a_blank_directory_has_a_new_directory_id() {
 #[test]
 fn unsupported_java_directories_are_rejected() {
     let java = Java::new(&[("00000000000000000003.log", bytes(&log()[3..]))]);
-    java.assert_refused("the log begins at offset 3, and no whole snapshot precedes it");
+    java.assert_refused("the log begins at offset 3, and no complete snapshot precedes it");
     let java = Java::whole();
     let partition = java.path().join("orders-0");
     fs::create_dir(&partition).expect("creates");

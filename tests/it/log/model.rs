@@ -5,13 +5,14 @@ use std::{panic, path::PathBuf, thread};
 
 use bytes::Bytes;
 use kraftd::{
-    log::{Log, Recovered, engine::EngineLog, memory::MemoryLog, snapshot_file},
+    log::{Log, Recovered, engine::EngineLog, snapshot_file},
     protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, Uuid, record_batch::RecordBatch},
     stored::{QuorumState, Standing},
 };
 use proptest::prelude::*;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+use testing::memory_log::MemoryLog;
 
 use super::support::{batch, open_log, snapshot};
 
@@ -294,7 +295,7 @@ proptest! {
         let mut model = Model::default();
         for steps in split_at_crashes(&steps) {
             log.cut_power(&mut rng);
-            let recovered = log.recover();
+            let recovered = log.open(NodeId(1), 3).expect("opens");
             live(&mut model, &recovered, steps, &mut log);
         }
     }

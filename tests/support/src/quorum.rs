@@ -12,8 +12,8 @@ use kraftd::{
         Caller, Controller, LoadedSnapshot, LogEvent, Options, PeriodicOptions, RequestId,
         Restored, SnapshotBatches, SnapshotLoader, SnapshotOptions, apis,
     },
-    driver::{self, Disk, Done, Driver, Io, Task, contacts::Contacts, with_snapshot_part},
-    log::{LogError, memory::MemoryLog},
+    driver::{self, Disk, Done, Driver, Io, Task, shared::SharedState, with_snapshot_part},
+    log::LogError,
     metadata,
     protocol::{
         NodeId, Offset, OffsetAndEpoch, Uuid,
@@ -28,13 +28,15 @@ use kraftd::{
     time::{Now, Time},
 };
 
+use crate::memory_log::MemoryLog;
+
 pub const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAXQ";
 pub const LISTENER: &str = "CONTROLLER";
 
 const FINE: &str = "a disk in memory does not fail";
 
 /// Longest time that a test waits for anything, in simulated milliseconds.
-const PATIENCE_MS: u64 = 60_000;
+const TIMEOUT_MS: u64 = 60_000;
 
 pub struct Quorum {
     pub now: Now,
@@ -78,7 +80,7 @@ pub struct Settings {
 pub struct Node {
     /// `None` while the process is down.
     driver: Option<Driver>,
-    contacts: Arc<Contacts>,
+    shared: Arc<SharedState>,
     pub disk: Disk<MemoryLog>,
     starts: u64,
     unsynced: bool,
@@ -135,7 +137,7 @@ impl Quorum {
         set(&mut settings);
         let node = |_| Node {
             driver: None,
-            contacts: Arc::default(),
+            shared: Arc::default(),
             disk: Disk::new(MemoryLog::default(), load_fetched, Time(0)),
             starts: 0,
             unsynced: false,
@@ -229,11 +231,11 @@ impl Quorum {
         let node = self.node_mut(id);
         assert!(node.driver.is_none(), "{id} runs already");
         node.starts += 1;
-        let restored = restore(&mut node.disk.log);
+        let restored = restore(&mut node.disk.log, id, options.voters.ids().count());
         let seed = (node.starts << 32) | id.0 as u64;
         let controller = Controller::new(options, restored, seed, now);
-        node.contacts = Arc::default();
-        node.driver = Some(Driver::new(controller, node.contacts.clone()));
+        node.shared = Arc::default();
+        node.driver = Some(Driver::new(controller, node.shared.clone()));
         self.perform(id);
     }
 
@@ -323,7 +325,7 @@ impl Quorum {
         let now = self.now;
         let node = self.node_mut(to);
         if let Request::BrokerHeartbeat(heartbeat) = &request
-            && let Some(answer) = node.contacts.on_heartbeat(heartbeat, now.time)
+            && let Some(answer) = node.shared.heartbeats.on_heartbeat(heartbeat, now.time)
         {
             self.route(token, answer.into());
             return token;
@@ -337,13 +339,13 @@ impl Quorum {
 
     /// Runs until `done` returns a result.
     pub fn run_until<R>(&mut self, what: &str, mut done: impl FnMut(&mut Self) -> Option<R>) -> R {
-        let end = self.now.time.plus_ms(PATIENCE_MS);
+        let end = self.now.time.plus_ms(TIMEOUT_MS);
         loop {
             if let Some(result) = done(self) {
                 return result;
             }
             if !self.step() {
-                assert!(self.now.time < end, "not within {PATIENCE_MS} ms: {what}");
+                assert!(self.now.time < end, "not within {TIMEOUT_MS} ms: {what}");
                 self.pass_time();
             }
         }
@@ -595,8 +597,8 @@ impl Io for NodeIo<'_> {
 }
 
 /// Restores what a starting node reads from its disk.
-pub fn restore(log: &mut MemoryLog) -> Restored {
-    let recovered = log.recover();
+fn restore(log: &mut MemoryLog, id: NodeId, configured_voters: usize) -> Restored {
+    let recovered = log.open(id, configured_voters).expect(FINE);
     let content =
         |log: &MemoryLog, id| log.snapshot(id).expect("a snapshot that is listed").clone();
     let restored = driver::restore(log, recovered, |log, id| Ok(load(id, content(log, id))));

@@ -187,6 +187,9 @@ impl History {
                 if is_down(&self.world, id) {
                     self.play(&format!("restart {id}"));
                 }
+                if self.world.nodes[&id].is_refused {
+                    self.replace_refused_disk(id);
+                }
             }
             self.play("advance 20000");
         }

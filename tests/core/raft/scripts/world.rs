@@ -7,10 +7,7 @@ use bytes::Bytes;
 use kraftd::{
     controller::LoadedSnapshot,
     driver::{Disk, Task},
-    log::{
-        Log, LogError,
-        memory::{self, Damage, MemoryLog},
-    },
+    log::{Log, LogError},
     protocol::{
         NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
         record_batch::RecordBatch,
@@ -21,7 +18,10 @@ use kraftd::{
 };
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use testing::voters::{endpoint, first_voters};
+use testing::{
+    memory_log::{self, Damage, MemoryLog},
+    voters::{endpoint, first_voters},
+};
 use tracing::Dispatch;
 use tracing_subscriber::{layer::SubscriberExt, registry};
 
@@ -34,7 +34,7 @@ const ELECTION_TIMEOUT_MS: u64 = 1000;
 pub(super) const FETCH_TIMEOUT_MS: u64 = 2000;
 pub(super) const REQUEST_TIMEOUT_MS: u64 = 2000;
 /// If this many timers of a voter fire without changing its role, the script has a mistake.
-const PATIENCE: usize = 20;
+const MAX_TIMERS: usize = 20;
 
 /// The sender of requests that change the voters.
 pub const ADMINISTRATOR: NodeId = NodeId(900);
@@ -102,6 +102,8 @@ pub(super) struct Node {
     /// The host name that it announces, if it is not the one that everybody knows.
     pub(super) new_host: Option<String>,
     pub(super) starts: u64,
+    /// Its last start refused the disk.
+    pub(super) is_refused: bool,
     /// How far its clock is ahead of the others' clocks, in microseconds.
     pub(super) ahead_us: u64,
     /// Its disk syncs appends and installs snapshots only when told to.
@@ -164,7 +166,7 @@ pub fn without_unsynced(log: &MemoryLog) -> MemoryLog {
 fn load(log: &MemoryLog, id: OffsetAndEpoch) -> Result<LoadedSnapshot, LogError> {
     Ok(LoadedSnapshot {
         id,
-        voters: memory::voters_in(log.fetched_snapshot()),
+        voters: memory_log::voters_in(log.fetched_snapshot()),
         ..Default::default()
     })
 }
@@ -172,14 +174,12 @@ fn load(log: &MemoryLog, id: OffsetAndEpoch) -> Result<LoadedSnapshot, LogError>
 impl World {
     pub fn begin(&mut self, ids: Vec<NodeId>) {
         for id in &ids {
-            let disk = match self.is_dynamic {
-                true => MemoryLog::formatted(
-                    replica(*id),
-                    first_voters(ids.iter().copied().map(replica)),
-                ),
-                false => MemoryLog::default(),
+            let voters = if self.is_dynamic {
+                first_voters(ids.iter().copied().map(replica))
+            } else {
+                Vec::new()
             };
-            self.add_node(*id, disk);
+            self.add_node(*id, MemoryLog::formatted(replica(*id), voters));
         }
         ids.into_iter().for_each(|id| self.restart(id));
     }
@@ -194,6 +194,7 @@ impl World {
             joins: self.is_dynamic,
             new_host: None,
             starts: 0,
+            is_refused: false,
             ahead_us: 0,
             stalls: false,
             installing: None,
@@ -320,7 +321,12 @@ impl World {
         assert!(node.raft.is_none(), "{id} runs already");
         node.starts += 1;
         node.dark = false;
-        let found = node.disk.log.recover();
+        let opened = node.disk.log.open(id, voters.ids().count());
+        node.is_refused = opened.is_err();
+        let found = match opened {
+            Ok(found) => found,
+            Err(error) => return self.add_line(id, format!("does not start: {error}")),
+        };
         let rng = ChaCha8Rng::seed_from_u64(node.starts << 32 | id.0 as u64);
         let start = || Raft::new(options, voters, found, rng, now);
         node.raft = Some(tracing::dispatcher::with_default(&dispatch, start));
@@ -527,7 +533,7 @@ impl World {
             raft.map_or("down", |raft| raft.role().name())
         };
         let before = role(self);
-        for _ in 0..PATIENCE {
+        for _ in 0..MAX_TIMERS {
             let deadline = self.node(id).raft.as_ref().and_then(Raft::deadline);
             let deadline = deadline.ok_or(format!("{id} waits for nothing"))?;
             let late_us = deadline.0.saturating_sub(self.now(id).time.0);

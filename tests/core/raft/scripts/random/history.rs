@@ -82,7 +82,7 @@ impl Drop for History {
         if thread::panicking() {
             println!(
                 "{}\n\nThis repeats it, and shows what the nodes do:\n\
-                 KRAFTD_SEED={} cargo test --test it {}",
+                 KRAFTD_SEED={} cargo test --test core {}",
                 self.script.join("\n"),
                 self.seed,
                 self.test

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, mem};
 
 use kraftd::{
-    log::{Recovered, memory::MemoryLog},
+    log::Recovered,
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
         control_records::{ControlRecord, Voter},
@@ -12,6 +12,7 @@ use kraftd::{
     raft::{Raft, majority},
     stored::Standing,
 };
+use testing::memory_log::MemoryLog;
 
 use super::super::world::{Node, World, without_unsynced};
 

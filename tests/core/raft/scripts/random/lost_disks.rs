@@ -44,6 +44,14 @@ impl History {
         self.play(&line);
     }
 
+    /// Gives a new disk to a node that does not start, as its error message advises. The node has lost records, and its
+    /// saved voters say that it may be one of two.
+    pub fn replace_refused_disk(&mut self, id: NodeId) {
+        let via = self.any(|_, other| other != id).expect("another node");
+        self.play(&format!("replace-disk {id} joins=1 via={via}"));
+        self.play(&format!("restart {id}"));
+    }
+
     fn damage_disk(&mut self, id: NodeId) -> String {
         let damage = DAMAGES.choose(&mut self.rng).expect("a kind of damage");
         let seed: u16 = self.rng.random();

@@ -15,7 +15,7 @@ const ROUNDS: usize = 20;
 /// An addition takes four messages, one after the other, and its commit takes three more.
 const MOST_HOPS: usize = 8;
 /// A quorum that can elect a leader must commit after this many pauses, each of which is enough for an election.
-const PATIENCE: usize = 5;
+const MAX_PAUSES: usize = 5;
 
 /// Each history begins with one of these commands. Competing changes of one voter each are most dangerous with four voters.
 const QUORUMS: [&str; 7] = [
@@ -210,7 +210,7 @@ impl History {
                 return;
             };
             assert!(
-                pauses < PATIENCE,
+                pauses < MAX_PAUSES,
                 "nothing is committed, although {electors:?} could elect {id}"
             );
         }

@@ -1,24 +1,24 @@
-//! A log on a simulated disk, for the simulator and for tests. In a power failure, data that was not synced may be
-//! lost or torn. Bits may flip, files may vanish, and the disk may be full or fail to sync.
+//! A log on a simulated disk. In a power failure, data that was not synced may be lost or torn. Bits may flip, files may
+//! vanish, and the disk may be full or fail to sync.
+//!
+//! Only the storage is simulated: [`recovery::plan`] decides what a start does, as it does for a real log.
 
-use std::{collections::BTreeMap, io, path::Path};
+use std::{collections::BTreeMap, io, mem, path::Path};
 
 use bytes::{Bytes, BytesMut};
-use rand::{Rng, seq::IteratorRandom};
-use rand_chacha::ChaCha8Rng;
-
-use super::{
-    Epochs, Log, LogError, Recovered,
-    loss::{GoesOn, Loss, newest_voters},
-    part_sizes, replaces_log,
-};
-use crate::{
+use kraftd::{
+    log::{
+        Log, LogError, part_sizes,
+        recovery::{self, ConfiguredVoters, Found, Scan, Step},
+    },
     protocol::{
-        NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, control_records::ControlRecord,
+        Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, control_records::ControlRecord,
         record_batch::RecordBatch,
     },
-    stored::{KeptSnapshot, QuorumState, Standing, kept_snapshot},
+    stored::{KeptSnapshot, QuorumState, Recovered, Standing, kept_snapshot},
 };
+use rand::{Rng, seq::IteratorRandom};
+use rand_chacha::ChaCha8Rng;
 
 /// The path that errors contain.
 const PLACE: &str = "(a simulated disk)";
@@ -125,7 +125,12 @@ impl Default for MemoryLog {
 
 /// Returns an I/O error. As on a real system, it does not say why the disk failed, and is reported only once.
 fn failed(what: &'static str) -> LogError {
-    LogError::io(what, Path::new(PLACE))(io::Error::from_raw_os_error(5))
+    io_error(what, io::Error::from_raw_os_error(5))
+}
+
+fn io_error(what: &'static str, source: io::Error) -> LogError {
+    let path = PLACE.into();
+    LogError::Io { what, path, source }
 }
 
 impl MemoryLog {
@@ -139,24 +144,30 @@ impl MemoryLog {
         }
     }
 
-    /// Starts node `id` on this disk. Fails if the disk belongs to another node, if it is full, or if the
-    /// snapshot before the start of the log cannot be read.
-    pub fn open(&mut self, id: NodeId) -> Result<Recovered, LogError> {
+    /// Starts node `id` on this disk. `configured_voters` is the number of voters that its configuration lists. Fails if
+    /// the disk belongs to another node or cannot be written, if the recovery refuses it, or if its snapshot is corrupt.
+    pub fn open(&mut self, id: NodeId, configured_voters: usize) -> Result<Recovered, LogError> {
         let owner = *self.owner.get_or_insert(id);
         if owner != id {
             return Err(LogError::Refused(format!(
-                "{PLACE} is that of node {owner}, not {id}"
+                "{PLACE} belongs to node {owner}, not {id}"
             )));
         }
-        if !self.is_readable() {
+        self.begin()?;
+        let recovered = self.try_recover(match configured_voters {
+            0 => ConfiguredVoters::None,
+            1 => ConfiguredVoters::One,
+            _ => ConfiguredVoters::Several,
+        })?;
+        // A real node notices this when it loads the snapshot, after the recovery.
+        if self.snapshot_rotten {
             return Err(LogError::Corrupt {
-                path: Path::new(PLACE).to_owned(),
-                reason: "the snapshot that the log begins with cannot be read".to_owned(),
+                path: PLACE.into(),
+                reason: "the snapshot has a checksum mismatch".to_owned(),
                 remedy: "Replace the disk",
             });
         }
-        self.begin()?;
-        Ok(self.recover())
+        Ok(recovered)
     }
 
     /// Makes the disk fail; `None` ends the failure.
@@ -180,10 +191,7 @@ impl MemoryLog {
             return Err(failed("cannot sync"));
         }
         match self.failure {
-            Some(Failure::Full) => {
-                let full = io::Error::from(io::ErrorKind::StorageFull);
-                Err(LogError::io("cannot write", Path::new(PLACE))(full))
-            }
+            Some(Failure::Full) => Err(io_error("cannot write", io::ErrorKind::StorageFull.into())),
             Some(Failure::Write { done: false }) => {
                 self.failure = None;
                 self.durable_before_failure.get_or_insert(self.synced);
@@ -202,93 +210,122 @@ impl MemoryLog {
         }
     }
 
-    /// Returns what a start finds, by the same rules as [`super::engine::EngineLog::open`]. Records
-    /// that a killed process had written become durable.
+    /// Recovers the log like [`MemoryLog::open`], for checks that ask what is left on a disk. It never fails: a node whose
+    /// start would be refused counts as amnesiac, with the batches that can be read.
     pub fn recover(&mut self) -> Recovered {
+        let recovered = self.try_recover(ConfiguredVoters::Several);
+        recovered.unwrap_or_else(|refusal| {
+            self.saved.standing = Standing::Amnesiac(refusal.to_string());
+            self.truncate_corrupt();
+            self.recovered(self.scan())
+        })
+    }
+
+    /// Performs the steps of a start. Records that a killed process had written become durable.
+    fn try_recover(&mut self, configured_voters: ConfiguredVoters) -> Result<Recovered, LogError> {
         self.drop_not_durable();
         self.noted_committed_end = self.committed_end;
-        let damage = self.rotten.iter().min().copied();
-        if let Some(first) = damage {
-            self.batches.truncate(first);
-            self.rotten.clear();
-        }
         self.synced = self.batches.len();
-        let (end, acknowledged) = (self.end(), self.acknowledged);
-        let is_other = acknowledged.offset >= self.start.offset
-            && self.id_of_end(acknowledged.offset) != acknowledged;
-        let is_damaged = damage.is_some() || end < acknowledged.offset || is_other;
-        if is_damaged {
-            let reason = format!("ends at {end}, acknowledged {}", acknowledged.offset);
-            self.saved.standing = Standing::Amnesiac(reason);
+        let mut scan = self.scan();
+        let end = self.id_of_end(self.readable_end());
+        let steps = recovery::plan(&Found {
+            path: Path::new(PLACE),
+            own: ReplicaKey {
+                directory_id: self.new_directory_id().unwrap_or(self.own.directory_id),
+                ..self.own
+            },
+            configured_voters,
+            first_voters: &self.first_voters,
+            saved: &self.saved,
+            acknowledged: self.acknowledged,
+            at_acknowledged: self.id_of_end(self.acknowledged.offset),
+            start: self.start,
+            end,
+            scan: &scan,
+            snapshots: self.snapshots.keys().copied().collect(),
+        });
+        for step in steps {
+            match step {
+                Step::Refuse(error) => return Err(error),
+                Step::SaveLoss(reason) => self.saved.standing = Standing::Amnesiac(reason),
+                Step::NewDirectoryIdAfterLoss => {
+                    self.new_directory_ids += 1;
+                    self.become_new_replica(end);
+                }
+                Step::TruncateCorrupt => self.truncate_corrupt(),
+                Step::ReplaceWithSnapshot(id) => {
+                    self.begin_after(id);
+                    if id.offset >= self.acknowledged.offset {
+                        self.acknowledged = id;
+                    }
+                    scan = self.scan();
+                }
+                Step::DeleteSnapshotsBefore(start) => {
+                    self.snapshots.retain(|id, _| id.offset >= start.offset);
+                }
+                Step::RestrictPermissions => {}
+                // The tests format each such disk with an unused directory id, which stands for the random one.
+                Step::NewDirectoryIdToJoin => self.become_new_replica(end),
+            }
         }
-        let goes_on = self.goes_on(is_damaged);
-        let end = self.id_of_end(end);
-        let newest = self.newest_snapshot();
-        if let Some(id) = newest.filter(|id| replaces_log(*id, end)) {
-            self.begin_after(id);
-        }
-        let voters = self.voter_records();
-        if goes_on == GoesOn::AsAnotherReplica {
-            self.take_new_directory_id();
-        }
+        Ok(self.recovered(scan))
+    }
+
+    fn recovered(&self, scan: Scan) -> Recovered {
         Recovered {
             quorum_state: self.saved.clone(),
             start: self.start,
             end: self.end(),
             committed_end: self.committed_end,
-            epochs: self.epochs(),
+            epochs: scan.epochs,
             snapshots: self.kept_snapshots(),
-            voters,
+            voters: scan.voters,
             directory_id: self.new_directory_id(),
         }
     }
 
-    /// Returns the records about the voters with their offsets.
-    fn voter_records(&self) -> Vec<(Offset, ControlRecord)> {
-        let first = self.first_voters.iter().cloned();
-        let first = first.map(|record| (Offset::NONE, record));
-        let before = self.start.offset.plus(-1);
+    /// Reads the log up to the first corrupt batch.
+    fn scan(&self) -> Scan {
         let snapshot = self.snapshots.get(&self.start).cloned();
-        let in_snapshot = voters_in(snapshot.unwrap_or_default()).into_iter();
-        let in_log = self.batches.iter();
-        let in_log = in_log.flat_map(|batch| batch.voter_records().unwrap_or_default());
-        first
-            .chain(in_snapshot.map(|record| (before, record)))
-            .chain(in_log)
-            .collect()
-    }
-
-    /// Returns how the node goes on after a loss.
-    fn goes_on(&self, is_damaged: bool) -> GoesOn {
-        if !matches!(self.saved.standing, Standing::Amnesiac(_)) {
-            return GoesOn::AsItself;
+        let snapshot_voters = voters_in(snapshot.unwrap_or_default());
+        let mut scan = Scan::new(&self.first_voters, self.start.offset, snapshot_voters);
+        self.readable().iter().for_each(|batch| scan.push(batch));
+        if !self.rotten.is_empty() {
+            scan.corruption = Some(format!("corrupt at offset {}", self.readable_end()));
         }
-        let records = self.voter_records();
-        let loss = Loss {
-            own: ReplicaKey {
-                directory_id: self.new_directory_id().unwrap_or(self.own.directory_id),
-                ..self.own
-            },
-            saved: &self.saved,
-            first_voters: &newest_voters(self.first_voters.iter()),
-            newest_voters: &newest_voters(records.iter().map(|(_, record)| record)),
-            is_damaged,
-        };
-        loss.goes_on()
+        scan
     }
 
-    /// Makes the node another replica, which has promised nothing.
-    fn take_new_directory_id(&mut self) {
-        self.new_directory_ids += 1;
+    /// Returns the batches before the first corrupt one.
+    fn readable(&self) -> &[RecordBatch] {
+        let rotten = self.rotten.iter().copied();
+        &self.batches[..rotten.fold(self.batches.len(), usize::min)]
+    }
+
+    fn readable_end(&self) -> Offset {
+        let last = self.readable().last();
+        last.map_or(self.start.offset, RecordBatch::end_offset)
+    }
+
+    fn truncate_corrupt(&mut self) {
+        self.synced = self.readable().len();
+        self.batches.truncate(self.synced);
+        self.rotten.clear();
+    }
+
+    /// Makes the node a new replica, which has promised nothing, and whose log reaches `end`.
+    fn become_new_replica(&mut self, end: OffsetAndEpoch) {
         self.saved = QuorumState {
-            voters: std::mem::take(&mut self.saved.voters),
+            voters: mem::take(&mut self.saved.voters),
             ..Default::default()
         };
-        self.acknowledged = self.id_of_end(self.end());
+        self.acknowledged = end;
         // The damaged log may have other records in the place of committed ones.
         (self.committed_end, self.noted_committed_end) = (Offset(0), Offset(0));
     }
 
+    /// Returns the directory id that has replaced the formatted one. A real start writes it to `meta.properties`. There
+    /// is no such file here, so every later start reports it again.
     fn new_directory_id(&self) -> Option<Uuid> {
         let count = self.new_directory_ids;
         (count > 0).then_some(Uuid([0xe0 | count; 16]))
@@ -322,17 +359,6 @@ impl MemoryLog {
         }
     }
 
-    fn epochs(&self) -> Epochs {
-        let mut epochs = Epochs::new();
-        for batch in &self.batches {
-            let newest = epochs.last().map(|(epoch, _)| *epoch);
-            if newest.is_none_or(|epoch| epoch < batch.epoch()) {
-                epochs.push((batch.epoch(), batch.base_offset()));
-            }
-        }
-        epochs
-    }
-
     /// Drops all batches: the log continues at the end of a snapshot.
     fn begin_after(&mut self, id: OffsetAndEpoch) {
         self.snapshots.retain(|other, _| other.offset >= id.offset);
@@ -344,14 +370,15 @@ impl MemoryLog {
         self.cut = None;
     }
 
-    /// Returns `end` with the epoch of the record before it.
+    /// Returns `end` with the epoch of the record before it, or with no epoch if the log begins later.
     fn id_of_end(&self, end: Offset) -> OffsetAndEpoch {
         let before = self
             .batches
             .partition_point(|batch| batch.base_offset() < end);
         let epoch = match before.checked_sub(1) {
             Some(last) => self.batches[last].epoch(),
-            None => self.start.epoch,
+            None if end == self.start.offset => self.start.epoch,
+            None => Epoch::NONE,
         };
         OffsetAndEpoch { offset: end, epoch }
     }
@@ -414,6 +441,7 @@ impl MemoryLog {
             (Damage::VoterStateLost, Some(_)) => {
                 let reason = "the log has records, but the file voter-state is missing";
                 self.owner = None;
+                (self.committed_end, self.noted_committed_end) = (Offset(0), Offset(0));
                 self.acknowledged = OffsetAndEpoch::default();
                 self.saved = QuorumState {
                     standing: Standing::Amnesiac(reason.to_owned()),
@@ -471,7 +499,7 @@ impl MemoryLog {
         self.part.clone().freeze()
     }
 
-    /// Reads a part of a snapshot, like [`super::snapshot_file::read`].
+    /// Reads a part of a snapshot, like [`kraftd::log::snapshot_file::read`].
     pub fn read_snapshot(
         &self,
         id: OffsetAndEpoch,
@@ -486,7 +514,7 @@ impl MemoryLog {
         Ok(bytes.slice(from..bytes.len().min(from.saturating_add(max_bytes))))
     }
 
-    /// Writes a whole snapshot, like [`super::snapshot_file::write`], and returns its length.
+    /// Writes a whole snapshot, like [`kraftd::log::snapshot_file::write`], and returns its length.
     pub fn write_snapshot(
         &mut self,
         id: OffsetAndEpoch,
@@ -600,7 +628,7 @@ impl Log for MemoryLog {
 
     fn install_snapshot(&mut self, id: OffsetAndEpoch) -> Result<u64, LogError> {
         self.begin()?;
-        let bytes = std::mem::take(&mut self.part).freeze();
+        let bytes = mem::take(&mut self.part).freeze();
         let length = bytes.len() as u64;
         self.snapshots.insert(id, bytes);
         self.begin_after(id);

@@ -35,7 +35,7 @@ const BATCHES_IN_MEMORY: usize = 64;
 /// one could lose messages: a partition takes them for repeated ones.
 const SKIPPED_PRODUCER_IDS: i64 = 1_000_000_000;
 
-/// How the quorum goes on.
+/// How the quorum continues.
 pub struct NewQuorum {
     /// The node that gets the log.
     pub own: ReplicaKey,
@@ -45,8 +45,8 @@ pub struct NewQuorum {
     pub now_ms: i64,
 }
 
-/// The result of [`begin_anew`].
-pub struct Begun {
+/// The result of [`restart_quorum`].
+pub struct Restarted {
     /// Where the log ends now.
     pub end: OffsetAndEpoch,
     /// Where the directory from before is kept.
@@ -64,11 +64,11 @@ pub fn next_epoch(logs: &[&Survivor], now_ms: i64) -> Option<Epoch> {
 
 /// Replaces the log in `metadata_log_dir` by that of the survivor, which may be the same one. The node then votes as if it
 /// had never lost anything. After a crash, the directory is either the old one or the new one.
-pub fn begin_anew(
+pub fn restart_quorum(
     metadata_log_dir: &Path,
     survivor: &Survivor,
     quorum: &NewQuorum,
-) -> Result<Begun, LogError> {
+) -> Result<Restarted, LogError> {
     let directory = MetadataDirectory::open(metadata_log_dir)?;
     finish_interrupted(directory.path())?;
     let added = added_batches(survivor, quorum);
@@ -84,7 +84,7 @@ pub fn begin_anew(
         let committed_end = survivor.committed_end.min(survivor.end.offset);
         write_voter_state(new, end, committed_end, quorum)
     })?;
-    Ok(Begun { end, kept })
+    Ok(Restarted { end, kept })
 }
 
 /// Returns the batches with which the new epoch begins.
