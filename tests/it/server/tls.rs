@@ -215,15 +215,15 @@ fn invalid_tls_settings_are_reported() {
         ),
         (
             "listener.name.controller.ssl.keystore.type=BCFKS",
-            "Invalid value BCFKS for configuration ssl.keystore.type\nhint: kraftd has JKS, PKCS12 and PEM",
+            "Invalid value BCFKS for configuration ssl.keystore.type\nhint: kraftd supports JKS, PKCS12 and PEM",
         ),
         (
             "ssl.enabled.protocols=TLSv1.1,TLSv1.2",
-            "Invalid value TLSv1.1 for configuration ssl.enabled.protocols\nhint: kraftd has TLSv1.2 and TLSv1.3",
+            "Invalid value TLSv1.1 for configuration ssl.enabled.protocols\nhint: kraftd supports TLSv1.2 and TLSv1.3",
         ),
         (
             "ssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA",
-            "hint: kraftd has TLS_AES_256_GCM_SHA384, ",
+            "hint: kraftd supports TLS_AES_256_GCM_SHA384, ",
         ),
         (
             "ssl.provider=BCFIPS",
