@@ -1,6 +1,6 @@
 //! Standard output and standard error. Unlike `println!`, nothing here panics if a write fails: the
 //! reader may have exited (`| head`), or the output may go to a file on a full disk. A server does
-//! not wait for slow readers either ([`unblocked`]).
+//! not wait for slow readers either ([`unblock`]).
 
 mod unblocked;
 
