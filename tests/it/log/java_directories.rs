@@ -5,7 +5,6 @@ use std::{
     collections::BTreeMap,
     fs, panic,
     path::{Path, PathBuf},
-    process::Command,
     thread,
 };
 
@@ -30,6 +29,7 @@ use kraftd::{
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tempfile::TempDir;
+use testing::{limit::RunInTime, process::new_command};
 
 use super::support::{batch, snapshot_id, while_locked};
 
@@ -620,8 +620,12 @@ fn only_a_voter_that_may_vote_is_exported() {
 
 /// Runs kraftd on the file of the node. Returns whether it succeeded, and what it printed.
 fn kraftd(words: &[&str], file: &Path) -> (bool, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
-    let output = command.args(words).arg(file).output().expect("kraftd runs");
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
+    let output = command
+        .args(words)
+        .arg(file)
+        .output_in_time()
+        .expect("kraftd runs");
     let printed = [output.stdout, output.stderr].concat();
     (
         output.status.success(),
@@ -657,7 +661,7 @@ fn the_commands_support_directories_of_java() {
     );
     let (is_done, printed) = kraftd(&["storage", "export", "-c"], &file);
     assert!(
-        is_done && printed.contains("has the log of a Java controller already"),
+        is_done && printed.contains("already has the log of a Java controller"),
         "{printed}"
     );
     start(java.path()).expect("starts");
