@@ -7,4 +7,7 @@ case " $* " in
 *" --with-kafka "*) scripts/setup.sh --java ;;
 *) scripts/setup.sh ;;
 esac
-exec cargo run --release --locked -- quickstart "$@"
+if [ ! -e "${CARGO_TARGET_DIR:-target}/debug/kraftd" ]; then
+    echo "The first build takes about 3 minutes on two cores. scripts/test.sh reuses it." >&2
+fi
+exec cargo run --locked -- quickstart "$@"

@@ -1,32 +1,16 @@
 //! kraftd, a native replacement for Apache Kafka's KRaft controllers.
 //!
-//! The modules are listed in reading order. docs/ARCHITECTURE.md gives an overview.
+//! This crate adds the I/O to the deterministic core (`core.rs`). The modules are listed in reading order.
+//! docs/ARCHITECTURE.md gives an overview.
 
-pub mod time;
-
-pub mod words;
-
-pub mod meters;
-
-pub mod stopping;
+pub use kraftd_core::{
+    controller, keys, metadata, meters, properties, protocol, raft, security, stopping, stored,
+    time, words,
+};
 
 pub mod console;
 
-pub mod protocol;
-
-pub mod stored;
-
-pub mod properties;
-
-pub mod keys;
-
-pub mod security;
-
-pub mod raft;
-
-pub mod metadata;
-
-pub mod controller;
+pub mod procfs;
 
 pub mod log;
 
@@ -34,8 +18,12 @@ pub mod driver;
 
 pub mod config;
 
-pub mod server;
+pub mod transport;
 
 pub mod client;
 
-pub mod cli;
+pub mod status;
+
+pub mod server;
+
+pub mod supervisor;

@@ -14,6 +14,7 @@ mod cli {
     pub mod start_stop;
     mod status_file;
     mod status_health;
+    mod status_jq;
     mod storage_tool;
 }
 
@@ -32,12 +33,13 @@ mod log {
     mod java_directories;
     mod model;
     mod secrets;
+    mod stored_formats;
     pub mod support;
 }
 
 mod server {
     mod browser;
-    mod controllers;
+    pub mod controllers;
     mod dashboards;
     mod monitoring;
     mod page;

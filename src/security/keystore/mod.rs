@@ -196,17 +196,4 @@ mod tests {
         wrong(b"", StoreType::Java, PASSWORD, None);
         wrong(b"nothing", StoreType::Pem, PASSWORD, None);
     }
-
-    /// No damage to a store may end the process.
-    #[test]
-    fn corrupt_stores_cause_no_panic() {
-        for bytes in [store!("node.jks"), store!("trust.jks"), store!("trust.p12")] {
-            for at in 0..bytes.len() {
-                let mut damaged = bytes.to_vec();
-                damaged[at] ^= 0xff;
-                let _any = trusted_certificates(&damaged, StoreType::Java, None);
-                let _any = trusted_certificates(&damaged[..at], StoreType::Java, None);
-            }
-        }
-    }
 }

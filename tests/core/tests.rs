@@ -11,6 +11,10 @@ mod controller {
     mod whole;
 }
 
+mod driver {
+    mod disk;
+}
+
 mod metadata {
     mod configs;
     mod features;
