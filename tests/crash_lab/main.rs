@@ -16,7 +16,6 @@ mod workload;
 use std::{
     env, fs, panic,
     path::{Path, PathBuf},
-    process::Command,
     sync::{Mutex, MutexGuard, PoisonError},
     thread,
     time::Instant,
@@ -32,6 +31,7 @@ use tempfile::TempDir;
 
 use disk::{Cut, Disk};
 use recording::{Event, TRACED};
+use testing::{limit::RunInTime, process::new_command};
 use workload::{State, Step};
 
 const DEFAULT_IMAGES: u64 = 600;
@@ -86,14 +86,14 @@ fn traced(test: &str, (variable, value): (&str, &str)) -> Vec<Event> {
     let dir = temporary();
     let [root, marks, trace] = ["log", "marks", "trace"].map(|name| dir.path().join(name));
     fs::create_dir(&root).expect("creates");
-    let output = Command::new("strace")
+    let output = new_command("strace")
         .args(["-f", "-xx", "-s", "100000000", "-e", TRACED, "-o"])
         .arg(&trace)
         .arg(env::current_exe().expect("a path"))
         .args(["--exact", test, "--ignored", "--test-threads=1"])
         .env(variable, value)
         .env("KRAFTD_CRASH_DIR", dir.path())
-        .output()
+        .output_in_time()
         .expect("strace must be installed: it records what the log writes");
     assert!(output.status.success(), "{output:?}");
     let trace = fs::read_to_string(trace).expect("reads");

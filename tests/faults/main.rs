@@ -3,7 +3,7 @@
 //! concurrent clients get are checked against the committed log and by Porcupine.
 //!
 //! By default every kind of fault happens once. For a longer run:
-//! `KRAFTD_CHAOS_SECONDS=3600 KRAFTD_SEED=7 cargo test --release --test faults -- --nocapture survive`
+//! `KRAFTD_CHAOS_SECONDS=3600 KRAFTD_SEED=7 cargo test --test faults -- --nocapture survive`
 
 mod checker;
 mod finder;
@@ -44,7 +44,7 @@ fn real_processes_survive_the_faults_of_a_seed() {
     let seconds = variable("KRAFTD_CHAOS_SECONDS", 0);
     assert!(
         status.success(),
-        "run it again with KRAFTD_CHAOS_SECONDS={seconds} KRAFTD_SEED={seed} cargo test --release --test \
+        "run it again with KRAFTD_CHAOS_SECONDS={seconds} KRAFTD_SEED={seed} cargo test --test \
          faults -- --nocapture survive"
     );
 }

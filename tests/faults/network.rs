@@ -1,10 +1,10 @@
 //! Every node has its own host: a network namespace with a link to the bridge where the clients are. Network faults
 //! are rules or queues in the node's namespace.
 
-use std::{net::Ipv4Addr, path::Path, process::Command};
+use std::{net::Ipv4Addr, path::Path};
 
 use super::sandbox::sh;
-use testing::cluster::Place;
+use testing::{cluster::Place, limit::RunInTime, process::new_command};
 
 /// Queues that make a link slow, best first. Not every kernel has all of them.
 const SLOW: &[&str] = &[
@@ -102,9 +102,9 @@ pub fn end(id: i32, trouble: &Trouble) {
 
 /// Puts a queue in front of a node's link. Returns false if the kernel does not have it.
 fn put_queue(id: i32, queue: &str) -> bool {
-    let mut command = Command::new("tc");
+    let mut command = new_command("tc");
     command.args(["-n", &name(id), "qdisc", "add", "dev", "eth0", "root"]);
-    let output = command.args(queue.split(' ')).output();
+    let output = command.args(queue.split(' ')).output_in_time();
     output.expect("tc of iproute2").status.success()
 }
 

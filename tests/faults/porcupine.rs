@@ -4,22 +4,26 @@
 use std::{
     io::Write,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Stdio,
 };
 
 use super::history::{Action, Operation, Outcome, to_json};
-use testing::kafka::{lock, target_dir};
+use testing::{
+    kafka::{lock, target_dir},
+    limit::RunInTime,
+    process::new_command,
+};
 
 /// Returns the program, and builds it if necessary. The first build downloads Porcupine.
 pub fn build() -> PathBuf {
     let program = target_dir().join("porcupine").join("check");
     let _lock = lock("porcupine");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/faults/porcupine");
-    let mut command = Command::new("go");
+    let mut command = new_command("go");
     command.arg("build").arg("-o").arg(&program).arg(".");
     let output = command
         .current_dir(source)
-        .output()
+        .output_in_time()
         .unwrap_or_else(|error| {
             panic!("cannot run `go`: {error}. Run scripts/setup.sh --java, which installs it")
         });
@@ -34,7 +38,7 @@ pub fn build() -> PathBuf {
 /// Checks a history, and writes visualizations of errors to `folder`. Returns the output of the program, as an error
 /// if the history is not linearizable or could not be checked.
 pub fn check(program: &Path, operations: &[Operation], folder: &Path) -> Result<String, String> {
-    let mut child = Command::new(program)
+    let mut child = new_command(program)
         .arg(folder)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

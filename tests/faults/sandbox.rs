@@ -5,16 +5,22 @@ use std::{
     env,
     io::{self, BufRead, BufReader},
     process::{Command, ExitStatus},
+    time::Duration,
 };
 
-use testing::process::run_to_end;
+use testing::{
+    limit::{LIMIT, RunInTime, WaitInTime, within},
+    process::{new_command, run_to_end},
+};
+
+use crate::variable;
 
 /// This environment variable is set inside the sandbox.
 const INSIDE: &str = "KRAFTD_FAULTS_INSIDE";
 
 /// Runs an ignored test of this program in the sandbox, and prints its output.
 pub fn run(test: &str) -> ExitStatus {
-    let tried = namespaces().arg("true").output();
+    let tried = namespaces().arg("true").output_in_time();
     let tried = tried.unwrap_or_else(|error| panic!("cannot run setpriv of util-linux: {error}"));
     assert!(
         tried.status.success(),
@@ -34,15 +40,18 @@ pub fn run(test: &str) -> ExitStatus {
     let mut child = command.spawn().expect("starts as it did before");
     // The command holds the writing end of the pipe.
     drop(command);
-    for line in BufReader::new(reader).lines() {
-        println!("{}", line.expect("what the test says"));
-    }
-    child.wait().expect("the end of the test")
+    let campaign = Duration::from_secs(variable("KRAFTD_CHAOS_SECONDS", 0));
+    within(campaign + 2 * LIMIT, || {
+        for line in BufReader::new(reader).lines() {
+            println!("{}", line.expect("what the test says"));
+        }
+    });
+    child.wait_in_time().expect("the end of the test")
 }
 
 /// Returns a command that runs another one in new namespaces, which ends together with this process.
 fn namespaces() -> Command {
-    let mut command = Command::new("setpriv");
+    let mut command = new_command("setpriv");
     command.args(["--pdeathsig", "KILL", "unshare"]);
     command.args([
         "--net",
@@ -79,7 +88,7 @@ fn search_path() -> String {
 #[track_caller]
 pub fn sh(line: &str) -> String {
     let mut words = line.split_whitespace();
-    let mut command = Command::new(words.next().expect("a command"));
+    let mut command = new_command(words.next().expect("a command"));
     command.args(words);
     run_to_end(line, command)
 }

@@ -3,7 +3,6 @@
 
 use std::{
     fs::{self, DirEntry},
-    process::Command,
     sync::{Mutex, atomic::AtomicBool},
     thread,
     time::{Duration, Instant},
@@ -22,7 +21,7 @@ use super::{
 };
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings},
-    process::{Process, wait_for},
+    process::{Process, new_command, wait_for},
 };
 
 const IDS: [i32; 3] = [1, 2, 3];
@@ -36,8 +35,8 @@ const SLOW_SYNC: Duration = Duration::from_millis(500);
 const SLOW_DISK_FOR: Duration = Duration::from_secs(2);
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test faults -- --ignored --nocapture silent_leader"]
-fn a_silent_leader_is_replaced_within_700_ms() {
+#[ignore = "scripts/test-long.sh runs it"]
+fn a_silent_leader_is_replaced_within_a_median_of_700_ms() {
     assert!(sandbox::run("silence::silence_leaders_in_the_sandbox").success());
 }
 
@@ -119,7 +118,7 @@ fn with_client<T>(finder: &Finder, beside: impl FnOnce(&Mutex<Vec<Instant>>) -> 
 }
 
 #[test]
-#[ignore = "minutes long: KRAFTD_CHAOS_SECONDS=3600 cargo test --release --test faults -- --ignored --nocapture no_election"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn load_slow_disks_and_short_pauses_cause_no_election() {
     let duration = Duration::from_secs(variable("KRAFTD_CHAOS_SECONDS", 120));
     let mut rng = ChaCha8Rng::seed_from_u64(variable("KRAFTD_SEED", 1));
@@ -157,7 +156,7 @@ fn slow_down_disk(node: &mut Node) {
         fs::read(thread.path().join("comm")).is_ok_and(|name| name == b"disk\n")
     };
     let disk = threads.find(is_disk).expect("a disk thread");
-    let mut command = Command::new("strace");
+    let mut command = new_command("strace");
     let delay = format!("inject=fdatasync:delay_enter={}", SLOW_SYNC.as_micros());
     command.args(["-e", "trace=fdatasync", "-e", &delay, "-p"]);
     command.arg(disk.file_name());

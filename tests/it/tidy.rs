@@ -5,88 +5,57 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The modules that each module may use. A module that is not listed may use none.
-const MAY_IMPORT: &[(&str, &[&str])] = &[
-    ("time", &[]),
-    ("meters", &["time"]),
-    ("stopping", &["time"]),
-    ("console", &[]),
-    ("protocol", &[]),
-    ("raft", &["protocol", "time"]),
-    ("keys", &[]),
-    ("security", &["protocol"]),
-    ("metadata", &["keys", "protocol", "security", "time"]),
-    (
-        "controller",
-        &["meters", "raft", "metadata", "protocol", "security", "time"],
-    ),
-    ("log", &["protocol"]),
-    (
-        "driver",
-        &[
-            "controller",
-            "raft",
-            "metadata",
-            "log",
-            "protocol",
-            "security",
-            "stopping",
-            "time",
-        ],
-    ),
-    ("config", &["keys", "protocol", "security"]),
-    (
-        "server",
-        &[
-            "console",
-            "controller",
-            "driver",
-            "raft",
-            "metadata",
-            "log",
-            "config",
-            "meters",
-            "protocol",
-            "security",
-            "stopping",
-            "time",
-        ],
-    ),
-    ("client", &["config", "protocol", "security", "server"]),
-    (
-        "cli",
-        &[
-            "client",
-            "console",
-            "keys",
-            "server",
-            "controller",
-            "raft",
-            "metadata",
-            "log",
-            "config",
-            "protocol",
-            "security",
-            "stopping",
-            "time",
-        ],
-    ),
-    ("main", &["cli", "console", "kraftd"]),
-    ("lib", &[]),
-];
+use testing::repository;
 
-/// Modules of the pure core: the same inputs always lead to the same outputs.
-const PURE: &[&str] = &[
-    "meters",
-    "protocol",
-    "keys",
-    "security",
-    "raft",
-    "metadata",
-    "controller",
-    "driver",
-    "stopping",
-];
+/// A row of the table of modules in docs/ARCHITECTURE.md.
+struct Module {
+    name: String,
+    /// Whether the same inputs always lead to the same outputs.
+    is_pure: bool,
+    may_import: Vec<String>,
+}
+
+/// Every module may use these.
+const FOR_ALL: [&str; 2] = ["time", "words"];
+
+/// The roots of the crates. They only declare modules, and `main` calls `cli`.
+const ROOTS: [&str; 3] = ["core", "lib", "main"];
+
+/// Files outside of the pure modules that the simulation runs, and that are pure, too.
+const PURE_FILES: [&str; 2] = ["log/recovery.rs", "log/loss.rs"];
+
+fn modules() -> Vec<Module> {
+    let page = fs::read_to_string(repository("docs/ARCHITECTURE.md")).expect("a readable page");
+    let (_, below) = page
+        .split_once("| module | content | uses |")
+        .expect("the table");
+    let mut modules: Vec<Module> = Vec::new();
+    for row in below
+        .lines()
+        .skip(2)
+        .take_while(|line| line.starts_with('|'))
+    {
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let above = modules.iter().map(|module| module.name.clone());
+        let may_import: Vec<String> = match cells[3] {
+            "–" => Vec::new(),
+            "all above" => above.clone().collect(),
+            list => list.split(", ").map(str::to_owned).collect(),
+        };
+        for name in &may_import {
+            assert!(
+                above.clone().any(|it| it == *name),
+                "{name} is not above {row}"
+            );
+        }
+        modules.push(Module {
+            name: cells[1].split('`').nth(1).expect("a name").to_owned(),
+            is_pure: cells[1].ends_with("(pure)"),
+            may_import,
+        });
+    }
+    modules
+}
 
 /// Code that would make the core depend on I/O, time or chance.
 const IMPURE: &[&str] = &[
@@ -254,24 +223,28 @@ fn nested_imports_are_expanded() {
 
 #[test]
 fn modules_import_only_what_the_table_allows() {
-    let modules: Vec<&str> = MAY_IMPORT.iter().map(|(module, _)| *module).collect();
+    let modules = modules();
     let mut breaches = Vec::new();
     for source in sources() {
-        let Some((_, allowed)) = MAY_IMPORT
-            .iter()
-            .find(|(module, _)| *module == source.module)
-        else {
-            breaches.push(format!(
-                "{}: module not in the table",
-                source.path.display()
-            ));
+        let path = source.path.display();
+        let Some(own) = modules.iter().find(|module| module.name == source.module) else {
+            if !ROOTS.contains(&source.module.as_str()) {
+                breaches.push(format!("{path}: module not in the table"));
+            }
             continue;
         };
+        let is_allowed = |other: &String| {
+            *other == own.name
+                || own.may_import.contains(other)
+                || FOR_ALL.contains(&other.as_str())
+        };
         for (number, line) in named(&source.code) {
-            for other in modules.iter().filter(|other| **other != source.module) {
-                if names(&line, other) && !allowed.contains(other) && !allowed.contains(&"kraftd") {
-                    let at = format!("{}:{number}", source.path.display());
-                    breaches.push(format!("{at}: {} must not name {other}", source.module));
+            for Module { name: other, .. } in &modules {
+                if names(&line, other) && !is_allowed(other) {
+                    breaches.push(format!(
+                        "{path}:{number}: {} must not name {other}",
+                        own.name
+                    ));
                 }
             }
         }
@@ -298,10 +271,18 @@ fn no_code_uses_printing_macros_that_panic() {
 #[test]
 fn the_core_has_no_io_clock_or_randomness() {
     let mut breaches = Vec::new();
-    for source in sources()
-        .iter()
-        .filter(|source| PURE.contains(&source.module.as_str()))
-    {
+    let modules = modules();
+    let is_pure = |source: &&Source| {
+        let mut pure = modules.iter().filter(|module| module.is_pure);
+        pure.any(|module| module.name == source.module)
+            || PURE_FILES.iter().any(|file| source.path.ends_with(file))
+    };
+    let sources = sources();
+    assert!(
+        sources.iter().filter(is_pure).count() > 100,
+        "the table marks no modules as pure"
+    );
+    for source in sources.iter().filter(is_pure) {
         for (number, line) in named(&source.code) {
             for word in IMPURE.iter().filter(|word| line.contains(**word)) {
                 breaches.push(format!("{}:{number}: {word}", source.path.display()));
@@ -365,28 +346,81 @@ fn files_begin_with_a_summary_and_are_not_too_long() {
     assert_none("files a reader can finish", breaches);
 }
 
-/// Checks that every file that our documentation links to exists.
+/// Returns the README and the pages in docs/.
+fn pages() -> Vec<PathBuf> {
+    let docs = fs::read_dir(repository("docs")).expect("docs");
+    let files = docs.map(|entry| entry.expect("a folder entry").path());
+    let pages = files.filter(|path| path.extension().is_some_and(|ending| ending == "md"));
+    pages.chain([repository("README.md")]).collect()
+}
+
+/// Whether a page has a heading that a link can name by this anchor.
+fn has_heading(page: &Path, anchor: &str) -> bool {
+    let text = fs::read_to_string(page).expect("a readable page");
+    let mut headings = text.lines().filter(|line| line.starts_with('#'));
+    headings.any(|heading| {
+        let mut words = heading.trim_start_matches('#').trim().to_lowercase();
+        words.retain(|letter| letter.is_alphanumeric() || " -_".contains(letter));
+        words.replace(' ', "-") == anchor
+    })
+}
+
 #[test]
 fn every_link_in_the_docs_leads_to_a_file() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let docs = fs::read_dir(root.join("docs")).expect("docs");
-    let mut pages: Vec<PathBuf> = docs
-        .map(|entry| entry.expect("a folder entry").path())
-        .collect();
-    pages.push(root.join("README.md"));
     let mut breaches = Vec::new();
-    for page in pages {
+    for page in pages() {
         let text = fs::read_to_string(&page).expect("a readable page");
-        let folder = page.parent().expect("a folder");
-        for link in text.split("](").skip(1) {
-            let target = link.split([')', '#']).next().unwrap_or_default();
-            let is_ours = !target.is_empty() && !target.contains("://");
-            if is_ours && !folder.join(target).exists() {
-                breaches.push(format!("{}: {target}", page.display()));
+        let links = text.split("](").skip(1);
+        let links = links.filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() {
+                page.clone()
+            } else {
+                page.with_file_name(file)
+            };
+            if !target.exists() || !(anchor.is_empty() || has_heading(&target, anchor)) {
+                breaches.push(format!("{}: {link}", page.display()));
             }
         }
     }
     assert_none("links lead somewhere", breaches);
+}
+
+/// Returns the places in `files` whose line `is_wrong`. This file is left out, because it names what is wrong.
+fn lines_where(files: Vec<PathBuf>, is_wrong: impl Fn(&str) -> bool) -> Vec<String> {
+    let mut places = Vec::new();
+    for file in files.iter().filter(|file| !file.ends_with(file!())) {
+        let text = fs::read_to_string(file).expect("a readable file");
+        let wrong = (1..).zip(text.lines()).filter(|(_, line)| is_wrong(line));
+        places.extend(wrong.map(|(number, _)| format!("{}:{number}", file.display())));
+    }
+    places
+}
+
+#[test]
+fn no_test_command_names_another_profile() {
+    let mut files = pages();
+    collect(&repository("tests"), &mut files);
+    let breaches = lines_where(files, |line| {
+        let command = line.split_once("cargo test").map_or("", |(_, rest)| rest);
+        command.contains("--release") || command.contains("--profile")
+    });
+    assert_none("another profile compiles everything again", breaches);
+}
+
+#[test]
+fn tests_start_and_await_processes_through_the_shared_functions() {
+    let mut files = Vec::new();
+    collect(&repository("tests"), &mut files);
+    let own = ["support/src/process.rs", "support/src/limit.rs"];
+    files.retain(|file| !own.iter().any(|own| file.ends_with(own)));
+    let plain = [" Command::new(", "::Command::new(", ".wait()", ".output()"];
+    let breaches = lines_where(files, |line| plain.iter().any(|call| line.contains(call)));
+    assert_none(
+        "use `new_command`, `wait_in_time` and `output_in_time`",
+        breaches,
+    );
 }
 
 /// If a repository has several packages with programs, `cargo install --git URL` asks which one to install.

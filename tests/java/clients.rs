@@ -15,7 +15,7 @@ use std::{
 };
 
 use kraftd::protocol::{api::Response, ids::Offset};
-use testing::repository;
+use testing::{process::new_command, repository};
 
 use super::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, turn},
@@ -126,7 +126,7 @@ struct Client {
 }
 
 #[test]
-#[ignore = "minutes long, and needs Python, Go and Node: cargo test --release --test java -- --ignored clients_of"]
+#[ignore = "needs Python, Go and Node; scripts/test-long.sh runs it"]
 fn clients_of_other_languages_get_the_same_answers() {
     let clients = build();
     let _turn = turn();
@@ -157,9 +157,9 @@ fn build() -> Vec<Client> {
 
     let python = built.join("python");
     install(&python, &source.join("python/requirements.txt"), |list| {
-        let mut create = Command::new("python3");
+        let mut create = new_command("python3");
         create.args(["-m", "venv"]).arg(&python);
-        let mut install = Command::new(python.join("bin/pip"));
+        let mut install = new_command(python.join("bin/pip"));
         install
             .args(["install", "--quiet", "--requirement"])
             .arg(list);
@@ -172,7 +172,7 @@ fn build() -> Vec<Client> {
             let name = file.file_name().expect("a file");
             fs::copy(file, node.join(name)).expect("a copy of the list");
         }
-        let mut install = Command::new("npm");
+        let mut install = new_command("npm");
         install
             .args(["ci", "--ignore-scripts", "--prefix"])
             .arg(&node);
@@ -180,7 +180,7 @@ fn build() -> Vec<Client> {
     });
     let go = built.join("go");
     fs::create_dir_all(&go).expect("a folder for the programs");
-    let mut build = Command::new("go");
+    let mut build = new_command("go");
     build.arg("build").arg("-o").arg(&go).arg("./...");
     build.current_dir(source.join("go"));
     run_to_end("the build of the clients in Go", build);
@@ -365,7 +365,7 @@ impl Session {
             .folder()
             .join(format!("{}-{user}.log", client.name));
         // What libraries log has times in it, and goes to a file of its own.
-        let mut command = Command::new("sh");
+        let mut command = new_command("sh");
         command
             .args(["-c", "exec \"$@\" 2>\"$0\""])
             .arg(log.with_extension("errors"));

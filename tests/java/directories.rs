@@ -3,6 +3,8 @@
 
 use std::{collections::BTreeSet, fs, time::Duration};
 
+use testing::limit::RunInTime;
+
 use super::{
     admin_load::{AUTHORIZER, commit, subject},
     cluster::{
@@ -69,7 +71,7 @@ fn a_quorum_moves_from_java_to_kraftd_and_back() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn a_quorum_with_voters_in_the_log_moves_to_kraftd_and_back() {
     move_to_kraftd_and_back(true);
 }
@@ -161,7 +163,7 @@ fn change_kind(node: &mut Node, kind: Kind) {
     let export = |node: &Node| {
         let mut command = kraftd("storage");
         command.args(["export", "-c"]).arg(node.properties());
-        command.output().expect("kraftd runs")
+        command.output_in_time().expect("kraftd runs")
     };
     if kind != Kind::Kraftd {
         let refused = export(node);

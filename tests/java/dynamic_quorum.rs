@@ -28,7 +28,7 @@ const TOPIC: &str = "orders";
 const STOP_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn a_quorum_grows_from_kafkas_file_for_a_controller() {
     let _turn = turn();
     let mut cluster = Cluster::unformatted(&Settings::new(Kind::Kraftd, 3, 1));
@@ -47,7 +47,7 @@ fn a_quorum_grows_from_kafkas_file_for_a_controller() {
 
 /// kraftd starts the broker of this file itself.
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn a_quorum_grows_from_kafkas_file_with_both_roles() {
     let _turn = turn();
     let mut cluster = Cluster::unformatted(&Settings::new(Kind::Kraftd, 3, 1));

@@ -10,6 +10,8 @@ use std::{
     time::Duration,
 };
 
+use testing::limit::{WaitInTime, in_time};
+
 use super::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, java, turn},
     kafka::RELEASE,
@@ -269,9 +271,7 @@ impl Admin {
         let input = self.child.stdin.as_mut().expect("its input");
         writeln!(input, "topic {TOPIC}").map_err(|error| error.to_string())?;
         let mut line = String::new();
-        self.answers
-            .read_line(&mut line)
-            .map_err(|error| error.to_string())?;
+        in_time(|| self.answers.read_line(&mut line)).map_err(|error| error.to_string())?;
         if line.starts_with("error") || line.is_empty() {
             return Err(line);
         }
@@ -282,7 +282,7 @@ impl Admin {
 impl Drop for Admin {
     fn drop(&mut self) {
         let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = self.child.wait_in_time();
     }
 }
 

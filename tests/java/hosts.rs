@@ -10,6 +10,10 @@ use std::{
 };
 
 use tempfile::TempDir;
+use testing::{
+    limit::{RunInTime, WaitInTime, in_time},
+    process::new_command,
+};
 
 use super::process::run_to_end;
 
@@ -128,7 +132,7 @@ impl Hosts {
     /// run it.
     pub fn admin(&self, words: &[&str]) -> Command {
         let entered = self.enter_lan();
-        let mut all = Command::new(&entered[0]);
+        let mut all = new_command(&entered[0]);
         let path = std::env::var("PATH").unwrap_or_default();
         let path = format!("{}/bin:{path}:/usr/sbin:/sbin", self.folder().display());
         all.args(&entered[1..]).args(words).env("PATH", path);
@@ -138,7 +142,7 @@ impl Hosts {
     /// Runs a command line on a host and returns its output and status.
     pub fn typed(&self, host: &str, line: &str) -> Output {
         self.admin(&["ssh", host, line])
-            .output()
+            .output_in_time()
             .expect("nsenter runs")
     }
 
@@ -174,7 +178,7 @@ impl Holder {
         });
         let mut said = String::new();
         let output = process.stdout.take().expect("a pipe");
-        BufReader::new(output).read_line(&mut said).expect("reads");
+        in_time(|| BufReader::new(output).read_line(&mut said)).expect("reads");
         let pid = process.id();
         let holder = Holder { process, pid };
         assert_eq!(
@@ -188,7 +192,7 @@ impl Holder {
 impl Drop for Holder {
     fn drop(&mut self) {
         let _ = self.process.kill();
-        let _ = self.process.wait();
+        let _ = self.process.wait_in_time();
     }
 }
 
@@ -200,7 +204,7 @@ fn address(host: &str) -> String {
 }
 
 fn command(program: &str, arguments: &[&str]) -> Command {
-    let mut command = Command::new(program);
+    let mut command = new_command(program);
     command.args(arguments);
     command
 }

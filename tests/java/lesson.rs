@@ -5,9 +5,11 @@ use std::{
     fs,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Output,
     time::Duration,
 };
+
+use testing::process::new_command;
 
 use super::{
     cluster::turn,
@@ -99,7 +101,7 @@ fn the_tutorial_works_as_typed() {
         let home = module.join("kafka2");
         fs::create_dir_all(home.join("libexec")).expect("creates");
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let mut copy = Command::new("cp");
+        let mut copy = new_command("cp");
         copy.arg("-R")
             .args([root.join("bin"), root.join("config")])
             .arg(&home);
@@ -110,14 +112,14 @@ fn the_tutorial_works_as_typed() {
 
 /// Uses the static program from the tarball, which `scripts/package.sh` builds if it does not exist.
 #[test]
-#[ignore = "builds the tarball; docs/TESTING.md"]
+#[ignore = "needs the tarball; scripts/test-long.sh runs it"]
 fn the_tutorial_works_with_the_tarball() {
     let _turn = turn();
     let name = concat!("kraftd-", env!("CARGO_PKG_VERSION"));
     let tarball = kafka::target_dir().join(format!("{name}.tgz"));
     if !tarball.exists() {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package.sh");
-        let mut command = Command::new(script);
+        let mut command = new_command(script);
         command.arg("tarball");
         run_to_end("scripts/package.sh", command);
     }

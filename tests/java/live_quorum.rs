@@ -3,6 +3,7 @@
 use std::{fs, path::PathBuf, time::Duration};
 
 use kraftd::protocol::api::Response;
+use testing::limit::RunInTime;
 
 use super::{
     admin_load::{AUTHORIZER, AdminLoad, commit},
@@ -27,7 +28,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 fn assert_verdict(case: &str, node: &Node, can_replace: bool, parts: &[&str]) {
     let mut command = kraftd("check");
     command.args(["--cluster", &node.address().to_string()]);
-    let output = command.output().expect("kraftd runs");
+    let output = command.output_in_time().expect("kraftd runs");
     let said = [output.stdout, output.stderr].concat();
     let said = String::from_utf8_lossy(&said);
     print!("--- {case}\n{said}");

@@ -6,6 +6,7 @@
 use std::{path::PathBuf, process::Command, time::Duration};
 
 use serde_json::Value;
+use testing::limit::RunInTime;
 
 use super::{
     cluster::{Cluster, Kind, Settings, kraftd, turn},
@@ -149,7 +150,10 @@ fn an_invalid_logging_variable_stops_the_start() {
         ),
     ] {
         let mut command = server(node.properties(), &[(variable, value)]);
-        let output = command.arg("--check").output().expect("kraftd runs");
+        let output = command
+            .arg("--check")
+            .output_in_time()
+            .expect("kraftd runs");
         assert_eq!(output.status.code(), Some(1));
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(said.starts_with(told), "{said}");

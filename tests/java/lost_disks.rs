@@ -65,20 +65,27 @@ fn assert_status_explains_missing_leader(cluster: &Cluster) {
     };
     let said = status::text(&status::status(damaged, status::PATIENT));
     for told in [
-        "no leader; 1 of 3 voters can be counted on, 2 are needed",
-        "Node 1 must not vote, since it may have forgotten what it once acknowledged: ",
-        "It waits to hear from 2, and then to copy all that a leader of epoch ",
-        "Start 2, which may have the only copy of acknowledged records.",
+        "no leader; 1 of 3 voters available, 2 needed",
+        "Node 1 does not vote, because it may have lost records that it acknowledged: ",
+        "To vote again, it must hear from voter 2, and then catch up with a leader of epoch ",
+        "Start voter 2, which may have the only copy of acknowledged records.",
         &format!(
-            "Controller 2 (127.0.0.1:{}) does not answer: connection refused",
+            "Controller 2 (127.0.0.1:{}) is unavailable: connection refused",
             away.port
         ),
     ] {
         assert!(said.contains(told), "no `{told}` in:\n{said}");
     }
     let said = status::text(&status::status(behind, status::PATIENT));
-    let told = "Controller 1 gave node 3 no vote: pre-vote: not granted";
-    assert!(said.contains(told), "no `{told}` in:\n{said}");
+    let told = [
+        "Controller 1 did not vote for node 3. It responded ",
+        " ago with \"pre-vote: rejected",
+    ];
+    let is_told = |line: &str| told.iter().all(|part| line.contains(part));
+    assert!(
+        said.lines().any(is_told),
+        "no line with {told:?} in:\n{said}"
+    );
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! A quorum of three loses two disks, and `kraftd recover` lets it begin anew. The controller that is left was down before,
 //! so the broker has read metadata that it lacks.
 
-use std::{fs, path::PathBuf, process::Command, time::Duration};
+use std::{fs, path::PathBuf, time::Duration};
 
 use kraftd::protocol::api::Response;
+use testing::process::new_command;
 
 use super::{
     cluster::{Cluster, Kind, START_TIMEOUT, Settings, kraftd, turn},
@@ -78,7 +79,7 @@ fn recover(cluster: &Cluster, index: usize, copies: &[PathBuf]) {
 /// Returns a copy of the metadata log of a node, which may run.
 fn copy_log(cluster: &Cluster, log: PathBuf, name: &str) -> PathBuf {
     let copy = cluster.folder().join(name);
-    let mut command = Command::new("cp");
+    let mut command = new_command("cp");
     command.arg("-r").arg(log).arg(&copy);
     run_to_end("cp", command);
     copy

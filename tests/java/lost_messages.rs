@@ -99,9 +99,9 @@ fn create_topic(servers: &str, replicas: &str, min_insync_replicas: usize) {
 fn run_election_from_status(controller: &Node, servers: &str) {
     let advice = text(&status(controller, PATIENT));
     println!("{advice}");
-    let holder = "in a log directory that broker 101 does not have any more. Repair the directory and restart the \
-                  broker, without the empty copy that it may have made in another directory. If the directory is gone \
-                  for good, make sure that broker 102 runs, and elect its replica, which may lack messages: \
+    let holder = "in a log directory that broker 101 no longer has. Repair the directory, delete any empty copy of the \
+                  partition in the broker's other directories, and restart the broker. If the directory is permanently \
+                  lost, make sure that broker 102 is running, and elect its replica, which may lack messages: \
                   kafka-leader-election.sh --bootstrap-server HOST:PORT ";
     let arguments = advice.replace("\n  ", " ");
     let arguments = arguments.split_once(holder).map(|(_, after)| after);
@@ -217,7 +217,6 @@ fn messages_are_available_again_when_their_disk_returns() {
 }
 
 #[test]
-#[ignore = "it takes more than a minute"]
 fn a_replaced_disk_of_the_last_isr_member_empties_no_replica() {
     let _turn = turn();
     assert_eq!(count_remaining_messages(Kind::Kraftd, 1, replace), MESSAGES);
@@ -228,7 +227,7 @@ fn a_replaced_disk_of_the_last_isr_member_empties_no_replica() {
 }
 
 #[test]
-#[ignore = "it takes more than a minute"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn a_failed_disk_in_a_rolling_restart_loses_no_acknowledged_message() {
     let _turn = turn();
     assert_eq!(

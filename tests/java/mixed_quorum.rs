@@ -12,6 +12,7 @@ use kraftd::{
     protocol::{Offset, Uuid, api::Response, record_batch::RecordBatch},
 };
 use rustix::process::Signal;
+use testing::limit::RunInTime;
 
 use super::{
     admin_load::{AdminLoad, assert_written_once, commit},
@@ -44,7 +45,7 @@ fn the_newest_java_shares_a_dynamic_quorum() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn older_javas_share_a_dynamic_quorum() {
     for release in ["3.9.2", "4.1.2", "4.3.1"] {
         share_a_quorum(release, true);
@@ -52,7 +53,7 @@ fn older_javas_share_a_dynamic_quorum() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn each_java_shares_a_static_quorum() {
     for release in ["3.9.2", "4.1.2", "4.3.1", RELEASE] {
         share_a_quorum(release, false);
@@ -60,7 +61,7 @@ fn each_java_shares_a_static_quorum() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn a_java_leader_moves_the_voters_into_the_log() {
     const UPGRADE: i8 = 1;
     let _turn = turn();
@@ -200,7 +201,7 @@ fn wait_until_it_votes(node: &Node) {
     wait_for("a voter that votes", START_TIMEOUT, || {
         let mut command = kraftd("status");
         command.args(["--json", "--timeout", "2000"]);
-        let output = command.arg(node.properties()).output();
+        let output = command.arg(node.properties()).output_in_time();
         let printed = output.expect("kraftd runs").stdout;
         let status: serde_json::Value = serde_json::from_slice(&printed).unwrap_or_default();
         let is_sound = status["node"]["standing"]["state"] == "sound";
@@ -314,7 +315,7 @@ fn wait_for_line(node: &Node, part: &str) {
 
 /// Runs every mixture of three at the same time, for `KRAFTD_MIXED_SECONDS`. Java alone is the reference.
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn mixed_quorums_survive_leaders_killed_in_turn() {
     let _turn = turn();
     let seconds = env::var("KRAFTD_MIXED_SECONDS");

@@ -2,7 +2,12 @@
 
 use std::{
     io::{BufRead, BufReader, Write},
-    process::{Child, ChildStdin, ChildStdout, Command, Stdio},
+    process::{Child, ChildStdin, ChildStdout, Stdio},
+};
+
+use testing::{
+    limit::{WaitInTime, in_time},
+    process::new_command,
 };
 
 use crate::kafka;
@@ -33,7 +38,7 @@ impl Oracle {
     fn running(name: &str, release: &str) -> Oracle {
         let oracles = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/java/oracles");
         let source = format!("{oracles}/{name}.java");
-        let mut process = Command::new("java")
+        let mut process = new_command("java")
             .args(kafka::QUIET_JVM)
             .args([
                 "-Dfile.encoding=UTF-8",
@@ -67,11 +72,9 @@ impl Oracle {
                 input.write_all(all.as_bytes()).expect("the oracle listens");
                 input.flush().expect("the oracle listens");
             });
-            let mut answers = output.lines().take(questions.len());
-            let answers: Vec<String> = answers
-                .by_ref()
-                .map(|line| line.expect("the oracle speaks"))
-                .collect();
+            let lines = output.lines().take(questions.len());
+            let answers = lines.map(|line| line.expect("the oracle speaks"));
+            let answers: Vec<String> = in_time(|| answers.collect());
             assert_eq!(answers.len(), questions.len(), "the oracle ended early");
             answers
         })
@@ -81,6 +84,6 @@ impl Oracle {
 impl Drop for Oracle {
     fn drop(&mut self) {
         let _ended = self.process.kill();
-        let _ended = self.process.wait();
+        let _ended = self.process.wait_in_time();
     }
 }

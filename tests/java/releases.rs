@@ -47,8 +47,15 @@ fn settings(kind: Kind, brokers: [&'static str; 2], metadata_version: &str) -> S
     settings
 }
 
+/// One cluster has brokers of the oldest release, of the last one with ZooKeeper, and of the newest, under load.
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+fn brokers_of_3_3_and_3_9_are_upgraded_as_with_java() {
+    let _turn = turn();
+    compare_upgrades(&["3.3.2", "3.9.2", RELEASE]);
+}
+
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
 fn brokers_of_two_releases_work_as_with_java() {
     let _turn = turn();
     let (oldest, version) = RELEASES[0];
@@ -56,7 +63,7 @@ fn brokers_of_two_releases_work_as_with_java() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn brokers_of_each_release_work_as_with_java() {
     let _turn = turn();
     for (release, version) in RELEASES {
@@ -65,14 +72,14 @@ fn brokers_of_each_release_work_as_with_java() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn brokers_are_upgraded_step_by_step_as_with_java() {
     let _turn = turn();
     compare_upgrades(&["3.9.2", "4.1.2", "4.3.1", RELEASE]);
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn old_brokers_are_upgraded_at_once_as_with_java() {
     let _turn = turn();
     for oldest in ["3.3.2", "3.6.2", "3.8.1"] {
@@ -94,7 +101,7 @@ fn compare_upgrades(releases: &[&'static str]) {
 
 /// In these releases, KRaft was a preview. Their brokers try for a minute, and then give up.
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn a_broker_of_the_kraft_preview_is_rejected_with_the_reason() {
     let _turn = turn();
     let mut settings = Settings::new(Kind::Kraftd, 1, 0);
@@ -114,7 +121,7 @@ fn a_broker_of_the_kraft_preview_is_rejected_with_the_reason() {
         logged(what, cluster.brokers[0].log_text())
     });
     wait_for("the reason in the controller's log", PATIENCE, || {
-        let what = "it runs Kafka 3.0 to 3.2, in which KRaft was a preview that does not work with kraftd. Take Kafka \
+        let what = "it runs Kafka 3.0 to 3.2, in which KRaft was a preview that does not work with kraftd. Use Kafka \
                     3.3 or later.";
         logged(what, cluster.controllers[0].log_text())
     });

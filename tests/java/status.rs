@@ -11,6 +11,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use testing::limit::RunInTime;
 
 use super::{
     cluster::{Cluster, Kind, Node, START_TIMEOUT, Settings, kraftd, turn},
@@ -32,7 +33,7 @@ pub const PATIENT: &[&str] = &["--timeout", "5000"];
 pub fn status(node: &Node, arguments: &[&str]) -> Output {
     let mut command = kraftd("status");
     command.args(arguments).arg("-c").arg(node.properties());
-    command.output().expect("kraftd runs")
+    command.output_in_time().expect("kraftd runs")
 }
 
 pub fn text(output: &Output) -> String {

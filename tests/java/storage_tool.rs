@@ -14,6 +14,7 @@ use kraftd::{
         records::MetadataRecord,
     },
 };
+use testing::limit::RunInTime;
 
 use super::{
     cluster::kraftd,
@@ -537,7 +538,7 @@ fn run_ours(arguments: &[String]) -> Said {
     }
     let output = kraftd("storage")
         .args(arguments)
-        .output()
+        .output_in_time()
         .expect("kraftd runs");
     Said {
         code: output.status.code().expect("an exit code"),

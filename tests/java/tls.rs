@@ -84,7 +84,7 @@ fn restart_with(node: &mut Node, lines: &str) {
 
 /// Two controllers are kraftd, one is Java's. They have both listeners until every node uses the new one.
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn a_running_quorum_changes_from_plain_text_to_certificates() {
     let _turn = turn();
     let mut settings = Settings::new(Kind::Kraftd, 3, 1);

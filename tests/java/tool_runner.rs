@@ -3,7 +3,12 @@
 use std::{
     fmt,
     io::{BufRead, BufReader, Write},
-    process::{Child, ChildStdout, Command, Stdio},
+    process::{Child, ChildStdout, Stdio},
+};
+
+use testing::{
+    limit::{WaitInTime, in_time},
+    process::new_command,
 };
 
 use super::{helpers::classpath_with_helpers, kafka::QUIET_JVM};
@@ -27,7 +32,7 @@ pub struct ToolRunner {
 
 impl ToolRunner {
     pub fn start(release: &str) -> ToolRunner {
-        let mut child = Command::new("java")
+        let mut child = new_command("java")
             .args(QUIET_JVM)
             .args([
                 "-Xmx256m",
@@ -60,7 +65,7 @@ impl ToolRunner {
         let input = self.child.stdin.as_mut().expect("a pipe");
         writeln!(input, "{line}").expect("java reads");
         let mut answer = String::new();
-        let answered = self.answers.read_line(&mut answer);
+        let answered = in_time(|| self.answers.read_line(&mut answer));
         answered.expect("java answers");
         assert!(!answer.is_empty(), "the JVM of the tools ended in: {line}");
         let mut parts = answer.trim_end_matches('\n').split('\t');
@@ -95,7 +100,7 @@ impl ToolRunner {
 
     /// Starts another JVM after a tool has ended the last one. Returns its exit code.
     fn restart(&mut self) -> i32 {
-        let status = self.child.wait().expect("the end of the JVM");
+        let status = self.child.wait_in_time().expect("the end of the JVM");
         *self = ToolRunner::start(&self.release);
         status.code().expect("an exit code")
     }
@@ -104,7 +109,7 @@ impl ToolRunner {
 impl Drop for ToolRunner {
     fn drop(&mut self) {
         let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = self.child.wait_in_time();
     }
 }
 

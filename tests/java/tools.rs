@@ -201,7 +201,7 @@ fn kafkas_tools_print_the_same_for_both_quorums() {
 }
 
 #[test]
-#[ignore = "minutes long: cargo test --release --test java -- --ignored"]
+#[ignore = "scripts/test-long.sh runs it"]
 fn tools_of_every_release_print_the_same_for_both_quorums() {
     compare(RELEASES);
 }

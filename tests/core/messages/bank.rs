@@ -2,7 +2,7 @@
 //! each is a patch in `tests/core/simulation/core_bugs`, which `scripts/bug-bank.sh` applies to a copy. A thread that is named
 //! after a rule has it, and random histories must find it. See docs/BUG-BANK.md.
 
-use std::{env, thread};
+use std::thread;
 
 use proptest::{
     prelude::*,
@@ -12,8 +12,6 @@ use proptest::{
 
 use crate::messages::histories::{History, history, play};
 
-/// Says that the rules are built in.
-const BUILT_IN: &str = "KRAFTD_CORE_BUGS";
 /// At most so many histories until a rule is found.
 const MAX_HISTORIES: u64 = 20_000;
 
@@ -39,9 +37,6 @@ fn attempt(name: &str, seed: u64) -> Result<(), String> {
 
 /// Finds a rule by a failure with these words. The same history passes without the rule.
 fn finds(rule: &str, words: &str) {
-    if env::var_os(BUILT_IN).is_none() {
-        return attempt("sound", 0).expect("no rule is built in");
-    }
     let mut failures =
         (0..MAX_HISTORIES).filter_map(|seed| Some((seed, attempt(rule, seed).err()?)));
     let found = failures.find(|(_, why)| why.contains(words));
@@ -55,31 +50,37 @@ fn finds(rule: &str, words: &str) {
 const LACKS: &str = "acknowledged messages";
 
 #[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_an_empty_replica_that_counts_as_complete() {
     finds("EmptyReplicaTrusted", LACKS);
 }
 
 #[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_replicas_that_stay_eligible_without_the_feature() {
     finds("OldEligibleTrusted", LACKS);
 }
 
 #[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_stale_last_known_leader() {
     finds("StaleLastKnownLeader", LACKS);
 }
 
 #[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_minimum_that_is_applied_after_a_later_isr() {
     finds("MinimumNotSeparated", LACKS);
 }
 
 #[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_eligible_replicas_cleared_by_a_config_change() {
     finds("EligibleForgotten", "although one could lead");
 }
 
 #[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_reassignment_that_keeps_the_previous_target() {
     finds("ReassignmentKeepsLists", "adding_replicas");
 }

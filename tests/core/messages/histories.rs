@@ -254,7 +254,7 @@ proptest! {
         ..Default::default()
     })]
 
-    /// `HISTORIES=100000 cargo test --release --test messages no_leader_lacks` plays more of them.
+    /// `HISTORIES=100000 cargo test --test core no_leader_lacks` plays more of them.
     #[test]
     fn no_leader_lacks_an_acknowledged_message(history in history()) {
         play(history);

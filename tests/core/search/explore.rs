@@ -1,5 +1,5 @@
 //! Takes every possible step in every state, once. Only a limited number of things can happen, so the search ends,
-//! unless its time is over first.
+//! unless it reaches its [`Budget`] first.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -20,6 +20,13 @@ const THREADS: usize = 2;
 const SHARDS: usize = 64;
 /// From one in this many states, the search also checks whether the quorum recovers.
 const HEALED_ONE_IN: u64 = 50;
+
+/// When a search ends although it has not seen every state: both must be reached.
+#[derive(Clone, Copy)]
+pub struct Budget {
+    pub time: Duration,
+    pub states: u64,
+}
 
 /// The result of a search.
 pub struct Report {
@@ -70,7 +77,8 @@ impl Way {
 
 struct Search {
     start: Quorum,
-    ends: Instant,
+    began: Instant,
+    budget: Budget,
     open: Mutex<VecDeque<(Quorum, Option<Arc<Way>>)>>,
     /// Number of threads that may still add states to `open`.
     working: AtomicUsize,
@@ -82,14 +90,15 @@ struct Search {
     fault: Mutex<Option<String>>,
 }
 
-/// Searches for a fault from `start` on, for `limit` at most. The threads are named `bug`: if a bug of that name is
+/// Searches for a fault from `start` on. The threads are named `bug`: if a bug of that name is
 /// built into the core, it is active in them.
-pub fn explore(bug: &str, start: Quorum, limit: Duration) -> Report {
+pub fn explore(bug: &str, start: Quorum, budget: Budget) -> Report {
     let began = Instant::now();
     let search = Search {
         open: Mutex::new([(start.clone(), None)].into()),
         start,
-        ends: began + limit,
+        began,
+        budget,
         working: AtomicUsize::new(0),
         known: (0..SHARDS).map(|_| Mutex::default()).collect(),
         states: AtomicU64::new(1),
@@ -135,7 +144,9 @@ impl Search {
             };
             self.go_on(&quorum, way.as_ref());
             self.working.fetch_sub(1, Ordering::SeqCst);
-            if Instant::now() >= self.ends {
+            if self.began.elapsed() >= self.budget.time
+                && self.states.load(Ordering::Relaxed) >= self.budget.states
+            {
                 self.is_over.store(true, Ordering::Relaxed);
             }
         }

@@ -1,4 +1,4 @@
-//! Searches all orders of events in small quorums, instead of relying on chance. See docs/TESTING.md.
+//! Searches the orders of events in small quorums one by one, instead of relying on chance. See docs/TESTING.md.
 
 mod explore;
 mod healing;
@@ -13,14 +13,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use explore::explore;
+use explore::{Budget, explore};
 use spaces::{SPACES, Space};
 
 /// The environment variable that sets how long to search. A longer search goes on with larger spaces.
 const SECONDS: &str = "KRAFTD_SEARCH_SECONDS";
 const USUAL_SECONDS: u64 = 15;
-/// Every built-in bug must be found within this time.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Every built-in bug must be found within this budget.
+const FOR_A_BUG: Budget = Budget {
+    time: Duration::from_secs(120),
+    states: 0,
+};
 
 #[test]
 fn no_order_of_events_breaks_a_quorum() {
@@ -29,15 +32,21 @@ fn no_order_of_events_breaks_a_quorum() {
     for more in 0.. {
         for (index, space) in SPACES.iter().enumerate() {
             let left = end.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            // The first round visits its states however slow the machine is. Larger spaces get the time that is left.
+            let states = if more == 0 { space.min_states } else { 0 };
+            if left.is_zero() && more > 0 {
                 return;
             }
             let start = space.start(more);
             let what = format!("{} voters, {}", space.voters, start.left);
-            let share = left / (SPACES.len() - index) as u32;
-            let report = explore("search", start, share);
+            let time = left / (SPACES.len() - index) as u32;
+            let report = explore("search", start, Budget { time, states });
             println!("{what}: {report}");
             assert_eq!(report.fault, None);
+            assert!(
+                report.states >= states,
+                "{what}: the space has shrunk below {states} states"
+            );
         }
     }
 }
@@ -47,7 +56,7 @@ fn no_order_of_events_breaks_a_quorum() {
 fn every_bug_is_found() {
     let bugs = |space: &'static Space| space.bugs.iter().map(move |bug| (*bug, space));
     for (bug, space) in SPACES.iter().flat_map(bugs) {
-        let report = explore(bug, space.start(0), PATIENCE);
+        let report = explore(bug, space.start(0), FOR_A_BUG);
         println!("{bug} is found by search: {report}");
         assert!(report.fault.is_some(), "{bug} was not found");
     }

@@ -17,6 +17,8 @@ pub struct Space {
     /// What happens before the search begins.
     pub before: fn(&mut Quorum),
     pub left: Left,
+    /// The search must visit this many states. If the space has fewer, a change has cut off orders of events.
+    pub min_states: u64,
 }
 
 const NOTHING: Left = Left::NOTHING;
@@ -28,6 +30,7 @@ const PLAIN: Space = Space {
     old: &[],
     before: |_| {},
     left: NOTHING,
+    min_states: u64::MAX,
 };
 
 pub const SPACES: &[Space] = &[
@@ -38,6 +41,7 @@ pub const SPACES: &[Space] = &[
             broken_connections: 1,
             ..NOTHING
         },
+        min_states: 3,
         ..PLAIN
     },
     Space {
@@ -49,6 +53,7 @@ pub const SPACES: &[Space] = &[
             strangers: 1,
             ..NOTHING
         },
+        min_states: 30_000,
         ..PLAIN
     },
     Space {
@@ -61,6 +66,7 @@ pub const SPACES: &[Space] = &[
             lost_disks: 1,
             ..NOTHING
         },
+        min_states: 35_000,
         ..PLAIN
     },
     Space {
@@ -74,6 +80,7 @@ pub const SPACES: &[Space] = &[
             cuts: 1,
             ..NOTHING
         },
+        min_states: 55_000,
         ..PLAIN
     },
     Space {
@@ -87,6 +94,7 @@ pub const SPACES: &[Space] = &[
             wrong_names: 1,
             ..NOTHING
         },
+        min_states: 50_000,
         ..PLAIN
     },
     Space {
@@ -100,6 +108,7 @@ pub const SPACES: &[Space] = &[
             lost_disks: 1,
             ..NOTHING
         },
+        min_states: 25_000,
         ..PLAIN
     },
     Space {
@@ -112,6 +121,7 @@ pub const SPACES: &[Space] = &[
             repeats: 1,
             ..NOTHING
         },
+        min_states: 25_000,
         ..PLAIN
     },
 ];

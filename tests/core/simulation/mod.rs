@@ -48,6 +48,7 @@ use std::{
 };
 
 use coverage::{Coverage, Mark};
+use kraftd::words::counted;
 use nemesis::Fault;
 use plan::Plan;
 use testing::seeds;
@@ -127,7 +128,7 @@ fn run_seeds(test: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -
         match result {
             Ok(outcome) => total.add(&outcome.coverage),
             Err(why) => failures.push(format!(
-                "KRAFTD_SEED={seed} cargo test --release --test simulation -- --exact {test}\n    {why}"
+                "KRAFTD_SEED={seed} cargo test --test core {test}\n    {why}"
             )),
         }
     }
@@ -137,10 +138,10 @@ fn run_seeds(test: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -
         seeds.end - seeds.start,
         began.elapsed()
     );
-    let failed = failures.len();
+    let failed = counted(failures.len(), "seed");
     assert!(
         failures.is_empty(),
-        "{failed} seeds failed:\n{}",
+        "{failed} failed:\n{}",
         failures.join("\n")
     );
     total

@@ -4,11 +4,12 @@ use std::{
     fs,
     net::TcpListener,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Output,
     sync::atomic::{AtomicUsize, Ordering},
 };
 
 use rustix::process::{Pid, Signal, kill_process};
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::{
     cli::home::{self, text},
@@ -91,14 +92,14 @@ impl Site {
     }
 
     fn cluster_with(&self, action: &str, hosts: &str, further: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command
             .args(["cluster", action, "--hosts", hosts])
             .args(further);
         command
             .arg("--ssh")
             .arg(self.ssh())
-            .output()
+            .output_in_time()
             .expect("kraftd runs")
     }
 
@@ -316,7 +317,11 @@ fn an_unreachable_host_does_not_affect_the_others() {
     );
 
     let stopped = site.cluster("stop", &hosts);
-    let expected = format!("{} stops\n{} stops\n", site.node(0), site.node(2));
+    let expected = format!(
+        "{} is stopping\n{} is stopping\n",
+        site.node(0),
+        site.node(2)
+    );
     assert_eq!(text(&stopped.stdout), expected);
     assert_eq!(stopped.status.code(), Some(1), "two runs on");
     assert!(text(&stopped.stderr).starts_with(UNREACHED), "{stopped:?}");
@@ -372,9 +377,9 @@ fn a_node_without_a_leader_is_not_shown_as_a_follower() {
     };
     for host in HOSTS {
         let format = ["storage", "format", "-t", home::CLUSTER_ID, "-c"];
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command.args(format).arg("config/controller.properties");
-        let formatted = command.current_dir(site.home(host)).output();
+        let formatted = command.current_dir(site.home(host)).output_in_time();
         assert!(formatted.expect("kraftd runs").status.success());
     }
     site.cluster_with("start", "one", &["--timeout", "1"]);

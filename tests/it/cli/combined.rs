@@ -12,6 +12,11 @@ use std::{
     process::{Child, Command, Output, Stdio},
 };
 
+use testing::{
+    limit::{RunInTime, WaitInTime},
+    process::new_command,
+};
+
 use crate::cli::home::{self, CLUSTER_ID, JavaServer, Node, START, STOP, text};
 
 const FILE: &str = "config/kraft/server.properties";
@@ -92,7 +97,9 @@ impl Site {
     }
 
     fn typed(&self, words: &[&str], kafka_home: Option<&Path>) -> Output {
-        self.command(words, kafka_home).output().expect("runs")
+        self.command(words, kafka_home)
+            .output_in_time()
+            .expect("runs")
     }
 
     #[track_caller]
@@ -129,7 +136,7 @@ impl Site {
         let mut running = self.spawn(command);
         self.wait_for(&self.hello());
         assert_eq!(self.stop().status.code(), Some(0));
-        assert_eq!(running.wait().expect("ends").code(), Some(0));
+        assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
     }
 
     /// Returns the line that the broker prints when it starts.
@@ -190,11 +197,11 @@ fn a_start_without_java_reports_the_alternatives() {
         old.display()
     );
     site.refused(Some(&old), &refusal(&why));
-    let checked = Command::new(env!("CARGO_BIN_EXE_kraftd"))
+    let checked = new_command(env!("CARGO_BIN_EXE_kraftd"))
         .args(["check", FILE])
         .current_dir(site.home())
         .env("KAFKA_HOME", &old)
-        .output();
+        .output_in_time();
     let checked = text(&checked.expect("runs").stdout);
     assert!(
         checked.contains(&format!("{FILE}: error: {why}\n")),
@@ -414,7 +421,7 @@ fn controller_and_broker_start_and_stop_in_order() {
     let mut running = site.foreground();
     assert_eq!(site.stop().status.code(), Some(0));
     assert_eq!(
-        running.wait().expect("ends").code(),
+        running.wait_in_time().expect("ends").code(),
         Some(0),
         "SIGTERM is no failure"
     );
@@ -434,7 +441,7 @@ fn stop_finds_a_node_with_both_roles_whose_file_has_changed() {
     assert_eq!(stop(next).status.code(), Some(1), "it does not run");
     assert!(site.serves());
     assert_eq!(stop(site.id).status.code(), Some(0));
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
 }
 
 #[test]
@@ -443,12 +450,15 @@ fn sigquit_logs_the_status_of_controller_and_broker() {
     let mut running = site.foreground();
     let words = [STOP, &format!("--node-id={}", site.id)];
     let mut command = site.command(&words, None);
-    command.env("SIGNAL", "QUIT").output().expect("runs");
+    command
+        .env("SIGNAL", "QUIT")
+        .output_in_time()
+        .expect("runs");
     site.wait_for("SIGQUIT: status ");
     site.wait_for("threads of the broker");
     assert!(site.serves());
     assert_eq!(site.stop().status.code(), Some(0));
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
 }
 
 #[test]
@@ -456,7 +466,7 @@ fn if_controller_or_broker_ends_the_other_is_stopped() {
     let site = Site::formatted(44);
     let mut running = site.foreground();
     fs::write(site.home().join("end"), "").expect("writes");
-    assert_eq!(running.wait().expect("ends").code(), Some(1));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(1));
     let log = site.log();
     let reason = format!("ERROR broker {} exited (exit status: 7)", site.id + 100);
     let (words, ended) = (log.find("it is out of heap"), log.find(&reason));
@@ -475,12 +485,12 @@ fn if_controller_or_broker_ends_the_other_is_stopped() {
         .next()
         .expect("the controller")
         .to_owned();
-    let killed = Command::new("kill")
+    let killed = new_command("kill")
         .args(["-9", &controller])
-        .status()
+        .status_in_time()
         .expect("kills");
     assert!(killed.success());
-    assert_eq!(running.wait().expect("ends").code(), Some(1));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(1));
     let log = site.log();
     let reason = format!("controller {} exited (signal: 9 (SIGKILL))", site.id);
     assert!(
@@ -496,9 +506,12 @@ fn sigkill_ends_controller_and_broker() {
     let site = Site::formatted(46);
     let mut running = site.foreground();
     let mut command = site.command(&[STOP, "--node-id", &site.id.to_string()], None);
-    let killed = command.env("SIGNAL", "KILL").output().expect("runs");
+    let killed = command
+        .env("SIGNAL", "KILL")
+        .output_in_time()
+        .expect("runs");
     assert_eq!(killed.status.code(), Some(0), "{killed:?}");
-    running.wait().expect("ends");
+    running.wait_in_time().expect("ends");
     site.wait_until("ends", || !site.serves());
     site.all_ended();
     let log = site.log();
@@ -511,7 +524,7 @@ fn a_killed_supervisor_leaves_no_process_running() {
     let site = Site::formatted(39);
     let mut running = site.foreground();
     running.kill().expect("kills");
-    running.wait().expect("ends");
+    running.wait_in_time().expect("ends");
     site.wait_for("shut down completed");
     let log = site.log();
     let broker = log.find("the broker ended");
@@ -534,7 +547,7 @@ fn a_broker_run_by_a_waiting_script_ends_before_the_controller() {
             true => running.kill().expect("kills"),
             false => assert_eq!(site.stop().status.code(), Some(0)),
         }
-        running.wait().expect("ends");
+        running.wait_in_time().expect("ends");
         site.wait_for("shut down completed");
         let log = site.log();
         let broker = log.find("the broker ended");
@@ -556,7 +569,7 @@ fn a_broker_that_goes_to_the_background_is_stopped() {
         .replace("\"${0%/*}/java\"", "setsid \"${0%/*}/java\"")
         .replace("\nexit $?", " &\nsleep 1");
     let mut running = site.start_with(&start);
-    assert_eq!(running.wait().expect("ends").code(), Some(1));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(1));
     let log = site.log();
     let broker = log.find("the broker ended");
     let reason = format!("broker {} exited (exit status: 0)", site.id + 100);
@@ -608,6 +621,6 @@ fn a_start_logs_that_its_broker_waits_for_a_leader() {
     for node in [&site.node, &other] {
         assert_eq!(node.stop().status.code(), Some(0));
     }
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
-    assert_eq!(second.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
+    assert_eq!(second.wait_in_time().expect("ends").code(), Some(0));
 }

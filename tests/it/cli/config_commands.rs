@@ -4,10 +4,11 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Output,
 };
 
 use tempfile::TempDir;
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::cli::home::{CLUSTER_ID, free_ports, text};
 
@@ -55,12 +56,15 @@ impl Site {
     }
 
     fn run(&self, words: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command
             .args(words)
             .arg(self.file())
             .env_remove("KAFKA_HOME");
-        command.env("KRAFTD_LOG", "off").output().expect("runs")
+        command
+            .env("KRAFTD_LOG", "off")
+            .output_in_time()
+            .expect("runs")
     }
 
     fn format(&self) -> Output {
@@ -165,12 +169,12 @@ fn the_effective_configuration_is_a_valid_file() {
         "{CONTROLLER}broker.rack=two words\nnum.partitions=\\\n  2\nssl.key.password=geheim\nours.token=geheim\n"
     ));
     let config = |file: &Path, overrides: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command.arg("config").arg(file).args(overrides);
         command
             .env("KRAFTD_CONTAINER", "1")
             .env("KAFKA_BROKER_RACK", "three words of it");
-        let output = command.output().expect("runs");
+        let output = command.output_in_time().expect("runs");
         assert_eq!(output.status.code(), Some(0), "{output:?}");
         text(&output.stdout)
     };

@@ -25,7 +25,10 @@ use rustix::{
     process::{Pid, Signal, kill_process},
 };
 use serde_json::{Value, json};
-use testing::limit::in_time;
+use testing::{
+    limit::{RunInTime, WaitInTime, in_time},
+    process::new_command,
+};
 
 use crate::{
     cli::home::{self, wait_until},
@@ -33,8 +36,12 @@ use crate::{
 };
 
 fn dump(arguments: &[&str], path: &Path) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
-    let dumped = command.arg("dump").args(arguments).arg(path).output();
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
+    let dumped = command
+        .arg("dump")
+        .args(arguments)
+        .arg(path)
+        .output_in_time();
     dumped.expect("kraftd runs")
 }
 
@@ -264,12 +271,12 @@ fn dump_reports_a_directory_without_read_permission() {
     let data = dir.path().join("data");
     fs::create_dir(&data).expect("creates");
     allow(&data, 0o000);
-    let mut command = Command::new(&program);
+    let mut command = new_command(&program);
     command.arg("dump").arg(&data);
     if rustix::process::getuid().is_root() {
         command.uid(NOBODY).gid(NOBODY);
     }
-    let shown = command.output().expect("kraftd runs");
+    let shown = command.output_in_time().expect("kraftd runs");
     allow(&data, 0o755);
     let error = String::from_utf8_lossy(&shown.stderr);
     assert!(error.contains("Permission denied"), "{error}");
@@ -279,7 +286,7 @@ fn dump_reports_a_directory_without_read_permission() {
 
 /// Returns a `kraftd dump` command with its own folder for temporary files.
 fn dumping(data: &Path, temporary: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     command.arg("dump").arg(data).env("TMPDIR", temporary);
     command.stdout(Stdio::piped()).stderr(Stdio::null());
     command
@@ -313,7 +320,7 @@ fn an_interrupted_dump_leaves_no_temporary_folder() {
         send(&child, signal);
         in_time(|| fs::OpenOptions::new().write(true).open(&stuck)).expect("the dump reads");
         // It ends by the signal, or because it has just finished.
-        child.wait().expect("ends");
+        child.wait_in_time().expect("ends");
         assert_eq!(entries(&temporary), [] as [PathBuf; 0], "{signal:?}");
     }
 }
@@ -337,6 +344,6 @@ fn a_dump_with_a_blocked_output_can_be_interrupted() {
         // The rest of its output does not fit into the pipe.
         assert!(child.try_wait().expect("a child").is_none());
         send(&child, signal);
-        assert_eq!(child.wait().expect("ends").code(), Some(code));
+        assert_eq!(child.wait_in_time().expect("ends").code(), Some(code));
     }
 }

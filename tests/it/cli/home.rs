@@ -16,7 +16,10 @@ use std::{
 };
 
 use rustix::process::getuid;
-use testing::limit::in_time;
+use testing::{
+    limit::{RunInTime, WaitInTime, in_time},
+    process::new_command,
+};
 
 pub use crate::programs::{copy_program, write_program};
 
@@ -98,7 +101,7 @@ impl Node {
     /// Returns a command that runs in the folder.
     pub fn command(&self, words: &[&str]) -> Command {
         let (script, arguments) = words.split_first().expect("a command");
-        let mut command = Command::new(self.home().join(script));
+        let mut command = new_command(self.home().join(script));
         command.args(arguments).current_dir(self.home());
         for variable in ["KAFKA_HOME", "LOG_DIR", "SIGNAL"] {
             command.env_remove(variable);
@@ -107,7 +110,9 @@ impl Node {
     }
 
     pub fn typed(&self, words: &[&str]) -> Output {
-        self.command(words).output().expect("the script runs")
+        self.command(words)
+            .output_in_time()
+            .expect("the script runs")
     }
 
     pub fn stop(&self) -> Output {
@@ -218,7 +223,7 @@ impl JavaServer {
     /// Starts it in the folder, with a configuration file from there.
     pub fn start(dir: &Path, file: &str) -> JavaServer {
         const SERVER: &str = "trap 'sleep 1; exit 143' TERM; echo; while :; do sleep 0.05; done";
-        let mut command = Command::new("sh");
+        let mut command = new_command("sh");
         command.arg0("/opt/jdk/bin/java").current_dir(dir);
         command.args(["-c", SERVER, "kafka.Kafka", file]);
         let mut child = command.stdout(Stdio::piped()).spawn().expect("starts");
@@ -239,6 +244,6 @@ impl JavaServer {
 impl Drop for JavaServer {
     fn drop(&mut self) {
         let _ended = self.0.kill();
-        let _ended = self.0.wait();
+        let _ended = self.0.wait_in_time();
     }
 }

@@ -5,8 +5,10 @@ use std::{
     fs,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Output,
 };
+
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::cli::home::{self, JavaServer};
 
@@ -79,9 +81,9 @@ impl Site {
     }
 
     fn install(&self, more: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command.arg("install-scripts").arg(self.kafka()).args(more);
-        command.output().expect("kraftd runs")
+        command.output_in_time().expect("kraftd runs")
     }
 
     /// Runs a command of the folder. `FILE:name` stands for the path of the file with that name. Returns the exit
@@ -89,7 +91,7 @@ impl Site {
     fn type_in(&self, line: &str) -> (Option<i32>, String) {
         let mut words = line.split_whitespace();
         let script = self.bin().join(words.next().expect("a command"));
-        let mut command = Command::new(script);
+        let mut command = new_command(script);
         for word in words {
             match word.split_once("FILE:") {
                 Some((before, name)) => {
@@ -102,7 +104,7 @@ impl Site {
         }
         let output = command
             .env_remove("KAFKA_HOME")
-            .output()
+            .output_in_time()
             .expect("the script runs");
         let said = [output.stdout, output.stderr].concat();
         (

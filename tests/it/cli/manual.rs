@@ -1,12 +1,14 @@
 //! `kraftd manual DIR`, and help texts that fit a terminal with 80 columns.
 
-use std::{fs, process::Command};
+use std::fs;
+
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::cli::home::text;
 
 fn kraftd(words: &[&str]) -> std::process::Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
-    command.args(words).output().expect("kraftd runs")
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
+    command.args(words).output_in_time().expect("kraftd runs")
 }
 
 #[test]

@@ -10,6 +10,10 @@ use std::{
 
 use rustix::process::{Pid, Signal, getuid, kill_process, test_kill_process};
 use tempfile::TempDir;
+use testing::{
+    limit::{RunInTime, WaitInTime},
+    process::new_command,
+};
 
 use crate::cli::home::{self, free_ports, text, wait_until, write_program};
 
@@ -37,13 +41,13 @@ impl Quickstart {
         }
     }
 
-    fn output(&self) -> String {
+    fn printed(&self) -> String {
         fs::read_to_string(self.dir.join("output")).expect("reads")
     }
 
     #[track_caller]
     fn wait_for(&self, line: &str) {
-        wait_until(line, || self.output().contains(line));
+        wait_until(line, || self.printed().contains(line));
     }
 
     fn file(&self, id: char) -> PathBuf {
@@ -55,19 +59,19 @@ impl Quickstart {
     }
 
     fn exit_code(&mut self) -> Option<i32> {
-        self.process.wait().expect("ends").code()
+        self.process.wait_in_time().expect("ends").code()
     }
 }
 
 impl Drop for Quickstart {
     fn drop(&mut self) {
         let _ended = self.process.kill();
-        let _ended = self.process.wait();
+        let _ended = self.process.wait_in_time();
     }
 }
 
 fn kraftd(words: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     command.args(words);
     command
 }
@@ -89,7 +93,7 @@ fn run_once(dir: &Path, ports: [u16; 3], more: &[&str]) -> Output {
     let ports = ports.map(|port| port.to_string()).join(",");
     let mut command = kraftd(&["quickstart", "--stop-when-ready", "--ports", &ports]);
     command.args(more).arg("--dir").arg(dir);
-    command.output().expect("runs")
+    command.output_in_time().expect("runs")
 }
 
 #[test]
@@ -143,7 +147,7 @@ fn a_controller_that_has_lost_its_directory_starts_anew() {
 fn a_killed_leader_is_replaced_and_restarted() {
     let mut quickstart = Quickstart::start(|_, _| ());
     quickstart.wait_for("\nRunning. ");
-    let said_first = quickstart.output();
+    let said_first = quickstart.printed();
     let (_, after) = said_first
         .split_once("The leader is controller ")
         .expect("a leader");
@@ -156,7 +160,7 @@ fn a_killed_leader_is_replaced_and_restarted() {
     let asked = if leader == '1' { '2' } else { '1' };
     wait_until("three available voters", || {
         let mut status = kraftd(&["status", "--timeout", "5000"]);
-        let status = status.arg(quickstart.file(asked)).output();
+        let status = status.arg(quickstart.file(asked)).output_in_time();
         text(&status.expect("runs").stdout).contains("; 3 of 3 voters available")
     });
     assert_ne!(process_of(&quickstart.file(leader)), Some(killed));
@@ -170,7 +174,10 @@ fn a_controller_that_was_stopped_is_not_restarted() {
     let mut quickstart = Quickstart::start(|_, _| ());
     quickstart.wait_for("\nRunning. ");
     let mut stop = kraftd(&["stop", "--wait", "--of-file"]);
-    let stopped = stop.arg(quickstart.file('1')).output().expect("runs");
+    let stopped = stop
+        .arg(quickstart.file('1'))
+        .output_in_time()
+        .expect("runs");
     assert_eq!(stopped.status.code(), Some(0), "{stopped:?}");
     quickstart.wait_for("controller-1 was stopped and will not be restarted.\n");
     for id in ['2', '3'] {
@@ -190,19 +197,22 @@ fn stop_ends_the_whole_quickstart() {
     }
     let _peace = home::lock_exclusive();
     let mut quickstart = Quickstart::start(|dir, command| {
-        let mut chown = Command::new("chown");
-        let chown = chown.args(["-R", &NOBODY.to_string()]).arg(dir).status();
+        let mut chown = new_command("chown");
+        let chown = chown
+            .args(["-R", &NOBODY.to_string()])
+            .arg(dir)
+            .status_in_time();
         assert!(chown.expect("chown runs").success());
         command.uid(NOBODY);
     });
     quickstart.wait_for("\nRunning. ");
     let mut stop = kraftd(&["stop", "--wait"]);
     // The command fails if other tests run nodes, since this user may not stop them.
-    let stopped = stop.uid(NOBODY).output().expect("runs");
+    let stopped = stop.uid(NOBODY).output_in_time().expect("runs");
     let ended = quickstart.process.try_wait().expect("our child");
     let code = ended.and_then(|status| status.code());
     assert_eq!(code, Some(0), "{stopped:?}");
-    let said = quickstart.output();
+    let said = quickstart.printed();
     assert!(!said.contains(" exited ("), "{said}");
     assert_eq!(process_of(&quickstart.file('1')), None);
 }

@@ -3,7 +3,7 @@
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
+    process::{Child, Output, Stdio},
     time::Duration,
 };
 
@@ -15,6 +15,10 @@ use kraftd::{
             AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
         },
     },
+};
+use testing::{
+    limit::{RunInTime, WaitInTime},
+    process::new_command,
 };
 
 use crate::cli::home::{CLUSTER_ID, free_ports, text, wait_until};
@@ -90,9 +94,9 @@ impl Quorum {
 
     /// Runs a command with the file of a node.
     fn kraftd(&self, command: &[&str], at: usize, further: &[&str]) -> Output {
-        let mut kraftd = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut kraftd = new_command(env!("CARGO_BIN_EXE_kraftd"));
         kraftd.args(command).arg(self.file(at)).args(further);
-        kraftd.output().expect("kraftd runs")
+        kraftd.output_in_time().expect("kraftd runs")
     }
 
     fn format(&self, at: usize, options: &[&str]) {
@@ -103,7 +107,7 @@ impl Quorum {
 
     fn start_node(&mut self, at: usize) {
         let log = File::create(self.dir.path().join(format!("{}.log", at + 1)));
-        let mut kraftd = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut kraftd = new_command(env!("CARGO_BIN_EXE_kraftd"));
         kraftd.arg("server").arg(self.file(at));
         kraftd.stdout(log.expect("a log")).stderr(Stdio::null());
         self.running[at] = Some(kraftd.spawn().expect("starts"));
@@ -112,7 +116,7 @@ impl Quorum {
     fn kill_all(&mut self) {
         for mut node in self.running.iter_mut().filter_map(Option::take) {
             node.kill().expect("our child");
-            node.wait().expect("our child");
+            node.wait_in_time().expect("our child");
         }
     }
 
@@ -164,10 +168,10 @@ impl Quorum {
     }
 
     fn has_value(&self, at: usize) -> bool {
-        let dump = Command::new(env!("CARGO_BIN_EXE_kraftd"))
+        let dump = new_command(env!("CARGO_BIN_EXE_kraftd"))
             .args(["dump", "--records"])
             .arg(self.data(at))
-            .output();
+            .output_in_time();
         text(&dump.expect("kraftd runs").stdout).contains(VALUE)
     }
 
@@ -206,7 +210,10 @@ impl Drop for Quorum {
 }
 
 fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-r").args([from, to]).status();
+    let copied = new_command("cp")
+        .arg("-r")
+        .args([from, to])
+        .status_in_time();
     assert!(copied.expect("cp runs").success());
 }
 

@@ -3,8 +3,10 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Output,
 };
+
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::cli::home::text;
 
@@ -79,11 +81,11 @@ impl Site {
     }
 
     fn split(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command.args(["split", "server.properties"]).args(arguments);
         command
             .current_dir(self.dir.path())
-            .output()
+            .output_in_time()
             .expect("kraftd runs")
     }
 
@@ -310,11 +312,11 @@ fn existing_data_is_reported() {
     let shown = data.path().display().to_string();
     let file = LESSON.replace("/opt/module/kafka2/data", &shown);
     let format = |site: &Site| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command.args(["storage", "format", "-t", "MkU3OEVBNTcwNTJENDM2Qk", "-c"]);
         let formatted = command
             .arg(site.path("server.properties"))
-            .output()
+            .output_in_time()
             .expect("runs");
         assert!(formatted.status.success(), "{formatted:?}");
     };
@@ -399,13 +401,13 @@ fn keys_that_refer_to_directories_or_listeners_are_split() {
 #[test]
 fn a_backslash_at_the_end_does_not_swallow_added_lines() {
     let site = Site::new(format!("{LESSON}num.partitions=3\\"));
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     command
         .args(["split", "server.properties"])
         .current_dir(site.dir.path());
     let output = command
         .envs([("KRAFTD_CONTAINER", "1"), ("KAFKA_NODE_ID", "3")])
-        .output();
+        .output_in_time();
     let output = output.expect("kraftd runs");
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let controller = site.read("controller.properties");

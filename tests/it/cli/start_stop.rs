@@ -5,7 +5,7 @@ use std::{
     net::TcpListener,
     os::unix::process::{CommandExt, ExitStatusExt},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
 };
 
 use kraftd::server::signals;
@@ -14,7 +14,10 @@ use rustix::{
     process::{Pid, Signal, getuid, kill_process},
 };
 use serde_json::json;
-use testing::limit::in_time;
+use testing::{
+    limit::{RunInTime, WaitInTime, in_time},
+    process::new_command,
+};
 use tokio::signal::unix::SignalKind;
 
 use crate::cli::home::{self, JavaServer, Node, START, STOP, text};
@@ -197,7 +200,7 @@ fn a_daemon_reports_errors_before_it_detaches() {
     assert_eq!(output.status.code(), Some(1));
     site.stop();
     assert_eq!(
-        running.wait().expect("ends").code(),
+        running.wait_in_time().expect("ends").code(),
         Some(0),
         "SIGTERM is no failure"
     );
@@ -209,7 +212,7 @@ fn a_daemon_reports_a_foreign_log_before_it_detaches() {
     let site = formatted(22);
     let mut running = foreground(&site);
     site.stop();
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
     let properties = site.home().join("data/meta.properties");
     let own = fs::read_to_string(&properties).expect("is formatted");
     let lines = own
@@ -362,14 +365,17 @@ fn stop_ends_only_the_selected_nodes() {
         "When both node-id and process-role are provided, the value for node-id will take precedence\n"
     );
     assert_eq!(both.status.code(), Some(0));
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
     assert_eq!(site.stop().status.code(), Some(1), "there is none any more");
     assert!(other.serves());
 
     let signalled = |signal: &str| {
         let words = [STOP, "--node-id", &other.id.to_string()];
         let mut command = other.command(&words);
-        command.env("SIGNAL", signal).output().expect("runs")
+        command
+            .env("SIGNAL", signal)
+            .output_in_time()
+            .expect("runs")
     };
     let wrong = signalled("LOUD");
     assert_eq!(
@@ -379,7 +385,7 @@ fn stop_ends_only_the_selected_nodes() {
     assert_eq!(wrong.status.code(), Some(1));
     assert!(other.serves());
     assert_eq!(signalled("sigkill").status.code(), Some(0));
-    assert_eq!(others.wait().expect("ends").signal(), Some(9));
+    assert_eq!(others.wait_in_time().expect("ends").signal(), Some(9));
 }
 
 /// The file now has the id of a node that is to be started next.
@@ -399,7 +405,7 @@ fn stop_finds_a_node_whose_file_has_changed() {
     assert_eq!(stop(next).status.code(), Some(1), "it does not run");
     assert!(site.serves());
     assert_eq!(stop(own).status.code(), Some(0));
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
 }
 
 /// A process looks like a server, but its configuration file is a pipe without an end. `stop` must not read it.
@@ -410,7 +416,7 @@ fn stop_does_not_read_an_endless_configuration_file() {
     let pipe = site.home().join("pipe");
     mknodat(CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
     fs::write(site.home().join("server"), "read nothing\n").expect("writes");
-    let mut impostor = Command::new("sh");
+    let mut impostor = new_command("sh");
     impostor.arg0("kraftd").arg("server").arg(&pipe);
     let mut impostor = impostor
         .current_dir(site.home())
@@ -419,9 +425,9 @@ fn stop_does_not_read_an_endless_configuration_file() {
         .expect("starts");
     let mut running = foreground(&site);
     site.typed(&[STOP, "--node-id", &site.id.to_string()]);
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
     impostor.kill().expect("our child");
-    impostor.wait().expect("ends");
+    impostor.wait_in_time().expect("ends");
 }
 
 #[test]
@@ -445,7 +451,7 @@ fn stop_skips_a_node_with_an_unknown_id() {
         ("No kafka server to stop\n", Some(1))
     );
     send(&running, Signal::TERM);
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
 }
 
 fn send(running: &Child, signal: Signal) {
@@ -469,7 +475,7 @@ fn closing_the_terminal_stops_a_node_gracefully() {
     // The process that runs the tests may ignore SIGHUP, and its children would inherit that.
     let mut running = start(&["/usr/bin/env", "--default-signal=HUP", START, FILE]);
     send(&running, Signal::HUP);
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
     let log_text = log();
     let told = log_text.find("Terminating process due to signal SIGHUP");
     assert!(
@@ -486,7 +492,7 @@ fn closing_the_terminal_stops_a_node_gracefully() {
     site.wait_until("an answer", || log().contains("SIGQUIT: "));
     assert!(site.serves());
     site.stop();
-    assert_eq!(running.wait().expect("ends").code(), Some(0));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
     assert!(!log().contains("SIGHUP"), "{}", log());
     assert!(!log().contains("SIGINT"), "{}", log());
 }
@@ -500,7 +506,7 @@ fn a_node_that_is_still_starting_can_be_stopped() {
     let file = folder.path().join("server.properties");
     mknodat(CWD, &file, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
     for signal in [Signal::TERM, Signal::INT] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         let mut running = command.arg("server").arg(&file).spawn().expect("starts");
         let pid = Pid::from_child(&running);
         home::wait_until("it handles signals", || {
@@ -508,7 +514,7 @@ fn a_node_that_is_still_starting_can_be_stopped() {
         });
         send(&running, Signal::QUIT);
         send(&running, signal);
-        assert_eq!(running.wait().expect("ends").code(), Some(0));
+        assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
     }
 }
 
@@ -521,7 +527,7 @@ fn sigquit_logs_the_status_of_a_running_node() {
     site.wait_until("leads", || site.log().contains("to Leader"));
     for times in 1..=2 {
         let words = [STOP, &format!("--node-id={}", site.id)];
-        let asked = site.command(&words).env("SIGNAL", "QUIT").output();
+        let asked = site.command(&words).env("SIGNAL", "QUIT").output_in_time();
         assert_eq!(asked.expect("runs").status.code(), Some(0));
         site.wait_until("an answer", || {
             site.log().matches("SIGQUIT: status ").count() == times
@@ -549,7 +555,7 @@ fn the_reason_for_a_failed_start_is_logged() {
         data.display()
     );
     let mut command = site.command(&[START, FILE]);
-    let output = command.env("KRAFTD_LOG_FORMAT", "json").output();
+    let output = command.env("KRAFTD_LOG_FORMAT", "json").output_in_time();
     let output = output.expect("runs");
     let log = text(&output.stdout);
     let last = log.lines().last().expect("a line");
@@ -567,7 +573,7 @@ fn the_reason_for_a_failed_start_is_logged() {
         command
             .stdout(both.try_clone().expect("twice"))
             .stderr(both);
-        let ended = command.env("KRAFTD_LOG", levels).status();
+        let ended = command.env("KRAFTD_LOG", levels).status_in_time();
         assert_eq!(ended.expect("runs").code(), Some(1));
         let said = fs::read_to_string(&file).expect("what it said");
         assert_eq!(said.matches(&reason).count(), 1, "{said}");
@@ -606,9 +612,9 @@ fn stop_continues_after_a_node_of_another_user() {
     let _peace = home::lock_exclusive();
     let (of_root, site) = (formatted(26), formatted(27));
     let mut roots = foreground(&of_root);
-    let mut chown = Command::new("chown");
+    let mut chown = new_command("chown");
     chown.args(["-R", &NOBODY.to_string()]).arg(site.home());
-    assert!(chown.status().expect("chown runs").success());
+    assert!(chown.status_in_time().expect("chown runs").success());
     let mut start = site.command(&[START, FILE]);
     let mut running = start
         .uid(NOBODY)
@@ -620,7 +626,7 @@ fn stop_continues_after_a_node_of_another_user() {
     let output = site
         .command(&[STOP, "--wait"])
         .uid(NOBODY)
-        .output()
+        .output_in_time()
         .expect("runs");
     let said = text(&output.stderr);
     let reason = format!(
@@ -633,7 +639,7 @@ fn stop_continues_after_a_node_of_another_user() {
     assert_eq!(ended.and_then(|status| status.code()), Some(0));
     assert!(of_root.serves());
     assert_eq!(of_root.stop().status.code(), Some(0));
-    roots.wait().expect("ends");
+    roots.wait_in_time().expect("ends");
 }
 
 #[test]

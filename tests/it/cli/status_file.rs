@@ -1,6 +1,8 @@
 //! Which file `kraftd status` reads. It must say which one it was.
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, path::Path};
+
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::cli::home::{Node, START, text};
 
@@ -8,9 +10,9 @@ const FILE: &str = "config/kraft/server.properties";
 
 /// Runs `kraftd status` in a folder. Returns its exit code and all of its output.
 fn status(dir: &Path, arguments: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     command.arg("status").args(arguments).current_dir(dir);
-    let output = command.output().expect("kraftd runs");
+    let output = command.output_in_time().expect("kraftd runs");
     let said = text(&output.stdout) + &text(&output.stderr);
     (output.status.code(), said)
 }

@@ -8,6 +8,11 @@ use std::{
     time::Duration,
 };
 
+use testing::{
+    limit::{RunInTime, WaitInTime},
+    process::new_command,
+};
+
 use crate::cli::home::{CLUSTER_ID, free_ports, text, wait_until};
 
 struct Running(Child);
@@ -15,12 +20,12 @@ struct Running(Child);
 impl Drop for Running {
     fn drop(&mut self) {
         let _ended = self.0.kill();
-        let _ended = self.0.wait();
+        let _ended = self.0.wait_in_time();
     }
 }
 
 fn kraftd(words: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     command.args(words);
     command
 }
@@ -38,7 +43,8 @@ fn a_single_voter_is_healthy_before_its_name_resolves() {
     );
     fs::write(&file, properties).expect("writes");
     let file = file.to_str().expect("a path in ASCII");
-    let run = |words: &[&str]| -> Output { kraftd(words).arg(file).output().expect("runs") };
+    let run =
+        |words: &[&str]| -> Output { kraftd(words).arg(file).output_in_time().expect("runs") };
     let formatted = run(&["storage", "format", "-t", CLUSTER_ID, "-c"]);
     assert_eq!(formatted.status.code(), Some(0), "{formatted:?}");
     let output = fs::File::create(&log).expect("creates");

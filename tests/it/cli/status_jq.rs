@@ -3,11 +3,12 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Output,
 };
 
 use regex::Regex;
 use serde_json::Value;
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::{
     cli::home::{text, wait_until},
@@ -55,7 +56,7 @@ fn expressions(page: &str, report: &Value) -> Vec<String> {
 }
 
 fn jq(program: &str, file: &Path) -> Output {
-    let output = Command::new("jq").arg(program).arg(file).output();
+    let output = new_command("jq").arg(program).arg(file).output_in_time();
     output.expect("this test needs jq")
 }
 
@@ -81,7 +82,10 @@ fn documented_jq_expressions_work_on_real_output() {
     let mut report = Value::Null;
     wait_until("a leader among the other two voters", || {
         let mut command = kraftd(&["status", "--json", "--timeout", "2000"]);
-        let output = command.arg(&controllers.files[0]).output().expect("runs");
+        let output = command
+            .arg(&controllers.files[0])
+            .output_in_time()
+            .expect("runs");
         report = serde_json::from_slice(&output.stdout).expect("JSON");
         fs::write(&file, &output.stdout).expect("writes");
         output.status.success() && report["usable"] == 2 && report["node"]["metadata"].is_object()

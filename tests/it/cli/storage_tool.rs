@@ -4,7 +4,7 @@ use std::{
     fs::{self, File},
     os::unix::fs::symlink,
     path::Path,
-    process::{Command, Output},
+    process::Output,
     thread,
     time::Duration,
 };
@@ -14,6 +14,7 @@ use kraftd::{
     protocol::{OffsetAndEpoch, control_records::ControlRecord},
 };
 use rustix::fs::{FlockOperation, flock};
+use testing::{limit::RunInTime, process::new_command};
 
 const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 
@@ -75,11 +76,11 @@ impl Site {
 }
 
 fn storage(arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     command
         .arg("storage")
         .args(arguments)
-        .output()
+        .output_in_time()
         .expect("kraftd runs")
 }
 
@@ -299,8 +300,8 @@ fn a_format_of_the_same_directory_under_two_names_ends() {
 #[test]
 fn storage_commands_without_the_word_storage_get_a_hint() {
     for name in ["format", "random-uuid"] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
-        let output = command.arg(name).output().expect("kraftd runs");
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
+        let output = command.arg(name).output_in_time().expect("kraftd runs");
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(
             said.contains(&format!("hint: type `kraftd storage {name}`")),

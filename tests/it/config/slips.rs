@@ -1,7 +1,9 @@
 //! Comments, quotes and relative paths in values. In a Java properties file, comments and quotes become part of the
 //! value.
 
-use std::{fs, process::Command};
+use std::fs;
+
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::cli::home::text;
 
@@ -15,8 +17,11 @@ const NO_COMMENT: &str =
 fn check(line: &str) -> String {
     let dir = tempfile::tempdir().expect("a folder");
     fs::write(dir.path().join("file"), format!("{FILE}{line}\n")).expect("writes");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
-    let checked = command.args(["check", "file"]).current_dir(&dir).output();
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
+    let checked = command
+        .args(["check", "file"])
+        .current_dir(&dir)
+        .output_in_time();
     text(&checked.expect("kraftd runs").stdout)
 }
 

@@ -216,7 +216,7 @@ fn unsupported_config_providers_stop_the_start() {
             "config.providers=kube\nconfig.providers.kube.class=io.strimzi.kafka.KubernetesSecretConfigProvider\n".to_owned(),
             "Invalid value io.strimzi.kafka.KubernetesSecretConfigProvider for configuration \
              config.providers.kube.class: Could not load config provider class or one of its dependencies\n\
-             hint: kraftd has EnvVarConfigProvider",
+             hint: kraftd cannot run Java classes, and supports only EnvVarConfigProvider",
         ),
         (
             "config.providers=env\n".to_owned(),

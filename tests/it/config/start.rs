@@ -1,9 +1,8 @@
 //! `kraftd server FILE` with an invalid file: its messages and its exit code.
 
-use std::{
-    fs,
-    process::{Command, Output},
-};
+use std::{fs, process::Output};
+
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::cli::home::{free_ports, text};
 
@@ -17,8 +16,8 @@ fn start(file: &str, lines: &str) -> Output {
     let path = dir.path().join("server.properties");
     let data = dir.path().join("data");
     fs::write(&path, format!("{file}log.dirs={}\n{lines}", data.display())).expect("writes");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
-    let started = command.arg("server").arg(&path).output();
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
+    let started = command.arg("server").arg(&path).output_in_time();
     assert!(!data.exists(), "nothing is made");
     started.expect("kraftd runs")
 }
@@ -113,7 +112,7 @@ fn a_container_needs_no_configuration_file() {
     let [port] = free_ports();
     let listener = format!("CONTROLLER://localhost:{port}");
     let kraftd = |words: &[&str], partitions: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         let command = command
             .args(words)
             .arg(dir.path().join("none.properties"))
@@ -128,7 +127,7 @@ fn a_container_needs_no_configuration_file() {
             .env("KAFKA_LISTENERS", &listener)
             .env("KAFKA_LOG_DIRS", dir.path().join("data"))
             .env("KAFKA_NUM_PARTITIONS", partitions);
-        let output = command.output().expect("kraftd runs");
+        let output = command.output_in_time().expect("kraftd runs");
         (output.status.code(), text(&output.stderr))
     };
     let format = ["storage", "format", "-t", "MkU3OEVBNTcwNTJENDM2Qk", "-c"];

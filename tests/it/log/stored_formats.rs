@@ -3,7 +3,6 @@
 use std::{
     env, fs,
     path::{Path, PathBuf},
-    process::Command,
     time::Duration,
 };
 
@@ -19,7 +18,7 @@ use testing::{
     client::Client,
     cluster::{describe_quorum, kraftd},
     limit::RunInTime,
-    process::{Process, free_port, run_to_end, tail, wait_for},
+    process::{Process, free_port, new_command, run_to_end, tail, wait_for},
     repository,
     requests::{self, BROKER, SET, TOPIC},
 };
@@ -105,7 +104,7 @@ struct Quorum {
 impl Quorum {
     fn unpack(archive: &'static Archive, ports: [u16; 3]) -> Quorum {
         let folder = tempfile::tempdir().expect("a folder");
-        let mut tar = Command::new("tar");
+        let mut tar = new_command("tar");
         tar.args(["--no-same-owner", "-xzf"])
             .arg(repository("tests/it/log/stored").join(format!("{}.tar.gz", archive.name)))
             .current_dir(&folder);
@@ -309,7 +308,7 @@ fn acls(leader: &mut Client) -> Vec<Value> {
 fn run_in_network_namespace(test: &str) {
     let in_namespace = |program: &Path| {
         let script = r#"PATH="$PATH:/usr/sbin:/sbin" ip link set lo up && exec "$@""#;
-        let mut command = Command::new("unshare");
+        let mut command = new_command("unshare");
         if !rustix::process::geteuid().is_root() {
             command.arg("--map-root-user");
         }

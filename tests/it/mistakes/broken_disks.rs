@@ -2,7 +2,7 @@
 //! new node the next call. Meanwhile a client writes records. Each time, the node must exit and report what
 //! failed, where, and what to do. After a restart it must have every record that it had acknowledged.
 //!
-//! `KRAFTD_BROKEN_DISKS=60 cargo test --release --test mistakes broken` tests up to 60 calls of each kind.
+//! `KRAFTD_BROKEN_DISKS=60 cargo test --test it broken_disks` tests up to 60 calls of each kind.
 
 use std::{
     collections::BTreeSet,
@@ -18,7 +18,7 @@ use kraftd::protocol::api::Response;
 use super::site::{Site, TIMEOUT};
 use testing::{
     client::Client,
-    process::{Process, wait_for},
+    process::{Process, new_command, wait_for},
     requests,
 };
 
@@ -105,7 +105,7 @@ impl Fault {
     /// Returns the command that starts a node in which call `number` of a thread fails. The node is the parent
     /// of strace (`-D`), so that its end also ends strace.
     fn node(&self, site: &Site, number: usize) -> Command {
-        let mut command = Command::new("strace");
+        let mut command = new_command("strace");
         command.args(["-D", "-f", "-y", "--seccomp-bpf", "-o"]);
         command.arg(trace(site));
         for file in &self.files {

@@ -28,6 +28,7 @@ use serde_json::Value;
 use super::site::{CLUSTER_ID, OTHER_CLUSTER, Site, TIMEOUT, kraftd};
 use testing::{
     client::Client,
+    limit::RunInTime,
     process::{free_port, wait_for},
     requests::fetch_request,
 };
@@ -104,7 +105,7 @@ fn status_omits_a_voter_that_a_foreign_node_replaced() {
     let status = |words: &[&str]| {
         let mut status = kraftd(&["status", "--timeout", "5000"]);
         status.args(words).arg(sites[leader].file());
-        status.output().expect("kraftd runs")
+        status.output_in_time().expect("kraftd runs")
     };
     let voter = || {
         let told: Value = serde_json::from_slice(&status(&["--json"]).stdout).expect("JSON");

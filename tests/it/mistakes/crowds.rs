@@ -3,7 +3,6 @@
 
 use std::{
     env, fs,
-    process::Command,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -25,7 +24,7 @@ use tokio::{
 use super::site::{CLUSTER_ID, Site, TIMEOUT, kraftd};
 use testing::{
     client::Client,
-    process::{Process, free_port, run_to_end, wait_for},
+    process::{Process, free_port, new_command, run_to_end, wait_for},
     requests::registration,
 };
 
@@ -74,7 +73,7 @@ fn quorum_in_log() -> [Site; 3] {
 /// Starts a node with a low limit of open files.
 fn start_limited(site: &Site) -> Process {
     let server = site.server();
-    let mut limited = Command::new("sh");
+    let mut limited = new_command("sh");
     let script = format!("ulimit -n {FEW_FILES}; exec \"$0\" \"$@\"");
     limited.args(["-c", &script]);
     limited.arg(server.get_program()).args(server.get_args());

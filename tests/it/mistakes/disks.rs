@@ -13,7 +13,7 @@ use std::{
 use super::site::{CLUSTER_ID, Listing, Site, TIMEOUT, assert_same, exit_code_and_output, listing};
 use testing::{
     client::Client,
-    process::{free_port, wait_for},
+    process::{free_port, new_command, wait_for},
     programs::copy_program,
     requests,
 };
@@ -37,7 +37,7 @@ pub fn with_mounts(site: &Site, script: &str) -> Command {
 }
 
 fn mounting(script: &str) -> Command {
-    let mut command = Command::new("unshare");
+    let mut command = new_command("unshare");
     // Other users become root in a user namespace.
     command.args(if is_root() { &["-m"][..] } else { &["-rm"] });
     command.args(["sh", "-ec", script, "sh"]);
@@ -112,7 +112,7 @@ fn files_without_access_permission_are_rejected() {
     };
     allow(site.folder(), 0o755);
     let as_nobody = || {
-        let mut command = Command::new(&program);
+        let mut command = new_command(&program);
         command.arg("server").arg(site.file());
         if is_root() {
             command.uid(NOBODY).gid(NOBODY);
@@ -166,7 +166,7 @@ fn a_log_of_another_user_is_rejected_and_unchanged() {
     let first = log.join("0000000000000001.raftlog");
     let all = listing(&site.data()).into_keys().collect::<Vec<_>>();
     let command = |words: &[&str]| {
-        let mut command = Command::new(&program);
+        let mut command = new_command(&program);
         command
             .args(words)
             .arg(site.file())

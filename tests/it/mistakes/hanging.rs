@@ -5,7 +5,6 @@ use std::{
     io::{self, Write},
     net::TcpStream,
     path::PathBuf,
-    process::Command,
     thread,
     time::{Duration, Instant},
 };
@@ -19,7 +18,8 @@ use super::{
 };
 use testing::{
     client::Client,
-    process::{free_port, wait_for},
+    limit::RunInTime,
+    process::{free_port, new_command, wait_for},
     programs::write_program,
     requests,
 };
@@ -70,11 +70,12 @@ fn can_mount_a_disk(site: &Site) -> bool {
     let made = File::create(&disk).and_then(|file| file.set_len(64 << 20));
     made.expect("a file");
     fs::create_dir_all(site.data()).expect("creates");
-    let mut format = Command::new("mkfs.ext4");
+    let mut format = new_command("mkfs.ext4");
     format.args(["-q", &disk]);
-    let has_made = format.status().is_ok_and(|status| status.success());
+    let has_made = format.status_in_time().is_ok_and(|status| status.success());
     let mut mount = with_mounts(site, "mount -o loop \"$FILE.disk\" \"$DATA\"");
-    has_made && mount.status().is_ok_and(|status| status.success())
+    let has_mounted = has_made && mount.status_in_time().is_ok_and(|status| status.success());
+    testing::can_run(has_mounted, "it needs root, mkfs.ext4 and a loop device")
 }
 
 /// Returns the path of a file with which a test and its script wait for each other.
@@ -94,6 +95,7 @@ fn failed_health_check(port: u16) -> io::Result<String> {
     let start = Instant::now();
     loop {
         let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n")?;
         let response = io::read_to_string(stream)?;
         if !response.starts_with("HTTP/1.0 200") || start.elapsed() > Duration::from_secs(10) {
@@ -109,7 +111,7 @@ fn failed_health_check(port: u16) -> io::Result<String> {
 fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
     let site = Site::new();
     if !can_mount_a_disk(&site) {
-        return eprintln!("not tested: no disk can be mounted here");
+        return;
     }
     let http = free_port();
     site.set("kraftd.http.listener", &format!("127.0.0.1:{http}"));
@@ -145,14 +147,14 @@ fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
         let ended = exit_code_and_output(with_mounts(&site, &script));
         let health = health.join().expect("no panic");
         assert!(health.starts_with("HTTP/1.0 503"), "{health}");
-        assert!(health.contains("the disk has not finished"), "{health}");
+        assert!(health.contains("the disk is stalled"), "{health}");
         let (answer, has_ended, is_refused) = client.join().expect("no panic");
         assert!(answer.contains("NOT_CONTROLLER"), "{answer}");
         assert_eq!((has_ended, is_refused), (true, true));
         ended
     });
     assert_eq!(code, Some(0), "{said}");
-    for expected in ["has waited for its disk for", "status ends with 1"] {
+    for expected in ["has been waiting for its disk for", "status ends with 1"] {
         assert!(said.contains(expected), "{said}");
     }
 }
@@ -161,7 +163,7 @@ fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
 /// and keeps open what its process has open. The node must stop listening all the same.
 fn check_stops_listening(site: &Site, start: &str, stop: &str) {
     if !can_mount_a_disk(site) {
-        return eprintln!("not tested: no disk can be mounted here");
+        return;
     }
     let script = format!(
         "{MOUNT} {start} until [ -e \"$FILE.asked\" ]; do sleep 0.1; done; {stop}; \

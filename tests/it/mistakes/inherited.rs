@@ -9,12 +9,13 @@ use std::{
 use super::site::{Site, TIMEOUT, kraftd};
 use testing::{
     client::Client,
-    process::{Process, free_port, wait_for},
+    limit::WaitInTime,
+    process::{Process, free_port, new_command, wait_for},
 };
 
 /// Returns a command that runs another one by a program that changes what it inherits.
 fn through(program: &str, option: &str, command: &Command) -> Command {
-    let mut changed = Command::new(program);
+    let mut changed = new_command(program);
     changed.arg(option).arg(command.get_program());
     changed.args(command.get_args());
     changed
@@ -53,7 +54,7 @@ fn a_node_runs_although_the_file_with_its_output_is_full() {
         site.leads().then_some(()).ok_or_else(|| site.log_text())
     });
     node.kill().expect("our child");
-    node.wait().expect("ends");
+    node.wait_in_time().expect("ends");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use super::{
     disks::with_hosts,
     site::{CLUSTER_ID, Site, TIMEOUT, exit_code_and_output, kraftd},
 };
-use testing::process::{free_port, run_to_end, wait_for};
+use testing::process::{free_port, new_command, run_to_end, wait_for};
 
 /// An address that is assigned to no host (RFC 5737).
 const ELSEWHERE: &str = "192.0.2.1";
@@ -163,7 +163,7 @@ fn a_peer_whose_name_resolves_slowly_is_reached() {
     two.format(CLUSTER_ID);
     let (source, library) = (one.folder().join("slow.c"), one.folder().join("slow.so"));
     fs::write(&source, SLOW_DNS).expect("writes");
-    let mut cc = Command::new("cc");
+    let mut cc = new_command("cc");
     cc.args(["-shared", "-fPIC", "-o"])
         .arg(&library)
         .arg(&source);

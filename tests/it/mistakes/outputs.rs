@@ -9,6 +9,7 @@ use std::{
 };
 
 use rustix::process::{Pid, Signal, kill_process};
+use testing::limit::{RunInTime, WaitInTime};
 
 use super::site::{Site, kraftd};
 
@@ -18,7 +19,7 @@ struct Running(Child);
 impl Drop for Running {
     fn drop(&mut self) {
         let _ended = self.0.kill();
-        let _ended = self.0.wait();
+        let _ended = self.0.wait_in_time();
     }
 }
 
@@ -63,7 +64,7 @@ fn run_all(output: fn() -> Stdio) -> Vec<(String, Option<i32>, String)> {
     let _running = site.start();
     site.wait_until_it_leads();
     let run = |mut command: Command| {
-        let done = command.stdout(output()).output().expect("runs");
+        let done = command.stdout(output()).output_in_time().expect("runs");
         let said = String::from_utf8_lossy(&done.stderr).into_owned();
         (format!("{command:?}"), done.status.code(), said)
     };
@@ -79,7 +80,7 @@ fn an_unwritable_log_output_does_not_stop_the_controller() {
         let mut server = Running(server.spawn().expect("starts"));
         site.wait_until_it_leads();
         kill_process(Pid::from_child(&server.0), Signal::TERM).expect("it runs");
-        let ended = server.0.wait().expect("a child's state");
+        let ended = server.0.wait_in_time().expect("a child's state");
         assert_eq!(ended.code(), Some(0));
     }
 }
@@ -117,7 +118,7 @@ fn errors_set_the_exit_code_even_if_they_cannot_be_printed() {
         let done = command
             .stderr(full())
             .stdout(unread())
-            .status()
+            .status_in_time()
             .expect("runs");
         assert_eq!(done.code(), Some(1), "{command:?}");
     }

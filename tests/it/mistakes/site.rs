@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use testing::{
     client::Client,
     cluster::describe_quorum,
-    process::{Process, free_port, run_to_end, tail, wait_for},
+    process::{Process, free_port, new_command, run_to_end, tail, wait_for},
 };
 
 /// Enough time for a start, an election or a shutdown on a busy machine.
@@ -231,7 +231,7 @@ fn without_checksums(said: &str) -> String {
 
 /// Returns a command that runs kraftd.
 pub fn kraftd(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     command.args(arguments);
     command
 }

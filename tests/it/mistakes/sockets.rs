@@ -4,7 +4,6 @@
 use std::{
     io::{self, ErrorKind, Read, Write},
     net::TcpStream,
-    process::Command,
     thread,
     time::Duration,
 };
@@ -15,7 +14,11 @@ use kraftd::protocol::{
 };
 
 use super::site::{CLUSTER_ID, Site, TIMEOUT};
-use testing::{client::Client, process::wait_for, requests};
+use testing::{
+    client::Client,
+    process::{new_command, wait_for},
+    requests,
+};
 
 /// Returns a request header: key, version, correlation id, and no client id.
 const fn header(key: u8, version: u8) -> [u8; 14] {
@@ -109,7 +112,7 @@ fn invalid_bytes_on_a_connection_are_logged_and_harmless() {
 fn connections_cannot_use_up_the_file_descriptors_of_the_log() {
     let node = Site::formatted();
     let server = node.server();
-    let mut limited = Command::new("sh");
+    let mut limited = new_command("sh");
     limited.args(["-c", "ulimit -n 200; exec \"$0\" \"$@\""]);
     limited.arg(server.get_program()).args(server.get_args());
     let _running = node.run(limited);

@@ -6,7 +6,6 @@ use std::{
     net::TcpStream,
     os::unix::{fs::PermissionsExt, process::CommandExt},
     path::Path,
-    process::Command,
 };
 
 use rustix::process::geteuid;
@@ -16,7 +15,7 @@ use super::{
     site::{CLUSTER_ID, Site, TIMEOUT},
 };
 use testing::{
-    process::{Process, free_port, run_to_end, wait_for},
+    process::{Process, free_port, new_command, run_to_end, wait_for},
     programs::copy_program,
 };
 
@@ -26,17 +25,17 @@ use testing::{
 fn start_at_the_limit(site: &Site) -> Process {
     let program = site.folder().join("kraftd");
     copy_program(Path::new(env!("CARGO_BIN_EXE_kraftd")), &program);
-    let mut command = Command::new(program);
+    let mut command = new_command(program);
     command.arg("server").arg(site.file());
     if geteuid().is_root() {
-        let mut chown = Command::new("chown");
+        let mut chown = new_command("chown");
         chown.args(["-R", &NOBODY.to_string()]).arg(site.folder());
         run_to_end("chown", chown);
         fs::set_permissions(site.folder(), fs::Permissions::from_mode(0o755)).expect("sets");
         command.uid(NOBODY).gid(NOBODY);
     }
     let mut running = site.run(command);
-    let mut limit = Command::new("prlimit");
+    let mut limit = new_command("prlimit");
     limit.args(["--pid", &running.child().id().to_string(), "--nproc=1:1"]);
     if geteuid().is_root() {
         limit.uid(NOBODY).gid(NOBODY);

@@ -14,7 +14,7 @@ use kraftd::protocol::ErrorCode;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::site::{Site, TIMEOUT};
-use testing::{client::Client, process::wait_for, requests::registration};
+use testing::{client::Client, limit::WaitInTime, process::wait_for, requests::registration};
 
 /// Kills the process at the end of the test.
 struct Running(Child);
@@ -22,7 +22,7 @@ struct Running(Child);
 impl Drop for Running {
     fn drop(&mut self) {
         let _ended = self.0.kill();
-        let _ended = self.0.wait();
+        let _ended = self.0.wait_in_time();
     }
 }
 

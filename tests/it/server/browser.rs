@@ -1,11 +1,14 @@
 //! A headless Chromium, driven through chromedriver with the WebDriver protocol.
 
-use std::{fs, path::Path, process::Command, time::Duration};
+use std::{fs, path::Path, time::Duration};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use testing::process::{Process, free_port, wait_for};
+use testing::{
+    limit::RunInTime,
+    process::{Process, free_port, new_command, wait_for},
+};
 use ureq::Agent;
 
 /// WebDriver's codes for keys.
@@ -39,12 +42,12 @@ pub struct Browser {
 impl Browser {
     pub fn start() -> Browser {
         let (folder, port) = (tempfile::tempdir().expect("a folder"), free_port());
-        let is_installed = Command::new("chromedriver")
+        let is_installed = new_command("chromedriver")
             .arg("--version")
-            .output()
+            .output_in_time()
             .is_ok();
         assert!(is_installed, "run scripts/setup.sh --browser");
-        let mut command = Command::new("chromedriver");
+        let mut command = new_command("chromedriver");
         command
             .arg(format!("--port={port}"))
             .env("TMPDIR", folder.path());

@@ -13,6 +13,10 @@ use kraftd::{
     config::Identity,
 };
 use rustix::process::{Pid, Signal, kill_process};
+use testing::{
+    limit::{RunInTime, WaitInTime},
+    process::new_command,
+};
 
 use crate::cli::home::{self, CLUSTER_ID, free_ports, wait_until};
 
@@ -58,7 +62,7 @@ impl Controllers {
                 .arg(&file)
                 .args(format)
                 .env("KAFKA_OPTS", options)
-                .output()
+                .output_in_time()
                 .expect("formats");
             assert!(formatted.status.success(), "{formatted:?}");
             files.push(file);
@@ -93,7 +97,7 @@ impl Controllers {
             let _ended = kill_process(Pid::from_child(child), Signal::TERM);
         }
         for mut child in self.running.drain(..) {
-            child.wait().expect("it ends");
+            child.wait_in_time().expect("it ends");
         }
     }
 
@@ -125,7 +129,7 @@ impl Controllers {
     /// Runs `kraftd status` with the file of the first controller.
     pub fn status(&self) -> Output {
         let mut command = kraftd(&["status", "--timeout", "2000"]);
-        command.arg(&self.files[0]).output().expect("runs")
+        command.arg(&self.files[0]).output_in_time().expect("runs")
     }
 
     pub fn log(&self) -> String {
@@ -142,7 +146,7 @@ impl Drop for Controllers {
     fn drop(&mut self) {
         for child in &mut self.running {
             let _ended = child.kill();
-            let _ended = child.wait();
+            let _ended = child.wait_in_time();
         }
         if thread::panicking() {
             eprintln!("{}", self.log());
@@ -151,7 +155,7 @@ impl Drop for Controllers {
 }
 
 pub fn kraftd(words: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     command.args(words).env_remove("KAFKA_OPTS");
     command
 }

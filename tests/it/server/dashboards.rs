@@ -3,9 +3,14 @@
 use std::{
     fs,
     path::Path,
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
     thread,
     time::{Duration, Instant},
+};
+
+use testing::{
+    limit::{RunInTime, WaitInTime},
+    process::new_command,
 };
 
 use crate::{
@@ -36,7 +41,7 @@ impl Prometheus {
         );
         let file = folder.join("prometheus.yml");
         fs::write(&file, config).expect("writes");
-        let mut command = Command::new("prometheus");
+        let mut command = new_command("prometheus");
         command.arg(format!("--config.file={}", file.display()));
         command.arg(format!("--storage.tsdb.path={}/data", folder.display()));
         command.arg(format!("--web.listen-address=127.0.0.1:{port}"));
@@ -51,7 +56,7 @@ impl Prometheus {
     /// Returns the series that a query finds, one on each line.
     fn query(&self, expression: &str) -> String {
         let words = ["query", "instant", &self.url, expression];
-        let output = Command::new("promtool").args(words).output();
+        let output = new_command("promtool").args(words).output_in_time();
         text(&output.expect("promtool is installed").stdout)
     }
 }
@@ -59,7 +64,7 @@ impl Prometheus {
 impl Drop for Prometheus {
     fn drop(&mut self) {
         let _ended = self.process.kill();
-        let _ended = self.process.wait();
+        let _ended = self.process.wait_in_time();
     }
 }
 

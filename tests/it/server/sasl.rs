@@ -22,6 +22,7 @@ use kraftd::{
     },
 };
 use rustix::process::{Pid, Signal, kill_process};
+use testing::limit::{RunInTime, WaitInTime};
 
 use super::controllers::{Controllers, kraftd};
 use crate::cli::home::{self, text, wait_until};
@@ -49,7 +50,7 @@ fn start_with(first: usize, lines: &str, format: &[&str], options: &str) -> Cont
 fn stop_one_and_run_without_log_in(controllers: &mut Controllers) {
     let mut last = controllers.running.pop().expect("it runs");
     let _ended = kill_process(Pid::from_child(&last), Signal::TERM);
-    last.wait().expect("it ends");
+    last.wait_in_time().expect("it ends");
     let path = controllers.dir.path().join("plaintext-log");
     let mut command = kraftd(&["server"]);
     command.arg(&controllers.files[2]).args([
@@ -88,14 +89,14 @@ fn controllers_and_tools_log_in_with_plain() {
     let voter = &controllers.identity(0, &[]).voters[0];
     let checked = kraftd(&["check", "--cluster", &voter.address()])
         .arg(&controllers.files[1])
-        .output()
+        .output_in_time()
         .expect("runs");
     let said = text(&checked.stdout);
     assert!(said.contains("Metadata up to offset"), "{checked:?}");
 
     let dump = |file: &[&str]| {
         let mut command = kraftd(&["dump", "--records", &voter.address()]);
-        command.args(file).output().expect("runs")
+        command.args(file).output_in_time().expect("runs")
     };
     let file = controllers.files[1].display().to_string();
     let dumped = text(&dump(&["--config", &file]).stdout);

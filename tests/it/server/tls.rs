@@ -8,7 +8,11 @@ use std::{
     time::Duration,
 };
 
-use kraftd::{client::connection::Connector, config::Config};
+use kraftd::{
+    client::connection::Connector,
+    config::Config,
+    security::keystore::{StoreType, trusted_certificates},
+};
 
 use super::{controllers::Controllers, sasl::PLAIN};
 use crate::cli::home::{self, text, wait_until};
@@ -240,5 +244,18 @@ fn invalid_tls_settings_are_reported() {
         };
         let error = refused(&lines);
         assert!(error.contains(expected), "{lines}: {error}");
+    }
+}
+
+#[test]
+fn corrupt_stores_cause_no_panic() {
+    for name in ["node.jks", "trust.jks", "trust.p12"] {
+        let bytes = fs::read(certificate(name)).expect("a store");
+        for at in 0..bytes.len() {
+            let mut damaged = bytes.clone();
+            damaged[at] ^= 0xff;
+            let _any = trusted_certificates(&damaged, StoreType::Java, None);
+            let _any = trusted_certificates(&damaged[..at], StoreType::Java, None);
+        }
     }
 }

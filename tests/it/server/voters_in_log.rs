@@ -5,7 +5,12 @@ use std::{
     io::{Read, Write},
     net::TcpStream,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
+};
+
+use testing::{
+    limit::{RunInTime, WaitInTime},
+    process::new_command,
 };
 
 use crate::cli::home::{CLUSTER_ID, free_ports, text, wait_until};
@@ -41,15 +46,15 @@ impl Controller {
 
     /// Runs a command with the file of this controller. Returns whether it succeeded, and what it printed.
     fn kraftd(&self, words: &[&str]) -> (bool, String) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
-        let output = command.args(words).arg(&self.file).output();
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
+        let output = command.args(words).arg(&self.file).output_in_time();
         let output = output.expect("kraftd runs");
         let printed = [output.stdout, output.stderr].concat();
         (output.status.success(), text(&printed))
     }
 
     fn start(&mut self) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command.arg("server").arg(&self.file).stdout(Stdio::null());
         self.running = Some(command.spawn().expect("starts"));
     }
@@ -59,7 +64,7 @@ impl Drop for Controller {
     fn drop(&mut self) {
         if let Some(running) = &mut self.running {
             running.kill().expect("our child");
-            running.wait().expect("our child");
+            running.wait_in_time().expect("our child");
         }
     }
 }

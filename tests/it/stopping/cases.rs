@@ -5,7 +5,7 @@ use std::{
     io::{self, Write},
     os::unix::{fs::PermissionsExt, process::CommandExt},
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
+    process::{Child, Output, Stdio},
     thread,
     time::Duration,
 };
@@ -13,6 +13,10 @@ use std::{
 use rustix::{
     fs::{CWD, FileType, Mode, mknodat},
     process::{Pid, Signal, getuid, kill_process},
+};
+use testing::{
+    limit::{RunInTime, WaitInTime},
+    process::new_command,
 };
 
 use crate::stopping::{
@@ -111,7 +115,7 @@ fn a_rejected_second_start_changes_nothing() {
     let mut second = cluster.command(BOTH);
     let second = second
         .args(["--override", "log.retention.hours=1"])
-        .output();
+        .output_in_time();
     let second = second.expect("kraftd runs");
     let said = String::from_utf8_lossy(&second.stderr);
     assert!(
@@ -202,11 +206,11 @@ fn a_voter_whose_disk_hangs_can_be_stopped() {
         cluster.folder().join("hang.so"),
     );
     fs::write(&source, HANGING_DISK).expect("writes");
-    let mut cc = Command::new("cc");
+    let mut cc = new_command("cc");
     cc.args(["-shared", "-fPIC", "-o"])
         .arg(&library)
         .arg(&source);
-    assert!(cc.arg("-ldl").status().expect("cc runs").success());
+    assert!(cc.arg("-ldl").status_in_time().expect("cc runs").success());
     let flag = |id: i32| cluster.folder().join(format!("node-{id}-hangs"));
     let start = |id: i32| {
         let mut command = cluster.command(id);
@@ -225,11 +229,11 @@ fn a_voter_whose_disk_hangs_can_be_stopped() {
     fs::write(flag(all[hanging].id), "").expect("writes");
     all[leader].signal(Signal::KILL);
     let waits = || {
-        let mut status = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+        let mut status = new_command(env!("CARGO_BIN_EXE_kraftd"));
         let status = status
             .args(["status", "--json"])
             .arg(cluster.file(all[hanging].id));
-        let told = status.output().expect("kraftd runs").stdout;
+        let told = status.output_in_time().expect("kraftd runs").stdout;
         let told: serde_json::Value = serde_json::from_slice(&told).unwrap_or_default();
         told["node"]["waitsForDiskMs"].is_u64()
     };
@@ -238,7 +242,7 @@ fn a_voter_whose_disk_hangs_can_be_stopped() {
     let (status, took) = all[hanging].wait_for_end(LIMIT);
     let said = all[hanging].log_text();
     assert!(
-        status.success() && said.contains("ending without it"),
+        status.success() && said.contains("exiting without waiting for it"),
         "{said}"
     );
     assert!(took < Duration::from_secs(15), "{took:?}");
@@ -252,7 +256,7 @@ struct Impostor(Child);
 impl Impostor {
     fn start(dir: &Path, file: &Path, user: u32) -> Impostor {
         fs::write(dir.join("server"), "read nothing\n").expect("writes");
-        let mut command = Command::new("sh");
+        let mut command = new_command("sh");
         command.arg0("kraftd").arg("server").arg(file);
         let command = command.current_dir(dir).stdin(Stdio::piped()).uid(user);
         Impostor(command.spawn().expect("starts"))
@@ -262,15 +266,15 @@ impl Impostor {
 impl Drop for Impostor {
     fn drop(&mut self) {
         let _ended = self.0.kill();
-        let _ended = self.0.wait();
+        let _ended = self.0.wait_in_time();
     }
 }
 
 /// Runs `kraftd stop` for an id that no node on this machine has, except those that the test starts.
 fn stop(id: i32) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     let command = command.args(["stop", &format!("--node-id={id}"), "--wait"]);
-    command.output().expect("kraftd runs")
+    command.output_in_time().expect("kraftd runs")
 }
 
 fn open_folder() -> tempfile::TempDir {
@@ -295,7 +299,7 @@ fn stop_does_not_read_a_huge_file() {
     let output = stop(77_101);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(
-        said.contains("1099511627776 bytes, and a configuration 1048576 at most"),
+        said.contains("1099511627776 bytes, but a configuration file may have at most 1048576"),
         "{said}"
     );
     assert!(impostor.0.try_wait().expect("our child").is_none());
@@ -305,7 +309,7 @@ fn stop_does_not_read_a_huge_file() {
 /// would read one.
 #[test]
 fn root_reads_no_file_that_another_user_names() {
-    if !getuid().is_root() {
+    if !testing::can_run(getuid().is_root(), "it needs root") {
         return;
     }
     let folder = open_folder();
@@ -350,7 +354,7 @@ fn root_reads_no_file_that_another_user_names() {
 /// arguments.
 #[test]
 fn root_reads_no_file_for_a_setuid_program_of_another_user() {
-    if !getuid().is_root() {
+    if !testing::can_run(getuid().is_root(), "it needs root") {
         return;
     }
     let folder = open_folder();
@@ -366,7 +370,7 @@ fn root_reads_no_file_for_a_setuid_program_of_another_user() {
     // The program blocks on a pipe that no process writes to.
     let pipe = folder.path().join("server");
     mknodat(CWD, &pipe, FileType::Fifo, Mode::from(0o644), 0).expect("a pipe");
-    let mut command = Command::new(&program);
+    let mut command = new_command(&program);
     command.arg0("kraftd").arg("server").arg(&secret);
     command.current_dir(folder.path()).uid(NOBODY);
     let mut impostor = Impostor(command.spawn().expect("starts"));

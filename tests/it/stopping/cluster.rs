@@ -18,7 +18,8 @@ use testing::{
     client::Client,
     cluster::{SMALL_JVM, java},
     kafka,
-    process::{free_port, tail},
+    limit::{RunInTime, WaitInTime},
+    process::{free_port, new_command, tail},
     programs::write_program,
     requests,
 };
@@ -98,8 +99,8 @@ impl Cluster {
         ];
         fs::write(self.file(id), settings.join("\n") + "\n").expect("writes");
         let format = ["storage", "format", "-t", CLUSTER_ID, "-c"];
-        let mut command = Command::new(env!("CARGO_BIN_EXE_kraftd"));
-        let output = command.args(format).arg(self.file(id)).output();
+        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
+        let output = command.args(format).arg(self.file(id)).output_in_time();
         let output = output.expect("kraftd runs");
         assert!(output.status.success(), "{output:?}");
     }
@@ -123,10 +124,10 @@ impl Cluster {
     /// Returns the command that starts a node in a process group of its own.
     pub fn command(&self, id: i32) -> Command {
         let mut command = match id {
-            STAND_IN => Command::new(self.folder().join("kafka/bin/kafka-server-start.sh")),
+            STAND_IN => new_command(self.folder().join("kafka/bin/kafka-server-start.sh")),
             JAVA => java(kafka::RELEASE, SMALL_JVM, "kafka.Kafka"),
             _ => {
-                let mut kraftd = Command::new(env!("CARGO_BIN_EXE_kraftd"));
+                let mut kraftd = new_command(env!("CARGO_BIN_EXE_kraftd"));
                 kraftd.arg("server");
                 kraftd
             }
@@ -307,7 +308,7 @@ impl Drop for Process {
         if matches!(self.child.try_wait(), Ok(None)) {
             // Processes of a supervisor have groups of their own, and end after it.
             let _ended = kill_process_group(self.pid(), Signal::KILL);
-            let _ended = self.child.wait();
+            let _ended = self.child.wait_in_time();
         }
     }
 }

@@ -3,7 +3,7 @@
 //! without processes.
 //!
 //! By default, a few rounds of random signals are tested. To run more: `KRAFTD_STOP_ROUNDS=200 KRAFTD_SEED=7
-//! cargo test --test stopping -- --nocapture random`
+//! cargo test --test it -- --nocapture random_signals`
 
 mod broker;
 mod cases;

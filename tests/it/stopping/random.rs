@@ -5,13 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kraftd::server::signals::is_ignored;
 use rand_chacha::{
     ChaCha8Rng,
     rand_core::{RngCore, SeedableRng},
 };
 use rustix::process::Signal;
-use tokio::signal::unix::SignalKind;
 
 use crate::stopping::{
     broker,
@@ -76,10 +74,9 @@ impl Rng {
     }
 
     fn stop_signal(&mut self) -> Signal {
-        // The nodes inherit from this test which signals they ignore, until they handle them.
         match self.below(3) {
-            1 if !is_ignored(SignalKind::hangup()) => Signal::HUP,
-            2 if !is_ignored(SignalKind::interrupt()) => Signal::INT,
+            1 => Signal::HUP,
+            2 => Signal::INT,
             _ => Signal::TERM,
         }
     }

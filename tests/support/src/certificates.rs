@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kraftd::{
     config::{Environment, tls::Tls, values::Values},
-    server::security::tls::client_config,
+    transport::tls::client_config,
 };
 use rustls::ClientConfig;
 

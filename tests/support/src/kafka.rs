@@ -6,7 +6,7 @@ use std::{
     process::{Command, Output},
 };
 
-use crate::repository;
+use crate::{limit::RunInTime, process::new_command, repository};
 
 /// The release that brokers, tools and the oracle run, unless a test says otherwise.
 pub const RELEASE: &str = "4.4.0";
@@ -38,7 +38,7 @@ pub fn classpath(release: &str) -> String {
 
 /// Returns a command that runs `main` in a JVM with the jars of a release.
 pub fn jvm(release: &str, options: &[&str], main: &str) -> Command {
-    let mut command = Command::new("java");
+    let mut command = new_command("java");
     command.args(QUIET_JVM).args(options);
     command.args(["-cp", &classpath(release), main]);
     command
@@ -51,7 +51,7 @@ pub fn target_dir() -> PathBuf {
 
 /// Runs a program that must be installed. If it is not, the panic message says how to install it.
 pub fn run(program: &str, arguments: &[&str]) -> Output {
-    Command::new(program).args(arguments).output().unwrap_or_else(|error| {
+    new_command(program).args(arguments).output_in_time().unwrap_or_else(|error| {
         panic!(
             "cannot run `{program}`: {error}. The tests against real Kafka need a JDK (17 or newer) \
              and Maven: run scripts/setup.sh --java"

@@ -6,7 +6,12 @@
 //! Without processes: [`quorum`] runs controllers in memory. Golden scripts ([`script`]) and random histories play
 //! commands in a [`metadata_world`].
 
-use std::{env, path::PathBuf};
+use std::{
+    env,
+    io::{self, Write},
+    path::PathBuf,
+    thread,
+};
 
 pub mod broker;
 pub mod certificates;
@@ -16,7 +21,9 @@ pub mod cluster;
 pub mod helpers;
 pub mod kafka;
 pub mod kept_partition;
+pub mod limit;
 pub mod load;
+pub mod memory_log;
 pub mod metadata_log;
 pub mod metadata_requests;
 pub mod metadata_text;
@@ -44,4 +51,20 @@ pub fn kraftd() -> PathBuf {
         test.with_file_name("../kraftd")
     };
     env::var_os("CARGO_BIN_EXE_kraftd").map_or_else(beside_tests, PathBuf::from)
+}
+
+/// Returns whether a test has what it needs. If not, this says that the test is skipped, and why. In CI it panics.
+#[track_caller]
+pub fn can_run(condition: bool, reason: &str) -> bool {
+    if !condition {
+        let thread = thread::current();
+        let test = thread.name().unwrap_or("a test");
+        assert!(
+            env::var_os("CI").is_none(),
+            "CI must run {test}, but {reason}"
+        );
+        // The test harness hides what `eprintln!` prints in a test that passes.
+        let _ = writeln!(io::stderr(), "SKIPPED {test}: {reason}");
+    }
+    condition
 }

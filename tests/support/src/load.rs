@@ -15,7 +15,7 @@ use crate::{
     cluster::Cluster,
     helpers,
     kafka::{self, RELEASE},
-    process::{Process, wait_for},
+    process::{Process, new_command, wait_for},
 };
 
 /// Timeout, on a busy machine.
@@ -144,7 +144,7 @@ fn positions(path: &Path) -> BTreeMap<String, BTreeSet<String>> {
 
 /// Returns a command that runs one of our Java programs.
 pub fn helper(main: &str, arguments: &[&str]) -> Command {
-    let mut command = Command::new("java");
+    let mut command = new_command("java");
     command.args(kafka::QUIET_JVM).args([
         "-Xmx256m",
         "-XX:+UseSerialGC",

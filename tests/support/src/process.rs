@@ -1,19 +1,51 @@
 //! A process under test. Its output goes to a file, signals go to its own process id, and it ends with the test.
 
 use std::{
+    ffi::OsStr,
     fs::{self, File},
     net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
-    sync::atomic::{AtomicU16, Ordering},
+    sync::{
+        Once,
+        atomic::{AtomicU16, Ordering},
+    },
     thread,
     time::{Duration, Instant},
 };
 
+use kraftd::server::signals::is_ignored;
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::{
+    runtime,
+    signal::unix::{SignalKind, signal},
+};
+
+use crate::limit::{RunInTime, WaitInTime};
 
 /// Number of lines of a log that a failure message shows.
 const TAIL_LINES: usize = 30;
+
+/// Returns a command whose process starts with the default action for the signals that tests send.
+///
+/// `nohup` and a shell's `&` start the tests with some of them ignored, and a child would inherit that. A child does not
+/// inherit a handler. So this process gets a handler for each of them, which does nothing.
+pub fn new_command(program: impl AsRef<OsStr>) -> Command {
+    static HANDLERS: Once = Once::new();
+    HANDLERS.call_once(|| {
+        let runtime = runtime::Builder::new_current_thread().enable_io().build();
+        let runtime = runtime.expect("a runtime");
+        let _context = runtime.enter();
+        for sent in [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM] {
+            let kind = SignalKind::from_raw(sent.as_raw());
+            if is_ignored(kind) {
+                // The handler stays after its stream is dropped.
+                drop(signal(kind).expect("a handler"));
+            }
+        }
+    });
+    Command::new(program)
+}
 
 /// A running process. Dropping it kills it.
 pub struct Process {
@@ -51,7 +83,7 @@ impl Process {
     /// Sends SIGKILL, and returns when the process has ended.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = self.child.wait_in_time();
     }
 
     /// Sends SIGTERM, and waits until the process ends.
@@ -124,7 +156,7 @@ pub fn wait_for<T>(
 /// Runs a command and returns what it printed. Panics if it failed.
 #[track_caller]
 pub fn run_to_end(what: &str, mut command: Command) -> String {
-    let output = command.output();
+    let output = command.output_in_time();
     let output =
         output.unwrap_or_else(|error| panic!("cannot start {what} ({command:?}): {error}"));
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();

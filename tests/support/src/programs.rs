@@ -2,13 +2,15 @@
 //! writing, a child process that another test starts at that moment could inherit the open file, and the
 //! program could not be run (ETXTBSY).
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, path::Path};
+
+use crate::{limit::RunInTime, process::new_command};
 
 /// Copies a program, or a script.
 pub fn copy_program(from: &Path, to: &Path) {
-    let mut install = Command::new("install");
+    let mut install = new_command("install");
     install.args(["-m", "755"]).arg(from).arg(to);
-    assert!(install.status().expect("install runs").success());
+    assert!(install.status_in_time().expect("install runs").success());
 }
 
 /// Writes a script.

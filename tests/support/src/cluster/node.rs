@@ -25,7 +25,7 @@ use crate::{
     class_archive,
     client::{self, Client},
     kafka,
-    process::{Process, free_port, run_to_end, tail, wait_for},
+    process::{Process, free_port, new_command, run_to_end, tail, wait_for},
 };
 
 /// Uses little memory and starts fast, because many of these share two cores.
@@ -265,7 +265,7 @@ pub fn describe_quorum(
 
 /// Returns the same command, run in a network namespace.
 fn within(namespace: &Path, command: &Command) -> Command {
-    let mut within = Command::new("nsenter");
+    let mut within = new_command("nsenter");
     within.arg(format!("--net={}", namespace.display()));
     within.arg(command.get_program()).args(command.get_args());
     within
@@ -287,7 +287,7 @@ pub fn kraftd(name: &str) -> Command {
 }
 
 fn subcommand(program: impl AsRef<OsStr>, name: &str) -> Command {
-    let mut command = Command::new(program);
+    let mut command = new_command(program);
     command.arg(name);
     command
 }
