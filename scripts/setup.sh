@@ -37,6 +37,9 @@ if [ "${1:-}" = "--java" ]; then
     # For network faults and the linearizability checker (tests/faults).
     need nft nftables
     need go golang-go
+    # Runs the examples of the docs, and makes a disk that can hang (tests/it).
+    need jq jq
+    need mkfs.ext4 e2fsprogs
 fi
 if [ "${1:-}" = "--clients" ]; then
     # Debian's Python has no pip for virtual environments without this package.

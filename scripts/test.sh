@@ -1,10 +1,12 @@
 #!/bin/sh
-# Runs everything that a change must pass, from a fresh clone: formatting, lints and all tests, including those with
-# real Kafka. Takes about 35 minutes on two cores. docs/TESTING.md lists the tests that take longer.
+# Runs the tests that every change must pass, from a fresh clone, real Kafka brokers included. .ci/run adds the lints
+# and the slower tests.
 set -eu
 cd "$(dirname "$0")/.."
+echo "This takes about 12 minutes on two cores, and 6 once everything is built." >&2
 scripts/setup.sh --java
-cargo fmt --all --check
-# With the profile of the tests, build scripts and macros are compiled once.
-cargo clippy --profile ci --locked --workspace --all-targets -- -D warnings
-cargo test --profile ci --locked --workspace
+cargo test --locked --workspace --no-run
+cargo test --locked --workspace --lib --bins --test it --test crash_lab --test hostile
+cargo test --locked --test core -- --skip simulation:: --skip search::
+KRAFTD_SEEDS=20 cargo test --locked --test core -- raft_survives controllers_survive
+cargo test --locked --test java first_light::

@@ -1,0 +1,12 @@
+#!/bin/sh
+# Checks the formatting, the lints and the rustdoc of all code, tests and benchmarks included.
+set -eu
+cd "$(dirname "$0")/.."
+cargo fmt --all --check
+cargo clippy --locked --workspace --all-targets -- -D warnings
+# The core, the library and the binary are all named kraftd, so each needs a run of its own.
+export RUSTDOCFLAGS="-D warnings"
+for crates in "--workspace --exclude kraftd" "--bin kraftd" "--lib"; do
+    # shellcheck disable=SC2086 # several arguments
+    cargo doc --locked --no-deps --document-private-items $crates
+done

@@ -1,0 +1,9 @@
+#!/bin/sh
+# The edit loop: runs the unit tests, the golden scripts and a few seeds of the simulation. After a small change it takes
+# about a minute on two cores.
+set -eu
+cd "$(dirname "$0")/.."
+# One build for both runs keeps all cores busy.
+cargo test --locked --workspace --lib --bins --test core --no-run
+cargo test --locked --workspace --quiet --lib --bins
+KRAFTD_SEEDS=4 cargo test --locked --quiet --test core -- _scripts raft_survives controllers_survive
