@@ -4,6 +4,16 @@ set -eu
 cd "$(dirname "$0")/.."
 cargo fmt --all --check
 cargo clippy --locked --workspace --all-targets -- -D warnings
+
+# If a dev-dependency added a feature to a dependency, the tests would compile it again, and all that needs it.
+features() {
+    cargo tree --locked --prefix none --format '{p} {f}' "$@" | sed 's/ (\*)//' | sort -u
+}
+if features --edges normal,build | grep -vxF "$(features --workspace)"; then
+    echo "The tests need these crates with more features. Enable those in [dependencies], too." >&2
+    exit 1
+fi
+
 # The core, the library and the binary are all named kraftd, so each needs a run of its own.
 export RUSTDOCFLAGS="-D warnings"
 for crates in "--workspace --exclude kraftd" "--bin kraftd" "--lib"; do

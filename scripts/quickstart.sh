@@ -8,6 +8,6 @@ case " $* " in
 *) scripts/setup.sh ;;
 esac
 if [ ! -e "${CARGO_TARGET_DIR:-target}/debug/kraftd" ]; then
-    echo "The first build takes about 3 minutes on two cores. scripts/test.sh reuses it." >&2
+    echo "The first build takes about 3 minutes on two cores. The tests reuse most of it." >&2
 fi
 exec cargo run --locked -- quickstart "$@"

@@ -1,7 +1,7 @@
 //! The deterministic core of kraftd: it does no I/O, reads no clock, and takes its random numbers from a seed.
 //!
-//! It is a crate of its own so that the daily build can optimise it alone (`core/Cargo.toml`). `lib.rs` exports its
-//! modules again. They are listed in reading order.
+//! It is a crate of its own (`core/Cargo.toml`), so that the build of the tests can optimise it alone. `lib.rs` exports
+//! its modules again. They are listed in reading order.
 
 pub mod time;
 
