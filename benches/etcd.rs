@@ -25,7 +25,7 @@ const ROUNDS: usize = 6;
 const CROWDS: [usize; 3] = [1, 8, 32];
 /// Number of writes of all clients together, in each round.
 const WRITES: usize = 640;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Contender {
     name: &'static str,
@@ -150,7 +150,7 @@ impl Etcd {
         let processes = members.iter().map(start).collect();
         let endpoints: Vec<String> = members.into_iter().map(|(_, _, client)| client).collect();
         let endpoints = endpoints.join(",");
-        wait_for("a leader of etcd", PATIENCE, || {
+        wait_for("a leader of etcd", TIMEOUT, || {
             let mut write = Command::new(program);
             let written = write.args(["write", "etcd", &endpoints, "1", "1"]).output();
             let written = written.map_err(|error| error.to_string())?;

@@ -36,7 +36,7 @@ const REPLICATION: i16 = 3;
 const WRITES: usize = 200;
 const FAILOVERS: usize = 3;
 const HEARTBEAT_EVERY: Duration = Duration::from_millis(1);
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// One result of one contender.
 struct Figure {
@@ -281,7 +281,7 @@ impl Subject {
                 for stay in &stays {
                     client.exchange(1, stay).expect("an answer");
                 }
-                assert!(start.elapsed() < PATIENCE, "the broker may not leave");
+                assert!(start.elapsed() < TIMEOUT, "the broker may not leave");
             }
         });
         let ms = elapsed.as_secs_f64() * 1e3;
@@ -352,7 +352,7 @@ impl Subject {
             node.start();
         }
         first_commit(&self.ports());
-        process::wait_for("a snapshot on every voter", PATIENCE, || {
+        process::wait_for("a snapshot on every voter", TIMEOUT, || {
             first_commit(&self.ports());
             let mut nodes = self.cluster.controllers.iter();
             match nodes.all(|node| has_snapshot(&node.metadata_folder())) {

@@ -9,7 +9,8 @@ cargo clippy --locked --workspace --all-targets -- -D warnings
 features() {
     cargo tree --locked --prefix none --format '{p} {f}' "$@" | sed 's/ (\*)//' | sort -u
 }
-if features --edges normal,build | grep -vxF "$(features --workspace)"; then
+built=$(features --edges normal,build | grep .)
+if echo "$built" | grep -vxF "$(features --workspace)"; then
     echo "The tests need these crates with more features. Enable those in [dependencies], too." >&2
     exit 1
 fi

@@ -15,9 +15,18 @@ set -eu
 cd "$(dirname "$0")/.."
 logs=target/test-long
 
+# with_seeds COUNT TEST...
+with_seeds() {
+    range=$seed..$((seed + $1))
+    shift
+    KRAFTD_SEEDS=$range cargo test --locked --test core -- "$@"
+}
+
 simulation() {
-    KRAFTD_SEEDS=$seed..$((seed + 200)) cargo test --locked --test core every_seed
-    KRAFTD_SEEDS=$seed..$((seed + 1000)) cargo test --locked --test core raft::scripts::random::
+    with_seeds 300 raft_survives controllers_survive
+    with_seeds 40 voters_in_the_log_survive
+    with_seeds 2 under_overload same_seed
+    with_seeds 1000 raft::scripts::random::
     PROPTEST_RNG_SEED=$seed HISTORIES=5000 cargo test --locked --test core no_leader_lacks
 }
 
@@ -31,7 +40,8 @@ bug_bank() {
 
 dependencies() {
     command -v cargo-deny >/dev/null 2>&1 || cargo install --locked cargo-deny
-    cargo deny check
+    cargo deny fetch db || echo "The advisories cannot be updated. The check uses those of the last run."
+    cargo deny check --disable-fetch
 }
 
 java() {
@@ -55,9 +65,10 @@ build_packages() {
 
 try_packages() {
     scripts/bare-debian.sh
-    scripts/try-image.sh
     scripts/try-deb.sh
+    # This test also downloads the jars for the next one.
     cargo test --locked --test java with_the_tarball -- --ignored
+    scripts/try-image.sh target/kafka/4.4.0
 }
 
 # Runs each part up to its first failure, with its output in a file, and notes those that fail.
@@ -73,7 +84,8 @@ run() {
         if [ $code = 0 ]; then
             echo "$part: passed in $took"
         else
-            echo "$part: FAILED after $took. Its output is in $logs/$part.log" | tee -a "$logs/failed"
+            echo "$part: FAILED after $took. Its output is in $logs/$part.log"
+            status=1
         fi
     done
 }
@@ -89,21 +101,29 @@ for part; do
     *) echo "there is no part $part. The parts are: $all" >&2 && exit 2 ;;
     esac
 done
+if [ "$(id -u)" != 0 ]; then
+    echo "several tests need root: run this as root" >&2
+    exit 1
+fi
+# A test that lacks what it needs must fail, instead of being skipped.
+export CI=true
 seed=${KRAFTD_FIRST_SEED:-$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}
 echo "KRAFTD_FIRST_SEED=$seed. The output of each part goes to $logs."
-rm -rf $logs
 mkdir -p $logs
 for tools in java clients browser dashboards musl image deb; do
     scripts/setup.sh --$tools
 done
 cargo test --locked --workspace --no-run --quiet
+status=0
 # shellcheck disable=SC2086 # lists of parts
 if [ $# -gt 0 ]; then
     run "$@"
 else
-    run java &
-    (renice -n 19 -p "$(exec sh -c 'echo $PPID')" >/dev/null && run $beside_java)
-    wait
+    # Without `env`, the shell would make a background job ignore Ctrl-C.
+    KRAFTD_FIRST_SEED=$seed env --default-signal=INT nice -n 19 scripts/test-long.sh $beside_java &
+    background=$!
+    run java
+    wait $background || status=1
     run $alone
 fi
-[ ! -e $logs/failed ]
+exit $status

@@ -53,7 +53,10 @@ fn headline(report: &Report) -> String {
                 Some(high_watermark) => format!("high watermark {high_watermark}"),
                 None => "nothing committed in this epoch yet".to_owned(),
             };
-            format!("leader {}, epoch {}, {committed}", leader.id, leader.epoch)
+            format!(
+                "the leader is {}, epoch {}, {committed}",
+                leader.id, leader.epoch
+            )
         }
         None => "no leader".to_owned(),
     };

@@ -15,7 +15,7 @@ use testing::{
 };
 
 /// Timeout for connecting, and for each response.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 
 pub struct Finder {
     controllers: Vec<(NodeId, SocketAddr)>,
@@ -39,7 +39,7 @@ impl Finder {
         (0..count).find_map(|step| {
             let index = (last + step) % count;
             let (id, address) = self.controllers[index];
-            let mut client = Client::connect_to(address, PATIENCE).ok()?;
+            let mut client = Client::connect_to(address, TIMEOUT).ok()?;
             describe_quorum(&mut client, id)?;
             self.last.store(index, Ordering::Relaxed);
             Some((index, client))

@@ -10,7 +10,7 @@ use std::{
 use super::history::{Action, Operation, Outcome, to_json};
 use testing::{
     kafka::{lock, target_dir},
-    limit::RunInTime,
+    limit::{RunInTime, in_time},
     process::new_command,
 };
 
@@ -49,7 +49,7 @@ pub fn check(program: &Path, operations: &[Operation], folder: &Path) -> Result<
         .write_all(to_json(operations).as_bytes())
         .expect("it reads all before it says anything");
     drop(input);
-    let output = child.wait_with_output().expect("its end");
+    let output = in_time(|| child.wait_with_output()).expect("its end");
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     match output.status.success() {
         true => Ok(said),

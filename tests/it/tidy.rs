@@ -416,7 +416,10 @@ fn tests_start_and_await_processes_through_the_shared_functions() {
     let own = ["support/src/process.rs", "support/src/limit.rs"];
     files.retain(|file| !own.iter().any(|own| file.ends_with(own)));
     let plain = [" Command::new(", "::Command::new(", ".wait()", ".output()"];
-    let breaches = lines_where(files, |line| plain.iter().any(|call| line.contains(call)));
+    let breaches = lines_where(files, |line| {
+        plain.iter().any(|call| line.contains(call))
+            || line.contains(".wait_with_output()") && !line.contains("in_time(")
+    });
     assert_none(
         "use `new_command`, `wait_in_time` and `output_in_time`",
         breaches,

@@ -36,7 +36,7 @@ const USERS: [&str; 4] = ["admin", "operator", "writer", "stranger"];
 const ABSENT_BROKER: i32 = 103;
 
 /// A client that has not answered by then hangs. No client waits longer for a response.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// What `admin` does first. All clients find these topics and rights.
 const PREPARATION: &[&str] = &[
@@ -383,7 +383,7 @@ impl Session {
             // A client that has ended by itself does not read it.
             let _ = input.write_all(b"\n");
         }
-        let status = process.wait_for_end(PATIENCE);
+        let status = process.wait_for_end(TIMEOUT);
         assert!(
             status.success() && seen > 0,
             "{name} ended with {status}: {}\n{}",
@@ -425,7 +425,7 @@ fn masked(answer: &str, cluster: &Cluster) -> String {
 
 /// Waits until a client has printed a further line. Returns nothing if it has ended.
 fn next_line(process: &mut Process, log: &Path, seen: usize) -> Option<String> {
-    wait_for("the next call of a client", PATIENCE, || {
+    wait_for("the next call of a client", TIMEOUT, || {
         let has_ended = process.ended().is_some();
         let text = fs::read_to_string(log).map_err(|error| error.to_string())?;
         let whole = text.rfind('\n').map_or("", |end| &text[..end]);

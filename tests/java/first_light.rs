@@ -27,7 +27,7 @@ const MESSAGES: usize = 100_000;
 pub const MESSAGES_PER_SECOND: usize = 1_500;
 
 /// Timeout for a state of the topic, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A partition as a broker describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl Run {
             printed.contains(&format!("Created topic {TOPIC}.")),
             "{printed}"
         );
-        self.reach("created", PATIENCE, |partitions| {
+        self.reach("created", TIMEOUT, |partitions| {
             partitions.len() == PARTITIONS
                 && partitions.iter().all(|partition| partition.isr.len() == 2)
         });
@@ -135,7 +135,7 @@ impl Run {
         load.wait_until_consumed_more(1_000);
         self.cluster.controllers[old.index].start();
         self.cluster.wait_until_caught_up(old.index);
-        self.reach("controller lost and back", PATIENCE, |_| true);
+        self.reach("controller lost and back", TIMEOUT, |_| true);
     }
 
     fn stop_and_restart_a_broker(&mut self, index: usize, load: &mut Load) {
@@ -149,7 +149,7 @@ impl Run {
             !log.contains("controlled shutdown request timed out"),
             "broker {stopped} stopped without the controllers' leave"
         );
-        self.reach("broker stopped", PATIENCE, |partitions| {
+        self.reach("broker stopped", TIMEOUT, |partitions| {
             partitions
                 .iter()
                 .all(|partition| partition.leader == Some(other) && partition.isr == [other])
@@ -157,7 +157,7 @@ impl Run {
         load.wait_until_consumed_more(1_000);
         self.cluster.brokers[index].start();
         self.cluster.brokers[index].wait_until_started(2);
-        self.reach("broker back", PATIENCE, |partitions| {
+        self.reach("broker back", TIMEOUT, |partitions| {
             partitions.iter().all(|partition| partition.isr.len() == 2)
         });
     }
@@ -165,7 +165,7 @@ impl Run {
     fn kill_and_restart_a_broker(&mut self, index: usize, load: &mut Load) {
         let other = self.cluster.brokers[1 - index].id;
         self.cluster.brokers[index].kill();
-        self.reach("broker killed", PATIENCE, |partitions| {
+        self.reach("broker killed", TIMEOUT, |partitions| {
             partitions
                 .iter()
                 .all(|partition| partition.leader == Some(other) && partition.isr == [other])
@@ -173,7 +173,7 @@ impl Run {
         load.wait_until_consumed_more(1_000);
         self.cluster.brokers[index].start();
         self.cluster.brokers[index].wait_until_started(2);
-        self.reach("killed broker back", PATIENCE, |partitions| {
+        self.reach("killed broker back", TIMEOUT, |partitions| {
             partitions.iter().all(|partition| partition.isr.len() == 2)
         });
     }

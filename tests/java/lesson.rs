@@ -329,7 +329,7 @@ impl Lesson {
         let stopped = self.cluster("stop", &[]);
         assert_eq!(
             stopped,
-            "hadoop102: node 2 stops\nhadoop103: node 3 stops\nhadoop104: node 4 stops\n"
+            "hadoop102: node 2 is stopping\nhadoop103: node 3 is stopping\nhadoop104: node 4 is stopping\n"
         );
         self.wait_until_nothing_runs();
         let started = self.cluster("start", &["--with-java-broker", "/opt/module/kafka"]);

@@ -12,7 +12,7 @@ use super::{
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Long enough for several election timeouts.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 const VALUE: &str = "86400123";
 
 /// Writes something while voter 3 is down, damages voter 1 while all are down, starts voters 1 and 3, and then voter
@@ -35,7 +35,7 @@ fn assert_no_write_is_lost(damage: impl Fn(&Cluster, &Node)) {
     for index in [0, 2] {
         cluster.controllers[index].start();
     }
-    thread::sleep(PATIENCE);
+    thread::sleep(TIMEOUT);
     let leader = cluster.leader();
     assert!(
         leader.is_none(),

@@ -15,7 +15,7 @@ use super::{
 };
 
 const MESSAGES: usize = 1_000;
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What happens to the disk of the first broker while all brokers are down.
 type Loss = fn(&mut Cluster);
@@ -38,12 +38,12 @@ fn without_disk(kind: Kind, min_insync_replicas: usize, lose: Loss) -> Cluster {
     let printed = run_to_end("the helper program Produce", produce);
     assert!(printed.contains("failures 0"), "{printed}");
     for index in [1, 0] {
-        cluster.brokers[index].stop(PATIENCE);
+        cluster.brokers[index].stop(TIMEOUT);
     }
     lose(&mut cluster);
     cluster.brokers[0].start();
     // It announced the first one when the topic was created.
-    wait_for("the empty replica to be announced", PATIENCE, || {
+    wait_for("the empty replica to be announced", TIMEOUT, || {
         let log = cluster.brokers[0].log_text();
         let announced = log.matches("sending 1 assignments").count();
         (announced >= 2).then_some(()).ok_or(format!("{announced}"))
@@ -59,11 +59,11 @@ fn count_remaining_messages(kind: Kind, min_insync_replicas: usize, lose: Loss) 
     cluster.brokers[1].start();
     cluster.brokers[1].wait_until_started(2);
     let mut admin = Admin::start(&servers);
-    let partitions = wait_for("the topic", PATIENCE, || admin.topic());
+    let partitions = wait_for("the topic", TIMEOUT, || admin.topic());
     if partitions[0].leader.is_none() {
         run_election_from_status(&cluster.controllers[0], &servers);
     }
-    wait_for("both replicas to be in sync", PATIENCE, || {
+    wait_for("both replicas to be in sync", TIMEOUT, || {
         let partitions = admin.topic()?;
         let is_whole = partitions[0].isr.len() == 2;
         is_whole.then_some(()).ok_or(format!("{partitions:?}"))
@@ -99,8 +99,9 @@ fn create_topic(servers: &str, replicas: &str, min_insync_replicas: usize) {
 fn run_election_from_status(controller: &Node, servers: &str) {
     let advice = text(&status(controller, PATIENT));
     println!("{advice}");
-    let holder = "in a log directory that broker 101 no longer has. Repair the directory, delete any empty copy of the \
-                  partition in the broker's other directories, and restart the broker. If the directory is permanently \
+    let holder = "in a log directory that broker 101 no longer has. Stop the broker, repair the directory, and keep the \
+                  copy of the partition that is in it. Move any empty copy out of the broker's other directories, and \
+                  start the broker. If the directory is permanently \
                   lost, make sure that broker 102 is running, and elect its replica, which may lack messages: \
                   kafka-leader-election.sh --bootstrap-server HOST:PORT ";
     let arguments = advice.replace("\n  ", " ");
@@ -197,7 +198,7 @@ fn brokers_report_their_old_replicas_after_an_upgrade() {
     let mut upgrade = tool("FeatureCommand", &servers);
     upgrade.args(["upgrade", "--metadata", "4.3-IV0"]);
     run_to_end("kafka-features upgrade", upgrade);
-    wait_for("the replica to be reported", PATIENCE, || {
+    wait_for("the replica to be reported", TIMEOUT, || {
         let log = cluster.brokers[0].log_text();
         let is_reported = log.contains("sending 1 assignments");
         is_reported.then_some(()).ok_or_else(String::new)
@@ -209,7 +210,7 @@ fn messages_are_available_again_when_their_disk_returns() {
     let _turn = turn();
     let mut cluster = without_disk(Kind::Kraftd, 1, take_away);
     let broker = &mut cluster.brokers[0];
-    broker.stop(PATIENCE);
+    broker.stop(TIMEOUT);
     give_back(broker);
     broker.start();
     broker.wait_until_started(3);

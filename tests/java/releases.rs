@@ -36,7 +36,7 @@ pub fn named() -> (&'static str, &'static str) {
 }
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 fn settings(kind: Kind, brokers: [&'static str; 2], metadata_version: &str) -> Settings {
     let mut settings = Settings::new(kind, 3, 0);
@@ -116,11 +116,11 @@ fn a_broker_of_the_kraft_preview_is_rejected_with_the_reason() {
         true => Ok(()),
         false => Err(text),
     };
-    wait_for("the answer in the broker's log", PATIENCE, || {
+    wait_for("the answer in the broker's log", TIMEOUT, || {
         let what = "the controller returned error UNSUPPORTED_VERSION";
         logged(what, cluster.brokers[0].log_text())
     });
-    wait_for("the reason in the controller's log", PATIENCE, || {
+    wait_for("the reason in the controller's log", TIMEOUT, || {
         let what = "it runs Kafka 3.0 to 3.2, in which KRaft was a preview that does not work with kraftd. Use Kafka \
                     3.3 or later.";
         logged(what, cluster.controllers[0].log_text())
@@ -171,7 +171,7 @@ fn upgrade(
     }
     upgrade(["--release-version", "4.4"]);
     // The broker that the tool asks may not know the new version yet.
-    let features = wait_for("the new levels", PATIENCE, || {
+    let features = wait_for("the new levels", TIMEOUT, || {
         let features = finalized(&tool(&cluster, "FeatureCommand", &["describe"]));
         match features["kraft.version"] == "1" {
             true => Ok(features),
@@ -208,7 +208,7 @@ fn finalized(description: &str) -> BTreeMap<String, String> {
 }
 
 fn wait_until_in_sync(admin: &mut Admin) {
-    wait_for("all replicas to be in sync", PATIENCE, || {
+    wait_for("all replicas to be in sync", TIMEOUT, || {
         let partitions = admin.topic()?;
         match partitions.iter().all(|partition| partition.isr.len() == 2) {
             true => Ok(()),

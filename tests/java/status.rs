@@ -93,7 +93,7 @@ fn every_node_reports_the_leader_and_the_lag_of_all_voters() {
         let shown = status(node, PATIENT);
         assert!(shown.status.success(), "{shown:?}");
         let head = format!(
-            "leader {leader_id}, epoch {}, high watermark ",
+            "the leader is {leader_id}, epoch {}, high watermark ",
             leader.epoch
         );
         assert!(text(&shown).contains(&head), "{}", text(&shown));

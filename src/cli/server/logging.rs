@@ -59,6 +59,18 @@ const MODULES: &[&str] = &[
     "words",
 ];
 
+/// Loggers that have moved, with their former names. A level for a former name still applies to them.
+const FORMER_NAMES: &[(&str, &str)] = &[
+    ("raft::voters::join", "raft::join"),
+    ("raft::voters::upgrade", "raft::upgrade"),
+    ("server::connection::accept", "server::accept"),
+    (
+        "server::connection::authentication",
+        "server::connection::log_in",
+    ),
+    ("server::connection::open_files", "server::open_files"),
+];
+
 const TIME: &str = "%Y-%m-%d %H:%M:%S,%3f";
 
 /// Kafka's packages, and the modules of kraftd that do the same work.
@@ -171,8 +183,14 @@ fn is_ours(target: &str) -> bool {
 fn directives(root: LevelFilter, levels: &BTreeMap<String, LevelFilter>) -> String {
     let levels = levels
         .iter()
-        .map(|(target, level)| format!(",{target}={level}"));
+        .map(|(target, level)| format!(",{}={level}", present_name(target)));
     format!("{root},{QUIET}{}", levels.collect::<String>())
+}
+
+fn present_name(target: &str) -> String {
+    let mut moved = FORMER_NAMES.iter();
+    let moved = moved.find(|(_, former)| target.strip_prefix("kraftd::") == Some(former));
+    moved.map_or_else(|| target.to_owned(), |(name, _)| format!("kraftd::{name}"))
 }
 
 /// Builds the filter from Kafka's variables.
@@ -345,6 +363,15 @@ mod tests {
             let error = ours(text).expect_err("an error");
             assert!(error.starts_with(named), "{error}");
         }
+    }
+
+    #[test]
+    fn a_level_for_a_former_name_applies_to_the_moved_logger() {
+        let expected = "info,raft_engine=error,kraftd::server::connection::accept=debug";
+        assert_eq!(
+            ours("kraftd.server.accept=debug").expect("a filter"),
+            expected
+        );
     }
 
     #[test]

@@ -176,8 +176,9 @@ impl OfflinePartitions {
                     _ => format!(" If it does not become the leader, {elect}."),
                 };
                 format!(
-                    "Repair the directory, delete any empty copy of the partition in the broker's other directories, \
-                     and restart the broker.{then} If the directory is permanently lost, "
+                    "Stop the broker, repair the directory, and keep the copy of the partition that is in it. Move any \
+                     empty copy out of the broker's other directories, and start the broker.{then} If the directory is \
+                     permanently lost, "
                 )
             }
         };

@@ -205,7 +205,7 @@ impl Raft {
             let key = java_key(*key);
             let message = format!(
                 "Aborted add voter operation for {key} since another node answers at its address, or its directory id \
-                 has changed"
+                 is different"
             );
             self.finish_change(Err((ErrorCode::REQUEST_TIMED_OUT, message)));
         }

@@ -147,8 +147,8 @@ fn run_seeds(test: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -
     total
 }
 
-/// Asserts that everything in `of` and every fault except `others` happened at least once, if at least `usual` seeds
-/// ran.
+/// Asserts that everything in `of` and every fault except `others` happened at least once, if the `usual` first
+/// seeds ran, or ten times as many others. Fewer may miss a rare case by chance.
 fn assert_reached(
     coverage: &Coverage,
     seeds: Range<u64>,
@@ -159,7 +159,7 @@ fn assert_reached(
     let faults = Fault::ALL.iter().map(|(fault, _)| *fault);
     let faults = faults.filter(|fault| !others.contains(fault));
     let gaps = coverage.gaps(of, &faults.collect::<Vec<_>>());
-    let enough = seeds.end - seeds.start >= usual;
+    let enough = (seeds.start == 0 && seeds.end >= usual) || seeds.end - seeds.start >= 10 * usual;
     assert!(
         gaps.is_empty() || !enough,
         "never reached: {}",

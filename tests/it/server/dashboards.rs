@@ -23,7 +23,7 @@ const QUERIES: &str = include_str!("strimzi_queries.txt");
 /// The labels that Strimzi's configuration of Prometheus adds to the metrics of a node.
 const LABELS: &str = "{namespace: kafka, strimzi_io_cluster: my-cluster, strimzi_io_name: my-cluster-kafka, \
                       kubernetes_pod_name: my-cluster-controller-1, pod: my-cluster-controller-1, container: kafka}";
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Prometheus {
     process: Child,
@@ -80,7 +80,7 @@ fn queries_of_strimzis_dashboard_return_series() {
     for (name, expression) in queries.map(|line| line.split_once(": ").expect("a query")) {
         let mut found = prometheus.query(expression);
         while found.trim().is_empty() {
-            assert!(started.elapsed() < PATIENCE, "{name} finds nothing");
+            assert!(started.elapsed() < TIMEOUT, "{name} finds nothing");
             thread::sleep(Duration::from_millis(200));
             found = prometheus.query(expression);
         }

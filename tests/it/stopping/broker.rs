@@ -39,8 +39,8 @@ const INTERVAL_STARTING: Duration = Duration::from_millis(10);
 const SECOND_REQUEST_TO_LEAVE: Duration = Duration::from_millis(50);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 /// How long `BrokerServer.shutdown` waits for permission.
-const PATIENCE: Duration = Duration::from_secs(300);
-const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(300);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns a shell script that runs the broker with the configuration file that is its argument.
 pub fn start_script() -> String {
@@ -86,7 +86,9 @@ fn listen() -> Receiver<()> {
                 }
             });
         });
-        is_ready.recv().expect("it listens");
+        is_ready
+            .recv_timeout(testing::limit::LIMIT)
+            .expect("it listens");
     }
     signals
 }
@@ -151,7 +153,7 @@ impl Broker {
             return EXIT_CODE;
         }
         let mut pause = SECOND_REQUEST_TO_LEAVE;
-        while told.elapsed() < PATIENCE {
+        while told.elapsed() < TIMEOUT {
             match self.beat(true) {
                 Ok(Permission {
                     may_leave: true, ..
@@ -189,7 +191,7 @@ impl Broker {
             none => {
                 let address = &self.voters[self.next_voter % self.voters.len()];
                 let address = address.to_socket_addrs()?.next().expect("an address");
-                none.insert(Client::connect_to(address, ANSWER_PATIENCE)?)
+                none.insert(Client::connect_to(address, ANSWER_TIMEOUT)?)
             }
         };
         let epoch = match self.epoch {

@@ -8,7 +8,7 @@ use crate::{
     process::{Process, free_port, run_to_end, wait_for},
 };
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the JVM option for the archive of a release. The first call creates it, which takes ten seconds. `None` if this
 /// JVM cannot write archives.
@@ -47,11 +47,11 @@ fn create(release: &str, archive: &Path) {
     let mut command = jvm(release, &options, "kafka.Kafka");
     command.arg(&file);
     let mut node = Process::start("kafka", command, &folder.path().join("log"));
-    wait_for("a connection to the broker", PATIENCE, || {
+    wait_for("a connection to the broker", TIMEOUT, || {
         let connected = TcpStream::connect(("127.0.0.1", broker));
         connected.map(drop).map_err(|error| error.to_string())
     });
-    node.terminate(PATIENCE);
+    node.terminate(TIMEOUT);
     if fs::rename(&partial, archive).is_err() {
         fs::write(archive, "").expect("notes that there is none");
     }

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Timeout, on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The producer and the consumer group.
 pub struct Load {
@@ -57,7 +57,7 @@ impl Load {
     /// Waits until the group has consumed this many more messages than it has now.
     pub fn wait_until_consumed_more(&mut self, more: usize) {
         let before = lines(&self.consumed).len();
-        wait_for("messages to flow", PATIENCE, || {
+        wait_for("messages to flow", TIMEOUT, || {
             let now = lines(&self.consumed).len();
             if now >= before + more {
                 Ok(())
@@ -77,7 +77,7 @@ impl Load {
             .take()
             .expect("the producer's input");
         input.write_all(b"\n").expect("a word to the producer");
-        let status = self.producer.wait_for_end(PATIENCE);
+        let status = self.producer.wait_for_end(TIMEOUT);
         let said = fs::read_to_string(&self.producer_log).expect("the producer's log");
         assert!(
             status.success() && said.contains("failures 0"),
@@ -99,7 +99,7 @@ impl Load {
             if missing == 0 {
                 break consumed;
             }
-            let patient = start.elapsed() < PATIENCE;
+            let patient = start.elapsed() < TIMEOUT;
             assert!(
                 patient,
                 "{missing} acknowledged messages never reached the group"
@@ -118,7 +118,7 @@ impl Load {
             .take()
             .expect("the consumer's input");
         input.write_all(b"\n").expect("a word to the consumer");
-        self.consumer.wait_for_end(PATIENCE);
+        self.consumer.wait_for_end(TIMEOUT);
         acknowledged.len()
     }
 }
