@@ -17,7 +17,6 @@ fi
 
 # The core, the library and the binary are all named kraftd, so each needs a run of its own.
 export RUSTDOCFLAGS="-D warnings"
-for crates in "--workspace --exclude kraftd" "--bin kraftd" "--lib"; do
-    # shellcheck disable=SC2086 # several arguments
-    cargo doc --locked --no-deps --document-private-items $crates
-done
+cargo doc --locked --no-deps --document-private-items --workspace --exclude kraftd
+cargo rustdoc --locked --package kraftd --bin kraftd
+cargo doc --locked --no-deps --document-private-items --lib

@@ -27,7 +27,7 @@
 //! log is itself a write that can get lost. To detect this, a start checks that the log still has the end and epoch
 //! that this voter acknowledged. [`super::voter_state`] keeps these in another file.
 //!
-//! [`open`] opens and recovers a log, [`create`] writes a whole one, [`entry`] defines the format of a batch in it,
+//! [`open`] opens and recovers a log, `create.rs` writes a whole one, [`entry`] defines the format of a batch in it,
 //! and [`files`] accesses the disk.
 
 mod create;
