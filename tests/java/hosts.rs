@@ -24,6 +24,7 @@ const NETWORK: &str = "10.77.0";
 /// the caller waits until no process has the outputs open any more.
 const SSH: &str = "#!/bin/sh
 site=$(dirname \"$(dirname \"$0\")\")
+while [ \"$1\" = -o ]; do shift 2; done
 host=$1
 shift
 pid=$(cat \"$site/$host/pid\") || exit 255
