@@ -147,8 +147,13 @@ fn run_seeds(test: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -
     total
 }
 
-/// Asserts that everything in `of` and every fault except `others` happened at least once, if the `usual` first
-/// seeds ran, or ten times as many others. Fewer may miss a rare case by chance.
+/// Whether these seeds must reach every rare case: the `usual` first ones must, and so must ten times as many others.
+/// Fewer may miss a case by chance.
+fn must_reach_rare_cases(seeds: &Range<u64>, usual: u64) -> bool {
+    (seeds.start == 0 && seeds.end >= usual) || seeds.end - seeds.start >= 10 * usual
+}
+
+/// Asserts that everything in `of` and every fault except `others` happened at least once, if the seeds are enough.
 fn assert_reached(
     coverage: &Coverage,
     seeds: Range<u64>,
@@ -159,9 +164,8 @@ fn assert_reached(
     let faults = Fault::ALL.iter().map(|(fault, _)| *fault);
     let faults = faults.filter(|fault| !others.contains(fault));
     let gaps = coverage.gaps(of, &faults.collect::<Vec<_>>());
-    let enough = (seeds.start == 0 && seeds.end >= usual) || seeds.end - seeds.start >= 10 * usual;
     assert!(
-        gaps.is_empty() || !enough,
+        gaps.is_empty() || !must_reach_rare_cases(&seeds, usual),
         "never reached: {}",
         gaps.join(", ")
     );

@@ -4,8 +4,8 @@
 use kraftd::metadata::partitions::transition::PARTITIONS_PER_STEP;
 
 use crate::simulation::{
-    clients::Heartbeats, coverage::Mark, for_each_seed, nemesis::Fault, plan::Plan, seeds,
-    world::World,
+    clients::Heartbeats, coverage::Mark, for_each_seed, must_reach_rare_cases, nemesis::Fault,
+    plan::Plan, seeds, world::World,
 };
 
 const SEEDS: u64 = 2;
@@ -52,8 +52,12 @@ fn run(seed: u64) -> usize {
 
 #[test]
 fn no_live_broker_is_fenced_under_overload() {
-    let partitions = for_each_seed(seeds(SEEDS), run);
+    let seeds = seeds(SEEDS);
+    let partitions = for_each_seed(seeds.clone(), run);
     println!("{partitions:?} partitions");
     let most = partitions.into_iter().max().unwrap_or_default();
-    assert!(most >= MANY, "only {most} partitions");
+    assert!(
+        most >= MANY || !must_reach_rare_cases(&seeds, SEEDS),
+        "only {most} partitions"
+    );
 }
