@@ -239,7 +239,7 @@ fn status_works_on_a_leader_with_an_unreachable_address() {
         &[PATIENT, &["--override", &nowhere]].concat(),
     ));
     for told in [
-        "leader 1, epoch 1, high watermark ",
+        "the leader is 1, epoch 1, high watermark ",
         "Node 1 is running, but is unreachable at its own address 127.0.0.1:",
         "Node 1, kraftd ",
         "leader in epoch 1, voted for 1.",
