@@ -1,8 +1,6 @@
 //! Gives a time limit to waits that have none of their own: for the end of a process, or for its output.
 
 use std::{
-    collections::BTreeSet,
-    fs,
     io::{self, Write},
     panic::Location,
     process::{self, Child, Command, ExitStatus, Output},
@@ -11,7 +9,8 @@ use std::{
     time::Duration,
 };
 
-use rustix::process::{Pid, Signal, kill_process};
+use kraftd::procfs;
+use rustix::process::{Signal, getpid, kill_process};
 
 /// Enough for a download or a build on a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(600);
@@ -85,20 +84,7 @@ pub fn within<T>(limit: Duration, wait: impl FnOnce() -> T) -> T {
 
 /// Kills the children of this process, their children, and so on.
 fn kill_descendants() {
-    let parent_of = |pid: i32| {
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
-        parent.trim().parse::<i32>().ok()
-    };
-    let is_descendant = |pid: &i32| {
-        let mut ancestors = std::iter::successors(parent_of(*pid), |pid| parent_of(*pid));
-        ancestors.any(|ancestor| ancestor as u32 == process::id())
-    };
-    let entries = fs::read_dir("/proc").expect("/proc").flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    // All are found before the first is killed, because its children then get another parent.
-    let descendants: BTreeSet<i32> = pids.filter(is_descendant).collect();
-    for pid in descendants.into_iter().filter_map(Pid::from_raw) {
+    for pid in procfs::running_descendants(getpid()) {
         let _has_ended = kill_process(pid, Signal::KILL);
     }
 }
