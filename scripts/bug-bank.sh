@@ -10,7 +10,7 @@ export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PWD/target}"
 copy=$CARGO_TARGET_DIR/bug-bank
 rm -rf "$copy"
 mkdir -p "$copy"
-cp -R benches docs src tests Cargo.lock Cargo.toml rust-toolchain.toml "$copy"
+cp -R .cargo benches docs src tests Cargo.lock Cargo.toml rust-toolchain.toml "$copy"
 cd "$copy"
 # The copy shares the compiled dependencies. With another version and without a binary, it replaces nothing else.
 sed -i 's/^version = "[^"]*/&-bugs/' Cargo.toml

@@ -39,6 +39,8 @@ if [ "${1:-}" = "--java" ]; then
     need go golang-go
     # Runs the examples of the docs, and makes a disk that can hang (tests/it).
     need jq jq
+    # Issues certificates (tests/support/src/issuer.rs).
+    need openssl openssl
     need mkfs.ext4 e2fsprogs
 fi
 if [ "${1:-}" = "--clients" ]; then

@@ -10,6 +10,8 @@ pub use kraftd_core::{
 
 pub mod console;
 
+pub mod files;
+
 pub mod procfs;
 
 pub mod log;

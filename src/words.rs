@@ -1,4 +1,4 @@
-//! Puts numbers and lists into English sentences.
+//! Puts numbers, lists and the arguments of commands into messages.
 
 use std::fmt::Display;
 
@@ -19,6 +19,16 @@ pub fn listed(items: impl IntoIterator<Item = impl Display>) -> String {
     }
 }
 
+/// Returns a path or another argument as it has to be typed in a shell. It gets quotes only if it needs them.
+pub fn shell_word(word: impl Display) -> String {
+    let word = word.to_string();
+    let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+=:,@%".contains(letter);
+    match !word.is_empty() && word.chars().all(is_plain) {
+        true => word,
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -27,6 +37,21 @@ mod tests {
     fn only_one_is_singular() {
         let counts = [0, 1, 2, 11].map(|number| counted(number, "voter"));
         assert_eq!(counts, ["0 voters", "1 voter", "2 voters", "11 voters"]);
+    }
+
+    #[test]
+    fn only_words_that_a_shell_would_change_are_quoted() {
+        let words = ["/etc/kafka/a-1.properties", "my data", "$HOME", "it's", ""].map(shell_word);
+        assert_eq!(
+            words,
+            [
+                "/etc/kafka/a-1.properties",
+                "'my data'",
+                "'$HOME'",
+                r"'it'\''s'",
+                "''"
+            ]
+        );
     }
 
     #[test]

@@ -14,7 +14,9 @@ use std::{
 use kraftd::{
     config::Identity,
     console::{complain, say},
+    files,
     supervisor::{as_owner, combined, layout::Layout},
+    words::shell_word,
 };
 use rustix::process::geteuid;
 
@@ -157,7 +159,7 @@ fn owner(path: &Path) -> Result<Owner, String> {
         // kraftd installs only regular files.
         Ok(found) if !found.is_file() => Ok(Owner::Kafka),
         Ok(_) => {
-            let text = fs::read(path).map_err(failed)?;
+            let text = files::read(path).map_err(failed)?;
             if String::from_utf8_lossy(&text).contains(MARK) {
                 Ok(Owner::Kraftd)
             } else {
@@ -234,7 +236,7 @@ fn install(dir: &Path) -> Result<(), String> {
         put(&script.path, script.text.as_bytes())?;
         say!("bin/{name}: installed{kept}");
     }
-    let shown = dir.display();
+    let shown = shell_word(dir.display());
     say!(
         "From their next start, controllers run on kraftd. Brokers still run on Kafka. To revert this, run `kraftd \
          install-scripts --undo {shown}`."

@@ -10,12 +10,14 @@ use std::{
 use kraftd::{
     config::{CheckedFile, Environment, Identity},
     console::{complain, say},
+    files,
     log::{kafka, meta_properties},
     supervisor::{
         combined::of_java,
         layout::Layout,
         role_files::{RoleFile, RoleFiles, join},
     },
+    words::shell_word,
 };
 
 use super::fail;
@@ -101,7 +103,10 @@ fn split(arguments: &Arguments) -> Result<(), String> {
         describe(&role_files.broker)
     );
     report_existing_data(file, &identity, layout)?;
-    let (controller, broker) = (controller.display(), broker.display());
+    let (controller, broker) = (
+        shell_word(controller.display()),
+        shell_word(broker.display()),
+    );
     say!(
         "\nFormat both with the cluster id that all nodes share, and start them:\n\
          \x20 kraftd storage format -g -t CLUSTER_ID -c {controller}\n\
@@ -120,7 +125,8 @@ fn paths(arguments: &Arguments, dir: &Path) -> [PathBuf; 2] {
         ["controller", "broker"].map(|role| dir.join(format!("{prefix}{role}.properties")))
     };
     let is_foreign = |path: &PathBuf| {
-        fs::read(path).is_ok_and(|text| !String::from_utf8_lossy(&text).contains(MADE))
+        path.exists()
+            && !files::read(path).is_ok_and(|text| String::from_utf8_lossy(&text).contains(MADE))
     };
     let is_chosen = arguments.out.is_some() || arguments.overwrite;
     let stem = arguments
@@ -140,13 +146,14 @@ fn paths(arguments: &Arguments, dir: &Path) -> [PathBuf; 2] {
 
 /// Refuses to replace an existing file with other content.
 fn refuse_to_replace(path: &Path, role_file: &RoleFile) -> Result<(), String> {
-    match fs::read(path) {
-        Ok(found) if found != role_file.text => Err(format!(
+    match files::read(path).map(|found| found == role_file.text) {
+        Ok(true) => Ok(()),
+        Err(_) if !path.is_file() => Ok(()),
+        Ok(false) | Err(_) => Err(format!(
             "{} already exists, so nothing was written. Use --out to choose another directory, or --overwrite to \
              replace it.",
             path.display()
         )),
-        _ => Ok(()),
     }
 }
 

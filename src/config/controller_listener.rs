@@ -2,9 +2,11 @@
 //! both listeners, then the nodes switch to the new one, and then the old one is removed.
 
 use super::{
-    ConfigError, Endpoints, Identity, Principal, Problem, Sasl,
+    ConfigError, Endpoints, Identity, IdentityProvider, Principal, Problem, Sasl, Warning,
     listeners::{Listener, is_any, own_key},
     tls::Tls,
+    unknown,
+    values::Values,
     voters::Voter,
 };
 
@@ -58,6 +60,7 @@ impl ControllerListener {
         own: Option<&Voter>,
     ) -> Result<ControllerListener, ConfigError> {
         let (values, name) = (&identity.values, &bound.name);
+        ConfigError::of(values.check_prefixed(&own_key(name, "")))?;
         let has_sasl = bound.security_protocol.starts_with("SASL_");
         let sasl = has_sasl.then(|| Sasl::of(values, name));
         let (advertised, is_host_guessed) = advertised(endpoints, bound, own);
@@ -68,6 +71,19 @@ impl ControllerListener {
             tls: Tls::of(values, name, &bound.security_protocol)?,
             bound: bound.clone(),
         })
+    }
+
+    /// Returns the provider whose signed tokens it accepts, if there is one.
+    pub fn identity_provider(&self) -> Option<&IdentityProvider> {
+        self.sasl.as_ref()?.provider.as_ref()
+    }
+
+    /// Returns warnings about its settings.
+    pub(super) fn warnings(&self, values: &Values) -> Vec<Warning> {
+        let mut warnings = unknown::of_listener(values.all_set(), &self.bound.name);
+        warnings.extend(self.tls.iter().flat_map(|tls| tls.warnings.clone()));
+        warnings.extend(self.sasl.iter().flat_map(Sasl::warnings));
+        warnings
     }
 
     /// Returns the name that other nodes have on this listener, if it is known. With TLS alone, this reads the keystore.

@@ -2,35 +2,12 @@
 //! does kraftd. This module finds the values that are therefore read differently than they were typed, and makes
 //! invisible characters visible in messages.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs::File,
-    io::{self, ErrorKind, Read},
-    path::Path,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{keys::broker_keys::BrokerKey, properties};
 
-/// The maximum size of a configuration file. A typical file has a few KB, or a few hundred KB with certificates.
-const MAX_BYTES: u64 = 1 << 20;
-
 /// Some editors write this character at the beginning of a file.
 pub const BYTE_ORDER_MARK: char = '\u{feff}';
-
-/// Reads a properties file of up to [`MAX_BYTES`].
-pub fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let file = File::open(path)?;
-    file.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > MAX_BYTES {
-        Err(io::Error::new(
-            ErrorKind::FileTooLarge,
-            "it is larger than 1 MiB, the limit for a configuration file",
-        ))
-    } else {
-        Ok(bytes)
-    }
-}
 
 /// Returns the keys whose values contain raw non-ASCII bytes, as opposed to escapes such as `\u00e9`.
 pub fn non_ascii_keys(text: &str, set: &BTreeMap<String, String>) -> BTreeSet<String> {

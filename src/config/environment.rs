@@ -5,10 +5,10 @@
 //! variables with such names that do not stand for keys. The switch is a variable and not an option, because all
 //! commands in an image must agree, for example the one that formats and the one that starts.
 
-use std::{collections::BTreeMap, fs, io};
+use std::{collections::BTreeMap, fs, io, path::Path};
 
 use super::Problem;
-use crate::properties;
+use crate::{files, keys::config_defs::trim, properties};
 
 pub const CONTAINER_SWITCH: &str = "KRAFTD_CONTAINER";
 /// The id of a process whose environment a command uses instead of its own.
@@ -16,6 +16,9 @@ pub const ENVIRONMENT_OF: &str = "ENVIRONMENT_OF_PID";
 const ADVERTISED: &str = "KAFKA_ADVERTISED_LISTENERS";
 const LISTENERS: &str = "KAFKA_LISTENERS";
 const ROLES: &str = "KAFKA_PROCESS_ROLES";
+
+/// Where the images of Apache and Confluent expect stores, and files with their passwords.
+const SECRETS: &str = "/etc/kafka/secrets";
 
 /// Variables that do not stand for keys.
 const VARIABLES_WITHOUT_KEY: &[&str] = &[
@@ -87,18 +90,8 @@ impl Environment {
             keys.extend(set.map_err(|what| Problem::new(format!("{name}: {what}")))?);
         }
         self.check_advertised()?;
+        resolve_secrets(&mut keys, SECRETS.as_ref());
         Ok(keys)
-    }
-
-    /// Returns the system properties that `KAFKA_OPTS` sets for Java, such as the name of a JAAS file.
-    pub fn system_properties(&self) -> BTreeMap<String, String> {
-        let options = self.value("KAFKA_OPTS").split_whitespace();
-        let properties = options.filter_map(|option| option.strip_prefix("-D"));
-        let pair = |property: &str| {
-            let (name, value) = property.split_once('=').unwrap_or((property, ""));
-            (name.to_owned(), value.to_owned())
-        };
-        properties.map(pair).collect()
     }
 
     /// Returns a hint for a missing file, if there are variables that would set keys in container mode.
@@ -154,6 +147,37 @@ impl Environment {
     }
 }
 
+/// Turns the variables that name files in the folder of secrets into keys, unless these are set. A variable whose file cannot be
+/// read stays, for [`unread_password`].
+fn resolve_secrets(keys: &mut BTreeMap<String, String>, folder: &Path) {
+    for store in ["keystore", "truststore"] {
+        if let Some(name) = keys.remove(&format!("ssl.{store}.filename")) {
+            let location = keys.entry(format!("ssl.{store}.location"));
+            location.or_insert(format!("{}/{name}", folder.display()));
+        }
+    }
+    for owner in ["key", "keystore", "truststore"] {
+        let key = format!("ssl.{owner}.credentials");
+        let file = keys
+            .get(&key)
+            .map(|name| format!("{}/{name}", folder.display()));
+        if let Some(Ok(password)) = file.map(|file| files::read_text(file.as_ref())) {
+            keys.remove(&key);
+            keys.entry(format!("ssl.{owner}.password"))
+                .or_insert(trim(&password).to_owned());
+        }
+    }
+}
+
+/// Explains a key such as `ssl.key.credentials`, which [`resolve_secrets`] has left.
+pub fn unread_password(key: &str) -> Option<String> {
+    let owner = key.strip_prefix("ssl.")?.strip_suffix(".credentials")?;
+    Some(format!(
+        "{} must name a readable file in {SECRETS}, and sets ssl.{owner}.password only in container mode",
+        variable(key)
+    ))
+}
+
 /// Returns the variable that sets a key. This is the inverse of [`key`].
 pub fn variable(key: &str) -> String {
     let key = key.replace('_', "__").replace('-', "___");
@@ -167,4 +191,37 @@ fn key(variable: &str) -> Option<String> {
     let dotted = rest.to_lowercase().replace('_', ".");
     let key = dotted.replace("...", "-").replace("..", "_");
     (!VARIABLES_WITHOUT_KEY.contains(&variable)).then_some(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_variables_of_the_images_name_stores_and_passwords() {
+        let folder = tempfile::tempdir().expect("a folder");
+        fs::write(folder.path().join("password"), "secret\n").expect("writes");
+        let of = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
+            let pairs = pairs.iter();
+            pairs
+                .map(|(key, value)| (format!("ssl.{key}"), (*value).to_owned()))
+                .collect()
+        };
+        let mut keys = of(&[
+            ("keystore.filename", "node.p12"),
+            ("keystore.credentials", "password"),
+            ("key.credentials", "missing"),
+            ("truststore.filename", "trust.p12"),
+            ("truststore.location", "/own.p12"),
+        ]);
+        resolve_secrets(&mut keys, folder.path());
+        let location = format!("{}/node.p12", folder.path().display());
+        let expected = of(&[
+            ("keystore.location", &location),
+            ("keystore.password", "secret"),
+            ("key.credentials", "missing"),
+            ("truststore.location", "/own.p12"),
+        ]);
+        assert_eq!(keys, expected);
+    }
 }

@@ -134,18 +134,20 @@ fn printed(word: &str) -> &str {
 
 /// Replaces `${NAME}` by the system property with this name.
 fn expand(value: &str, properties: &BTreeMap<String, String>) -> Result<String, Problem> {
-    let Some((before, rest)) = value.split_once("${") else {
-        return Ok(value.to_owned());
-    };
-    let Some((name, after)) = rest.split_once('}') else {
-        return Ok(value.to_owned());
-    };
-    let property = properties.get(name).ok_or_else(|| {
-        Problem::new(format!("unable to expand property {name}")).hint(format!(
-            "add -D{name}=VALUE to KAFKA_OPTS, or write the value itself"
-        ))
-    })?;
-    Ok(format!("{before}{property}{}", expand(after, properties)?))
+    let (mut expanded, mut rest) = (String::new(), value);
+    while let Some((before, (name, after))) = rest
+        .split_once("${")
+        .and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
+    {
+        let property = properties.get(name).ok_or_else(|| {
+            Problem::new(format!("unable to expand property {name}")).hint(format!(
+                "add -D{name}=VALUE to KAFKA_OPTS, or write the value itself"
+            ))
+        })?;
+        expanded.extend([before, property]);
+        rest = after;
+    }
+    Ok(expanded + rest)
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -1,5 +1,5 @@
 //! The configuration of a node (`server.properties`). It is read and checked at the start,
-//! and never changes after that.
+//! and never changes after that. Only keystores and truststores can be changed while a node runs.
 //!
 //! The value of a key comes from the first of these sources that has it: `--override`, the environment (in
 //! container mode only, see `environment`), the file, and Kafka's defaults. All of Kafka's keys are accepted,
@@ -19,14 +19,17 @@ mod encoding;
 mod endpoints;
 mod environment;
 mod jaas;
+mod java_options;
 pub mod listeners;
 mod monitoring;
 mod oauth;
 mod problem;
 mod providers;
+mod proxies;
 mod rules;
 mod sasl;
 mod sources;
+mod store;
 pub mod tls;
 mod unknown;
 pub mod values;
@@ -47,11 +50,15 @@ pub use controller_listener::ControllerListener;
 pub use encoding::visible;
 pub use endpoints::Endpoints;
 pub use environment::{CONTAINER_SWITCH, ENVIRONMENT_OF, Environment};
+use java_options::JavaOptions;
 pub use monitoring::{Dialect, HttpListener, Monitoring};
+pub use oauth::{IdentityProvider, KeyLocation};
 pub use problem::{ConfigError, Problem, Warning, WarningKind};
 pub use providers::PROVIDERS;
+pub use proxies::Proxies;
 pub use rules::{address_mismatch, java_classes, listens_on_address_of_other_voter};
 pub use sasl::{Sasl, login_of};
+pub use store::Store;
 use values::Values;
 pub use voters::Voter;
 
@@ -268,8 +275,11 @@ impl Config {
         let all = || iter::once(&listener).chain(&further_listeners);
         let names: Vec<&str> = all().map(|it| it.bound.name.as_str()).collect();
         let mut warnings = rules::warnings(&identity, &names, node.as_ref())?;
-        let sasl = all().filter_map(|listener| listener.sasl.as_ref());
-        warnings.extend(sasl.flat_map(Sasl::warnings));
+        for warning in all().flat_map(|listener| listener.warnings(&values)) {
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        }
         Ok(Config {
             warnings,
             connections: ConnectionLimits::of(&values, &listener.bound.name)?,

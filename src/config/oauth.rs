@@ -1,42 +1,70 @@
 //! The validation of OAUTHBEARER tokens. With Kafka's `OAuthBearerValidatorCallbackHandler`, a token must be signed by an
 //! identity provider. Without it, unsigned tokens are accepted, as in Java.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
-use super::{Problem, values::Values};
-use crate::security::sasl::jwt::{KeySource, Signed, Unsigned, Validator};
+use super::{Problem, Proxies, Store, Warning, tls::Tls, values::Values};
+use crate::{
+    keys::config_defs::trim,
+    security::{
+        Secret,
+        sasl::jwt::{Signed, Unsigned, Validator},
+    },
+};
 
-const HANDLER: &str = "sasl.server.callback.handler.class";
-const SIGNED: &str =
+pub const HANDLER: &str = "sasl.server.callback.handler.class";
+pub const SIGNED: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
+const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
+const ANY_AUDIENCE: &str = "sasl.oauthbearer.allow.unverified.audience";
+const ANY_ISSUER: &str = "sasl.oauthbearer.allow.unverified.issuer";
 const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
-/// Kafka's own classes, which kraftd does not need.
-pub const KNOWN_CLASSES: &[&str] = &[
-    SIGNED,
-    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
-];
+/// Where the keys of the identity provider are, and how often they are read (`sasl.oauthbearer.jwks.endpoint.*`).
+#[derive(Clone, Debug)]
+pub struct IdentityProvider {
+    pub location: KeyLocation,
+    /// The URL, as messages may show it.
+    pub name: String,
+    pub refresh: Duration,
+    pub retry_backoff: Duration,
+    pub retry_backoff_max: Duration,
+}
 
-/// `values` are those of the mechanism, `options` those of its login module.
-pub fn validator(
-    values: &Values,
+#[derive(Clone, Debug)]
+pub enum KeyLocation {
+    File(PathBuf),
+    Web {
+        /// It may contain a password.
+        url: Secret,
+        /// `None` for an http URL.
+        tls: Option<Box<Tls>>,
+        /// `None` if the options for Java name no proxy.
+        proxies: Option<Proxies>,
+    },
+}
+
+/// Returns whether tokens must be signed. `values` are those of the mechanism, here and below.
+pub fn is_signed(values: &Values) -> bool {
+    values.text(HANDLER) == Some(SIGNED)
+}
+
+/// `options` are those of the login module.
+pub fn unsigned(
     options: &BTreeMap<String, String>,
+    warnings: &mut Vec<Warning>,
 ) -> Result<Validator, Problem> {
-    if let Some(option) = options.keys().find(|option| option.starts_with("ssl.")) {
-        let message = format!(
-            "the login module of OAUTHBEARER has the option {option}, which kraftd does not support"
-        );
-        return Err(Problem::new(message)
-            .hint("remove it. kraftd trusts the certificate authorities of the system"));
-    }
-    if values.text(HANDLER) == Some(SIGNED) {
-        return signed(values).map(Validator::Signed);
-    }
+    let text = format!(
+        "sasl.enabled.mechanisms includes OAUTHBEARER, and kraftd accepts unsigned tokens: any client can authenticate as \
+         any user. Set {HANDLER} to check signatures"
+    );
+    warnings.push(Warning::new("sasl.enabled.mechanisms", text));
     let option = |name: &str| {
         let value = options.get(&format!("unsecuredValidator{name}"));
         value
-            .map(|value| value.trim())
+            .map(|value| trim(value))
             .filter(|value| !value.is_empty())
     };
     let scope = option("RequiredScope").unwrap_or_default();
@@ -54,22 +82,98 @@ pub fn validator(
     }))
 }
 
-fn signed(values: &Values) -> Result<Signed, Problem> {
-    let text = |key: &str| values.text(key).map(str::to_owned);
-    let ms = |key: &str| values.number::<i64>(key, 1).map(|ms| ms as u64);
-    let skew = values.optional_number("sasl.oauthbearer.clock.skew.seconds")?;
-    Ok(Signed {
-        keys: KeySource {
-            url: url(values)?,
-            refresh_ms: ms("sasl.oauthbearer.jwks.endpoint.refresh.ms")?,
-            retry_backoff_ms: ms("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")?,
-            retry_backoff_max_ms: ms("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")?,
-        },
-        expected_audience: values.list("sasl.oauthbearer.expected.audience")?,
-        expected_issuer: text("sasl.oauthbearer.expected.issuer"),
-        clock_skew_ms: skew.unwrap_or_default().saturating_mul(1000),
-        scope_claim_name: text("sasl.oauthbearer.scope.claim.name").unwrap_or_default(),
-        sub_claim_name: text("sasl.oauthbearer.sub.claim.name").unwrap_or_default(),
+pub fn signed(values: &Values, warnings: &mut Vec<Warning>) -> Result<Validator, Problem> {
+    let audience = values.list(AUDIENCE)?;
+    let issuer = values.text(ISSUER).map(str::to_owned);
+    let has_any_audience = audience.is_empty() && values.boolean(ANY_AUDIENCE)?;
+    if issuer.is_none() && !values.boolean(ANY_ISSUER)? {
+        let advice =
+            format!("set {ISSUER} to the URL of the identity provider, or set {ANY_ISSUER}=true");
+        // Files for releases before Kafka 4.4 have neither key.
+        if values.is_set(ISSUER) || values.is_set(ANY_ISSUER) {
+            return Err(Problem::new(format!(
+                "{ISSUER} has no value, so the issuer of a token cannot be verified"
+            ))
+            .hint(advice));
+        }
+        let text = format!(
+            "tokens of every issuer that uses the provider's keys are accepted. Kafka 4.4 would not start: {advice}"
+        );
+        warnings.push(Warning::new(ISSUER, text));
+    }
+    if audience.is_empty() && !has_any_audience {
+        let text = format!(
+            "only tokens without an audience are accepted. Kafka 4.4 would not start: set {AUDIENCE}, or set {ANY_AUDIENCE}=true"
+        );
+        warnings.push(Warning::new(AUDIENCE, text));
+    }
+    let claim = |key: &str| {
+        let name = values.text(key).map(str::to_owned);
+        name.ok_or_else(|| {
+            Problem::new(format!(
+                "The OAuth configuration option {key} value is required"
+            ))
+        })
+    };
+    let skew_seconds: i64 = values.number("sasl.oauthbearer.clock.skew.seconds", 0)?;
+    Ok(Validator::Signed(Signed {
+        expected_audience: (!has_any_audience).then_some(audience),
+        expected_issuer: issuer,
+        clock_skew_ms: skew_seconds * 1000,
+        scope_claim_name: claim("sasl.oauthbearer.scope.claim.name")?,
+        sub_claim_name: claim("sasl.oauthbearer.sub.claim.name")?,
+    }))
+}
+
+impl IdentityProvider {
+    /// `options` are those of the login module.
+    pub(super) fn of(
+        values: &Values,
+        options: &BTreeMap<String, String>,
+    ) -> Result<IdentityProvider, Vec<Problem>> {
+        let pause = |key: &str| {
+            let ms = values.number::<i64>(&format!("sasl.oauthbearer.jwks.endpoint.{key}.ms"), 1);
+            ms.map(|ms| Duration::from_millis(ms as u64))
+                .map_err(|problem| vec![problem])
+        };
+        let url = url(values).map_err(|problem| vec![problem])?;
+        let location = match url.strip_prefix("file:") {
+            Some(path) => KeyLocation::File(path.into()),
+            None => KeyLocation::Web {
+                url: Secret::new(&url),
+                tls: url
+                    .starts_with("https:")
+                    .then(|| tls(values, options).map(Box::new))
+                    .transpose()?,
+                proxies: Proxies::of(&values.java).map_err(|problem| vec![problem])?,
+            },
+        };
+        Ok(IdentityProvider {
+            location,
+            name: values.printed(URL, url),
+            refresh: pause("refresh")?,
+            retry_backoff: pause("retry.backoff")?,
+            retry_backoff_max: pause("retry.backoff.max")?,
+        })
+    }
+}
+
+/// Returns the settings for connections to the provider. As in Java, they are options of the login module, and not those of the
+/// listener. The name of the host is always verified.
+fn tls(values: &Values, options: &BTreeMap<String, String>) -> Result<Tls, Vec<Problem>> {
+    let mut options = options.clone();
+    options.retain(|name, _| name.starts_with("ssl."));
+    let mut own = Values::of(options);
+    own.java = Arc::clone(&values.java);
+    let within = |problem: Problem| problem.within("the login module of OAUTHBEARER");
+    let tls = Tls::read(&own)
+        .map_err(|error| error.problems.into_iter().map(within).collect::<Vec<_>>())?;
+    Ok(Tls {
+        keystore: tls
+            .keystore
+            .or_else(|| Store::of_java(values, "javax.net.ssl.keyStore")),
+        verifies_hosts: true,
+        ..tls
     })
 }
 
@@ -93,9 +197,11 @@ fn url(values: &Values) -> Result<String, Problem> {
             problem.hint("it must begin with https:, http: or file:"),
         ));
     }
-    let allowed = values.system_properties.get(ALLOWED_URLS);
-    let mut allowed = allowed.into_iter().flat_map(|urls| urls.split(','));
-    if !allowed.any(|allowed| allowed.trim() == url) {
+    if !values
+        .java
+        .list(ALLOWED_URLS)
+        .is_some_and(|allowed| allowed.contains(&url))
+    {
         let problem = Problem::new(format!(
             "Invalid value {url} for configuration {URL}: The URL cannot be accessed due to restrictions. Update the system \
              property '{ALLOWED_URLS}' to allow the URL to be accessed."

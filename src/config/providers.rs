@@ -8,7 +8,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 
@@ -16,7 +16,7 @@ use regex::Regex;
 use thiserror::Error;
 
 use super::{Environment, Problem, Warning, WarningKind};
-use crate::{keys::config_defs::trim, properties};
+use crate::{files, keys::config_defs::trim, properties};
 
 pub const PROVIDERS: &str = "config.providers";
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
@@ -193,7 +193,7 @@ fn from_file(path: &Path, name: &str) -> Result<Found, Problem> {
         let message = format!("Could not read properties from file {}", path.display());
         Problem::new(message).hint(why)
     };
-    let text = fs::read_to_string(path).map_err(|error| cannot(error.to_string()))?;
+    let text = files::read_text(path).map_err(|error| cannot(error.to_string()))?;
     let mut found = properties::parse(&text).map_err(|error| cannot(error.to_string()))?;
     let value = found.remove(name);
     Ok(value.ok_or_else(|| Unresolved::MissingKey {
@@ -211,7 +211,7 @@ fn from_directory(path: &Path, name: &str) -> Result<Found, Problem> {
             name: name.to_owned(),
         }));
     }
-    let text = fs::read_to_string(&file).map_err(|error| {
+    let text = files::read_text(&file).map_err(|error| {
         let file = file.display();
         Problem::new(format!("Could not read file {file} for property {name}"))
             .hint(error.to_string())

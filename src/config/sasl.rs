@@ -1,20 +1,22 @@
 //! SASL on the listener of the controllers: the mechanisms with which clients authenticate, and the credentials with which
 //! this node authenticates to other controllers (`ChannelBuilders`, `JaasContext`).
 
-use std::{collections::BTreeMap, fs, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
-    Endpoints, Identity, Problem, Warning,
+    Endpoints, Identity, IdentityProvider, Problem, Warning,
     jaas::{self, LoginModule},
-    oauth,
+    java_options, oauth,
     values::Values,
 };
-use crate::security::{
-    Secret,
-    sasl::{
-        Login, Mechanism, Password,
-        jwt::Validator,
-        server::{Enabled, Settings, Users},
+use crate::{
+    files,
+    security::{
+        Secret,
+        sasl::{
+            Login, Mechanism, Password,
+            server::{Enabled, Settings, Users},
+        },
     },
 };
 
@@ -22,37 +24,69 @@ const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const OWN_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 const JAAS: &str = "sasl.jaas.config";
 const JAAS_FILE: &str = "java.security.auth.login.config";
+const SECTION: &str = "KafkaServer";
+/// The package of Kafka's own login modules.
+const KAFKA_MODULES: &str = "org.apache.kafka.common.security.";
 
-/// Java classes that replace parts of SASL.
-const CLASSES: [&str; 4] = [
-    "sasl.client.callback.handler.class",
-    "sasl.login.callback.handler.class",
-    "sasl.login.class",
-    "sasl.server.callback.handler.class",
+/// Keys for Java classes that replace parts of SASL, each with those of Kafka's classes for it whose work kraftd does.
+const CLASSES: [(&str, &[&str]); 5] = [
+    ("sasl.client.callback.handler.class", &[]),
+    (
+        "sasl.login.callback.handler.class",
+        &["OAuthBearerLoginCallbackHandler"],
+    ),
+    ("sasl.login.class", &[]),
+    (oauth::HANDLER, &["OAuthBearerValidatorCallbackHandler"]),
+    (VALIDATOR, &["BrokerJwtValidator", "DefaultJwtValidator"]),
 ];
+const VALIDATOR: &str = "sasl.oauthbearer.jwt.validator.class";
+const OAUTH_PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
 
 #[derive(Clone, Debug)]
 pub struct Sasl {
     pub server: Arc<Settings>,
     /// The credentials with which this node authenticates to other controllers.
     pub login: Arc<Login>,
+    /// `None` unless OAUTHBEARER is enabled with signed tokens.
+    pub provider: Option<IdentityProvider>,
+    warnings: Vec<Warning>,
+}
+
+/// What the mechanisms of a listener need, as far as they have been read.
+#[derive(Default)]
+struct Mechanisms {
+    enabled: Vec<Enabled>,
+    provider: Option<IdentityProvider>,
+    warnings: Vec<Warning>,
 }
 
 impl Sasl {
     /// Returns the settings for this listener, or everything that is wrong with them.
     pub fn of(values: &Values, listener: &str) -> Result<Sasl, Vec<Problem>> {
+        values
+            .java
+            .refuse(&java_options::OF_SASL)
+            .map_err(|problem| vec![problem])?;
         let source = Source::of(values, listener);
         let own = values.with_prefix(&source.prefix);
         let names = own.list(MECHANISMS).map_err(|problem| vec![problem])?;
-        let mut problems = Vec::new();
-        let mut mechanisms = Vec::new();
+        let (mut problems, mut mechanisms) = (Vec::new(), Mechanisms::default());
+        let has_usable = names.iter().any(|name| Mechanism::named(name).is_some());
         for name in &names {
-            let enabled = mechanism(name, MECHANISMS)
-                .map_err(|problem| vec![problem])
-                .and_then(|mechanism| source.enabled(mechanism));
-            match enabled {
-                Ok(enabled) => mechanisms.push(enabled),
-                Err(wrong) => problems.extend(wrong),
+            match mechanism(name, MECHANISMS) {
+                Ok(mechanism) => problems.extend(
+                    source
+                        .enable(mechanism, &mut mechanisms)
+                        .err()
+                        .unwrap_or_default(),
+                ),
+                Err(_) if has_usable => {
+                    let text = format!(
+                        "{MECHANISMS} has {name}, which kraftd does not support and leaves out"
+                    );
+                    mechanisms.warnings.push(Warning::new(MECHANISMS, text));
+                }
+                Err(problem) => problems.push(problem),
             }
         }
         if names.is_empty() {
@@ -68,13 +102,15 @@ impl Sasl {
         match (login, numbers) {
             (Ok(login), Ok((max_receive_bytes, failure_delay_ms))) if problems.is_empty() => {
                 let server = Settings {
-                    mechanisms,
+                    mechanisms: mechanisms.enabled,
                     max_receive_bytes,
                     failure_delay_ms,
                 };
                 Ok(Sasl {
                     server: Arc::new(server),
                     login: Arc::new(login),
+                    provider: mechanisms.provider,
+                    warnings: mechanisms.warnings,
                 })
             }
             (login, numbers) => {
@@ -88,16 +124,7 @@ impl Sasl {
 
     /// Returns warnings about settings that are probably not intended.
     pub fn warnings(&self) -> impl Iterator<Item = Warning> {
-        let mut users = self.server.mechanisms.iter().map(|enabled| &enabled.users);
-        let is_open = users.any(|users| matches!(users, Users::OfProvider(Validator::Unsigned(_))));
-        let unsigned = is_open.then(|| {
-            let text = format!(
-                "{MECHANISMS} includes OAUTHBEARER, and kraftd accepts unsigned tokens: any client can authenticate as \
-                 any user. Set sasl.server.callback.handler.class to check signatures"
-            );
-            Warning::new(MECHANISMS, text)
-        });
-        unsigned.into_iter().chain(self.warning())
+        self.warnings.iter().cloned().chain(self.warning())
     }
 
     /// Returns a warning if controllers with these settings would refuse each other.
@@ -168,24 +195,58 @@ impl<'a> Source<'a> {
         format!("{}{}.", self.prefix, mechanism.name().to_lowercase())
     }
 
-    fn enabled(&self, mechanism: Mechanism) -> Result<Enabled, Vec<Problem>> {
-        let mut problems = self.java_classes(mechanism);
+    /// Reads the settings of a mechanism, and adds it.
+    fn enable(&self, mechanism: Mechanism, all: &mut Mechanisms) -> Result<(), Vec<Problem>> {
         let own = self.values.with_prefix(&self.prefix);
         let own = own.with_prefix(&format!("{}.", mechanism.name().to_lowercase()));
-        let max_session_ms = own.number("connections.max.reauth.ms", i64::MIN);
-        let modules = self.login_modules(mechanism);
-        let users = modules.and_then(|modules| users(mechanism, &modules, &own));
-        match (users, max_session_ms) {
-            (Ok(users), Ok(max_session_ms)) if problems.is_empty() => Ok(Enabled {
-                users,
-                max_session_ms: (max_session_ms > 0).then_some(max_session_ms),
-            }),
-            (users, max_session_ms) => {
-                problems.extend(users.err());
-                problems.extend(max_session_ms.err());
-                Err(problems)
-            }
+        let mut problems = self.java_classes(mechanism);
+        problems.extend(self.values.check_prefixed(&self.prefix_of(mechanism)));
+        if !problems.is_empty() {
+            return Err(problems);
         }
+        let max_session_ms = own.number("connections.max.reauth.ms", i64::MIN);
+        let max_session_ms: i64 = max_session_ms.map_err(|problem| vec![problem])?;
+        let modules = self
+            .login_modules(mechanism)
+            .map_err(|problem| vec![problem])?;
+        let options = options(mechanism, modules.as_deref().unwrap_or_default());
+        let users = match (mechanism, options) {
+            // SCRAM and signed tokens need no login module.
+            (Mechanism::Scram(mechanism), _) => Ok(Users::OfCluster(mechanism)),
+            (Mechanism::OAuthBearer, options) if oauth::is_signed(&own) => {
+                all.provider = Some(IdentityProvider::of(&own, &options.unwrap_or_default())?);
+                oauth::signed(&own, &mut all.warnings).map(Users::OfProvider)
+            }
+            (_, None) if modules.is_none() => Err(self.no_section(mechanism)),
+            (_, None) => {
+                let text = format!(
+                    "{}, so kraftd leaves {mechanism} out",
+                    self.no_module(mechanism, &[]).message
+                );
+                all.warnings.push(Warning::new(MECHANISMS, text));
+                return Ok(());
+            }
+            (Mechanism::Plain, Some(options)) => Ok(Users::Listed(listed_users(&options))),
+            (Mechanism::OAuthBearer, Some(options)) => match modules
+                .map_or(0, |modules| modules.len())
+            {
+                1 => oauth::unsigned(&options, &mut all.warnings).map(Users::OfProvider),
+                count => Err(Problem::new(format!(
+                    "Must supply exactly 1 non-null JAAS mechanism configuration (size was {count})"
+                ))
+                .hint(format!(
+                    "OAUTHBEARER would accept unsigned tokens. Set {}{}={}",
+                    self.prefix_of(mechanism),
+                    oauth::HANDLER,
+                    oauth::SIGNED
+                ))),
+            },
+        };
+        all.enabled.push(Enabled {
+            users: users.map_err(|problem| vec![problem])?,
+            max_session_ms: (max_session_ms > 0).then_some(max_session_ms),
+        });
+        Ok(())
     }
 
     /// Returns the credentials with which this node authenticates to other controllers.
@@ -205,11 +266,11 @@ impl<'a> Source<'a> {
                 "enable another mechanism on every controller, and set it here. Clients can continue to use OAUTHBEARER",
             ));
         }
-        let modules = self.login_modules(mechanism)?;
-        let option = |name: &str| {
-            let mut modules = modules.iter();
-            modules.find_map(|module| module.options.get(name))
-        };
+        let modules = self
+            .login_modules(mechanism)?
+            .ok_or_else(|| self.no_section(mechanism))?;
+        // Java takes the credentials from the first module that has some, whatever its mechanism.
+        let option = |name: &str| modules.iter().find_map(|module| module.options.get(name));
         let (Some(name), Some(password)) = (option("username"), option("password")) else {
             let message = format!(
                 "{mechanism} has no username and password in {}",
@@ -231,69 +292,102 @@ impl<'a> Source<'a> {
     /// Names the key or the file with the login modules of a mechanism.
     fn place(&self, mechanism: Mechanism) -> String {
         let key = format!("{}{JAAS}", self.prefix_of(mechanism));
-        match self.values.system_properties.get(JAAS_FILE) {
-            Some(file) if !self.values.is_set(&key) => file.clone(),
+        match self.values.java.get(JAAS_FILE) {
+            Some(file) if !self.values.is_set(&key) => file.to_owned(),
             Some(_) | None => key,
         }
     }
 
-    fn login_modules(&self, mechanism: Mechanism) -> Result<Vec<LoginModule>, Problem> {
+    /// Returns the login module in the key of a mechanism, or else those in the JAAS file. Returns `None` if neither has any.
+    fn login_modules(&self, mechanism: Mechanism) -> Result<Option<Vec<LoginModule>>, Problem> {
         let key = format!("{}{JAAS}", self.prefix_of(mechanism));
-        let place = self.place(mechanism);
-        let modules = match self.values.text(&key) {
-            Some(text) => vec![jaas::parse(text).map_err(|problem| problem.within(&place))?],
-            None => self.modules_in_file(&key, mechanism)?,
+        let modules = match self.values.set_text(&key) {
+            Some(text) => {
+                let module = [jaas::parse(text).map_err(|problem| problem.within(&key))?];
+                if !module[0].class.starts_with(KAFKA_MODULES) {
+                    return Err(self.no_module(mechanism, &module));
+                }
+                Some(module.into())
+            }
+            None => self.modules_in_file()?,
         };
-        let class = class_of(mechanism);
-        if modules.iter().any(|module| module.class == class) {
-            Ok(modules)
-        } else {
-            let found: Vec<&str> = modules.iter().map(|module| module.class.as_str()).collect();
-            let found = found.join(", ");
-            let message = format!("{place} has no login module for {mechanism}, only {found}");
-            Err(Problem::new(message).hint(format!("the class for {mechanism} is {class}")))
-        }
+        modules
+            .iter()
+            .flatten()
+            .try_for_each(|module| self.check_allowed(module))?;
+        Ok(modules)
     }
 
-    /// Returns the login modules in the JAAS file.
-    fn modules_in_file(
-        &self,
-        key: &str,
-        mechanism: Mechanism,
-    ) -> Result<Vec<LoginModule>, Problem> {
-        const SECTION: &str = "KafkaServer";
+    /// Returns the login modules in the section for this listener.
+    fn modules_in_file(&self) -> Result<Option<Vec<LoginModule>>, Problem> {
+        let java = &self.values.java;
+        let Some(file) = java.get(JAAS_FILE) else {
+            return Ok(None);
+        };
+        let path = java_options::path(file).as_ref();
+        let text = files::read_text(path).map_err(|error| {
+            Problem::unreadable(path, error)
+                .hint(format!("{} names this file", java.place(JAAS_FILE)))
+        })?;
+        let mut sections =
+            jaas::parse_file(&text, &java.properties).map_err(|problem| problem.within(file))?;
+        Ok(sections
+            .remove(&self.own_section())
+            .or_else(|| sections.remove(SECTION)))
+    }
+
+    fn own_section(&self) -> String {
         let listener = self
             .prefix
             .strip_prefix("listener.name.")
             .unwrap_or_default();
-        let own_section = format!("{listener}{SECTION}");
-        let properties = &self.values.system_properties;
-        let file = properties.get(JAAS_FILE);
-        let mut sections = BTreeMap::new();
-        if let Some(file) = file {
-            // A second '=' tells Java to read no other file. A URL is allowed, too.
-            let path = file.trim_start_matches('=');
-            let path = path.strip_prefix("file:").unwrap_or(path);
-            let text = fs::read_to_string(path).map_err(|error| {
-                Problem::unreadable(path.as_ref(), error)
-                    .hint(format!("-D{JAAS_FILE} in KAFKA_OPTS names this file"))
-            })?;
-            sections =
-                jaas::parse_file(&text, properties).map_err(|problem| problem.within(file))?;
-        }
-        let found = sections.remove(&own_section);
-        found.or_else(|| sections.remove(SECTION)).ok_or_else(|| {
-            let message = format!(
-                "Could not find a '{SECTION}' or '{own_section}' entry in the JAAS configuration. System property \
-                 '{JAAS_FILE}' is {}",
-                file.map_or("not set", String::as_str)
-            );
-            let class = class_of(mechanism);
-            let hint = match self.misplaced(key) {
-                Some(other) => format!("{other} has no effect here: its name must be {key}"),
-                None => format!("set {key}={class} required username=\"NAME\" password=\"PASSWORD\";"),
-            };
-            Problem::new(message).hint(hint)
+        format!("{listener}{SECTION}")
+    }
+
+    /// Refuses a module that the system properties of Kafka forbid.
+    fn check_allowed(&self, module: &LoginModule) -> Result<(), Problem> {
+        let (java, class) = (&self.values.java, module.class.as_str());
+        let (allowed, disallowed) = (
+            "org.apache.kafka.allowed.login.modules",
+            "org.apache.kafka.disallowed.login.modules",
+        );
+        let property = match (java.list(allowed), java.list(disallowed)) {
+            (Some(list), _) if !list.contains(&class) => allowed,
+            (None, Some(list)) if list.contains(&class) => disallowed,
+            _ => return Ok(()),
+        };
+        Err(Problem::new(format!("{class} is not allowed"))
+            .hint(format!("change {}", java.place(property))))
+    }
+
+    fn no_module(&self, mechanism: Mechanism, found: &[LoginModule]) -> Problem {
+        let found = found
+            .iter()
+            .map(|module| format!(", only {}", module.class));
+        let found: String = found.collect();
+        Problem::new(format!(
+            "{} has no login module for {mechanism}{found}",
+            self.place(mechanism)
+        ))
+        .hint(format!(
+            "the class for {mechanism} is {}",
+            class_of(mechanism)
+        ))
+    }
+
+    fn no_section(&self, mechanism: Mechanism) -> Problem {
+        let message = format!(
+            "Could not find a '{SECTION}' or '{}' entry in the JAAS configuration. System property '{JAAS_FILE}' is {}",
+            self.own_section(),
+            self.values.java.get(JAAS_FILE).unwrap_or("not set")
+        );
+        let (key, class) = (
+            format!("{}{JAAS}", self.prefix_of(mechanism)),
+            class_of(mechanism),
+        );
+        Problem::new(message).hint(match self.misplaced(&key) {
+            Some(other) => format!("{other} has no effect here: its name must be {key}"),
+            None => format!("set {key}={class} required username=\"NAME\" password=\"PASSWORD\";"),
         })
     }
 
@@ -314,12 +408,28 @@ impl<'a> Source<'a> {
             self.prefix.clone(),
             String::new(),
         ];
-        let problem = |name: &str| {
+        let is_oauth = mechanism == Mechanism::OAuthBearer;
+        let problem = |(name, known): (&str, &[&str])| {
             let mut keys = prefixes.iter().map(|prefix| format!("{prefix}{name}"));
             let key = keys.find(|key| self.values.is_set(key))?;
-            let class = self.values.text(&key)?;
-            if mechanism == Mechanism::OAuthBearer && oauth::KNOWN_CLASSES.contains(&class) {
+            let class = self.values.set_text(&key)?;
+            let is_known = class
+                .strip_prefix(OAUTH_PACKAGE)
+                .is_some_and(|it| known.contains(&it));
+            // Without its handler, OAUTHBEARER would accept unsigned tokens.
+            let is_unset = class.is_empty() && !(is_oauth && name == oauth::HANDLER);
+            if is_unset || is_oauth && is_known || !is_oauth && name == VALIDATOR {
                 return None;
+            }
+            if is_oauth && let Some(known) = known.first() {
+                let problem = Problem::new(format!(
+                    "{key}={class} names no class that kraftd has for this key"
+                ));
+                return Some(
+                    self.values
+                        .shown(&key, problem)
+                        .hint(format!("set it to {OAUTH_PACKAGE}{known}")),
+                );
             }
             let message = format!("{key}={class} names a Java class, which kraftd cannot run");
             Some(self.values.shown(&key, Problem::new(message)).hint(
@@ -341,20 +451,23 @@ fn class_of(mechanism: Mechanism) -> &'static str {
     }
 }
 
-/// Returns where the users of a mechanism are. `values` are those of the mechanism.
-fn users(mechanism: Mechanism, modules: &[LoginModule], values: &Values) -> Result<Users, Problem> {
-    let class = class_of(mechanism);
-    let modules = modules.iter().filter(|module| module.class == class);
-    let options: BTreeMap<String, String> =
-        modules.flat_map(|module| module.options.clone()).collect();
-    // `PlainServerCallbackHandler`
+/// Returns the options of the modules for a mechanism, if there are any modules. The first value of an option counts.
+fn options(mechanism: Mechanism, modules: &[LoginModule]) -> Option<BTreeMap<String, String>> {
+    let own = modules
+        .iter()
+        .rev()
+        .filter(|module| module.class == class_of(mechanism));
+    own.clone().next()?;
+    Some(own.flat_map(|module| module.options.clone()).collect())
+}
+
+/// Returns the users of PLAIN with their passwords (`PlainServerCallbackHandler`).
+fn listed_users(options: &BTreeMap<String, String>) -> BTreeMap<String, Secret> {
     let user = |(option, password): (&String, &String)| {
-        let name = option.strip_prefix("user_")?;
-        Some((name.to_owned(), Secret::new(password)))
+        Some((
+            option.strip_prefix("user_")?.to_owned(),
+            Secret::new(password),
+        ))
     };
-    Ok(match mechanism {
-        Mechanism::Plain => Users::Listed(options.iter().filter_map(user).collect()),
-        Mechanism::Scram(mechanism) => Users::OfCluster(mechanism),
-        Mechanism::OAuthBearer => Users::OfProvider(oauth::validator(values, &options)?),
-    })
+    options.iter().filter_map(user).collect()
 }

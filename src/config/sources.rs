@@ -8,10 +8,10 @@ use std::{
 };
 
 use super::{
-    ConfigError, Environment, Problem, Warning, encoding, providers, rules, unknown,
+    ConfigError, Environment, JavaOptions, Problem, Warning, encoding, providers, rules, unknown,
     values::{Origin, Values},
 };
-use crate::{keys::config_defs::trim, properties};
+use crate::{files, keys::config_defs::trim, properties};
 
 impl Values {
     /// Reads all values, and replaces the variables of config providers in them.
@@ -28,6 +28,30 @@ impl Values {
         Ok(values)
     }
 
+    /// Returns these values with some that were set while the node runs. Those may name config providers of the file.
+    pub fn with_changes(
+        &self,
+        changes: &BTreeMap<String, String>,
+        environment: &Environment,
+    ) -> Result<Values, Problem> {
+        let of_providers = self
+            .set
+            .iter()
+            .filter(|(key, _)| key.starts_with(providers::PROVIDERS));
+        let all = changes.iter().chain(of_providers);
+        let mut changed: BTreeMap<_, _> = all
+            .map(|(key, value)| (key.clone(), trim(value).to_owned()))
+            .collect();
+        let mut values = self.clone();
+        values.secret.extend(providers::resolve(
+            &mut changed,
+            environment,
+            &mut Vec::new(),
+        )?);
+        Arc::make_mut(&mut values.set).extend(changed);
+        Ok(values)
+    }
+
     /// Reads the file. The environment (in container mode) takes precedence over it, and
     /// `overrides` (`key=value`) over both.
     pub fn read(
@@ -36,7 +60,7 @@ impl Values {
         environment: &Environment,
     ) -> Result<Values, Problem> {
         let from_environment = environment.keys()?;
-        let text = match encoding::read(path) {
+        let text = match files::read(path) {
             Ok(bytes) => {
                 check_encoding(path, &bytes)?;
                 properties::latin_1(&bytes)
@@ -90,7 +114,7 @@ impl Values {
             warnings,
             origins,
             secret: BTreeSet::new(),
-            system_properties: Arc::new(environment.system_properties()),
+            java: Arc::new(JavaOptions::of(environment)),
             set: Arc::new(set),
         })
     }

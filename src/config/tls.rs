@@ -1,14 +1,18 @@
-//! TLS between the controllers, and with their clients (`ssl.*`). The rules and the messages are those of Kafka's
-//! `DefaultSslEngineFactory`.
+//! TLS between the controllers, and with their clients (`ssl.*`).
 
-use std::{fmt, path::PathBuf};
+use std::sync::Arc;
 
-use rustls::{SupportedCipherSuite, SupportedProtocolVersion, crypto::ring, version};
+use rustls::{SupportedCipherSuite, SupportedProtocolVersion, crypto::aws_lc_rs, version};
 
-use super::{ConfigError, Endpoints, Identity, Problem, encoding, values::Values};
-use crate::security::{
-    Principal, PrincipalMapping, Secret, certificate,
-    keystore::{self, Certificates, KeyEntry, StoreType},
+use super::{
+    ConfigError, Endpoints, Identity, Problem, Store, Warning, java_options,
+    listeners::own_key,
+    store::{keystore, truststore},
+    values::Values,
+};
+use crate::{
+    security::{Principal, PrincipalMapping, certificate::Certificate},
+    words::listed,
 };
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
@@ -20,12 +24,37 @@ const MAPPING_RULES: &str = "ssl.principal.mapping.rules";
 /// Keys that select a Java component, with the values that change nothing here.
 const JAVA_COMPONENTS: &[(&str, &[&str])] = &[
     ("security.providers", &[]),
-    ("ssl.engine.factory.class", &[]),
-    ("ssl.keymanager.algorithm", &["SunX509", "PKIX"]),
-    ("ssl.protocol", &["TLSv1.3", "TLSv1.2", "TLS"]),
-    ("ssl.provider", &[]),
-    ("ssl.secure.random.implementation", &[]),
-    ("ssl.trustmanager.algorithm", &["PKIX"]),
+    (
+        "ssl.engine.factory.class",
+        &["org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"],
+    ),
+    (
+        "ssl.keymanager.algorithm",
+        &["SunX509", "NewSunX509", "PKIX"],
+    ),
+    (
+        "ssl.protocol",
+        &["TLSv1.3", "TLSv1.2", "TLSv1.1", "TLS", "SSL"],
+    ),
+    ("ssl.provider", &["SunJSSE"]),
+    (
+        "ssl.trustmanager.algorithm",
+        &["PKIX", "SunPKIX", "X509", "X.509"],
+    ),
+];
+
+/// The keys that Java applies to a listener while the node runs (`SslConfigs.RECONFIGURABLE_CONFIGS`).
+pub const RECONFIGURABLE: &[&str] = &[
+    "ssl.key.password",
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.key",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.keystore.type",
+    "ssl.truststore.certificates",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.truststore.type",
 ];
 
 #[derive(Clone, Debug)]
@@ -44,6 +73,8 @@ pub struct Tls {
     pub allows_new_name: bool,
     /// Whether a replaced keystore may lack a host name of the old one (`ssl.allow.san.changes`).
     pub allows_fewer_hosts: bool,
+    /// About what is left out, and about trust that is probably not intended.
+    pub warnings: Vec<Warning>,
 }
 
 /// Whether clients need a certificate.
@@ -61,16 +92,22 @@ impl Tls {
         listener: &str,
         security_protocol: &str,
     ) -> Result<Option<Tls>, ConfigError> {
-        let prefix = format!("listener.name.{}.", listener.to_lowercase());
-        let own = values.with_prefix(&prefix);
-        let client_auth = match security_protocol {
-            "SSL" => client_auth(&own)?,
+        let mut own = values.with_prefix(&own_key(listener, ""));
+        match security_protocol {
             // The clients have passwords. They need a certificate only if this listener itself asks for it.
-            "SASL_SSL" if !values.is_set(&format!("{prefix}{CLIENT_AUTH}")) => ClientAuth::None,
-            "SASL_SSL" => client_auth(&own)?,
+            "SASL_SSL" if !values.is_set(&own_key(listener, CLIENT_AUTH)) => {
+                Arc::make_mut(&mut own.set).remove(CLIENT_AUTH);
+            }
+            "SSL" | "SASL_SSL" => {}
             _ => return Ok(None),
-        };
-        ConfigError::of(java_components(&own))?;
+        }
+        Tls::read(&own).map(Some)
+    }
+
+    /// Reads the settings from keys without a prefix.
+    pub(super) fn read(own: &Values) -> Result<Tls, ConfigError> {
+        ConfigError::of(java_components(own))?;
+        own.java.refuse(&java_options::OF_TLS)?;
         let mapping = own.text(MAPPING_RULES).unwrap_or_default();
         let mapping = PrincipalMapping::parse(mapping).map_err(|error| {
             own.shown(
@@ -78,23 +115,32 @@ impl Tls {
                 Problem::new(format!("{MAPPING_RULES}: {error}")),
             )
         });
-        let truststore = truststore(&own)?.ok_or_else(|| {
-            Problem::new("ssl.truststore.location is not set").hint(
-                "set it to a truststore with the certificate authority that signed the certificates of the nodes. Unlike \
-                 Java, kraftd does not fall back to public authorities",
-            )
+        let client_auth = client_auth(own)?;
+        let mut warnings = Vec::new();
+        let truststore = truststore(own)?.unwrap_or_else(|| {
+            let store = Store::default_truststore(own);
+            if client_auth != ClientAuth::None {
+                let text = format!(
+                    "ssl.truststore.location is not set, so every authority in the truststore {store} can issue \
+                     certificates for clients. Set it to a truststore with only your own authority"
+                );
+                warnings.push(Warning::new("ssl.truststore.location", text));
+            }
+            store
         });
-        Ok(Some(Tls {
-            keystore: keystore(&own)?,
-            truststore: truststore?,
+        let versions = versions(own, &mut warnings)?;
+        Ok(Tls {
+            keystore: keystore(own)?,
+            truststore,
             client_auth,
-            versions: versions(&own)?,
-            cipher_suites: cipher_suites(&own)?,
-            verifies_hosts: verifies_hosts(&own)?,
+            cipher_suites: cipher_suites(own, &versions, &mut warnings)?,
+            versions,
+            verifies_hosts: verifies_hosts(own)?,
             principal_mapping: mapping?,
             allows_new_name: own.boolean("ssl.allow.dn.changes")?,
             allows_fewer_hosts: own.boolean("ssl.allow.san.changes")?,
-        }))
+            warnings,
+        })
     }
 
     /// Returns the settings with which a node with this file connects to the controllers.
@@ -111,20 +157,22 @@ impl Tls {
             return Some(Principal::anonymous());
         }
         let entry = self.keystore.as_ref()?.key_entry().ok()?;
-        let name = certificate::subject(entry.chain.first()?)?;
+        let name = Certificate::parse(entry.chain.first()?).ok()?.subject();
         self.principal_mapping.apply(&name).map(Principal::user)
     }
 }
 
 /// Returns the problem of a value that is not among the valid ones.
-fn invalid(values: &Values, key: &str, value: &str, valid: &str) -> Problem {
+pub(super) fn invalid(values: &Values, key: &str, value: &str, valid: &str) -> Problem {
     let problem = Problem::new(format!("Invalid value {value} for configuration {key}"));
     values.shown(key, problem.hint(format!("kraftd supports {valid}")))
 }
 
 fn java_components(values: &Values) -> Vec<Problem> {
     let chosen = JAVA_COMPONENTS.iter().filter_map(|(key, same)| {
-        let value = values.text(key).filter(|value| !same.contains(value))?;
+        let value = values
+            .text(key)
+            .filter(|value| !same.iter().any(|it| it.eq_ignore_ascii_case(value)))?;
         let problem = Problem::new(format!(
             "{key}={value} selects a Java component, which kraftd cannot run"
         ));
@@ -135,7 +183,7 @@ fn java_components(values: &Values) -> Vec<Problem> {
 }
 
 fn client_auth(values: &Values) -> Result<ClientAuth, Problem> {
-    match values.text(CLIENT_AUTH).unwrap_or("none") {
+    match values.set_text(CLIENT_AUTH).unwrap_or("none") {
         "required" => Ok(ClientAuth::Required),
         "requested" => Ok(ClientAuth::Requested),
         "none" => Ok(ClientAuth::None),
@@ -148,32 +196,97 @@ fn client_auth(values: &Values) -> Result<ClientAuth, Problem> {
     }
 }
 
-fn versions(values: &Values) -> Result<Vec<&'static SupportedProtocolVersion>, Problem> {
-    let names = values.list(PROTOCOLS)?;
-    let version = |name: &String| match name.as_str() {
-        "TLSv1.2" => Ok(&version::TLS12),
-        "TLSv1.3" => Ok(&version::TLS13),
-        other => Err(invalid(values, PROTOCOLS, other, "TLSv1.2 and TLSv1.3")),
-    };
-    names.iter().map(version).collect()
+/// An empty list stands for Java's defaults, which system properties can limit.
+fn versions(
+    values: &Values,
+    warnings: &mut Vec<Warning>,
+) -> Result<Vec<&'static SupportedProtocolVersion>, Problem> {
+    const OLD: [&str; 4] = ["SSLv2Hello", "SSLv3", "TLSv1", "TLSv1.1"];
+    let all = [("TLSv1.2", &version::TLS12), ("TLSv1.3", &version::TLS13)];
+    let mut names = values.list(PROTOCOLS)?;
+    if names.is_empty() {
+        let limits =
+            ["jdk.tls.client.protocols", "jdk.tls.server.protocols"].map(|it| values.java.list(it));
+        let allowed = all
+            .iter()
+            .filter(|(name, _)| limits.iter().flatten().all(|it| it.contains(name)));
+        names = allowed.map(|(name, _)| (*name).to_owned()).collect();
+    }
+    let all = all.map(|(name, version)| (name.to_owned(), version));
+    choose(
+        values,
+        PROTOCOLS,
+        &names,
+        &all,
+        |name| OLD.contains(&name),
+        warnings,
+    )
 }
 
 /// Returns all cipher suites if none are named.
-fn cipher_suites(values: &Values) -> Result<Vec<SupportedCipherSuite>, Problem> {
-    let all = ring::ALL_CIPHER_SUITES;
+fn cipher_suites(
+    values: &Values,
+    versions: &[&SupportedProtocolVersion],
+    warnings: &mut Vec<Warning>,
+) -> Result<Vec<SupportedCipherSuite>, Problem> {
+    let all = aws_lc_rs::ALL_CIPHER_SUITES;
     let names = values.list(CIPHER_SUITES)?;
-    let named = |name: &String| {
-        let suite = all.iter().find(|suite| java_name(suite) == *name);
-        suite.copied().ok_or_else(|| {
-            let all: Vec<String> = all.iter().map(java_name).collect();
-            invalid(values, CIPHER_SUITES, name, &all.join(", "))
-        })
-    };
     if names.is_empty() {
-        Ok(all.to_vec())
-    } else {
-        names.iter().map(named).collect()
+        return Ok(all.to_vec());
     }
+    let all: Vec<_> = all.iter().map(|suite| (java_name(suite), *suite)).collect();
+    let is_suite = |name: &str| name.starts_with("TLS_") || name.starts_with("SSL_");
+    let suites = choose(values, CIPHER_SUITES, &names, &all, is_suite, warnings)?;
+    match suites
+        .iter()
+        .any(|suite| versions.contains(&suite.version()))
+    {
+        true => Ok(suites),
+        false => Err(Problem::new(format!(
+            "{CIPHER_SUITES} has no suite that kraftd supports for the versions in {PROTOCOLS}"
+        ))
+        .hint("add TLS_AES_256_GCM_SHA384 for TLSv1.3, or a suite with ECDHE and GCM for TLSv1.2")),
+    }
+}
+
+/// Returns the items of `all` that a key names. Others that Java knows are left out with a warning, while one remains.
+fn choose<T: Copy>(
+    values: &Values,
+    key: &str,
+    names: &[String],
+    all: &[(String, T)],
+    is_of_java: impl Fn(&str) -> bool,
+    warnings: &mut Vec<Warning>,
+) -> Result<Vec<T>, Problem> {
+    let find = |name: &String| {
+        all.iter()
+            .find(|(known, _)| known == name)
+            .map(|(_, item)| *item)
+    };
+    let chosen: Vec<T> = names.iter().filter_map(find).collect();
+    let lacking: Vec<&str> = names
+        .iter()
+        .filter(|name| find(name).is_none())
+        .map(String::as_str)
+        .collect();
+    let unknown = lacking.iter().find(|name| !is_of_java(name));
+    if chosen.is_empty() || unknown.is_some() {
+        let value = unknown.map_or_else(|| lacking.join(","), |name| (*name).to_owned());
+        return Err(invalid(
+            values,
+            key,
+            &value,
+            &listed(all.iter().map(|(name, _)| name)),
+        ));
+    }
+    if !lacking.is_empty() {
+        let lacking = values.printed(key, listed(lacking));
+        warnings.push(Warning::new(
+            key,
+            format!("{key} has {lacking}, which kraftd does not support and leaves out"),
+        ));
+    }
+    Ok(chosen)
 }
 
 fn java_name(suite: &SupportedCipherSuite) -> String {
@@ -190,167 +303,5 @@ fn verifies_hosts(values: &Values) -> Result<bool, Problem> {
             other,
             "https. Without a value, host names are not verified",
         )),
-    }
-}
-
-fn keystore(values: &Values) -> Result<Option<Store>, Problem> {
-    let text = |end: &str| values.text(&format!("ssl.keystore.{end}"));
-    let (location, password) = (text("location"), text("password"));
-    let (key, chain) = (text("key"), text("certificate.chain"));
-    let (store_type, type_name) = store_type(values, "ssl.keystore.type")?;
-    let is_pem = store_type == StoreType::Pem;
-    let problem = match (key, chain, location, password) {
-        (Some(_), ..) if !is_pem => {
-            return Err(Problem::new(format!(
-                "SSL private key can be specified only for PEM, but key store type is {type_name}."
-            )));
-        }
-        (Some(_), None, ..) => {
-            "SSL private key is specified, but certificate chain is not specified."
-        }
-        (Some(_), _, Some(_), _) => {
-            "Both SSL key store location and separate private key are specified."
-        }
-        (None, Some(_), ..) => {
-            "SSL certificate chain is specified, but private key is not specified"
-        }
-        (Some(_), _, _, Some(_)) | (_, _, Some(_), Some(_)) if is_pem => {
-            "SSL key store password cannot be specified with PEM format, only key password may be specified."
-        }
-        (_, _, None, Some(_)) => {
-            "SSL key store is not specified, but key store password is specified."
-        }
-        (_, _, Some(_), None) if !is_pem => {
-            "SSL key store is specified, but key store password is not specified."
-        }
-        _ => {
-            let text = key.zip(chain).map(|(key, chain)| format!("{chain}\n{key}"));
-            return Ok(Store::of(values, "ssl.keystore", store_type, text));
-        }
-    };
-    Err(Problem::new(problem))
-}
-
-fn truststore(values: &Values) -> Result<Option<Store>, Problem> {
-    let text = |end: &str| values.text(&format!("ssl.truststore.{end}"));
-    let (location, password) = (text("location"), text("password"));
-    let certificates = text("certificates");
-    let (store_type, type_name) = store_type(values, "ssl.truststore.type")?;
-    let is_pem = store_type == StoreType::Pem;
-    let problem = match (certificates, location, password) {
-        (Some(_), ..) if !is_pem => {
-            return Err(Problem::new(format!(
-                "SSL trust store certs can be specified only for PEM, but trust store type is {type_name}."
-            )));
-        }
-        (Some(_), Some(_), _) => {
-            "Both SSL trust store location and separate trust certificates are specified."
-        }
-        (Some(_), _, Some(_)) | (_, Some(_), Some(_)) if is_pem => {
-            "SSL trust store password cannot be specified for PEM format."
-        }
-        (_, None, Some(_)) => {
-            "SSL trust store is not specified, but trust store password is specified."
-        }
-        _ => {
-            let text = certificates.map(str::to_owned);
-            return Ok(Store::of(values, "ssl.truststore", store_type, text));
-        }
-    };
-    Err(Problem::new(problem))
-}
-
-fn store_type<'a>(values: &'a Values, key: &str) -> Result<(StoreType, &'a str), Problem> {
-    let name = values.text(key).unwrap_or_default();
-    match name {
-        "PEM" => Ok((StoreType::Pem, name)),
-        _ if ["JKS", "PKCS12"].contains(&name.to_uppercase().as_str()) => {
-            Ok((StoreType::Java, name))
-        }
-        _ => Err(invalid(values, key, name, "JKS, PKCS12 and PEM")),
-    }
-}
-
-/// A keystore or a truststore.
-#[derive(Clone)]
-pub struct Store {
-    store_type: StoreType,
-    content: Content,
-    password: Option<Secret>,
-    key_password: Option<Secret>,
-    /// What messages call it.
-    name: String,
-}
-
-#[derive(Clone)]
-enum Content {
-    File(PathBuf),
-    /// PEM text in the configuration.
-    Text(Secret),
-}
-
-impl fmt::Debug for Store {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
-    }
-}
-
-impl Store {
-    /// Returns the store whose keys begin with `prefix`. `text` is the store itself, if the configuration contains it.
-    fn of(
-        values: &Values,
-        prefix: &str,
-        store_type: StoreType,
-        text: Option<String>,
-    ) -> Option<Store> {
-        let location = format!("{prefix}.location");
-        let path = values.text(&location);
-        let secret = |key: &str| values.text(key).map(Secret::new);
-        let (content, name) = match (text, path) {
-            (Some(text), _) => (Content::Text(Secret::new(text)), format!("in {prefix}.*")),
-            (None, path) => (
-                Content::File(path?.into()),
-                values.printed(&location, path?),
-            ),
-        };
-        Some(Store {
-            store_type,
-            content,
-            password: secret(&format!("{prefix}.password")),
-            key_password: secret("ssl.key.password"),
-            name,
-        })
-    }
-
-    /// Returns its file, if it has one.
-    pub fn path(&self) -> Option<&PathBuf> {
-        match &self.content {
-            Content::File(path) => Some(path),
-            Content::Text(_) => None,
-        }
-    }
-
-    pub fn key_entry(&self) -> Result<KeyEntry, Problem> {
-        let password = self.password.as_ref().map_or("", Secret::reveal);
-        let key_password = self.key_password.as_ref().map(Secret::reveal);
-        self.read(|bytes| keystore::key_entry(bytes, self.store_type, password, key_password))
-    }
-
-    pub fn trusted_certificates(&self) -> Result<Certificates, Problem> {
-        let password = self.password.as_ref().map(Secret::reveal);
-        self.read(|bytes| keystore::trusted_certificates(bytes, self.store_type, password))
-    }
-
-    fn read<T, E: ToString>(&self, parse: impl Fn(&[u8]) -> Result<T, E>) -> Result<T, Problem> {
-        let failed = |reason: String| {
-            Problem::new(format!("Failed to load SSL keystore {}", self.name)).hint(reason)
-        };
-        let parsed = match &self.content {
-            Content::Text(text) => parse(text.reveal().as_bytes()),
-            Content::File(path) => {
-                parse(&encoding::read(path).map_err(|error| failed(error.to_string()))?)
-            }
-        };
-        parsed.map_err(|error| failed(error.to_string()))
     }
 }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Warning, encoding, environment, problem::QUOTES};
+use super::{Warning, encoding, environment, listeners::own_key, problem::QUOTES};
 use crate::{
     keys::{
         broker_keys::{BROKER_KEYS, BrokerKey},
@@ -39,6 +39,12 @@ const OUTSIDE_THE_TABLE: &[&str] = &[
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
+    "super.users",
+];
+
+const OF_AUTHORIZER: &[&str] = &[
+    "allow.everyone.if.no.acl.found",
+    "authorizer.class.name",
     "super.users",
 ];
 
@@ -154,7 +160,36 @@ fn is_pem(line: &str) -> bool {
     line.starts_with("-----") || line.len() >= LONG && line.bytes().all(is_base64)
 }
 
+/// Returns warnings about keys that seem to be meant for this listener, but have no effect on it, with Java either.
+pub fn of_listener(values: &BTreeMap<String, String>, listener: &str) -> Vec<Warning> {
+    let prefix = own_key(listener, "");
+    let warning = |key: &String| {
+        let lower = key.to_lowercase();
+        let rest = lower.strip_prefix(&prefix)?;
+        // The name of a mechanism may come first.
+        let names = [Some(rest), rest.split_once('.').map(|(_, name)| name)];
+        let mut names = names.into_iter().flatten();
+        let why = match names.clone().find(|name| BrokerKey::named(name).is_some()) {
+            _ if OF_AUTHORIZER.contains(&rest) => {
+                "the authorizer has the same settings on all listeners".to_owned()
+            }
+            Some(_) if lower == *key => return None,
+            Some(_) => format!("write it in lower case, as {lower}"),
+            None => format!("did you mean {}?", names.find_map(nearest)?),
+        };
+        Some(Warning::new(key, format!("{key} has no effect: {why}")))
+    };
+    values
+        .keys()
+        .filter_map(warning)
+        .take(MAX_WARNINGS)
+        .collect()
+}
+
 fn warning(key: &str) -> Warning {
+    if let Some(text) = environment::unread_password(key) {
+        return Warning::new(key, text);
+    }
     let removed = REMOVED.contains(&key)
         || REMOVED_PREFIXES
             .iter()

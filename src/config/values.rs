@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{Problem, Warning, unknown};
+use super::{JavaOptions, Problem, Warning, unknown};
 use crate::keys::{
     broker_keys::{BROKER_KEYS, BrokerKey, REQUIRED},
     config_defs::{ConfigKey, Value},
@@ -36,8 +36,8 @@ pub struct Values {
     pub(super) origins: BTreeMap<String, Origin>,
     /// Keys whose values must not be printed.
     pub(super) secret: BTreeSet<String>,
-    /// Java's system properties, as far as `KAFKA_OPTS` sets them.
-    pub system_properties: Arc<BTreeMap<String, String>>,
+    /// What the environment would pass to Java.
+    pub(super) java: Arc<JavaOptions>,
     pub warnings: Vec<Warning>,
 }
 
@@ -82,6 +82,21 @@ impl Values {
             }
         }
         own
+    }
+
+    /// Returns the value of a key as it is set, even if it is empty.
+    pub fn set_text(&self, key: &str) -> Option<&str> {
+        self.set.get(key).map(String::as_str)
+    }
+
+    /// Checks the values of the keys with this prefix like those without it.
+    pub fn check_prefixed(&self, prefix: &str) -> Vec<Problem> {
+        let own = self.with_prefix(prefix);
+        let wrong = self.set.keys().filter_map(|prefixed| {
+            let known = BrokerKey::named(prefixed.strip_prefix(prefix)?)?;
+            Some(own.parse(&known.key).err()?.within(prefixed))
+        });
+        wrong.collect()
     }
 
     /// Returns where a key was set, if it was.

@@ -21,13 +21,10 @@ pub struct RestoredAccounts {
 impl RestoredAccounts {
     /// Replays the credentials of the whole log, committed or not. `bootstrap` has the first records of a new cluster.
     pub fn of(restored: &Restored, bootstrap: &[MetadataRecord]) -> RestoredAccounts {
-        let mut scram = Scram::default();
-        match &restored.snapshot {
-            Some(snapshot) => scram = snapshot.state.scram.clone(),
-            None => bootstrap
-                .iter()
-                .for_each(|record| replay(&mut scram, record)),
-        }
+        let mut scram = match &restored.snapshot {
+            Some(snapshot) => snapshot.state.scram.clone(),
+            None => RestoredAccounts::of_new_cluster(bootstrap).scram,
+        };
         let batches = restored.batches.iter().filter(|batch| !batch.is_control());
         // The controller reports records that it cannot read when it replays the log.
         let records = batches
@@ -38,6 +35,16 @@ impl RestoredAccounts {
             scram,
             end: restored.recovered.end.max(Offset(bootstrap.len() as i64)),
         }
+    }
+
+    /// Returns the credentials in the first records of a cluster.
+    pub fn of_new_cluster(bootstrap: &[MetadataRecord]) -> RestoredAccounts {
+        let mut scram = Scram::default();
+        bootstrap
+            .iter()
+            .for_each(|record| replay(&mut scram, record));
+        let end = Offset(bootstrap.len() as i64);
+        RestoredAccounts { scram, end }
     }
 
     pub fn credential(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {

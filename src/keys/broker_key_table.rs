@@ -425,7 +425,8 @@ broker_keys! {
     "replication.quota.window.num" Int Some("11"), AtLeast(1), ReadOnly, Broker;
     "replication.quota.window.size.seconds" Int Some("1"), AtLeast(1), ReadOnly, Broker;
     "request.timeout.ms" Int Some("30000"), Anything, ReadOnly, JavaController;
-    "sasl.client.callback.handler.class" Class None, Anything, ReadOnly, JavaController;
+    "sasl.client.callback.handler.class" Class None, Anything, ReadOnly, JavaSecurity,
+        "Gives a node its credentials for other controllers.";
     "sasl.enabled.mechanisms" List Some("GSSAPI"), Parts, PerBroker, Controller,
         "The mechanisms with which clients authenticate. kraftd supports PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.";
     "sasl.jaas.config" Password None, Anything, PerBroker, Controller,
@@ -436,8 +437,10 @@ broker_keys! {
     "sasl.kerberos.service.name" String None, Anything, PerBroker, JavaController;
     "sasl.kerberos.ticket.renew.jitter" Double Some("0.05"), Anything, PerBroker, JavaController;
     "sasl.kerberos.ticket.renew.window.factor" Double Some("0.8"), Anything, PerBroker, JavaController;
-    "sasl.login.callback.handler.class" Class None, Anything, ReadOnly, JavaController;
-    "sasl.login.class" Class None, Anything, ReadOnly, JavaController;
+    "sasl.login.callback.handler.class" Class None, Anything, ReadOnly, JavaSecurity,
+        "Gets credentials for a node. With OAUTHBEARER, Kafka's OAuthBearerLoginCallbackHandler may stay: controllers need no token.";
+    "sasl.login.class" Class None, Anything, ReadOnly, JavaSecurity,
+        "Logs a node in.";
     "sasl.login.connect.timeout.ms" Int None, Anything, ReadOnly, JavaController;
     "sasl.login.read.timeout.ms" Int None, Anything, ReadOnly, JavaController;
     "sasl.login.refresh.buffer.seconds" Short Some("300"), Anything, PerBroker, JavaController;
@@ -449,8 +452,10 @@ broker_keys! {
     "sasl.mechanism.controller.protocol" String Some("GSSAPI"), Anything, ReadOnly, Controller,
         "The mechanism with which nodes authenticate to the controllers.";
     "sasl.mechanism.inter.broker.protocol" String Some("GSSAPI"), Anything, PerBroker, JavaController;
-    "sasl.oauthbearer.allow.unverified.audience" Boolean Some("false"), Anything, ReadOnly, JavaController;
-    "sasl.oauthbearer.allow.unverified.issuer" Boolean Some("false"), Anything, ReadOnly, JavaController;
+    "sasl.oauthbearer.allow.unverified.audience" Boolean Some("false"), Anything, ReadOnly, Controller,
+        "Whether tokens for any audience are accepted if none is expected.";
+    "sasl.oauthbearer.allow.unverified.issuer" Boolean Some("false"), Anything, ReadOnly, Controller,
+        "Whether tokens of any issuer are accepted if none is expected. If neither key is set, they are, with a warning.";
     "sasl.oauthbearer.assertion.algorithm" String Some("RS256"), WordInAnyCase(&["ES256", "RS256"]), ReadOnly, JavaController;
     "sasl.oauthbearer.assertion.claim.aud" String None, Anything, ReadOnly, JavaController;
     "sasl.oauthbearer.assertion.claim.exp.seconds" Int Some("300"), Between(0, 86_400), ReadOnly, JavaController;
@@ -467,9 +472,9 @@ broker_keys! {
     "sasl.oauthbearer.clock.skew.seconds" Int Some("30"), Anything, ReadOnly, Controller,
         "By how much the clock of the identity provider may be wrong.";
     "sasl.oauthbearer.expected.audience" List Some(""), Parts, ReadOnly, Controller,
-        "Tokens must name one of these audiences. Empty: they must not name any.";
+        "Tokens must name one of these audiences. Empty: they must not name any, unless sasl.oauthbearer.allow.unverified.audience is set.";
     "sasl.oauthbearer.expected.issuer" String None, Anything, ReadOnly, Controller,
-        "The issuer that tokens must name. Not set: any issuer.";
+        "The issuer that tokens must name.";
     "sasl.oauthbearer.jwks.endpoint.refresh.ms" Long Some("3600000"), Anything, ReadOnly, Controller,
         "How often the keys of the identity provider are read.";
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms" Long Some("10000"), Anything, ReadOnly, Controller,
@@ -479,18 +484,21 @@ broker_keys! {
     "sasl.oauthbearer.jwks.endpoint.url" String None, Anything, ReadOnly, Controller,
         "Where the keys of the identity provider are: https:, http: or file:.";
     "sasl.oauthbearer.jwt.retriever.class" Class Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever"), Anything, ReadOnly, JavaController;
-    "sasl.oauthbearer.jwt.validator.class" Class Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"), Anything, ReadOnly, JavaController;
+    "sasl.oauthbearer.jwt.validator.class" Class Some("org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"), Anything, ReadOnly, JavaSecurity,
+        "Decides which tokens are valid. kraftd knows the default and BrokerJwtValidator.";
     "sasl.oauthbearer.scope" String None, Anything, ReadOnly, JavaController;
     "sasl.oauthbearer.scope.claim.name" String Some("scope"), Anything, ReadOnly, Controller,
         "The claim of a token with its scope.";
     "sasl.oauthbearer.sub.claim.name" String Some("sub"), Anything, ReadOnly, Controller,
         "The claim of a token with the name of the user.";
     "sasl.oauthbearer.token.endpoint.url" String None, Anything, ReadOnly, JavaController;
-    "sasl.server.callback.handler.class" Class None, Anything, ReadOnly, JavaController;
+    "sasl.server.callback.handler.class" Class None, Anything, ReadOnly, JavaSecurity,
+        "Decides which clients are accepted. kraftd knows Kafka's OAuthBearerValidatorCallbackHandler.";
     "sasl.server.max.receive.size" Int Some("524288"), Anything, ReadOnly, Controller,
         "The maximum size of a message during authentication.";
     "security.inter.broker.protocol" String Some("PLAINTEXT"), Word(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), ReadOnly, Broker;
-    "security.providers" String None, Anything, ReadOnly, JavaController;
+    "security.providers" String None, Anything, ReadOnly, JavaSecurity,
+        "Adds implementations of cryptography.";
     "server.max.startup.time.ms" Long Some("9223372036854775807"), AtLeast(0), ReadOnly, JavaController;
     "share.coordinator.append.linger.ms" Int Some("-1"), AtLeast(-1), ReadOnly, Broker;
     "share.coordinator.cached.buffer.max.bytes" Int Some("1048588"), AtLeast(524_288), ClusterWide, Broker;
@@ -525,10 +533,12 @@ broker_keys! {
         "The versions of TLS. kraftd has TLSv1.2 and TLSv1.3.";
     "ssl.endpoint.identification.algorithm" String Some("https"), Anything, PerBroker, Controller,
         "https: the certificate of another controller must have the name of its host. Empty: it need not.";
-    "ssl.engine.factory.class" Class None, Anything, PerBroker, JavaController;
+    "ssl.engine.factory.class" Class None, Anything, PerBroker, JavaSecurity,
+        "Replaces TLS. kraftd knows Kafka's DefaultSslEngineFactory.";
     "ssl.key.password" Password None, Anything, PerBroker, Controller,
         "The password of the private key, if it is not that of the keystore.";
-    "ssl.keymanager.algorithm" String Some("SunX509"), Anything, PerBroker, JavaController;
+    "ssl.keymanager.algorithm" String Some("SunX509"), Anything, PerBroker, JavaSecurity,
+        "Chooses the certificate of a node. kraftd knows SunX509, NewSunX509 and PKIX.";
     "ssl.keystore.certificate.chain" Password None, Anything, PerBroker, Controller,
         "The certificate of this node and those of its authorities as PEM text, instead of a file.";
     "ssl.keystore.key" Password None, Anything, PerBroker, Controller,
@@ -541,14 +551,17 @@ broker_keys! {
         "JKS, PKCS12 or PEM.";
     "ssl.principal.mapping.rules" String Some("DEFAULT"), Anything, ReadOnly, Controller,
         "Which name a client with a certificate has in ACLs: RULE:pattern/replacement/[LU] or DEFAULT, with commas between several.";
-    "ssl.protocol" String Some("TLSv1.3"), Anything, PerBroker, JavaController;
-    "ssl.provider" String None, Anything, PerBroker, JavaController;
+    "ssl.protocol" String Some("TLSv1.3"), Anything, PerBroker, JavaSecurity,
+        "kraftd knows SSL, TLS, and TLSv1.1 to TLSv1.3. The versions are those in ssl.enabled.protocols.";
+    "ssl.provider" String None, Anything, PerBroker, JavaSecurity,
+        "Replaces TLS. kraftd knows SunJSSE.";
     "ssl.secure.random.implementation" String None, Anything, PerBroker, JavaController;
-    "ssl.trustmanager.algorithm" String Some("PKIX"), Anything, PerBroker, JavaController;
+    "ssl.trustmanager.algorithm" String Some("PKIX"), Anything, PerBroker, JavaSecurity,
+        "Decides which certificates are trusted. kraftd knows PKIX.";
     "ssl.truststore.certificates" Password None, Anything, PerBroker, Controller,
         "The certificates of the trusted authorities as PEM text, instead of a file.";
     "ssl.truststore.location" String None, Anything, PerBroker, Controller,
-        "The file with the certificates of the trusted authorities.";
+        "The file with the certificates of the trusted authorities. Not set: those of the system.";
     "ssl.truststore.password" Password None, Anything, PerBroker, Controller,
         "The password of the truststore. PEM files have none.";
     "ssl.truststore.type" String Some("JKS"), Anything, PerBroker, Controller,

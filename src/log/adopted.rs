@@ -38,9 +38,10 @@ use super::{
     switch::exchange,
 };
 use crate::{
-    properties,
+    files, properties,
     protocol::{NodeId, ReplicaKey},
     stored::QuorumState,
+    words::shell_word,
 };
 
 /// The name of the note.
@@ -77,7 +78,7 @@ impl Adoption {
         if !path.exists() {
             return Ok(None);
         }
-        let bytes = fs::read(&path).map_err(LogError::io("cannot read", &path))?;
+        let bytes = files::read(&path).map_err(LogError::io("cannot read", &path))?;
         let adoption = Adoption::parse(&bytes).ok_or_else(|| LogError::Corrupt {
             path,
             reason: "it lacks a valid controller.id, voters or stage".to_owned(),
@@ -135,7 +136,7 @@ impl Adoption {
             Stage::Adopting => "",
             Stage::Returning => "--undo ",
         };
-        let file = file.display();
+        let file = shell_word(file.display());
         Err(LogError::Refused(format!(
             "`kraftd adopt {option}{file}` has not finished. Run it again"
         )))

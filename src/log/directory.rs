@@ -18,7 +18,10 @@ use rustix::{
 use tracing::warn;
 
 use super::{LogError, REPLACE_DIRECTORY, bootstrap, durable, kafka, snapshot_file, voter_state};
-use crate::protocol::{NodeId, ReplicaKey, Uuid};
+use crate::{
+    protocol::{NodeId, ReplicaKey, Uuid},
+    words::shell_word,
+};
 
 /// Name of the directory below `metadata.log.dir`, the same as in Kafka.
 pub const NAME: &str = "__cluster_metadata-0";
@@ -72,8 +75,9 @@ impl MetadataDirectory {
         }
         if !are_private {
             warn!(
-                "other users can read {}, which may hold credentials. Its owner can change that: chmod -R go= {0}",
-                self.path.display()
+                "other users can read {}, which may hold credentials. Its owner can change that: chmod -R go= {}",
+                self.path.display(),
+                shell_word(self.path.display())
             );
         }
         Ok(())

@@ -2,7 +2,6 @@
 //! (`org.apache.kafka.metadata.properties.MetaProperties`, version 1).
 
 use std::{
-    fs,
     io::{self, Write},
     path::{Path, PathBuf},
 };
@@ -12,7 +11,7 @@ use super::{
     durable::{self, EVERYONE},
 };
 use crate::{
-    properties,
+    files, properties,
     protocol::{NodeId, Uuid},
 };
 
@@ -39,7 +38,7 @@ pub fn path(dir: &Path) -> PathBuf {
 /// Reads the file in a directory, or returns `None` if there is none.
 pub fn read(dir: &Path) -> Result<Option<MetaProperties>, LogError> {
     let path = path(dir);
-    let bytes = match fs::read(&path) {
+    let bytes = match files::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read.map_err(LogError::io("cannot read", &path))?,
     };

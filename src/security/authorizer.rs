@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Principal;
+use crate::keys::config_defs::trim;
 
 /// The value of `authorizer.class.name` that selects this authorizer.
 pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -18,7 +19,7 @@ pub struct Authorizer {
 impl Authorizer {
     /// Parses the value of `super.users`, whose items are separated by semicolons. Fails with Kafka's message.
     pub fn parse_super_users(text: &str) -> Result<BTreeSet<Principal>, String> {
-        let items = text.split(';').map(str::trim);
+        let items = text.split(';').map(trim);
         items
             .filter(|item| !item.is_empty())
             .map(str::parse)

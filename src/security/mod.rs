@@ -5,6 +5,7 @@
 pub mod acl;
 pub mod authorizer;
 pub mod certificate;
+mod java_pattern;
 pub mod keystore;
 pub mod principal;
 mod principal_mapping;

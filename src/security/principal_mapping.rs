@@ -1,6 +1,11 @@
 //! `ssl.principal.mapping.rules`: which user the distinguished name of a certificate stands for (`SslPrincipalMapper`).
 
+use std::{iter::Peekable, str::Chars};
+
 use fancy_regex::{Captures, Regex};
+
+use super::java_pattern::translate;
+use crate::keys::config_defs::trim;
 
 /// The first rule whose pattern matches the whole name decides.
 #[derive(Clone, Debug)]
@@ -31,13 +36,13 @@ enum LetterCase {
 impl PrincipalMapping {
     /// Parses the rules, which are separated by commas. Fails with Kafka's message.
     pub fn parse(text: &str) -> Result<PrincipalMapping, String> {
-        let (mut rules, mut rest) = (Vec::new(), text.trim());
+        let (mut rules, mut rest) = (Vec::new(), trim(text));
         while !rest.is_empty() {
             let (rule, length) = Rule::parse(rest)?;
             rules.extend(rule);
-            let after = rest[length..].trim_start();
+            let after = trim(&rest[length..]);
             rest = match after.strip_prefix(',') {
-                Some(next) => next.trim_start(),
+                Some(next) => trim(next),
                 None if after.is_empty() => after,
                 None => return Err(invalid(rest, length)),
             };
@@ -73,21 +78,25 @@ impl Rule {
             Some((pattern, replacement, options))
         });
         let (pattern, replacement, options) = parts.ok_or_else(|| invalid(text, 0))?;
-        if has_illegal_reference(replacement) {
-            return Err(format!("Invalid rule: `{text}`: Illegal group reference"));
-        }
         let letter_case = match options.chars().next() {
             Some('L') => LetterCase::Lower,
             Some('U') => LetterCase::Upper,
             _ => LetterCase::Kept,
         };
+        let wrong = |why: String| format!("Invalid rule: `{text}`: {why}");
+        let pattern = translate(pattern).map_err(wrong)?;
         let compile = |pattern: &str| {
-            let regex = Regex::new(pattern).map(Box::new);
-            regex.map_err(|error| format!("Invalid rule: `{text}`: {error}"))
+            Regex::new(pattern)
+                .map(Box::new)
+                .map_err(|error| wrong(error.to_string()))
         };
+        let part = compile(&pattern)?;
+        if has_illegal_reference(replacement, &part) {
+            return Err(wrong("Illegal group reference".to_owned()));
+        }
         let rule = Rule::Replace {
             whole: compile(&format!("^(?:{pattern})$"))?,
-            part: compile(pattern)?,
+            part,
             replacement: replacement.to_owned(),
             letter_case,
         };
@@ -128,17 +137,30 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..at], &text[at + 1..]))
 }
 
-/// Returns whether a replacement has a dollar sign without a number. Java fails when it applies such a rule.
-fn has_illegal_reference(replacement: &str) -> bool {
+/// Returns whether a replacement has a dollar sign without a number or the name of a group. Java fails when it applies such a
+/// rule.
+fn has_illegal_reference(replacement: &str, pattern: &Regex) -> bool {
     let mut letters = replacement.chars().peekable();
     while let Some(letter) = letters.next() {
         match letter {
             '\\' => drop(letters.next()),
-            '$' if !letters.peek().is_some_and(char::is_ascii_digit) => return true,
+            '$' if letters.peek().is_some_and(char::is_ascii_digit) => {}
+            '$' => {
+                let name = group_name(&mut letters);
+                if name.is_none() || !pattern.capture_names().any(|it| it == name.as_deref()) {
+                    return true;
+                }
+            }
             _ => {}
         }
     }
     false
+}
+
+/// Reads `{NAME}`, if it comes next.
+fn group_name(letters: &mut Peekable<Chars>) -> Option<String> {
+    letters.next_if_eq(&'{')?;
+    Some(letters.take_while(|letter| *letter != '}').collect())
 }
 
 /// Replaces all matches as Java does (`String.replaceAll`). After a match, Java also replaces the empty text behind it if
@@ -161,7 +183,7 @@ fn replace_all(text: &str, pattern: &Regex, replacement: &str) -> Option<String>
     Some(replaced)
 }
 
-/// Writes a replacement: `$1` stands for the first group, and a backslash takes the next letter as it is. Kafka leaves
+/// Writes a replacement: `$1` stands for the first group, `${NAME}` for the one with that name, and a backslash takes the next letter as it is. Kafka leaves
 /// numbers without a group as they are.
 fn expand(replacement: &str, found: &Captures<str>, out: &mut String) {
     let mut letters = replacement.chars().peekable();
@@ -179,6 +201,10 @@ fn expand(replacement: &str, found: &Captures<str>, out: &mut String) {
                     letters.next();
                 }
                 out.push_str(found.get(group).map_or("", |group| group.as_str()));
+            }
+            ('$', None) => {
+                let group = group_name(&mut letters).and_then(|name| found.name(&name));
+                out.push_str(group.map_or("", |group| group.as_str()));
             }
             _ => out.push(letter),
         }

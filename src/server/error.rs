@@ -18,9 +18,9 @@ pub enum StartError {
     /// The directories or the log cannot be used.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// A keystore or a truststore cannot be used.
+    /// A keystore, a truststore or a file with signing keys cannot be used.
     #[error(transparent)]
-    Tls(Problem),
+    Security(Problem),
     #[error(transparent)]
     Bind(#[from] listener::BindError),
     #[error(transparent)]

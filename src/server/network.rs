@@ -19,13 +19,13 @@ use super::{
     die, disk,
     inbox::Inbox,
     input::Input,
-    metrics::Traffic,
+    metrics::{Authentications, Traffic},
     peer_responses::PeerResponses,
     peers::{LinkContext, PeerAddress, Peers},
     preflight::BoundListener,
     report,
     runtime::{self, SpawnError, spawn_thread},
-    security::{SaslListener, Tls, tls},
+    security::{SaslListener, StoreWatcher},
     signals::{self, Startup, StopSignals},
     status::{self, DiskWait, Socket, Source},
 };
@@ -73,6 +73,8 @@ pub struct Network {
     pub peers: Peers,
     pub disk_wait: Arc<DiskWait>,
     pub traffic: Arc<Traffic>,
+    /// Of each listener.
+    pub authentications: Vec<Arc<Authentications>>,
     /// Its file is removed when this is dropped.
     pub status_socket: Option<Socket>,
     pub thread: Handle,
@@ -123,7 +125,10 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
     });
     runtime.spawn(status::log_when_asked(asked, source.clone()));
     let (next_token, turns) = (Arc::default(), Arc::new(Turns::default()));
-    let tls: Vec<Arc<Tls>> = listeners.iter().filter_map(|it| it.tls.clone()).collect();
+    let stores = StoreWatcher::new(config, listeners.iter().map(|it| it.tls.clone()).collect());
+    for keys in listeners.iter().filter_map(|it| it.signing_keys.clone()) {
+        runtime.spawn(keys.refresh());
+    }
     let served = config.listeners().zip(listeners).map(|(settings, bound)| {
         let acceptor = Acceptor {
             inbox: inbox.clone(),
@@ -135,8 +140,9 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
                 settings,
                 config.tokens.clone(),
                 &shared.credentials,
-                runtime.handle(),
+                bound.signing_keys,
             ),
+            authentications: Arc::new(Authentications::new(&settings.bound.name)),
             max_frame_bytes: config.max_frame_bytes,
             max_idle: Duration::from_millis(config.max_connection_idle_ms),
             frame_timeout: connection::FRAME_TIMEOUT,
@@ -145,7 +151,11 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
         };
         (bound.sockets, Arc::new(acceptor))
     });
-    let served = served.collect();
+    let served: Vec<_> = served.collect();
+    let authentications = served
+        .iter()
+        .map(|(_, it)| it.authentications.clone())
+        .collect();
     let stop = Stop {
         signals,
         inbox: inbox.clone(),
@@ -153,8 +163,9 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
         metadata_log_dir: identity.metadata_log_dir.clone(),
     };
     let thread = runtime.handle().clone();
-    if !tls.is_empty() {
-        spawn_thread("certificates", move || tls::watch(&tls))?;
+    if let Some(stores) = stores {
+        let shared = shared.clone();
+        spawn_thread("certificates", move || stores.run(&shared))?;
     }
     let leave = Arc::new(Notify::new());
     serve(runtime, served, quotas, stop, leave.clone())?;
@@ -167,6 +178,7 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
         peers,
         disk_wait,
         traffic,
+        authentications,
         status_socket,
         thread,
         leave,

@@ -6,7 +6,7 @@ use super::{
     StartError,
     connection::{accept::ConnectionQuotas, listener},
     http,
-    security::Tls,
+    security::{SigningKeys, Tls},
 };
 use crate::{
     config::Config,
@@ -32,6 +32,8 @@ pub struct BoundListener {
     pub sockets: Vec<TcpListener>,
     /// `None` if the listener does not use TLS.
     pub tls: Option<Arc<Tls>>,
+    /// `None` unless clients show signed tokens.
+    pub signing_keys: Option<Arc<SigningKeys>>,
 }
 
 /// Verifies the directories, reads the keystores, and binds the ports.
@@ -51,15 +53,29 @@ pub fn preflight(config: &Config) -> Result<Preflight, StartError> {
     let quotas = ConnectionQuotas::of(config)?;
     let mut stores = Vec::new();
     for settings in config.listeners() {
-        let tls = settings.tls.clone().map(Tls::new).transpose();
-        stores.push(tls.map_err(StartError::Tls)?.map(Arc::new));
+        let tls = settings
+            .tls
+            .as_ref()
+            .map(Tls::new)
+            .transpose()
+            .map_err(StartError::Security)?;
+        let keys = settings
+            .identity_provider()
+            .map(SigningKeys::new)
+            .transpose()
+            .map_err(StartError::Security)?;
+        stores.push((tls.map(Arc::new), keys.map(Arc::new)));
     }
     // This comes last: if the node is already running, its port is in use, but the error about its directory is
     // clearer.
     let mut listeners = Vec::new();
-    for (settings, tls) in config.listeners().zip(stores) {
+    for (settings, (tls, signing_keys)) in config.listeners().zip(stores) {
         let sockets = listener::bind(&settings.bound)?;
-        listeners.push(BoundListener { sockets, tls });
+        listeners.push(BoundListener {
+            sockets,
+            tls,
+            signing_keys,
+        });
     }
     let http = config.monitoring.listener.as_ref().map(http::bind);
     Ok(Preflight {

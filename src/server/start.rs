@@ -79,6 +79,7 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
         peers,
         disk_wait,
         traffic,
+        authentications,
         status_socket: _until_the_end,
         thread: network_thread,
         leave,
@@ -89,6 +90,7 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
         inbox: inbox.clone(),
         disk_wait: disk_wait.clone(),
         traffic,
+        authentications,
     };
     let reporter = Reporter::new(file, config.identity.clone(), Some(cluster_id.clone()));
     network_thread.spawn(http::serve(http_listeners, source, reporter));

@@ -33,6 +33,7 @@ use crate::{
         listener::{self, BindError},
         signals::Startup,
     },
+    words::shell_word,
 };
 
 /// How often the controllers are asked whether there is a leader.
@@ -70,9 +71,10 @@ pub enum StartError {
          broker. {}\n\
          Either set KAFKA_HOME to the folder of Kafka 3.3 or later (or add --with-java-broker DIR): the same command \
          then runs both.\n\
-         Or run `kraftd split {file}` once: it writes controller.properties for kraftd and broker.properties for \
+         Or run `kraftd split {}` once: it writes controller.properties for kraftd and broker.properties for \
          Java's Kafka.",
-        .unusable.as_ref().map_or("No Kafka installation was specified.".to_owned(), ToString::to_string)
+        .unusable.as_ref().map_or("No Kafka installation was specified.".to_owned(), ToString::to_string),
+        shell_word(.file.display())
     )]
     NoJavaKafka {
         file: PathBuf,

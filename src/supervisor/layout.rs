@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::{
     config::Identity,
     log::{LogError, adopted::Adoption},
+    words::shell_word,
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +52,7 @@ impl Layout {
 
 /// Returns sentences that say how a Java node with both roles and with partitions comes to kraftd.
 pub fn way_in(file: &Path, has_static_voters: bool) -> String {
-    let file = file.display();
+    let file = shell_word(file.display());
     let (when, whom) = match has_static_voters {
         true => ("Stop all nodes with both roles", "each"),
         false => ("Stop one node at a time", "it"),

@@ -108,7 +108,7 @@ mod tests {
         thread,
     };
 
-    use rustls::{ServerConfig, ServerConnection, StreamOwned, crypto::ring};
+    use rustls::{ServerConfig, ServerConnection, StreamOwned, crypto::aws_lc_rs};
 
     use super::*;
     use crate::{
@@ -131,14 +131,11 @@ mod tests {
     fn a_leader() -> u16 {
         let store = fs::read(certificate("node.pem")).expect("a keystore");
         let own = keystore::key_entry(&store, StoreType::Pem, "", None).expect("a key");
-        #[expect(deprecated, reason = "the same provider as in servers")]
-        let provider = Arc::new(ring::default_provider());
-        let config = ServerConfig::builder_with_provider(provider)
+        let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
-            .and_then(|it| {
-                it.with_no_client_auth()
-                    .with_single_cert(own.chain, own.key)
-            });
+            .expect("versions")
+            .with_no_client_auth()
+            .with_single_cert(own.chain, own.key);
         let config = Arc::new(config.expect("a certificate"));
         let partition = ResponsePartitionData {
             leader_id: NodeId(1),

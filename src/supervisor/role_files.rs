@@ -3,7 +3,7 @@
 //! for settings that the two cannot share.
 
 use std::{
-    fs::{self, OpenOptions, Permissions},
+    fs::{OpenOptions, Permissions},
     io::{ErrorKind, Write},
     os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
@@ -16,6 +16,7 @@ use crate::{
         listeners::{Listener, host_port},
         voters::BOOTSTRAP_SERVERS,
     },
+    files,
     log::meta_properties::{self, MetaProperties},
     properties,
     protocol::NodeId,
@@ -83,7 +84,7 @@ impl RoleFiles {
         made: &str,
     ) -> Result<RoleFiles, ConfigError> {
         let environment = environment.keys()?;
-        let bytes = match fs::read(path) {
+        let bytes = match files::read(path) {
             Err(error) if error.kind() == ErrorKind::NotFound && !environment.is_empty() => {
                 Vec::new()
             }

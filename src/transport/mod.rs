@@ -4,6 +4,7 @@
 mod peer_error;
 pub mod tls;
 pub mod tls_error;
+pub mod trial;
 mod trust;
 
 use uuid::Uuid;

@@ -3,19 +3,16 @@
 use std::{io, net::SocketAddr, sync::Arc};
 
 use rustls::{
-    ClientConfig, Error, InconsistentKeys, ServerConfig,
-    crypto::{CryptoProvider, ring},
+    ClientConfig, Error, ServerConfig,
+    crypto::{CryptoProvider, aws_lc_rs},
     pki_types::{CertificateDer, ServerName},
     sign::{CertifiedKey, SingleCertAndKey},
 };
 
-use super::{
-    tls_error,
-    trust::{ServerVerifier, client_verifier},
-};
+use super::{tls_error, trust::Trust};
 use crate::{
-    config::{Problem, tls::Tls as Settings},
-    security::keystore::{Certificates, KeyEntry},
+    config::{Problem, Store, tls::Tls as Settings},
+    security::{certificate::Certificate, keystore::KeyEntry},
 };
 
 /// The TLS configurations of a controller, which both accepts and opens connections.
@@ -37,15 +34,13 @@ impl NodeConfigs {
         let certificate = own.cert.first().cloned();
         let server = ServerConfig::builder_with_provider(stores.provider.clone())
             .with_protocol_versions(&settings.versions)
-            .and_then(|builder| {
-                let verifier = client_verifier(settings, stores.trusted.clone(), &stores.provider)?;
-                let builder = builder.with_client_cert_verifier(verifier);
-                Ok(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own))))
-            });
+            .map_err(unusable)?
+            .with_client_cert_verifier(stores.trust.clone())
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
         Ok(NodeConfigs {
             certificate: certificate
                 .ok_or_else(|| Problem::new("the keystore has no certificate"))?,
-            server: Arc::new(server.map_err(unusable)?),
+            server: Arc::new(server),
             client: stores.client_config(settings)?,
         })
     }
@@ -72,65 +67,75 @@ pub fn client_config(settings: &Settings) -> Result<Arc<ClientConfig>, Problem> 
 struct Stores {
     /// `None` if there is no keystore.
     own: Option<Arc<CertifiedKey>>,
-    trusted: Certificates,
+    trust: Arc<Trust>,
     provider: Arc<CryptoProvider>,
 }
 
 impl Stores {
     fn read(settings: &Settings) -> Result<Stores, Problem> {
-        let provider = provider(settings);
-        let own = settings.keystore.as_ref().map(|keystore| {
-            let KeyEntry { key, chain } = keystore.key_entry()?;
-            CertifiedKey::from_der(chain, key, &provider).map_err(unusable)
+        let provider = Arc::new(CryptoProvider {
+            cipher_suites: settings.cipher_suites.clone(),
+            ..aws_lc_rs::default_provider()
         });
+        let own = settings
+            .keystore
+            .as_ref()
+            .map(|keystore| own_key(keystore, &provider));
+        let own = own.transpose()?.map(Arc::new);
+        let truststore = &settings.truststore;
+        let trusted = truststore.trusted_certificates()?;
+        let trust = Trust::new(
+            settings,
+            trusted,
+            provider.signature_verification_algorithms,
+        )
+        .map_err(|flaw| {
+            Problem::new(format!(
+                "a certificate in the truststore {truststore} {flaw}"
+            ))
+        })?;
         Ok(Stores {
-            own: own.transpose()?.map(Arc::new),
-            trusted: settings.truststore.trusted_certificates()?,
+            own,
+            trust: Arc::new(trust),
             provider,
         })
     }
 
     fn client_config(self, settings: &Settings) -> Result<Arc<ClientConfig>, Problem> {
-        let config = ClientConfig::builder_with_provider(self.provider.clone())
+        let builder = ClientConfig::builder_with_provider(self.provider)
             .with_protocol_versions(&settings.versions)
-            .and_then(|builder| {
-                let verifier = ServerVerifier::new(settings, self.trusted, &self.provider)?;
-                let builder = builder
-                    .dangerous()
-                    .with_custom_certificate_verifier(Arc::new(verifier));
-                Ok(match self.own {
-                    Some(own) => {
-                        builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
-                    }
-                    None => builder.with_no_client_auth(),
-                })
-            });
-        Ok(Arc::new(config.map_err(unusable)?))
+            .map_err(unusable)?
+            .dangerous()
+            .with_custom_certificate_verifier(self.trust);
+        Ok(Arc::new(match self.own {
+            Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
+            None => builder.with_no_client_auth(),
+        }))
     }
 }
 
-#[expect(
-    deprecated,
-    reason = "the other provider needs more than a C compiler, and Java 17 has no post-quantum algorithms either"
-)]
-fn provider(settings: &Settings) -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider {
-        cipher_suites: settings.cipher_suites.clone(),
-        ..ring::default_provider()
-    })
+/// Reads the private key and the certificates of a keystore.
+fn own_key(keystore: &Store, provider: &CryptoProvider) -> Result<CertifiedKey, Problem> {
+    let KeyEntry { key, chain } = keystore.key_entry()?;
+    let own = Certificate::parse(chain.first().map_or(&[], AsRef::as_ref));
+    let own = own.and_then(|own| own.check_key().map(|()| own));
+    let own = own.map_err(|flaw| {
+        Problem::new(format!("the certificate in the keystore {keystore} {flaw}"))
+    })?;
+    let key = provider.key_provider.load_private_key(key).ok();
+    let key = key.filter(|key| {
+        key.public_key()
+            .is_some_and(|public| public.as_ref() == own.public_key())
+    });
+    let key = key.ok_or_else(|| {
+        Problem::new(format!(
+            "the private key in the keystore {keystore} does not match its certificate"
+        ))
+        .hint("the certificate of this node must come before those of its authorities")
+    })?;
+    Ok(CertifiedKey::new(chain, key))
 }
 
 fn unusable(error: Error) -> Problem {
-    Problem::new(match error {
-        Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
-            "the private key in the keystore does not match its certificate".to_owned()
-        }
-        Error::InvalidCertificate(error) => {
-            format!(
-                "a certificate in the keystore or truststore {}",
-                tls_error::certificate_problem(&error)
-            )
-        }
-        error => format!("cannot set up TLS: {error}"),
-    })
+    Problem::new(format!("cannot set up TLS: {}", tls_error::words(&error)))
 }

@@ -1,63 +1,192 @@
-//! Verifies certificates by the rules of rustls. Like Java, it also accepts a certificate that is itself in the
-//! truststore, and a server certificate that has the host name only in its common name.
+//! Decides which certificates a node trusts. The crate `x509` verifies the path to an authority, and `security/certificate` adds
+//! what Java demands beyond that.
 
 use std::sync::Arc;
 
 use rustls::{
-    DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
-    client::{
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-        verify_server_cert_signed_by_trust_anchor, verify_server_name,
-    },
-    crypto::{
-        CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-    },
-    pki_types::{CertificateDer, ServerName, UnixTime},
-    server::{
-        ParsedCertificate, WebPkiClientVerifier,
-        danger::{ClientCertVerified, ClientCertVerifier},
-    },
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, PeerMisbehaved,
+    SignatureScheme,
+    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key},
+    pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime},
+    server::danger::{ClientCertVerified, ClientCertVerifier},
 };
+use webpki::RawPublicKeyEntity;
 
 use crate::{
     config::tls::{ClientAuth, Tls},
-    security::{certificate, keystore::Certificates},
+    security::{
+        certificate::{Certificate, Flaw, Role},
+        keystore::Certificates,
+    },
 };
 
-/// Returns the certificates of a truststore as certificate authorities.
-fn authorities(certificates: &Certificates) -> Result<RootCertStore, Error> {
-    let mut authorities = RootCertStore::empty();
-    for certificate in certificates {
-        authorities.add(certificate.clone())?;
-    }
-    Ok(authorities)
-}
+/// How many certificates a peer may send beside its own. This is Java's limit.
+const MAX_ISSUERS: usize = 9;
 
-/// Verifies the certificates of controllers.
+/// Verifies the certificates of both clients and servers.
 #[derive(Debug)]
-pub struct ServerVerifier {
-    certificates: Certificates,
-    authorities: RootCertStore,
+pub struct Trust {
+    entries: Vec<Entry>,
+    /// The names of the entries, by which a client chooses its certificate.
+    hints: Vec<DistinguishedName>,
     algorithms: WebPkiSupportedAlgorithms,
+    client_auth: ClientAuth,
     verifies_hosts: bool,
 }
 
-impl ServerVerifier {
+/// A certificate of the truststore. As in Java, its dates do not count.
+#[derive(Debug)]
+struct Entry {
+    der: CertificateDer<'static>,
+    subject: String,
+    canonical_subject: String,
+    public_key: Vec<u8>,
+    /// Why it may not vouch for others, if it may not.
+    as_authority: Result<(), Flaw>,
+}
+
+impl Trust {
     pub fn new(
         settings: &Tls,
-        certificates: Certificates,
-        provider: &CryptoProvider,
-    ) -> Result<ServerVerifier, Error> {
-        Ok(ServerVerifier {
-            authorities: authorities(&certificates)?,
-            certificates,
-            algorithms: provider.signature_verification_algorithms,
+        trusted: Certificates,
+        algorithms: WebPkiSupportedAlgorithms,
+    ) -> Result<Trust, Flaw> {
+        let (mut entries, mut hints) = (Vec::new(), Vec::new());
+        for der in &trusted {
+            let certificate = Certificate::parse(der)?;
+            hints.push(certificate.encoded_subject().to_vec().into());
+            entries.push(Entry {
+                der: der.clone(),
+                subject: certificate.subject(),
+                canonical_subject: certificate.canonical_subject(),
+                public_key: certificate.public_key().to_vec(),
+                as_authority: certificate.check_authority(),
+            });
+        }
+        Ok(Trust {
+            entries,
+            hints,
+            algorithms,
+            client_auth: settings.client_auth,
             verifies_hosts: settings.verifies_hosts,
+        })
+    }
+
+    /// Checks whether a certificate is in the truststore, or comes from an authority there. Returns it parsed.
+    fn verify<'a>(
+        &self,
+        der: &'a [u8],
+        others: &[CertificateDer],
+        role: Role,
+        now: UnixTime,
+    ) -> Result<Certificate<'a>, Flaw> {
+        if others.len() > MAX_ISSUERS {
+            return Err(Flaw::TooLong(MAX_ISSUERS));
+        }
+        let own = Certificate::parse(der)?;
+        own.check_key()?;
+        let is_own =
+            |entry: &Entry| entry.public_key == own.public_key() && entry.subject == own.subject();
+        if self.entries.iter().any(is_own) {
+            return Ok(own);
+        }
+        own.check_signature_algorithm()?;
+        let others: Vec<&[u8]> = others.iter().map(AsRef::as_ref).collect();
+        let parsed = others
+            .iter()
+            .map(|der| Certificate::parse(der))
+            .collect::<Result<Vec<_>, _>>()?;
+        let issuers: Vec<String> = parsed
+            .iter()
+            .chain([&own])
+            .map(Certificate::canonical_issuer)
+            .collect();
+        // Several authorities have one name while their key is replaced. So each gets a try of its own.
+        let mut refusal = Flaw::UnknownIssuer;
+        for entry in self
+            .entries
+            .iter()
+            .filter(|entry| issuers.contains(&entry.canonical_subject))
+        {
+            let verified = entry.find_path(der, &others).and_then(|path| {
+                let path: Vec<&Certificate> = path.into_iter().map(|at| &parsed[at]).collect();
+                own.check_path(&path, role, now.as_secs() as i64)
+            });
+            match verified {
+                Ok(()) => return Ok(own),
+                Err(Flaw::UnknownIssuer) => {}
+                Err(Flaw::WrongSignature(_)) if refusal != Flaw::UnknownIssuer => {}
+                Err(flaw) => refusal = flaw,
+            }
+        }
+        // The library passes over an issuer that may not sign, and then finds no path.
+        let mut sent_issuers = parsed
+            .iter()
+            .filter(|it| issuers.contains(&it.canonical_subject()));
+        let of_issuer =
+            sent_issuers.find_map(|it| Some(it.check_authority().err()?.of_issuer(it.subject())));
+        Err(of_issuer
+            .filter(|_| refusal == Flaw::UnknownIssuer)
+            .unwrap_or(refusal))
+    }
+
+    /// rustls would parse the whole certificate for this, and refuses many that companies issue. It gets only the key.
+    fn verify_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer,
+        signed: &DigitallySignedStruct,
+        is_tls13: bool,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let certificate = Certificate::parse(certificate).map_err(refused)?;
+        let key = SubjectPublicKeyInfoDer::from(certificate.public_key());
+        if is_tls13 {
+            return verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms);
+        }
+        let key = RawPublicKeyEntity::try_from(&key).map_err(|_| refused(Flaw::Unreadable))?;
+        let mut schemes = self.algorithms.mapping.iter();
+        let (_, algorithms) = schemes
+            .find(|(scheme, _)| *scheme == signed.scheme)
+            .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+        // In TLS 1.2, a scheme does not say which curve the key has.
+        match algorithms.iter().any(|it| {
+            key.verify_signature(*it, message, signed.signature())
+                .is_ok()
+        }) {
+            true => Ok(HandshakeSignatureValid::assertion()),
+            false => Err(CertificateError::BadSignature.into()),
+        }
+    }
+}
+
+impl Entry {
+    /// Returns which of the `others` lead from a certificate to this one.
+    fn find_path(&self, der: &[u8], others: &[&[u8]]) -> Result<Vec<usize>, Flaw> {
+        self.as_authority
+            .clone()
+            .map_err(|flaw| flaw.of_issuer(self.subject.clone()))?;
+        x509::find_path(der, others, &self.der).map_err(|error| match error {
+            x509::Error::Unreadable => Flaw::Unreadable,
+            x509::Error::NoPath => Flaw::UnknownIssuer,
+            x509::Error::WrongSignature => Flaw::WrongSignature(self.subject.clone()),
+            x509::Error::NoAuthority => Flaw::IssuerMayNotSign,
+            x509::Error::ForbiddenName => Flaw::ForbiddenName,
+            x509::Error::Other(words) => Flaw::Other(words),
         })
     }
 }
 
-impl ServerCertVerifier for ServerVerifier {
+/// Returns the error for rustls, which chooses the alert for the peer by it.
+fn refused(flaw: Flaw) -> Error {
+    Error::InvalidCertificate(match flaw {
+        Flaw::UnknownIssuer => CertificateError::UnknownIssuer,
+        Flaw::Expired => CertificateError::Expired,
+        flaw => CertificateError::Other(OtherError(Arc::new(flaw))),
+    })
+}
+
+impl ServerCertVerifier for Trust {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -66,21 +195,13 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let parsed = ParsedCertificate::try_from(end_entity)?;
-        if !self.certificates.contains(end_entity) {
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                &self.authorities,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
-        }
-        if self.verifies_hosts
-            && let Err(error) = verify_server_name(&parsed, server_name)
-            && !certificate::has_common_name(end_entity, &server_name.to_str())
-        {
-            return Err(error);
+        let certificate = self
+            .verify(end_entity, intermediates, Role::Server, now)
+            .map_err(refused)?;
+        if self.verifies_hosts {
+            certificate
+                .check_host(&server_name.to_str())
+                .map_err(refused)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -91,7 +212,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        self.verify_signature(message, certificate, signature, false)
     }
 
     fn verify_tls13_signature(
@@ -100,7 +221,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        self.verify_signature(message, certificate, signature, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -108,39 +229,17 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// Returns the verifier for client certificates.
-pub fn client_verifier(
-    settings: &Tls,
-    certificates: Certificates,
-    provider: &Arc<CryptoProvider>,
-) -> Result<Arc<dyn ClientCertVerifier>, Error> {
-    let authorities = Arc::new(authorities(&certificates)?);
-    let builder = WebPkiClientVerifier::builder_with_provider(authorities, provider.clone());
-    let builder = match settings.client_auth {
-        ClientAuth::None => return Ok(WebPkiClientVerifier::no_client_auth()),
-        ClientAuth::Requested => builder.allow_unauthenticated(),
-        ClientAuth::Required => builder,
-    };
-    let by_authority = builder.build();
-    Ok(Arc::new(ClientVerifier {
-        certificates,
-        by_authority: by_authority.map_err(|error| Error::General(error.to_string()))?,
-    }))
-}
+impl ClientCertVerifier for Trust {
+    fn offer_client_auth(&self) -> bool {
+        self.client_auth != ClientAuth::None
+    }
 
-#[derive(Debug)]
-struct ClientVerifier {
-    certificates: Certificates,
-    by_authority: Arc<dyn ClientCertVerifier>,
-}
-
-impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.by_authority.client_auth_mandatory()
+        self.client_auth == ClientAuth::Required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.by_authority.root_hint_subjects()
+        &self.hints
     }
 
     fn verify_client_cert(
@@ -149,11 +248,9 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.certificates.contains(end_entity) {
-            return Ok(ClientCertVerified::assertion());
-        }
-        self.by_authority
-            .verify_client_cert(end_entity, intermediates, now)
+        self.verify(end_entity, intermediates, Role::Client, now)
+            .map_err(refused)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -162,8 +259,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.by_authority
-            .verify_tls12_signature(message, certificate, signature)
+        self.verify_signature(message, certificate, signature, false)
     }
 
     fn verify_tls13_signature(
@@ -172,11 +268,10 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.by_authority
-            .verify_tls13_signature(message, certificate, signature)
+        self.verify_signature(message, certificate, signature, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.by_authority.supported_verify_schemes()
+        self.algorithms.supported_schemes()
     }
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes the certificates and stores that the tests use, with Java's keytool (17 or newer) and OpenSSL 3. They are valid for
+# Makes the certificates and stores that the tests use, with Java's keytool (17 or newer), Maven and OpenSSL 3. They are valid for
 # a hundred years, and all passwords are "secret". Run it only to add a store: it replaces all of them.
 set -e
 cd "$(dirname "$0")"
@@ -70,10 +70,16 @@ keytool $in_store -certreq -alias node 2>/dev/null |
 keytool $in_store -importcert -alias authority -file authority.pem 2>/dev/null
 keytool $in_store -importcert -alias node -file keytool.crt 2>/dev/null
 
+# In BER, as Bouncy Castle writes it.
+mvn -q dependency:copy -Dartifact=org.bouncycastle:bcprov-jdk18on:1.78.1 -DoutputDirectory=.
+keytool -importkeystore -noprompt -srckeystore node.p12 -srcstorepass $password -destkeystore node.ber.p12 \
+    -deststoretype PKCS12 -deststorepass $password -destprovidername BC -providerpath bcprov-*.jar \
+    -providerclass org.bouncycastle.jce.provider.BouncyCastleProvider 2>/dev/null
+
 # Encrypted keys. Java before 19 reads only the second kind.
 for kind in '-v2 aes-256-cbc' '-v1 PBE-SHA1-3DES'; do
     openssl pkcs8 -topk8 $kind -in node.key -passout pass:$password >"node.${kind#-v? }.pem"
     cat node.crt >>"node.${kind#-v? }.pem"
 done
 
-rm -f -- *.key *.csr *.crt *.srl *.extensions renewed.openssl.p12 admin.openssl.p12
+rm -f -- *.key *.csr *.crt *.srl *.extensions *.jar renewed.openssl.p12 admin.openssl.p12

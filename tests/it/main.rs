@@ -2,6 +2,7 @@
 
 mod cli {
     mod adopt;
+    mod check_connections;
     mod cluster_command;
     mod combined;
     pub mod config_commands;
@@ -22,6 +23,7 @@ mod cli {
 mod config {
     mod document;
     mod encodings;
+    mod guards;
     pub mod properties;
     mod slips;
     mod sources;
@@ -42,9 +44,10 @@ mod server {
     mod browser;
     pub mod controllers;
     mod dashboards;
+    mod identity_provider;
     mod monitoring;
     mod page;
-    mod sasl;
+    pub mod sasl;
     mod tls;
     mod voters_in_log;
 }

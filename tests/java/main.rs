@@ -27,6 +27,7 @@ mod mixed_quorum;
 mod oracle;
 mod releases;
 mod sasl;
+mod security;
 mod status;
 mod storage_tool;
 mod tls;

@@ -35,6 +35,11 @@ impl Oracle {
         Oracle::running("Publisher", release)
     }
 
+    /// Starts the oracle for certificates, tokens and mapping rules: oracles/Security.java.
+    pub fn of_security(release: &str) -> Oracle {
+        Oracle::running("Security", release)
+    }
+
     /// Starts a client of a cluster: oracles/Operator.java.
     pub fn of_operating() -> Oracle {
         Oracle::running("Operator", kafka::RELEASE)

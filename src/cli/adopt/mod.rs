@@ -10,6 +10,7 @@ use std::{error::Error, path::PathBuf, process::ExitCode};
 use kraftd::{
     console::say,
     log::adopted::{Handover, Stage},
+    words::shell_word,
 };
 
 use self::node::Node;
@@ -90,7 +91,7 @@ fn adopt(node: &Node) -> Outcome {
         say!(
             "Kafka's own kafka-server-start.sh now fails for this node. To keep your scripts and services working, run `kraftd \
              install-scripts {}`.",
-            kafka.home().display()
+            shell_word(kafka.home().display())
         );
     }
     Ok(())

@@ -153,7 +153,7 @@ impl<'a> Node<'a> {
         )?;
         kafka.check_cluster(self.dir())?;
         kafka::refuse_migration(&self.log)?;
-        for settings in self.config.listeners().filter_map(|it| it.tls.clone()) {
+        for settings in self.config.listeners().filter_map(|it| it.tls.as_ref()) {
             Tls::new(settings)?;
         }
         let (oldest, newest) = (MetadataVersion::MINIMUM, MetadataVersion::LATEST_PRODUCTION);

@@ -7,22 +7,21 @@ use std::{
 };
 
 use kraftd::{
-    config::tls,
     log::{
         LogError, adopted::Adoption, directory, ensemble::Ensemble, meta_properties, snapshot_file,
     },
     protocol::{NodeId, control_records::newest_voters},
-    server::{http, listener, security::Tls},
+    server::{http, listener},
     status,
     supervisor::{combined, java_kafka::JavaKafka},
-    words::listed,
+    words::{listed, shell_word},
 };
 use rustix::{
     fs::{Access, access, statvfs},
     io::Errno,
 };
 
-use super::{Findings, Node, names::Names};
+use super::{Findings, Node, handshakes, names::Names};
 
 pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
     unknown_names(nodes, names, findings);
@@ -51,10 +50,10 @@ pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
         }
         directories(node, is_running, &mut cluster, findings);
         disks(node, findings);
-        certificates(node, findings);
         broker_release(node, findings);
     }
     quorums(nodes.iter().filter(is_here), findings);
+    handshakes::check(nodes, |node| is_here(&node), findings);
 }
 
 /// Reports controllers that were formatted as the first voters of different quorums.
@@ -95,16 +94,6 @@ fn broker_release(node: &Node, findings: &mut Findings) {
         && let Err(error) = kafka.check_cluster(dir)
     {
         findings.error(node.file, error.to_string());
-    }
-}
-
-/// Reports keystores and truststores that cannot be used.
-fn certificates(node: &Node, findings: &mut Findings) {
-    for listener in node.controller_listeners() {
-        let settings = tls::Tls::of(&node.values, &listener.name, &listener.security_protocol);
-        // Another rule reports what is wrong with the settings themselves.
-        let unusable = settings.ok().flatten().map(Tls::new).and_then(Result::err);
-        findings.problems(node.file, unusable.as_slice());
     }
 }
 
@@ -241,7 +230,7 @@ fn directories<'a>(
                     "{} is not formatted. Run `kraftd storage format -t CLUSTER_ID -c {}{option}` with the id that all \
                      nodes of the cluster share.{new}",
                     metadata_log_dir.display(),
-                    node.file.display()
+                    shell_word(node.file.display())
                 ),
             );
         }

@@ -2,6 +2,7 @@
 //! obstacles on this machine. It reports everything at once, before any node is started, and changes nothing.
 
 mod cluster_rules;
+mod handshakes;
 mod live_nodes;
 mod live_quorum;
 mod machine;

@@ -22,6 +22,7 @@ use kraftd::{
     },
     protocol::NodeId,
     supervisor::{layout::Layout, role_files::RoleFiles},
+    words::shell_word,
 };
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -82,7 +83,7 @@ const SSH_FAILED: i32 = 255;
 impl<'a> Host<'a> {
     /// Reads the configuration of the host and, if its directory is formatted, its cluster id.
     pub fn read(access: &'a Access<'a>, name: &'a str) -> Result<Host<'a>, String> {
-        let text = run(access, name, &format!("cat {}", quote(access.config)))?;
+        let text = run(access, name, &format!("cat {}", shell_word(access.config)))?;
         // It may have passwords. Without a name, it is gone with this process, however that ends.
         let mut copy = tempfile::tempfile().map_err(|error| error.to_string())?;
         copy.write_all(text.as_bytes())
@@ -100,7 +101,7 @@ impl<'a> Host<'a> {
             ));
         }
         let cat = |file: &str| {
-            let file = quote(&identity.metadata_log_dir.join(file).to_string_lossy());
+            let file = shell_word(identity.metadata_log_dir.join(file).to_string_lossy());
             let found = run(
                 access,
                 name,
@@ -151,10 +152,10 @@ impl<'a> Host<'a> {
 
     /// Formats its directories. `first_voters` are those of a new quorum that keeps them in the log.
     pub fn format(&self, cluster_id: &str, first_voters: Option<&str>) -> Result<(), String> {
-        let config = quote(self.access.config);
-        let id = quote(cluster_id);
+        let config = shell_word(self.access.config);
+        let id = shell_word(cluster_id);
         let voters = match first_voters {
-            Some(voters) => format!(" --initial-controllers {}", quote(voters)),
+            Some(voters) => format!(" --initial-controllers {}", shell_word(voters)),
             None if self.identity.has_voters_in_log() => " --no-initial-controllers".to_owned(),
             None => String::new(),
         };
@@ -164,7 +165,7 @@ impl<'a> Host<'a> {
     }
 
     pub fn start(&self) -> Result<(), String> {
-        let config = quote(self.access.config);
+        let config = shell_word(self.access.config);
         self.run(&format!(
             "bin/kafka-server-start.sh -daemon {config}{}",
             self.java_broker_option()
@@ -174,7 +175,7 @@ impl<'a> Host<'a> {
     fn java_broker_option(&self) -> String {
         let java_broker = self.access.java_broker.filter(|_| self.broker.is_some());
         java_broker.map_or(String::new(), |dir| {
-            format!(" --with-java-broker {}", quote(dir))
+            format!(" --with-java-broker {}", shell_word(dir))
         })
     }
 
@@ -199,7 +200,7 @@ impl<'a> Host<'a> {
     fn adopt_command(&self) -> String {
         format!(
             "bin/kraftd adopt {}{}",
-            quote(self.access.config),
+            shell_word(self.access.config),
             self.java_broker_option()
         )
     }
@@ -207,7 +208,7 @@ impl<'a> Host<'a> {
     /// Sends a signal to the Java process of this node, and waits for its exit. That process may have been started from a copy of
     /// the file, so it is found by its directory.
     pub fn stop_java(&self, signal: &str, wait: Duration) -> Result<StopOutcome, String> {
-        let dir = quote(&self.identity.metadata_log_dir.to_string_lossy());
+        let dir = shell_word(self.identity.metadata_log_dir.to_string_lossy());
         self.run_stop(&format!(
             "SIGNAL={signal} bin/kraftd stop --java-too --of-directory={dir} --wait={}",
             wait.as_secs()
@@ -217,7 +218,7 @@ impl<'a> Host<'a> {
     /// Stops this node, but no other kraftd on the host, and waits for its exit if `wait` is given. Stopping a node
     /// that is already shutting down changes nothing.
     pub fn stop(&self, wait: Option<Duration>) -> Result<StopOutcome, String> {
-        let (id, config) = (self.node_id(), quote(self.access.config));
+        let (id, config) = (self.node_id(), shell_word(self.access.config));
         let wait = wait.map_or(String::new(), |wait| format!(" --wait={}", wait.as_secs()));
         self.run_stop(&format!(
             "bin/kafka-server-stop.sh --node-id={id} --of-file={config}{wait}"
@@ -241,7 +242,7 @@ impl<'a> Host<'a> {
 
     /// Returns what `kraftd status --json` says on this host, or why it fails.
     pub fn status(&self) -> Result<String, String> {
-        let (config, ms) = (quote(self.access.config), ANSWER_TIMEOUT.as_millis());
+        let (config, ms) = (shell_word(self.access.config), ANSWER_TIMEOUT.as_millis());
         // The exit code is 1 if there is no leader.
         let command = format!(
             "{{ bin/kraftd status --json --timeout {ms} -c {config} 2>&1 || [ $? = 1 ]; }}"
@@ -318,7 +319,7 @@ fn execute(access: &Access, host: &str, command: &str) -> Result<Output, String>
     let ssh = words.next().ok_or("--ssh is empty")?;
     let mut remote = Command::new(ssh);
     remote.args(words).arg(host);
-    remote.arg(format!("cd {} && {command}", quote(access.dir)));
+    remote.arg(format!("cd {} && {command}", shell_word(access.dir)));
     let output = output_within(remote, access.timeout)
         .map_err(|error| format!("{host}: cannot run {ssh}: {error}"))?;
     output.ok_or_else(|| {
@@ -359,9 +360,4 @@ fn output_within(mut command: Command, timeout: Duration) -> io::Result<Option<O
             Ok(None)
         }
     }
-}
-
-/// Quotes a word for the shell of the host.
-fn quote(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
 }

@@ -28,6 +28,7 @@ use kraftd::{
         directory_lock,
         nodes::{Nodes, POLL, Role, supervise},
     },
+    words::shell_word,
 };
 
 use super::{fail, storage};
@@ -281,7 +282,7 @@ impl Site {
         say!("\nTo connect a broker, add this line to its server.properties:");
         say!("  controller.quorum.voters={}", self.voters());
         let file = self.dir.join("broker.properties");
-        let (id, file) = (&self.cluster_id, file.display());
+        let (id, file) = (&self.cluster_id, shell_word(file.display()));
         say!("\nOr start a Kafka 4.3 or 4.4 broker with the prepared file:");
         say!("  kraftd storage format -t {id} -c {file}");
         say!("  KAFKA/bin/kafka-server-start.sh {file}");

@@ -4,16 +4,16 @@ use std::path::Path;
 
 use kraftd::{
     log::{directory, lost_majority::Restarted},
-    words::listed,
+    words::{listed, shell_word},
 };
 
 use super::{Arguments, situation::Situation};
 
 /// Returns the command that confirms the recovery from the best log.
 pub fn confirmation(arguments: &Arguments, situation: &Situation) -> String {
-    let mut command = format!("kraftd recover {}", arguments.file.display());
+    let mut command = format!("kraftd recover {}", shell_word(arguments.file.display()));
     for copy in &arguments.copies {
-        command += &format!(" {}", copy.display());
+        command += &format!(" {}", shell_word(copy.display()));
     }
     format!(
         "Nothing was changed. If you cannot find a more complete log, recover node {} from this one:\n  {command} \
@@ -46,19 +46,18 @@ fn share_log(file: &Path, situation: &Situation, restarted: &Restarted) -> Strin
     let missing = situation.needed_logs().saturating_sub(1 + have.len());
     let share = format!(
         "Before you start any controller, copy this log to {missing} more of these voters: {}. A majority must have \
-         it.\n   On this host:\n     scp -r {}/{} HOST:/tmp/recovered\n   \
+         it.\n   On this host:\n     scp -r {} HOST:/tmp/recovered\n   \
          On the other host (skip the first command if its directory is already formatted):\n     \
          kraftd storage format -t {} -c FILE\n     \
          kraftd recover FILE /tmp/recovered --accept-loss-from {}",
         listed(&lack),
-        situation.metadata_log_dir().display(),
-        directory::NAME,
+        shell_word(situation.metadata_log_dir().join(directory::NAME).display()),
         situation.cluster_id().unwrap_or("CLUSTER_ID"),
         restarted.end.offset,
     );
     let start = format!(
         "Start the controllers that have the log. `kraftd status {}` shows when they have elected a leader.",
-        file.display()
+        shell_word(file.display())
     );
     let start_others =
         "Start the other controllers. If a controller has a new disk, format it first.";
@@ -82,7 +81,7 @@ fn add_others(file: &Path, situation: &Situation) -> String {
          kafka-server-start.sh -daemon FILE\n     \
          kafka-metadata-quorum.sh --command-config FILE --bootstrap-controller HOST:PORT add-controller\n",
         situation.node_id(),
-        file.display(),
+        shell_word(file.display()),
         situation.cluster_id().unwrap_or("CLUSTER_ID"),
     )
 }

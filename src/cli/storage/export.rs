@@ -10,6 +10,7 @@ use kraftd::{
         kafka::{self, Exported},
     },
     supervisor::{layout::Layout, role_files::BROKER_DIR},
+    words::shell_word,
 };
 
 use crate::cli::advice_for_owner;
@@ -67,16 +68,16 @@ pub fn run(file: &Path) -> Result<(), String> {
 /// Only the log of a controller is exported. Java would run a file with both roles as one node, and kraftd runs it as
 /// two, each with its own id and directory.
 fn refuse_roles(file: &Path, identity: &Identity) -> Result<(), String> {
-    let shown = file.display();
+    let (shown, typed) = (file.display(), shell_word(file.display()));
     match (identity.is_controller, identity.is_broker) {
         (true, false) => Ok(()),
         (true, true) if matches!(Layout::read(identity), Ok(Layout::Adopted(_))) => Err(format!(
-            "{shown} configures an adopted node. Nothing was changed. To give it back to Java, run `kraftd adopt --undo {shown}`"
+            "{shown} configures an adopted node. Nothing was changed. To give it back to Java, run `kraftd adopt --undo {typed}`"
         )),
         (true, true) => Err(format!(
             "{shown} has both roles. The broker that runs beside kraftd has its own node.id, and its partitions in the \
              folder {BROKER_DIR} of each log directory, so Java cannot run both from this file. Nothing was changed.\n\
-             hint: run `kraftd split {shown}`, export with its controller.properties, and start two Java nodes: one with \
+             hint: run `kraftd split {typed}`, export with its controller.properties, and start two Java nodes: one with \
              controller.properties and one with broker.properties"
         )),
         (false, _) => Err(format!(

@@ -24,6 +24,7 @@ use kraftd::{
         records::MetadataRecord,
     },
     supervisor::{directory_lock, java_kafka::JavaKafka},
+    words::shell_word,
 };
 
 use super::{first_voters::FirstVoters, parse_feature, random_uuid, scram, unknown_version};
@@ -387,7 +388,7 @@ fn lock(metadata_log_dir: &Path) -> Result<Option<File>, String> {
     let created = fs::create_dir_all(metadata_log_dir);
     match created.and_then(|()| directory_lock::lock(metadata_log_dir, timeout)) {
         Ok(None) if !is_formatted() => {
-            let dir = metadata_log_dir.display();
+            let dir = shell_word(metadata_log_dir.display());
             Err(format!(
                 "Another process is formatting {dir}, or holds a lock on it for another reason. Run `lsof {dir}` to \
                  find it."

@@ -4,6 +4,7 @@
 
 mod access_rules;
 mod client_quotas;
+mod configs;
 mod credentials;
 mod heartbeats;
 mod members;
@@ -12,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use access_rules::AccessRules;
 pub use client_quotas::ClientQuotas;
+pub use configs::DynamicConfigs;
 pub use credentials::Credentials;
 pub use heartbeats::{Contact, Heartbeats, Session, session_of};
 pub use members::Members;
@@ -26,6 +28,7 @@ pub struct SharedState {
     pub rules: AccessRules,
     pub members: Members,
     pub quotas: ClientQuotas,
+    pub configs: DynamicConfigs,
     pub credentials: Arc<Credentials>,
 }
 
@@ -51,6 +54,7 @@ impl SharedState {
         self.heartbeats.publish(controller.known_brokers());
         self.members.publish(&state.brokers, controllers.collect());
         self.quotas.publish(&state.quotas);
+        self.configs.publish(&state.configs);
         self.credentials.publish(state, controller.stable_end());
     }
 }

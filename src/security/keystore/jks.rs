@@ -1,7 +1,7 @@
 //! JKS, the older format of Java's keystores (`sun.security.provider.JavaKeyStore`).
 
 use bytes::Bytes;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use sha1::{Digest, Sha1};
 use x509_parser::asn1_rs::{Any, FromDer, OctetString, Sequence};
 

@@ -1,11 +1,11 @@
 //! The stores of keys and certificates that Java and OpenSSL write: JKS, PKCS12 and PEM.
 
-mod ec;
+mod ber;
 mod jks;
 mod pem;
 mod pkcs12;
 
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 /// `ssl.keystore.type` and `ssl.truststore.type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,20 +29,6 @@ const WRONG_PASSWORD: &str = "the password is wrong, or the file is damaged";
 
 /// Returns the private key of a keystore. It must have exactly one.
 pub fn key_entry(
-    bytes: &[u8],
-    store_type: StoreType,
-    password: &str,
-    key_password: Option<&str>,
-) -> Result<KeyEntry, String> {
-    let mut entry = only_key_entry(bytes, store_type, password, key_password)?;
-    let own = entry.chain.first();
-    if let Some(complete) = own.and_then(|own| ec::with_public_key(&entry.key, own)) {
-        entry.key = complete;
-    }
-    Ok(entry)
-}
-
-fn only_key_entry(
     bytes: &[u8],
     store_type: StoreType,
     password: &str,
@@ -86,7 +72,7 @@ pub fn trusted_certificates(
 
 #[cfg(test)]
 mod tests {
-    use rustls::crypto::ring::sign::any_supported_type;
+    use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
 
     use super::*;
 
@@ -111,6 +97,7 @@ mod tests {
             store!("node.jks"),
             store!("node.p12"),
             store!("node.legacy.p12"),
+            store!("node.ber.p12"),
             store!("node.openssl.p12"),
             store!("node.openssl-legacy.p12"),
         ] {
@@ -136,7 +123,9 @@ mod tests {
             store!("node.p12"),
             store!("node.keytool.p12"),
         ] {
-            let usable = any_supported_type(&key(bytes, StoreType::Java, None).key);
+            let key = key(bytes, StoreType::Java, None).key;
+            let usable =
+                EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, key.secret_der());
             assert!(usable.is_ok(), "{usable:?}");
         }
     }
@@ -179,6 +168,7 @@ mod tests {
             store!("node.jks"),
             store!("node.p12"),
             store!("node.legacy.p12"),
+            store!("node.ber.p12"),
         ] {
             assert_eq!(wrong(bytes, StoreType::Java, "other", None), WRONG_PASSWORD);
             let cut = &bytes[..bytes.len() - 1];

@@ -1,7 +1,7 @@
 //! PEM, as OpenSSL writes it.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use rustls::pki_types::PrivateKeyDer;
+use rustls_pki_types::PrivateKeyDer;
 
 use super::{Certificates, KeyEntry, pkcs12};
 

@@ -1,9 +1,12 @@
 //! PKCS12, the format in which keytool writes new keystores.
 
 use p12_keystore::{Certificate, Pkcs12Archive, PrivateKeyBag, error::Error};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::{Certificates, KeyEntry, WRONG_PASSWORD};
+use super::{
+    Certificates, KeyEntry, WRONG_PASSWORD,
+    ber::{self, OCTETS, SEQUENCE, VALUE, element},
+};
 
 pub fn key_entries(
     bytes: &[u8],
@@ -18,8 +21,15 @@ pub fn key_entries(
     let archive = read(bytes, password)?;
     let entry = |key: &PrivateKeyBag| -> Result<KeyEntry, String> {
         let id = key.local_key_id.as_ref().map(AsRef::as_ref);
-        let mut certificates = archive.certs.iter();
-        let own = certificates.find(|own| id.is_some() && own.local_key_id.as_deref() == id);
+        // Some programs link the key and its certificate only by their name, or by their order.
+        let own = archive
+            .certs
+            .iter()
+            .find(|own| match (id, &key.friendly_name) {
+                (Some(id), _) => own.local_key_id.as_deref() == Some(id),
+                (None, Some(name)) => own.friendly_name.as_ref() == Some(name),
+                (None, None) => true,
+            });
         let own = own.ok_or("it has no certificate for the private key")?;
         let key = PrivateKeyDer::try_from(key.key.as_der().to_vec())?;
         let chain = chain(&own.cert, &archive);
@@ -29,11 +39,13 @@ pub fn key_entries(
 }
 
 /// The certificates of keys are trusted, too, but no others without Java's mark. A store that is not encrypted can be read
-/// without a password.
+/// without a password. Then damage is not noticed.
 pub fn trusted_certificates(bytes: &[u8], password: Option<&str>) -> Result<Certificates, String> {
     let archive = match password {
         Some(password) => read(bytes, password)?,
-        None => read(bytes, "").map_err(|error| match error.as_str() {
+        None => read(&ber::without_mac(bytes).ok_or(DAMAGED)?, "").map_err(|error| match error
+            .as_str()
+        {
             WRONG_PASSWORD => "it is encrypted: set ssl.truststore.password".to_owned(),
             _ => error,
         })?,
@@ -50,9 +62,6 @@ pub fn decrypt_key(encrypted: &[u8], password: &str) -> Result<PrivateKeyDer<'st
     const KEY: &[u8] = b"\x06\x0b\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x02";
     const DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";
     const VERSION: &[u8] = b"\x02\x01\x03";
-    const SEQUENCE: u8 = 0x30;
-    const OCTETS: u8 = 0x04;
-    const VALUE: u8 = 0xa0;
     let data = |content: &[u8]| {
         let value = element(VALUE, &[&element(OCTETS, &[content])]);
         element(SEQUENCE, &[DATA, &value])
@@ -65,23 +74,27 @@ pub fn decrypt_key(encrypted: &[u8], password: &str) -> Result<PrivateKeyDer<'st
     Ok(PrivateKeyDer::try_from(key.key.as_der().to_vec())?)
 }
 
-/// Returns an element in DER.
-fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let content = parts.concat();
-    let length = content.len().to_be_bytes();
-    let length = &length[length.iter().take_while(|byte| **byte == 0).count()..];
-    let long = [0x80 | length.len() as u8];
-    let head: &[&[u8]] = match content.len() < 0x80 {
-        true => &[&[tag], &[content.len() as u8]],
-        false => &[&[tag], &long, length],
-    };
-    [head.concat(), content].concat()
-}
+const DAMAGED: &str = "the file is damaged or is not a keystore";
 
+/// The library reads only DER. It checks the MAC before it parses the content, and the MAC covers the content as it was written.
+/// So a store in BER is converted in two steps.
 fn read(bytes: &[u8], password: &str) -> Result<Pkcs12Archive, String> {
-    Pkcs12Archive::from_pkcs12(bytes, password).map_err(|error| match error {
+    let mut read = Pkcs12Archive::from_pkcs12(bytes, password);
+    for convert in [ber::to_der, ber::without_mac] {
+        if matches!(read, Err(Error::DerError(_)))
+            && let Some(converted) = convert(bytes).filter(|_| ber::is_open(bytes))
+        {
+            read = Pkcs12Archive::from_pkcs12(&converted, password);
+        }
+    }
+    read.map_err(|error| match error {
         Error::MacError(_) | Error::Pkcs5Error(_) | Error::UnpadError => WRONG_PASSWORD.to_owned(),
-        Error::DerError(_) => "the file is damaged or is not a keystore".to_owned(),
+        Error::DerError(_) => DAMAGED.to_owned(),
+        Error::UnsupportedEncryptionScheme => {
+            "it is encrypted with a cipher that kraftd does not support, such as RC2 with 128 bits, RC4 or DES. Write it \
+             again with keytool -importkeystore or openssl pkcs8 -topk8"
+                .to_owned()
+        }
         other => other.to_string(),
     })
 }

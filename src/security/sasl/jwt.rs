@@ -1,11 +1,32 @@
 //! Judges the tokens of OAUTHBEARER: JSON Web Tokens, which an identity provider has signed (`BrokerJwtValidator`), or
 //! which are not signed at all (`OAuthBearerUnsecuredValidatorCallbackHandler`).
 
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
-use jsonwebtoken::{DecodingKey, Validation, jwk::JwkSet};
+use std::{collections::BTreeSet, fmt};
+
+use base64::{
+    Engine, alphabet,
+    engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
+};
+use serde::{
+    Deserialize, Deserializer,
+    de::{self, MapAccess, Visitor},
+};
 use serde_json::{Map, Value};
 
-use super::Identity;
+use super::{
+    Identity,
+    key_set::{Header, KeySet},
+    quoted,
+};
+use crate::{keys::config_defs::trim, words::listed};
+
+/// Like Java, this does not mind padding.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::URL_SAFE,
+    GeneralPurposeConfig::new()
+        .with_encode_padding(false)
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
 
 /// What a token must be like.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,22 +38,13 @@ pub enum Validator {
 /// Names are those of the keys `sasl.oauthbearer.*`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signed {
-    pub keys: KeySource,
-    /// Empty if tokens are for no special audience.
-    pub expected_audience: Vec<String>,
+    /// `None` if any audience is accepted. Empty if tokens must have none.
+    pub expected_audience: Option<Vec<String>>,
+    /// `None` if any issuer is accepted.
     pub expected_issuer: Option<String>,
     pub clock_skew_ms: i64,
     pub scope_claim_name: String,
     pub sub_claim_name: String,
-}
-
-/// Where the keys of the identity provider are (`sasl.oauthbearer.jwks.endpoint.*`).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeySource {
-    pub url: String,
-    pub refresh_ms: u64,
-    pub retry_backoff_ms: u64,
-    pub retry_backoff_max_ms: u64,
 }
 
 /// Names are those of the options `unsecuredValidator*` in the JAAS configuration.
@@ -66,7 +78,7 @@ type Claims = Map<String, Value>;
 
 impl Validator {
     /// Returns whose token this is. `keys` are those of the identity provider.
-    pub fn check(&self, token: &str, keys: &JwkSet, now_ms: i64) -> Result<Identity, InvalidToken> {
+    pub fn check(&self, token: &str, keys: &KeySet, now_ms: i64) -> Result<Identity, InvalidToken> {
         match self {
             Validator::Signed(signed) => Ok(signed.check(token, keys, now_ms)?),
             Validator::Unsigned(unsigned) => unsigned.check(token, now_ms),
@@ -75,11 +87,16 @@ impl Validator {
 }
 
 impl Signed {
-    fn check(&self, token: &str, keys: &JwkSet, now_ms: i64) -> Result<Identity, String> {
-        let claims = verified(token, keys)?;
-        let expires_at_ms = time(&claims, "exp")?.ok_or("the token has no exp claim")?;
-        let issued_at_ms = time(&claims, "iat")?.ok_or("the token has no iat claim")?;
-        let not_before_ms = time(&claims, "nbf")?;
+    fn check(&self, token: &str, keys: &KeySet, now_ms: i64) -> Result<Identity, String> {
+        let mut claims = verified(token, keys)?;
+        claims.retain(|_, value| !value.is_null());
+        // Java drops parts of a second here.
+        let time = |name| time(&claims, name).map(|ms| ms.map(|ms| ms / 1000 * 1000));
+        let expires_at_ms = time("exp")?.ok_or("the token has no exp claim")?;
+        let issued_at_ms = time("iat")?
+            .filter(|ms| *ms >= 0)
+            .ok_or("the token has no iat claim")?;
+        let not_before_ms = time("nbf")?;
         if now_ms.saturating_sub(self.clock_skew_ms) >= expires_at_ms {
             return Err("the token has expired".to_owned());
         }
@@ -89,34 +106,51 @@ impl Signed {
         if not_before_ms.is_some_and(|begin| now_ms.saturating_add(self.clock_skew_ms) < begin) {
             return Err("the token is not valid yet".to_owned());
         }
-        // A token for some audience is refused, too, if no audience is expected.
-        let audience = texts(claims.get("aud"));
-        let mut expected = self.expected_audience.iter();
-        let is_expected = match self.expected_audience.is_empty() {
-            true => audience.is_empty(),
-            false => expected.any(|expected| audience.contains(&expected.as_str())),
-        };
-        if !is_expected {
+        self.check_parties(&claims)?;
+        let mut scopes = BTreeSet::new();
+        for scope in texts(&claims, &self.scope_claim_name)?
+            .into_iter()
+            .map(trim)
+        {
+            if scope.is_empty() || !scopes.insert(scope) {
+                let claim = &self.scope_claim_name;
+                return Err(format!(
+                    "the claim {claim} has an empty scope, or one twice"
+                ));
+            }
+        }
+        let name = text(&claims, &self.sub_claim_name)?.map(trim);
+        identity(name, &self.sub_claim_name, expires_at_ms)
+    }
+
+    /// Checks who has issued a token, and for whom.
+    fn check_parties(&self, claims: &Claims) -> Result<(), String> {
+        if let Some(expected) = &self.expected_audience {
+            let audience = texts(claims, "aud")?;
+            let is_expected = match expected.is_empty() {
+                true => !claims.contains_key("aud"),
+                false => expected.iter().any(|it| audience.contains(&it.as_str())),
+            };
+            if !is_expected {
+                return Err(format!(
+                    "the token is for {}, but sasl.oauthbearer.expected.audience has {}",
+                    listed(audience.into_iter().map(quoted)),
+                    listed(expected)
+                ));
+            }
+        }
+        let issuer = text(claims, "iss")?;
+        if let Some(expected) = self
+            .expected_issuer
+            .as_deref()
+            .filter(|it| Some(*it) != issuer)
+        {
+            let issuer = issuer.map_or("no issuer".to_owned(), quoted);
             return Err(format!(
-                "the token is for {audience:?}, sasl.oauthbearer.expected.audience is {:?}",
-                self.expected_audience
+                "the token is from {issuer}, but sasl.oauthbearer.expected.issuer is {expected}"
             ));
         }
-        let issuer = claims.get("iss").and_then(Value::as_str);
-        if self.expected_issuer.is_some() && self.expected_issuer.as_deref() != issuer {
-            return Err(format!(
-                "the token is from {issuer:?}, sasl.oauthbearer.expected.issuer is {:?}",
-                self.expected_issuer
-            ));
-        }
-        let scopes = texts(claims.get(&self.scope_claim_name));
-        if scopes.iter().any(|scope| scope.trim().is_empty()) {
-            return Err(format!(
-                "the claim {} has an empty scope",
-                self.scope_claim_name
-            ));
-        }
-        identity(&claims, &self.sub_claim_name, expires_at_ms)
+        text(claims, "sub").and(text(claims, "jti")).map(drop)
     }
 }
 
@@ -129,6 +163,7 @@ impl Unsigned {
             let reason = "Unsecured JWS must have a header, claims and no signature";
             return Err(reason.to_owned().into());
         };
+        let object = |part: &str| object(BASE64.decode(part).ok());
         let (header, claims) = (object(header)?, object(claims)?);
         if header.get("alg").and_then(Value::as_str) != Some("none") {
             let reason = "Unsecured JWS must have 'none' for an algorithm";
@@ -146,7 +181,14 @@ impl Unsigned {
         if issued_at_ms.is_some_and(|issued| expires_at_ms <= issued) {
             return Err("the token expires before it is valid".to_owned().into());
         }
-        let scopes = texts(claims.get(&self.scope_claim_name));
+        if claims
+            .get(&self.scope_claim_name)
+            .is_some_and(Value::is_number)
+        {
+            return Err(no_text(&self.scope_claim_name).into());
+        }
+        let scopes = texts(&claims, &self.scope_claim_name)?;
+        let scopes: Vec<&str> = scopes.into_iter().map(trim).collect();
         let mut required = self.required_scope.iter();
         if !required.all(|scope| scopes.contains(&scope.as_str())) {
             let required = format!("[{}]", self.required_scope.join(", "));
@@ -155,41 +197,73 @@ impl Unsigned {
                 reason: format!("the token does not have the scope {required}"),
             });
         }
-        Ok(identity(
-            &claims,
-            &self.principal_claim_name,
-            expires_at_ms,
-        )?)
+        // Java does not trim this name.
+        let name = text(&claims, &self.principal_claim_name)?;
+        Ok(identity(name, &self.principal_claim_name, expires_at_ms)?)
     }
+}
+
+/// Returns what a token says about its signature, if it can be read.
+pub fn header(token: &str) -> Option<Header> {
+    let (header, _) = token.split_once('.')?;
+    serde_json::from_slice(&decode(header)?).ok()
 }
 
 /// Checks the signature of a token, and returns its claims.
-fn verified(token: &str, keys: &JwkSet) -> Result<Claims, String> {
-    let header = jsonwebtoken::decode_header(token).map_err(|error| error.to_string())?;
-    let mut validation = Validation::new(header.alg);
-    // The caller checks the claims, because it knows the time.
-    validation.required_spec_claims.clear();
-    validation.validate_exp = false;
-    validation.validate_aud = false;
-    let has_id = |id: &Option<String>| header.kid.is_none() || header.kid == *id;
-    let candidates = keys.keys.iter().filter(|key| has_id(&key.common.key_id));
-    let mut reason = format!("the identity provider has no key {:?}", header.kid);
-    for key in candidates {
-        let key = DecodingKey::from_jwk(key);
-        match key.and_then(|key| jsonwebtoken::decode::<Claims>(token, &key, &validation)) {
-            Ok(decoded) => return Ok(decoded.claims),
-            Err(error) => reason = error.to_string(),
-        }
+fn verified(token: &str, keys: &KeySet) -> Result<Claims, String> {
+    let [header, claims, signature] = token.splitn(4, '.').collect::<Vec<_>>()[..] else {
+        return Err("the token does not consist of a header, claims and a signature".to_owned());
+    };
+    let signed = &token[..header.len() + 1 + claims.len()];
+    let header = object(decode(header))?;
+    let is_nested =
+        text(&header, "cty")?.is_some_and(|it| it.to_ascii_lowercase().ends_with("jwt"));
+    if is_nested || header.contains_key("crit") || header.contains_key("b64") {
+        return Err(
+            "the header asks for an extension (crit, b64 or cty) that kraftd does not support"
+                .to_owned(),
+        );
     }
-    Err(reason)
+    let header = Header::deserialize(Value::Object(header));
+    let header = header.map_err(|error| format!("the header is invalid: {error}"))?;
+    keys.verify(
+        &header,
+        signed.as_bytes(),
+        &decode(signature).unwrap_or_default(),
+    )?;
+    object(decode(claims))
 }
 
-/// Decodes a part of a token.
-fn object(part: &str) -> Result<Claims, String> {
-    let json = BASE64
-        .decode(part)
-        .map_err(|_| "malformed Base64 URL encoded value".to_owned())?;
-    serde_json::from_slice(&json).map_err(|_| "malformed JSON".to_owned())
+/// Decodes Base64 with either alphabet.
+pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
+    BASE64.decode(text.replace('+', "-").replace('/', "_")).ok()
+}
+
+/// Parses a decoded part of a token. A name must not occur twice, because readers disagree about which value counts.
+fn object(json: Option<Vec<u8>>) -> Result<Claims, String> {
+    struct UniqueNames;
+    impl<'a> Visitor<'a> for UniqueNames {
+        type Value = Claims;
+
+        fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
+            f.write_str("an object")
+        }
+
+        fn visit_map<A: MapAccess<'a>>(self, mut entries: A) -> Result<Claims, A::Error> {
+            let mut claims = Claims::new();
+            while let Some((name, value)) = entries.next_entry()? {
+                if claims.insert(name, value).is_some() {
+                    return Err(de::Error::custom("a name occurs twice"));
+                }
+            }
+            Ok(claims)
+        }
+    }
+    let json = json.ok_or("malformed Base64 URL encoded value")?;
+    let mut reader = serde_json::Deserializer::from_slice(&json);
+    let claims = reader.deserialize_map(UniqueNames);
+    let claims = claims.and_then(|claims| reader.end().map(|()| claims));
+    claims.map_err(|_| "malformed JSON".to_owned())
 }
 
 /// Returns a claim with a number of seconds, in milliseconds.
@@ -202,18 +276,31 @@ fn time(claims: &Claims, name: &str) -> Result<Option<i64>, String> {
     Ok(Some((seconds * 1000.0).round() as i64))
 }
 
+fn text<'a>(claims: &'a Claims, name: &str) -> Result<Option<&'a str>, String> {
+    let claim = claims
+        .get(name)
+        .map(|claim| claim.as_str().ok_or_else(|| no_text(name)));
+    claim.transpose()
+}
+
 /// Returns the texts of a claim that has one or a list.
-fn texts(claim: Option<&Value>) -> Vec<&str> {
-    match claim {
-        Some(Value::String(text)) => vec![text],
-        Some(Value::Array(items)) => items.iter().filter_map(Value::as_str).collect(),
-        Some(_) | None => Vec::new(),
+fn texts<'a>(claims: &'a Claims, name: &str) -> Result<Vec<&'a str>, String> {
+    match claims.get(name) {
+        Some(Value::String(text)) => Ok(vec![text]),
+        Some(Value::Array(items)) => items
+            .iter()
+            .map(|it| it.as_str().ok_or_else(|| no_text(name)))
+            .collect(),
+        Some(_) | None => Ok(Vec::new()),
     }
 }
 
-fn identity(claims: &Claims, name_claim: &str, expires_at_ms: i64) -> Result<Identity, String> {
-    let name = claims.get(name_claim).and_then(Value::as_str);
-    let name = name.map(str::trim).filter(|name| !name.is_empty());
+fn no_text(name: &str) -> String {
+    format!("the claim {name} is not text")
+}
+
+fn identity(name: Option<&str>, name_claim: &str, expires_at_ms: i64) -> Result<Identity, String> {
+    let name = name.filter(|name| !trim(name).is_empty());
     let name = name.ok_or_else(|| format!("No principal name in JWT claim: {name_claim}"))?;
     Ok(Identity {
         expires_at_ms: Some(expires_at_ms),
@@ -223,7 +310,10 @@ fn identity(claims: &Claims, name_claim: &str, expires_at_ms: i64) -> Result<Ide
 
 #[cfg(test)]
 mod tests {
-    use jsonwebtoken::{Algorithm, EncodingKey, Header};
+    use aws_lc_rs::{
+        rand::SystemRandom,
+        signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair},
+    };
     use serde_json::json;
 
     use super::*;
@@ -233,23 +323,31 @@ mod tests {
     const PRIVATE: &str = "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgbXPa12obXOvn9ebgN+8p/OnwQKM5W4iQAIvUw63c4xKh\
                            RANCAAQbGgeyWXLxt3J2odNxKezX+ELDYO7TNytN2+IR8GjDv4MVEfF9BpS9ppU3FP1SCfjCwqFEGHwF9uDizpCDSx9A";
 
-    fn keys() -> JwkSet {
+    fn keys() -> KeySet {
         let keys = json!({"keys": [{
             "kty": "EC", "crv": "P-256", "kid": "one", "alg": "ES256", "use": "sig",
             "x": "GxoHslly8bdydqHTcSns1_hCw2Du0zcrTdviEfBow78",
             "y": "gxUR8X0GlL2mlTcU_VIJ-MLCoUQYfAX24OLOkINLH0A",
         }]});
-        serde_json::from_value(keys).expect("keys")
+        KeySet::parse(keys.to_string().as_bytes()).expect("keys")
     }
 
     fn signed(claims: &Value, kid: &str) -> String {
         let der = base64::engine::general_purpose::STANDARD.decode(PRIVATE);
-        let header = Header {
-            kid: Some(kid.to_owned()),
-            ..Header::new(Algorithm::ES256)
-        };
-        let key = EncodingKey::from_ec_der(&der.expect("a key"));
-        jsonwebtoken::encode(&header, claims, &key).expect("a token")
+        let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der.expect("a key"));
+        let encode = |value: &Value| BASE64.encode(value.to_string());
+        let signed = format!(
+            "{}.{}",
+            encode(&json!({"alg": "ES256", "kid": kid})),
+            encode(claims)
+        );
+        let signature = key
+            .expect("a key")
+            .sign(&SystemRandom::new(), signed.as_bytes());
+        format!(
+            "{signed}.{}",
+            BASE64.encode(signature.expect("a signature"))
+        )
     }
 
     fn unsigned(claims: &Value) -> String {
@@ -259,13 +357,7 @@ mod tests {
 
     fn provider() -> Signed {
         Signed {
-            keys: KeySource {
-                url: "file:///keys".to_owned(),
-                refresh_ms: 1,
-                retry_backoff_ms: 1,
-                retry_backoff_max_ms: 1,
-            },
-            expected_audience: vec!["kafka".to_owned()],
+            expected_audience: Some(vec!["kafka".to_owned()]),
             expected_issuer: Some("https://idp".to_owned()),
             clock_skew_ms: 1_000,
             scope_claim_name: "scope".to_owned(),
@@ -290,9 +382,9 @@ mod tests {
         assert_eq!(identity.expires_at_ms, Some(200_000));
         for (name, value, reason) in [
             ("exp", json!(149), "has expired"),
-            ("exp", Value::Null, "not a number"),
+            ("exp", json!("200"), "not a number"),
             ("nbf", json!(152), "not valid yet"),
-            ("aud", json!("other"), "is for [\"other\"]"),
+            ("aud", json!("other"), "is for \"other\""),
             ("iss", json!("https://other"), "https://other"),
             ("sub", json!(" "), "No principal name"),
             ("scope", json!([""]), "empty scope"),
@@ -328,7 +420,7 @@ mod tests {
             );
         }
         let without = Signed {
-            expected_audience: Vec::new(),
+            expected_audience: Some(Vec::new()),
             ..provider()
         };
         let token = signed(&claims("x", json!(1)), "one");
@@ -344,7 +436,7 @@ mod tests {
             required_scope: vec!["a".to_owned()],
             clock_skew_ms: 0,
         });
-        let keys = JwkSet { keys: Vec::new() };
+        let keys = KeySet::default();
         let check = |token: &str| validator.check(token, &keys, 150_000);
         let identity = check(&unsigned(&claims("x", json!(1)))).expect("a user");
         assert_eq!(identity.principal, Principal::user("alice"));

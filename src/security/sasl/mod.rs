@@ -7,6 +7,7 @@
 mod bearer;
 pub mod client;
 pub mod jwt;
+pub mod key_set;
 mod password;
 mod plain;
 pub mod scram;
@@ -118,7 +119,6 @@ fn quoted(text: &str) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use jsonwebtoken::jwk::JwkSet;
     use proptest::{collection, prelude::*};
 
     use super::{
@@ -154,8 +154,8 @@ mod tests {
     }
 
     impl Accounts for Cluster {
-        fn signing_keys(&self, _: &str) -> Arc<JwkSet> {
-            Arc::new(JwkSet { keys: Vec::new() })
+        fn signing_keys(&self) -> Arc<key_set::KeySet> {
+            Arc::default()
         }
 
         fn credential(&self, mechanism: Scram, user: &str) -> Option<Credential> {

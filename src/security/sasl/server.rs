@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use jsonwebtoken::jwk::JwkSet;
 
 use super::{
     Identity, Mechanism, Refusal,
     bearer::ClientMessage,
     jwt::{InvalidToken, Validator},
+    key_set::KeySet,
     plain, quoted,
     scram::{self, ClientFirst, Credential},
 };
@@ -71,7 +71,7 @@ pub trait Accounts: Sync {
     fn token(&self, mechanism: Scram, id: &str, now_ms: i64) -> Option<(Credential, Identity)>;
 
     /// Returns the keys with which tokens of OAUTHBEARER are signed.
-    fn signing_keys(&self, token: &str) -> Arc<JwkSet>;
+    fn signing_keys(&self) -> Arc<KeySet>;
 }
 
 /// What a message of a client is judged by.
@@ -126,6 +126,28 @@ impl<'a> Authentication<'a> {
             previous,
             state: State::Begun,
             is_raw: false,
+        }
+    }
+
+    /// Returns the token in the client's next message, if a key of the identity provider has to verify it.
+    pub fn signed_token<'m>(&self, message: &'m [u8]) -> Option<&'m str> {
+        let State::Named(Enabled {
+            users: Users::OfProvider(Validator::Signed(_)),
+            ..
+        }) = self.state
+        else {
+            return None;
+        };
+        ClientMessage::parse(message)
+            .ok()
+            .map(|message| message.token)
+    }
+
+    /// Returns why the client's token was refused, if the client has yet to confirm that. It may hang up instead.
+    pub fn refusal(&self) -> Option<&Refusal> {
+        match &self.state {
+            State::Denied(refusal) => Some(refusal),
+            State::Begun | State::Named(_) | State::Scram(..) => None,
         }
     }
 
@@ -315,7 +337,7 @@ fn judge(
         Ok(message) => message,
         Err(refusal) => return Ok(Err(refusal)),
     };
-    let keys = context.accounts.signing_keys(token);
+    let keys = context.accounts.signing_keys();
     let identity = validator.check(token, &keys, context.now_ms)?;
     let name = &identity.principal.name;
     Ok(match authorization_id.filter(|id| id != name) {

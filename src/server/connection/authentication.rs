@@ -52,8 +52,11 @@ impl Connection {
         let Some(sasl) = &acceptor.sasl else {
             return Ok(());
         };
+        let is_renewal = first.is_some();
         let ended = timeout(SASL_TIMEOUT, self.exchange(sasl, first, slot)).await;
-        ended.map_err(|_elapsed| AuthenticationError::SaslTimedOut(SASL_TIMEOUT))?
+        let outcome = ended.unwrap_or(Err(AuthenticationError::SaslTimedOut(SASL_TIMEOUT).into()));
+        acceptor.count(is_renewal, &outcome);
+        outcome
     }
 
     /// Returns whether this request begins a re-authentication. Fails if the session has expired.
@@ -85,23 +88,18 @@ impl Connection {
         let mut authentication = Authentication::new(&sasl.settings, previous);
         let session = loop {
             let frame = match first.take() {
-                Some(first) => first,
-                None => self.next_frame(sasl.settings.max_receive_bytes).await?,
+                Some(first) => Ok(first),
+                None => self.next_frame(sasl.settings.max_receive_bytes).await,
             };
+            let frame = frame.map_err(|end| match authentication.refusal() {
+                Some(refusal) => AuthenticationError::Sasl(refusal.clone()).into(),
+                None => end,
+            })?;
             slot.touch();
             self.acceptor.turns.next().await;
-            let nonce = random_text();
-            let context = Context {
-                accounts: &sasl.accounts,
-                now_ms: self.acceptor.clock.now().wall_clock_ms,
-                nonce: &nonce,
-            };
-            let session = if authentication.is_raw {
-                self.on_message(&frame, &mut authentication, &context)
-                    .await?
-            } else {
-                self.on_request(frame, &mut authentication, &context)
-                    .await?
+            let session = match authentication.is_raw {
+                true => self.on_message(&frame, &mut authentication, sasl).await?,
+                false => self.on_request(frame, &mut authentication, sasl).await?,
             };
             if let Some(session) = session {
                 break session;
@@ -128,7 +126,7 @@ impl Connection {
         &mut self,
         frame: Bytes,
         authentication: &mut Authentication<'_>,
-        context: &Context<'_>,
+        sasl: &SaslListener,
     ) -> Result<Option<Session>, End> {
         let mut reader = Reader::new(&frame);
         let header = RequestHeader::read(&mut reader)?;
@@ -147,7 +145,11 @@ impl Connection {
                 (response.into(), refusal.map_or(Ok(None), Err))
             }
             Request::SaslAuthenticate(request) => {
-                let (response, outcome) = authentication.on_request(&request, context);
+                let nonce = random_text();
+                let context = self
+                    .context(sasl, authentication, &request.auth_bytes, &nonce)
+                    .await?;
+                let (response, outcome) = authentication.on_request(&request, &context);
                 (response.into(), outcome)
             }
             _ => return Err(End::NotServed(key)),
@@ -160,7 +162,7 @@ impl Connection {
             }
             Err(refusal) => {
                 self.delay_failure().await;
-                self.send(response).await?;
+                let _may_have_left = self.send(response).await;
                 Err(AuthenticationError::Sasl(refusal).into())
             }
         }
@@ -171,9 +173,11 @@ impl Connection {
         &mut self,
         frame: &Bytes,
         authentication: &mut Authentication<'_>,
-        context: &Context<'_>,
+        sasl: &SaslListener,
     ) -> Result<Option<Session>, End> {
-        match authentication.on_message(frame, context) {
+        let nonce = random_text();
+        let context = self.context(sasl, authentication, frame, &nonce).await?;
+        match authentication.on_message(frame, &context) {
             Ok(Answer { message, session }) => {
                 self.send(vec![frame::frame(&message)]).await?;
                 Ok(session)
@@ -183,6 +187,30 @@ impl Connection {
                 Err(AuthenticationError::Sasl(refusal).into())
             }
         }
+    }
+
+    /// Returns what a message is judged by. A token may have to wait for its key.
+    async fn context<'a>(
+        &self,
+        sasl: &'a SaslListener,
+        authentication: &Authentication<'_>,
+        message: &[u8],
+        nonce: &'a str,
+    ) -> Result<Context<'a>, End> {
+        let accounts = &sasl.accounts;
+        if let Some((keys, token)) = accounts
+            .signing_keys
+            .as_ref()
+            .zip(authentication.signed_token(message))
+        {
+            keys.wait_for_key(token).await?;
+        }
+        let now_ms = self.acceptor.clock.now().wall_clock_ms;
+        Ok(Context {
+            accounts,
+            now_ms,
+            nonce,
+        })
     }
 
     /// Slows down clients that guess passwords.

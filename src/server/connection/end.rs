@@ -9,7 +9,7 @@ use super::connection_slots::Revoked;
 use crate::{
     protocol::{api::ApiKey, wire::Malformed},
     security::sasl::Refusal,
-    server::security::tls::UnmappedName,
+    server::security::{NoKeys, tls::UnmappedName},
     transport::tls_error,
     words::counted,
 };
@@ -48,6 +48,8 @@ pub enum End {
         "the session expired: the client did not re-authenticate in time (connections.max.reauth.ms)"
     )]
     Expired,
+    #[error(transparent)]
+    NoKeys(#[from] NoKeys),
     #[error("this node is shutting down")]
     Shutdown,
     #[error("its slot is needed for another connection")]
@@ -133,6 +135,7 @@ impl End {
             | End::Stalled(_)
             | End::Unread(_)
             | End::Expired
+            | End::NoKeys(_)
             | End::Unauthenticated(_)
             | End::Malformed(_)
             | End::Foreign(_)

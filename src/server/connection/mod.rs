@@ -40,6 +40,7 @@ use super::{
     clock::Clock,
     inbox::Inbox,
     input::{Answer, Input},
+    metrics::Authentications,
     security::{SaslListener, Stream, Tls},
 };
 use crate::{
@@ -75,6 +76,7 @@ pub struct Acceptor {
     pub tls: Option<Arc<Tls>>,
     /// `None` if clients do not authenticate with SASL.
     pub sasl: Option<SaslListener>,
+    pub authentications: Arc<Authentications>,
     /// `socket.request.max.bytes`.
     pub max_frame_bytes: usize,
     /// `connections.max.idle.ms`.
@@ -85,6 +87,42 @@ pub struct Acceptor {
     pub next_token: Arc<AtomicU64>,
     /// For TLS handshakes and SASL exchanges.
     pub turns: Arc<Turns>,
+}
+
+impl Acceptor {
+    /// Performs the TLS handshake with a client, and notes who it is.
+    async fn secure(
+        &self,
+        tls: &Tls,
+        socket: TcpStream,
+        sender: &mut Sender,
+        slot: &Slot,
+    ) -> Result<Stream, End> {
+        let limit = self.frame_timeout;
+        let mut handshake = pin!(self.turns.run(tls.accept(socket)));
+        // This is polled when a message arrives, and again when it has its turn.
+        let handshake = future::poll_fn(|context| {
+            slot.touch();
+            handshake.as_mut().poll(context)
+        });
+        let secured = timeout(limit, handshake).await;
+        let (stream, certificate) =
+            secured.map_err(|_elapsed| AuthenticationError::HandshakeTimedOut(limit))??;
+        sender.security_protocol = SecurityProtocol::Ssl;
+        // With SASL, the principal comes from the SASL exchange instead.
+        if self.sasl.is_none() {
+            let principal = tls.principal(certificate.as_ref());
+            sender.principal = Some(principal.map_err(AuthenticationError::from)?);
+        }
+        Ok(stream)
+    }
+
+    /// Counts an authentication. A client that merely hangs up has not failed.
+    fn count<T>(&self, is_renewal: bool, outcome: &Result<T, End>) {
+        if let Ok(_) | Err(End::Unauthenticated(_)) = outcome {
+            self.authentications.count(is_renewal, outcome.is_ok());
+        }
+    }
 }
 
 /// An accepted connection.
@@ -116,23 +154,12 @@ impl Connection {
         let stream = match &acceptor.tls {
             None => Stream::Plain(socket),
             Some(tls) => {
-                let limit = acceptor.frame_timeout;
-                let mut handshake = pin!(acceptor.turns.run(tls.accept(socket)));
-                // This is polled when a message arrives, and again when it has its turn.
-                let handshake = future::poll_fn(|context| {
-                    slot.touch();
-                    handshake.as_mut().poll(context)
-                });
-                let secured = timeout(limit, handshake).await;
-                let (stream, certificate) =
-                    secured.map_err(|_elapsed| AuthenticationError::HandshakeTimedOut(limit))??;
-                sender.security_protocol = SecurityProtocol::Ssl;
-                // With SASL, the principal comes from the SASL exchange instead.
-                if acceptor.sasl.is_none() {
-                    let principal = tls.principal(certificate.as_ref());
-                    sender.principal = Some(principal.map_err(AuthenticationError::from)?);
+                let secured = acceptor.secure(tls, socket, &mut sender, slot).await;
+                // With SASL, a client has authenticated only after that exchange.
+                if secured.is_err() || acceptor.sasl.is_none() {
+                    acceptor.count(false, &secured);
                 }
-                stream
+                secured?
             }
         };
         Ok(Connection {
@@ -365,6 +392,7 @@ mod tests {
             listener_name: "CONTROLLER".to_owned(),
             tls: None,
             sasl: None,
+            authentications: Arc::default(),
             max_frame_bytes: 1 << 20,
             max_idle: Duration::from_millis(100),
             frame_timeout: Duration::from_millis(50),
@@ -486,7 +514,7 @@ mod tests {
         let settings = settings.expect("settings of TLS");
         let client = client_config(&settings).expect("certificates");
         let mut acceptor = Arc::into_inner(an_acceptor()).expect("a new one");
-        acceptor.tls = Some(Arc::new(Tls::new(settings).expect("certificates")));
+        acceptor.tls = Some(Arc::new(Tls::new(&settings).expect("certificates")));
         acceptor.frame_timeout = FRAME_TIMEOUT;
         (Arc::new(acceptor), client)
     }

@@ -119,6 +119,14 @@ impl Families {
         self.add_attribute(kind, name, suffix, &[], value);
     }
 
+    /// Adds a counter of the `socket-server-metrics` of a listener. Java has one for each network thread, and kraftd has one
+    /// such thread. Only Strimzi's rules export these, so all dialects have its names.
+    pub fn listener_total(&mut self, listener: &str, name: &str, count: u64) {
+        const KIND: &str = "socket_server_metrics";
+        let labels = [("listener", listener), ("networkProcessor", "0")];
+        self.add_attribute(KIND, name, "", &labels, Value::Counter(count as f64));
+    }
+
     /// Adds the role of the voter, which is text in the MBean and a label here.
     pub fn current_state(&mut self, role: &str) {
         let label = match self.dialect {

@@ -3,6 +3,7 @@
 //!
 //! Nothing is collected for a scrape: the controller keeps its numbers up to date, and copies them when it is asked.
 
+mod authentications;
 mod families;
 mod process;
 mod text;
@@ -14,6 +15,7 @@ use prometheus::proto::Metric;
 use tokio::{sync::oneshot, time::timeout};
 
 use self::{
+    authentications::add_authentications,
     families::{Families, Kind, RAFT},
     process::ProcessNumbers,
     text::Value,
@@ -27,6 +29,7 @@ use crate::{
     raft::LeaderLossCause,
 };
 
+pub use authentications::Authentications;
 pub use traffic::{Traffic, TrafficNumbers};
 
 const CONTROLLER: Kind = ("kafka.controller", "KafkaController");
@@ -50,6 +53,7 @@ pub struct Source {
     pub inbox: Arc<Inbox>,
     pub disk_wait: Arc<DiskWait>,
     pub traffic: Arc<Traffic>,
+    pub authentications: Vec<Arc<Authentications>>,
 }
 
 impl Source {
@@ -74,6 +78,7 @@ impl Source {
             load: self.inbox.load(),
             disk_wait: self.disk_wait.waited(),
             traffic: self.traffic.numbers(),
+            authentications: self.authentications.clone(),
             process: ProcessNumbers::read(),
         }
     }
@@ -92,6 +97,7 @@ struct NodeNumbers {
     load: LoadNumbers,
     disk_wait: Duration,
     traffic: TrafficNumbers,
+    authentications: Vec<Arc<Authentications>>,
     process: ProcessNumbers,
 }
 
@@ -104,6 +110,7 @@ fn text(dialect: Dialect, measured: Option<&Measurements>, node: &NodeNumbers) -
         add_commits(&mut families, measured);
     }
     add_node(&mut families, node);
+    add_authentications(&mut families, &node.authentications);
     add_syncs(&mut families);
     families.text()
 }

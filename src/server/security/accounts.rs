@@ -9,7 +9,6 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
-use jsonwebtoken::jwk::JwkSet;
 
 use super::signing_keys::SigningKeys;
 use crate::{
@@ -18,10 +17,12 @@ use crate::{
         Secret, TokenOptions,
         sasl::{
             Accounts, Identity, Login, Mechanism,
+            key_set::KeySet,
             scram::{Credential, Keys},
         },
         scram::{MIN_ITERATIONS, Mechanism as Scram},
     },
+    transport::random_text,
 };
 
 /// Maximum number of tokens whose keys are in memory.
@@ -36,23 +37,22 @@ pub struct ScramAccounts {
     salt: String,
     /// The keys of delegation tokens by mechanism and id, because deriving them takes a millisecond.
     token_keys: Mutex<BTreeMap<(i8, String), Keys>>,
-    signing_keys: Arc<SigningKeys>,
+    /// `None` unless clients show signed tokens.
+    pub signing_keys: Option<Arc<SigningKeys>>,
 }
 
 impl ScramAccounts {
-    /// `salt` is random text.
     pub fn new(
         credentials: Arc<Credentials>,
         tokens: Option<TokenOptions>,
         own: Arc<Login>,
-        salt: String,
-        signing_keys: Arc<SigningKeys>,
+        signing_keys: Option<Arc<SigningKeys>>,
     ) -> ScramAccounts {
         ScramAccounts {
             credentials,
             tokens,
             own,
-            salt,
+            salt: random_text(),
             token_keys: Mutex::default(),
             signing_keys,
         }
@@ -98,8 +98,11 @@ impl Accounts for ScramAccounts {
         Some(credential)
     }
 
-    fn signing_keys(&self, token: &str) -> Arc<JwkSet> {
-        self.signing_keys.of(token)
+    fn signing_keys(&self) -> Arc<KeySet> {
+        self.signing_keys
+            .as_deref()
+            .map(SigningKeys::known)
+            .unwrap_or_default()
     }
 
     fn token(&self, mechanism: Scram, id: &str, now_ms: i64) -> Option<(Credential, Identity)> {

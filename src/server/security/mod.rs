@@ -1,28 +1,22 @@
 //! What lies between a socket and the requests: encryption and authentication.
 
 mod accounts;
+mod download;
 mod signing_keys;
+mod stores;
 mod stream;
 pub mod tls;
 
 use std::sync::Arc;
 
-use tokio::runtime::Handle;
-
 use crate::{
     config::ControllerListener,
     driver::shared::Credentials,
-    security::{
-        SecurityProtocol, TokenOptions,
-        sasl::{
-            jwt::Validator,
-            server::{Settings, Users},
-        },
-    },
-    transport::random_text,
+    security::{SecurityProtocol, TokenOptions, sasl::server::Settings},
 };
-use accounts::ScramAccounts;
-use signing_keys::SigningKeys;
+pub use accounts::ScramAccounts;
+pub use signing_keys::{NoKeys, SigningKeys};
+pub use stores::StoreWatcher;
 pub use stream::Stream;
 pub use tls::Tls;
 
@@ -39,22 +33,15 @@ impl SaslListener {
         listener: &ControllerListener,
         tokens: Option<TokenOptions>,
         credentials: &Arc<Credentials>,
-        runtime: &Handle,
+        signing_keys: Option<Arc<SigningKeys>>,
     ) -> Option<SaslListener> {
         let sasl = listener.sasl.as_ref()?;
-        let mut mechanisms = sasl.server.mechanisms.iter();
-        let source = mechanisms.find_map(|enabled| match &enabled.users {
-            Users::OfProvider(Validator::Signed(signed)) => Some(signed.keys.clone()),
-            _ => None,
-        });
-        let signing_keys = SigningKeys::start(runtime, source);
         Some(SaslListener {
             settings: sasl.server.clone(),
             accounts: ScramAccounts::new(
                 credentials.clone(),
                 tokens,
                 sasl.login.clone(),
-                random_text(),
                 signing_keys,
             ),
             security_protocol: match listener.tls {

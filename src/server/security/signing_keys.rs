@@ -1,34 +1,38 @@
-//! The keys with which an identity provider signs the tokens of OAUTHBEARER (`RefreshingHttpsJwks`). They are in a file or
-//! at a URL, and read again from time to time.
+//! Keeps the keys with which an identity provider signs the tokens of OAUTHBEARER up to date (`RefreshingHttpsJwks`,
+//! `JwksFileVerificationKeyResolver`). The quorum never waits for the provider. Only clients with a token do.
 
-use std::{
-    fs, io,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
-use jsonwebtoken::jwk::JwkSet;
-use rustls::crypto::ring;
 use thiserror::Error;
 use tokio::{
-    runtime::Handle,
-    sync::Notify,
-    task::JoinError,
+    sync::{Notify, watch},
+    task::spawn_blocking,
     time::{sleep, timeout},
 };
 use tracing::{info, warn};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
-use crate::{security::sasl::jwt::KeySource, words::counted};
+use super::download::{DownloadError, Downloader};
+use crate::{
+    config::{IdentityProvider, KeyLocation, Problem},
+    files,
+    security::{
+        Secret,
+        sasl::{jwt, key_set::KeySet},
+    },
+    transport::tls::client_config,
+    words::counted,
+};
 
-/// How long each part of a request may take.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Larger than the keys of any provider.
-const MAX_BYTES: u64 = 1 << 20;
+/// How often a file is read, and how often tokens with unknown keys lead to a download.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often tokens with unknown keys lead to a request.
-const MIN_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a token with an unknown key waits for that key.
+const NEW_KEY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a token waits while there are no keys at all.
+const FIRST_KEYS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Why the keys cannot be read.
 #[derive(Debug, Error)]
@@ -36,112 +40,142 @@ enum RefreshError {
     #[error(transparent)]
     File(#[from] io::Error),
     #[error(transparent)]
-    Download(#[from] ureq::Error),
+    Download(#[from] DownloadError),
+    #[error("no answer within {} s", DOWNLOAD_TIMEOUT.as_secs())]
+    TimedOut,
     #[error("the content is not a JSON Web Key Set: {0}")]
     Format(#[from] serde_json::Error),
-    #[error(transparent)]
-    Task(#[from] JoinError),
 }
 
+/// A token cannot be judged. That is not the client's fault.
+#[derive(Debug, Error)]
+#[error("the keys of the identity provider have not been read")]
+pub struct NoKeys;
+
 pub struct SigningKeys {
-    known: Mutex<Arc<JwkSet>>,
+    provider: IdentityProvider,
+    source: Source,
+    /// `None` until they are read, and while their file cannot be read.
+    known: watch::Sender<Option<Arc<KeySet>>>,
     /// Notified when a client shows a token with an unknown key.
     missing: Notify,
 }
 
+enum Source {
+    File(PathBuf),
+    Web(Secret, Downloader),
+}
+
 impl SigningKeys {
-    /// Starts a task that keeps the keys up to date. Without a source there are never any.
-    pub fn start(runtime: &Handle, source: Option<KeySource>) -> Arc<SigningKeys> {
-        let keys = Arc::new(SigningKeys {
-            known: Mutex::new(Arc::new(JwkSet { keys: Vec::new() })),
+    /// Fails if a file cannot be used: that with the keys, or a store for the connection to the provider.
+    pub fn new(provider: &IdentityProvider) -> Result<SigningKeys, Problem> {
+        let (source, known) = match &provider.location {
+            KeyLocation::File(path) => {
+                let keys = read_file(path.clone()).map_err(|error| {
+                    Problem::new(format!(
+                        "cannot read the keys at {}: {error}",
+                        provider.name
+                    ))
+                    .hint("correct sasl.oauthbearer.jwks.endpoint.url, or the file")
+                })?;
+                (Source::File(path.clone()), Some(Arc::new(keys)))
+            }
+            KeyLocation::Web { url, tls, proxies } => {
+                let downloader = Downloader {
+                    tls: tls.as_deref().map(client_config).transpose()?,
+                    proxies: proxies.clone(),
+                };
+                (Source::Web(url.clone(), downloader), None)
+            }
+        };
+        Ok(SigningKeys {
+            provider: provider.clone(),
+            source,
+            known: watch::Sender::new(known),
             missing: Notify::new(),
-        });
-        if let Some(source) = source {
-            runtime.spawn(keys.clone().refresh(source));
-        }
-        keys
+        })
     }
 
-    /// Returns the keys for a token. If its key is not known, they are read again soon.
-    pub fn of(&self, token: &str) -> Arc<JwkSet> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let header = jsonwebtoken::decode_header(token).ok();
-        let id = header.and_then(|header| header.kid);
-        if id.is_some_and(|id| known.find(&id).is_none()) {
-            self.missing.notify_one();
-        }
-        known.clone()
+    pub fn known(&self) -> Arc<KeySet> {
+        self.known.borrow().clone().unwrap_or_default()
     }
 
-    async fn refresh(self: Arc<SigningKeys>, source: KeySource) {
-        let KeySource {
-            url,
-            refresh_ms,
-            retry_backoff_ms,
-            retry_backoff_max_ms,
-        } = source;
-        let interval = Duration::from_millis(refresh_ms);
-        let mut backoff_ms = retry_backoff_ms;
+    /// Waits until a token can be judged: until its key is known, or the provider has had the time to name it.
+    pub async fn wait_for_key(&self, token: &str) -> Result<(), NoKeys> {
+        let mut known = self.known.subscribe();
+        let first = timeout(FIRST_KEYS_TIMEOUT, known.wait_for(Option::is_some))
+            .await
+            .map(drop);
+        first.map_err(|_elapsed| NoKeys)?;
+        let Some(header) = jwt::header(token).filter(|header| self.known().lacks(header)) else {
+            return Ok(());
+        };
+        self.missing.notify_one();
+        let has_key = known.wait_for(|keys| keys.as_ref().is_some_and(|keys| !keys.lacks(&header)));
+        let _found_or_not = timeout(NEW_KEY_TIMEOUT, has_key).await;
+        Ok(())
+    }
+
+    /// Reads the keys again and again. Never returns.
+    pub async fn refresh(self: Arc<SigningKeys>) {
+        let provider = &self.provider;
+        let (name, is_file) = (&provider.name, matches!(self.source, Source::File(_)));
+        let (mut backoff, mut last_outcome) = (provider.retry_backoff, None);
         loop {
-            let place = url.clone();
-            let read = tokio::task::spawn_blocking(move || read(&place)).await;
-            let read = read.unwrap_or_else(|error| Err(error.into()));
-            match read {
+            let outcome = self
+                .read()
+                .await
+                .map(Arc::new)
+                .map_err(|error| error.to_string());
+            match &outcome {
+                same if last_outcome.as_ref() == Some(same) => {}
                 Ok(keys) => {
+                    let skipped = format!(", and {} that kraftd cannot read", keys.unreadable);
+                    let skipped = if keys.unreadable > 0 { &skipped } else { "" };
                     info!(
-                        "OAuth JWKS refresh of {url} complete: {}",
-                        counted(keys.keys.len(), "key")
+                        "OAuth JWKS refresh of {name} complete: {}{skipped}",
+                        counted(keys.count(), "key")
                     );
-                    *self.known.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(keys);
-                    backoff_ms = retry_backoff_ms;
-                    let early = interval.min(MIN_INTERVAL);
-                    sleep(early).await;
-                    let rest = interval - early;
-                    let _elapsed = timeout(rest, self.missing.notified()).await;
                 }
-                Err(error) => {
-                    warn!("OAuth JWKS refresh of {url} encountered an error: {error}");
-                    sleep(Duration::from_millis(backoff_ms)).await;
-                    backoff_ms = backoff_ms.saturating_mul(2).min(retry_backoff_max_ms);
-                }
+                Err(error) => warn!("OAuth JWKS refresh of {name} encountered an error: {error}"),
+            }
+            // Keys end with their file. They outlast a provider that is down.
+            if outcome.is_ok() || is_file {
+                self.known.send_replace(outcome.clone().ok());
+            }
+            if is_file {
+                sleep(MIN_INTERVAL).await;
+            } else if outcome.is_ok() {
+                backoff = provider.retry_backoff;
+                let early = provider.refresh.min(MIN_INTERVAL);
+                sleep(early).await;
+                let _elapsed = timeout(provider.refresh - early, self.missing.notified()).await;
+            } else {
+                sleep(backoff).await;
+                backoff = backoff.saturating_mul(2).min(provider.retry_backoff_max);
+            }
+            last_outcome = Some(outcome);
+        }
+    }
+
+    async fn read(&self) -> Result<KeySet, RefreshError> {
+        match &self.source {
+            Source::File(path) => {
+                let path = path.clone();
+                spawn_blocking(|| read_file(path))
+                    .await
+                    .map_err(io::Error::from)?
+            }
+            Source::Web(url, downloader) => {
+                let answer = timeout(DOWNLOAD_TIMEOUT, downloader.get(url.reveal())).await;
+                Ok(KeySet::parse(
+                    &answer.map_err(|_elapsed| RefreshError::TimedOut)??,
+                )?)
             }
         }
     }
 }
 
-fn read(url: &str) -> Result<JwkSet, RefreshError> {
-    let text = match url.strip_prefix("file:") {
-        Some(path) => fs::read(path)?,
-        None => download(url)?,
-    };
-    Ok(serde_json::from_slice(&text)?)
-}
-
-/// Trusts the certificate authorities of the system.
-#[expect(
-    deprecated,
-    reason = "ring has no post-quantum algorithms, and the keys are public"
-)]
-fn download(url: &str) -> Result<Vec<u8>, ureq::Error> {
-    let trusted = rustls_native_certs::load_native_certs().certs;
-    let trusted = trusted
-        .iter()
-        .map(|der| Certificate::from_der(der).to_owned());
-    let tls = TlsConfig::builder()
-        .root_certs(RootCerts::Specific(Arc::new(trusted.collect())))
-        .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()));
-    let agent = ureq::Agent::config_builder()
-        .tls_config(tls.build())
-        // With a limit for the whole request, ureq starts a thread, and panics if there can be none.
-        .timeout_connect(Some(TIMEOUT))
-        .timeout_recv_response(Some(TIMEOUT))
-        .timeout_recv_body(Some(TIMEOUT))
-        .build()
-        .new_agent();
-    let mut response = agent.get(url).call()?;
-    response
-        .body_mut()
-        .with_config()
-        .limit(MAX_BYTES)
-        .read_to_vec()
+fn read_file(path: PathBuf) -> Result<KeySet, RefreshError> {
+    Ok(KeySet::parse(&files::read(&path)?)?)
 }

@@ -8,6 +8,7 @@ use kraftd::keys::broker_keys::{BROKER_KEYS, BrokerKey, UpdateMode, Usage};
 const TABLES: &[(&str, Usage)] = &[
     ("controller", Usage::Controller),
     ("java class", Usage::JavaClass),
+    ("java security", Usage::JavaSecurity),
     ("unserved", Usage::Unserved),
     ("java controller", Usage::JavaController),
     ("broker", Usage::Broker),

@@ -9,16 +9,12 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
-use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use kraftd::{
     client::connection::Connector,
     config::{Config, Environment, Voter, values::Values},
     protocol::{
         api::{ApiKey, Response},
-        messages::{
-            create_delegation_token::CreateDelegationTokenRequest,
-            sasl_authenticate::SaslAuthenticateRequest, sasl_handshake::SaslHandshakeRequest,
-        },
+        messages::create_delegation_token::CreateDelegationTokenRequest,
     },
 };
 use rustix::process::{Pid, Signal, kill_process};
@@ -41,7 +37,7 @@ fn start(first: usize, lines: &str, format: &[&str]) -> Controllers {
 }
 
 /// Does the same with options for Java, some of which concern kraftd, too.
-fn start_with(first: usize, lines: &str, format: &[&str], options: &str) -> Controllers {
+pub fn start_with(first: usize, lines: &str, format: &[&str], options: &str) -> Controllers {
     let map = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT";
     Controllers::start(first, |_| format!("{map}\n{lines}"), format, options)
 }
@@ -248,71 +244,6 @@ fn controllers_reauthenticate_before_their_sessions_expire() {
     assert!(!controllers.log().contains("did not re-authenticate"));
 }
 
-/// The private key of an identity provider, and its JSON Web Key Set.
-const PROVIDER: &str = "MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgbXPa12obXOvn9ebgN+8p/OnwQKM5W4iQAIvUw63c4xKh\
-    RANCAAQbGgeyWXLxt3J2odNxKezX+ELDYO7TNytN2+IR8GjDv4MVEfF9BpS9ppU3FP1SCfjCwqFEGHwF9uDizpCDSx9A";
-const KEYS: &str = r#"{"keys": [{"kty": "EC", "crv": "P-256", "kid": "one",
-    "x": "GxoHslly8bdydqHTcSns1_hCw2Du0zcrTdviEfBow78", "y": "gxUR8X0GlL2mlTcU_VIJ-MLCoUQYfAX24OLOkINLH0A"}]}"#;
-
-#[test]
-fn clients_log_in_with_tokens_of_an_identity_provider() {
-    let _peace = home::lock_shared();
-    let dir = tempfile::tempdir().expect("a folder");
-    let file = dir.path().join("keys.json");
-    fs::write(&file, KEYS).expect("writes");
-    let package = "org.apache.kafka.common.security.oauthbearer";
-    let prefix = "listener.name.controller.oauthbearer.sasl";
-    let url = format!("file://{}", file.display());
-    let lines = format!(
-        "{PLAIN}sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\n\
-         {prefix}.jaas.config={package}.OAuthBearerLoginModule required;\n\
-         {prefix}.server.callback.handler.class={package}.OAuthBearerValidatorCallbackHandler\n\
-         {prefix}.oauthbearer.jwks.endpoint.url={url}\n"
-    );
-    let allowed = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}");
-    let controllers = start_with(7_030, &lines, &[], &allowed);
-    let voter = controllers.identity(0, &[]).voters[0].clone();
-    let log_in = |expires: u64| {
-        let mut client = Connector::new(Duration::from_secs(2))
-            .connect((&voter.host, voter.port))
-            .expect("connects");
-        let handshake = SaslHandshakeRequest {
-            mechanism: "OAUTHBEARER".to_owned(),
-            ..Default::default()
-        };
-        let message = format!("n,,\x01auth=Bearer {}\x01\x01", token(expires));
-        let authenticate = SaslAuthenticateRequest {
-            auth_bytes: message.into(),
-            ..Default::default()
-        };
-        client.send(&handshake.into(), 1).expect("sends");
-        client
-            .receive(ApiKey::SASL_HANDSHAKE, 1)
-            .expect("an answer");
-        client.send(&authenticate.into(), 2).expect("sends");
-        match client.receive(ApiKey::SASL_AUTHENTICATE, 2) {
-            Ok(Response::SaslAuthenticate(response)) => response,
-            other => panic!("{other:?}"),
-        }
-    };
-    wait_until("the keys", || log_in(4_000_000_000).session_lifetime_ms > 0);
-    assert_eq!(
-        &log_in(100).auth_bytes[..],
-        b"{\"status\":\"invalid_token\"}"
-    );
-}
-
-/// Returns a token of the user `alice`.
-fn token(expires: u64) -> String {
-    let key = BASE64.decode(PROVIDER).expect("a key");
-    let header = Header {
-        kid: Some("one".to_owned()),
-        ..Header::new(Algorithm::ES256)
-    };
-    let claims = serde_json::json!({"sub": "alice", "iat": 1, "exp": expires});
-    jsonwebtoken::encode(&header, &claims, &EncodingKey::from_ec_der(&key)).expect("a token")
-}
-
 #[test]
 fn users_are_read_from_javas_jaas_file() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -320,12 +251,14 @@ fn users_are_read_from_javas_jaas_file() {
     let properties = "process.roles=controller\nnode.id=1\ncontroller.quorum.voters=1@localhost:9093\n\
         controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://localhost:9093\n\
         listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\nlog.dirs=/data\n\
-        sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n";
+        sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512\nsasl.mechanism.controller.protocol=PLAIN\n";
     fs::write(&file, properties).expect("writes");
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
+    // The first password of a user counts, and SCRAM needs no module.
     let sections = format!(
         "KafkaServer {{ {module} required username=a password=b; }};\n\
-         controller.KafkaServer {{\n  {module} required\n  username=\"c\" password=\"d\" user_c=\"d\";\n}};\n"
+         controller.KafkaServer {{\n  {module} required\n  username=\"c\" password=\"d\" user_c=\"d\";\n\
+         {module} required user_c=other;\n}};\n"
     );
     fs::write(&users, sections).expect("writes");
     let options = format!(
@@ -337,6 +270,7 @@ fn users_are_read_from_javas_jaas_file() {
     let config = Config::of(values).expect("a configuration");
     let sasl = config.listener.sasl.expect("its users");
     assert_eq!(sasl.login.name, "c");
+    assert_eq!(sasl.server.mechanisms.len(), 2);
     assert_eq!(sasl.warnings().count(), 0);
 }
 

@@ -10,9 +10,17 @@ use std::{
 
 use kraftd::{
     client::connection::Connector,
-    config::Config,
+    config::{Config, Voter},
+    metadata::configs::ResourceType,
+    protocol::{
+        api::{ApiKey, Request, Response},
+        messages::incremental_alter_configs::{
+            AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+        },
+    },
     security::keystore::{StoreType, trusted_certificates},
 };
+use testing::issuer::{CA, Issuer, NODE, by};
 
 use super::{controllers::Controllers, sasl::PLAIN};
 use crate::cli::home::{self, text, wait_until};
@@ -164,7 +172,7 @@ fn a_replaced_keystore_is_reloaded() {
         ("make.sh", "it has 0 private keys instead of one"),
         (
             "elsewhere.pem",
-            "the new certificate does not have the name DNSName(localhost)",
+            "the new certificate does not have the name DNS:localhost",
         ),
     ] {
         replace(name);
@@ -189,6 +197,94 @@ fn a_replaced_keystore_is_reloaded() {
 }
 
 #[test]
+fn stores_that_are_set_with_kafka_configs_take_effect() {
+    let _peace = home::lock_shared();
+    let issuer = Issuer::with_authority();
+    issuer.issue("old", by("", CA));
+    issuer.issue("client", by("old", NODE));
+    let stores = issuer.stores("node", &["ca", "old"]);
+    let settings = |_| {
+        format!("listener.security.protocol.map=CONTROLLER:SSL\nssl.client.auth=required\n{stores}")
+    };
+    let mut controllers = Controllers::start(7_130, settings, &[], "");
+    let keystore = format!(
+        "ssl.keystore.location={}",
+        issuer.path("client.pem").display()
+    );
+    let client = Connector::of(
+        &controllers.identity(0, &[keystore]),
+        Duration::from_secs(2),
+    );
+    assert!(controllers.answers(&client));
+
+    let set = |key: &str, value: &str| {
+        set_for_first(
+            &controllers,
+            &format!("listener.name.controller.{key}"),
+            value,
+        )
+    };
+    set("ssl.truststore.location", "/missing.pem");
+    controllers
+        .wait_for_log("so the old ones stay in use: Failed to load SSL keystore /missing.pem");
+    assert!(controllers.answers(&client));
+    set(
+        "ssl.truststore.location",
+        &issuer.path("ca.crt").to_string_lossy(),
+    );
+    wait_until("the end of the old authority", || {
+        !controllers.answers(&client)
+    });
+    assert!(controllers.answers(&controllers.connector(0)));
+    set("ssl.client.auth", "none");
+    controllers.wait_for_log(
+        "listener.name.controller.ssl.client.auth was set with kafka-configs.sh, and has no effect",
+    );
+
+    controllers.stop();
+    controllers.run();
+    wait_until("the same after a restart", || {
+        controllers.answers(&controllers.connector(0)) && !controllers.answers(&client)
+    });
+}
+
+/// Sets a key of the first controller, as `kafka-configs.sh --entity-type brokers` does.
+fn set_for_first(controllers: &Controllers, key: &str, value: &str) {
+    let identity = controllers.identity(0, &[]);
+    let config = AlterableConfig {
+        name: key.to_owned(),
+        value: Some(value.to_owned()),
+        ..Default::default()
+    };
+    let resource = AlterConfigsResource {
+        resource_type: ResourceType::BROKER.0,
+        resource_name: identity.node_id.to_string(),
+        configs: vec![config],
+        ..Default::default()
+    };
+    let request = Request::from(IncrementalAlterConfigsRequest {
+        resources: vec![resource],
+        ..Default::default()
+    });
+    let accepts = |voter: &Voter| {
+        let mut connection = controllers
+            .connector(0)
+            .connect((&voter.host, voter.port))
+            .expect("connects");
+        connection.send(&request, 1).expect("sends");
+        match connection.receive(ApiKey::INCREMENTAL_ALTER_CONFIGS, 1) {
+            Ok(Response::IncrementalAlterConfigs(response)) => {
+                response.responses[0].error_code.is_ok()
+            }
+            other => panic!("{other:?}"),
+        }
+    };
+    wait_until("the active controller", || {
+        identity.voters.iter().any(accepts)
+    });
+}
+
+#[test]
 fn invalid_tls_settings_are_reported() {
     let refused = |lines: &str| {
         let dir = tempfile::tempdir().expect("a folder");
@@ -204,13 +300,16 @@ fn invalid_tls_settings_are_reported() {
     };
     let stores = stores("JKS", "node.jks", "trust.jks");
     for (lines, expected) in [
-        ("", "ssl.truststore.location is not set"),
+        (
+            "ssl.truststore.location=\nssl.truststore.password=",
+            "ssl.truststore.location or ssl.truststore.certificates is empty.",
+        ),
         (
             "ssl.truststore.password=secret",
             "SSL trust store is not specified, but trust store password is specified.",
         ),
         (
-            "ssl.keystore.password=",
+            "ssl.keystore.location=/node.p12",
             "SSL key store is specified, but key store password is not specified.",
         ),
         (
@@ -222,7 +321,7 @@ fn invalid_tls_settings_are_reported() {
             "Invalid value BCFKS for configuration ssl.keystore.type\nhint: kraftd supports JKS, PKCS12 and PEM",
         ),
         (
-            "ssl.enabled.protocols=TLSv1.1,TLSv1.2",
+            "ssl.enabled.protocols=TLSv1.1",
             "Invalid value TLSv1.1 for configuration ssl.enabled.protocols\nhint: kraftd supports TLSv1.2 and TLSv1.3",
         ),
         (
@@ -239,7 +338,9 @@ fn invalid_tls_settings_are_reported() {
         ),
     ] {
         let lines = match lines {
-            "" | "ssl.truststore.password=secret" => lines.to_owned(),
+            "ssl.keystore.location=/node.p12" | "ssl.truststore.password=secret" => {
+                lines.to_owned()
+            }
             _ => format!("{stores}{lines}\n"),
         };
         let error = refused(&lines);
@@ -249,7 +350,7 @@ fn invalid_tls_settings_are_reported() {
 
 #[test]
 fn corrupt_stores_cause_no_panic() {
-    for name in ["node.jks", "trust.jks", "trust.p12"] {
+    for name in ["node.jks", "trust.jks", "trust.p12", "node.ber.p12"] {
         let bytes = fs::read(certificate(name)).expect("a store");
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();

@@ -19,6 +19,7 @@ pub mod class_archive;
 pub mod client;
 pub mod cluster;
 pub mod helpers;
+pub mod issuer;
 pub mod kafka;
 pub mod kept_partition;
 pub mod limit;
@@ -35,6 +36,7 @@ pub mod quorum_of_one;
 pub mod requests;
 pub mod script;
 pub mod seeds;
+pub mod tokens;
 pub mod voters;
 
 /// Returns the path of a file or folder in the repository.

@@ -1,57 +1,12 @@
-//! What certificates say about their owners.
+//! The names in certificates, as text.
 
-use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use x509_parser::{
     asn1_rs::{Any, Tag, ToDer},
-    certificate::X509Certificate,
     extensions::GeneralName,
-    prelude::FromDer,
     x509::{AttributeTypeAndValue, RelativeDistinguishedName, X509Name},
 };
-
-/// Returns the distinguished name of the owner, as Java prints it (`X500Principal.getName`, RFC 2253). This is the name that
-/// access control has for clients with a certificate. Returns `None` if the certificate cannot be parsed.
-pub fn subject(certificate: &[u8]) -> Option<String> {
-    let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
-    Some(print(certificate.subject()))
-}
-
-/// Returns the host names, addresses and other alternative names, for comparisons.
-pub fn alternative_names(certificate: &[u8]) -> BTreeSet<String> {
-    let parsed = X509Certificate::from_der(certificate).ok();
-    let names = parsed
-        .iter()
-        .flat_map(|(_, certificate)| general_names(certificate));
-    names.map(ToString::to_string).collect()
-}
-
-/// Returns whether a certificate has this host only in its common name. Java accepts that if there is no host name among the
-/// alternative names.
-pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
-    let Ok((_, certificate)) = X509Certificate::from_der(certificate) else {
-        return false;
-    };
-    let is_host = |name: &GeneralName| matches!(name, GeneralName::DNSName(_));
-    let name = certificate.subject().iter_common_name().last();
-    let name = name.and_then(|name| name.as_str().ok());
-    let name = name.filter(|_| !general_names(&certificate).any(is_host));
-    name.is_some_and(
-        |name| match (name.strip_prefix("*."), host.split_once('.')) {
-            (Some(domain), Some((_, of_host))) => domain.eq_ignore_ascii_case(of_host),
-            _ => name.eq_ignore_ascii_case(host),
-        },
-    )
-}
-
-fn general_names<'a>(
-    certificate: &'a X509Certificate<'a>,
-) -> impl Iterator<Item = &'a GeneralName<'a>> {
-    let names = certificate.subject_alternative_name().ok().flatten();
-    names
-        .into_iter()
-        .flat_map(|names| &names.value.general_names)
-}
 
 /// The attributes with a name. Java prints the others with the numbers of their type.
 const KEYWORDS: &[(&str, &str)] = &[
@@ -66,7 +21,46 @@ const KEYWORDS: &[(&str, &str)] = &[
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-fn print(name: &X509Name) -> String {
+pub fn alternative(name: &GeneralName) -> String {
+    match name {
+        GeneralName::DNSName(host) => format!("DNS:{host}"),
+        GeneralName::IPAddress(bytes) => {
+            let short = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
+            let address = short.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from));
+            address.map_or("an invalid address".to_owned(), |address| {
+                format!("IP:{address}")
+            })
+        }
+        GeneralName::RFC822Name(address) => format!("email:{address}"),
+        GeneralName::URI(uri) => format!("URI:{uri}"),
+        GeneralName::DirectoryName(name) => format!("DirName:{}", print(name)),
+        _ => "a name of another kind".to_owned(),
+    }
+}
+
+/// Leaves out what does not count when names are compared: the types of strings, the case of letters, and blanks.
+pub fn canonical(name: &X509Name) -> String {
+    let values = name
+        .iter_attributes()
+        .map(|it| decoded(it.attr_value()).unwrap_or_default());
+    let values: Vec<String> = values.collect();
+    values.join(",").to_lowercase().split_whitespace().collect()
+}
+
+/// Returns a string in the encoding that its type says. To print a name, Java takes all of them for UTF-8.
+pub fn decoded(value: &Any) -> Option<String> {
+    match value.tag() {
+        Tag::BmpString => {
+            let (units, _) = value.data.as_chunks();
+            let units: Vec<u16> = units.iter().copied().map(u16::from_be_bytes).collect();
+            Some(String::from_utf16_lossy(&units))
+        }
+        Tag::T61String => Some(value.data.iter().copied().map(char::from).collect()),
+        _ => text(value),
+    }
+}
+
+pub fn print(name: &X509Name) -> String {
     let mut names: Vec<String> = name.iter_rdn().map(relative).collect();
     names.reverse();
     names.join(",")
@@ -127,8 +121,13 @@ fn escape(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use x509_parser::prelude::FromDer;
+
     use super::*;
-    use crate::security::keystore::{self, StoreType};
+    use crate::security::{
+        certificate::Certificate,
+        keystore::{self, StoreType},
+    };
 
     /// The names in DER, and what `X500Principal.getName` of Java 17 returns for them.
     const PRINTED_BY_JAVA: &[(&str, &str)] = &[
@@ -183,12 +182,15 @@ mod tests {
                 .expect("a key")
                 .chain
         };
-        let unnamed = der(include_bytes!("../../tests/certificates/unnamed.pem"));
-        assert!(has_common_name(&unnamed[0], "localhost"));
-        assert!(!has_common_name(&unnamed[0], "elsewhere.example"));
-        let node = der(include_bytes!("../../tests/certificates/node.pem"));
-        assert!(!has_common_name(&node[0], "node"));
-        assert_eq!(alternative_names(&node[0]).len(), 2);
-        assert_eq!(subject(&node[0]).as_deref(), Some("CN=node,O=Example"));
+        let unnamed = der(include_bytes!("../../../tests/certificates/unnamed.pem"));
+        let unnamed = Certificate::parse(&unnamed[0]).expect("a certificate");
+        assert_eq!(unnamed.check_host("localhost"), Ok(()));
+        assert!(unnamed.check_host("elsewhere.example").is_err());
+        let node = der(include_bytes!("../../../tests/certificates/node.pem"));
+        let node = Certificate::parse(&node[0]).expect("a certificate");
+        let refusal = node.check_host("node").expect_err("only the common name");
+        let expected = "is not valid for node, only for DNS:localhost and IP:127.0.0.1";
+        assert_eq!(refusal.to_string(), expected);
+        assert_eq!(node.subject(), "CN=node,O=Example");
     }
 }

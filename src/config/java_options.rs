@@ -1,0 +1,168 @@
+//! The system properties that Kafka's scripts pass to Java (`-DNAME=VALUE`). Some of them decide whom a node trusts. Each of those
+//! has its effect where it is read, or stops the start here.
+
+use std::{collections::BTreeMap, io::ErrorKind};
+
+use super::{Environment, Problem};
+use crate::{files, properties};
+
+/// The variables with options, in the order in which Java gets them. The last value of a property counts. Java itself reads
+/// those without `KAFKA_`, except `EXTRA_ARGS`, and removes quotes in them.
+const VARIABLES: &[&str] = &[
+    "JAVA_TOOL_OPTIONS",
+    "JDK_JAVA_OPTIONS",
+    "KAFKA_HEAP_OPTS",
+    "KAFKA_JVM_PERFORMANCE_OPTS",
+    "KAFKA_GC_LOG_OPTS",
+    "KAFKA_JMX_OPTS",
+    "KAFKA_LOG4J_OPTS",
+    "KAFKA_OPTS",
+    "EXTRA_ARGS",
+    "_JAVA_OPTIONS",
+];
+
+/// Names a file with more properties, which change those of Java's installation.
+const SECURITY_FILE: &str = "java.security.properties";
+
+/// The beginnings of the names of properties that guard something, and that kraftd cannot follow.
+pub struct Guards {
+    /// With what to do instead.
+    system: &'static [(&'static str, &'static str)],
+    /// In [`SECURITY_FILE`].
+    security: &'static [&'static str],
+}
+
+const NO_REVOCATION: &str = "kraftd does not check whether certificates are revoked. Use short-lived certificates, or deny their users with ACLs";
+const USE_SUITES: &str = "set ssl.cipher.suites instead";
+const FIXED: &str = "kraftd uses only current algorithms, and has no setting for them";
+
+pub const OF_TLS: Guards = Guards {
+    system: &[
+        ("com.sun.net.ssl.checkRevocation", NO_REVOCATION),
+        ("jdk.tls.client.cipherSuites", USE_SUITES),
+        ("jdk.tls.server.cipherSuites", USE_SUITES),
+        ("jdk.tls.client.SignatureSchemes", FIXED),
+        ("jdk.tls.server.SignatureSchemes", FIXED),
+        ("jdk.tls.namedGroups", FIXED),
+        (
+            "jdk.security.allowNonCaAnchor",
+            "issue the certificate of the authority again, with CA:TRUE",
+        ),
+    ],
+    security: &[
+        "jdk.certpath.disabledAlgorithms",
+        "jdk.disabled.namedCurves",
+        "jdk.tls.disabledAlgorithms",
+        "security.provider.",
+    ],
+};
+
+pub const OF_SASL: Guards = Guards {
+    system: &[],
+    security: &[
+        "jdk.sasl.disabledMechanisms",
+        "login.config.url.",
+        "login.configuration.provider",
+    ],
+};
+
+pub const OF_PROXIES: Guards = Guards {
+    system: &[(
+        "socksProxyHost",
+        "kraftd supports only HTTP proxies: set https.proxyHost",
+    )],
+    security: &[],
+};
+
+/// The system properties of a Java process that would start in an environment.
+#[derive(Debug, Default)]
+pub struct JavaOptions {
+    pub properties: BTreeMap<String, String>,
+    /// The variable that sets each property.
+    variables: BTreeMap<String, &'static str>,
+}
+
+impl JavaOptions {
+    pub fn of(environment: &Environment) -> JavaOptions {
+        let mut all = JavaOptions::default();
+        for variable in VARIABLES {
+            let text = environment.get(variable).unwrap_or_default();
+            for option in words(text, variable.contains("JAVA_")) {
+                if let Some(property) = option.strip_prefix("-D") {
+                    let (name, value) = property.split_once('=').unwrap_or((property, ""));
+                    all.properties.insert(name.to_owned(), value.to_owned());
+                    all.variables.insert(name.to_owned(), variable);
+                }
+            }
+        }
+        all
+    }
+
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.properties.get(name).map(String::as_str)
+    }
+
+    /// Returns the items of a list with commas, if the property is set.
+    pub fn list(&self, name: &str) -> Option<Vec<&str>> {
+        Some(self.get(name)?.split(',').map(str::trim).collect())
+    }
+
+    /// Names a property for a message, such as `-Dhttp.proxyPort in KAFKA_OPTS`.
+    pub fn place(&self, name: &str) -> String {
+        format!(
+            "-D{name} in {}",
+            self.variables.get(name).unwrap_or(&"KAFKA_OPTS")
+        )
+    }
+
+    /// Fails if one of these guards is turned on.
+    pub fn refuse(&self, guards: &Guards) -> Result<(), Problem> {
+        let is_on = |name| {
+            self.get(name)
+                .is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("false"))
+        };
+        if let Some((name, advice)) = guards.system.iter().find(|(name, _)| is_on(name)) {
+            let problem = Problem::new(format!("kraftd cannot follow {}", self.place(name)));
+            return Err(problem.hint(format!("{advice}. Then remove the option for this node")));
+        }
+        let file = self.get(SECURITY_FILE).map(path).unwrap_or_default();
+        let bytes = match files::read(file.as_ref()) {
+            // Java ignores a missing file, too.
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            read => read.map_err(|error| Problem::unreadable(file.as_ref(), error))?,
+        };
+        let text = properties::latin_1(&bytes);
+        let set = properties::parse(&text).unwrap_or_default();
+        let is_guard = |name: &&String| guards.security.iter().any(|guard| name.starts_with(guard));
+        match set.keys().find(is_guard) {
+            None => Ok(()),
+            Some(name) => Err(
+                Problem::new(format!("kraftd cannot follow {name} in {file}")).hint(format!(
+                    "if this node can do without it, remove {} for this node",
+                    self.place(SECURITY_FILE)
+                )),
+            ),
+        }
+    }
+}
+
+/// Returns the file that a property names. A second `=` tells Java to read no other file, and a URL is allowed.
+pub fn path(value: &str) -> &str {
+    let path = value.trim_start_matches('=');
+    path.strip_prefix("file:").unwrap_or(path)
+}
+
+/// Splits options at blanks. With `has_quotes`, blanks between quotes are part of an option.
+fn words(text: &str, has_quotes: bool) -> Vec<String> {
+    let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+    for letter in text.chars() {
+        match (quote, letter) {
+            (None, '"' | '\'') if has_quotes => quote = Some(letter),
+            (Some(mark), _) if mark == letter => quote = None,
+            (None, _) if letter.is_ascii_whitespace() => words.push(std::mem::take(&mut word)),
+            _ => word.push(letter),
+        }
+    }
+    words.push(word);
+    words
+}

@@ -1,0 +1,174 @@
+//! `kraftd check` tries the handshakes and the authentications of the nodes.
+
+use testing::{
+    issuer::{CA, Issuer, NODE, Order, by},
+    limit::RunInTime,
+};
+
+use super::home::{free_ports, text};
+use crate::server::{controllers::kraftd, sasl::PLAIN};
+
+const TLS: &str = "listener.security.protocol.map=CONTROLLER:SSL\nssl.client.auth=required\n";
+const SASL: &str = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\n";
+
+/// Checks the files of the first voters of a quorum of two. Returns whether they pass, and what is said.
+fn check(issuer: &Issuer, settings: &[String]) -> (bool, String) {
+    let ports: [u16; 2] = free_ports();
+    let mut command = kraftd(&["check"]);
+    for (at, settings) in settings.iter().enumerate() {
+        let file = format!(
+            "process.roles=controller\nnode.id={at}\ncontroller.quorum.voters=0@localhost:{},1@localhost:{}\n\
+             controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://localhost:{}\nlog.dirs={}\n{settings}",
+            ports[0],
+            ports[1],
+            ports[at],
+            issuer.path(&format!("data {at}")).display()
+        );
+        command.arg(issuer.write(&format!("node {at}.properties"), &file));
+    }
+    let said = command.output_in_time().expect("runs");
+    (said.status.success(), text(&said.stdout))
+}
+
+#[track_caller]
+fn assert_said(found: (bool, String), passes: bool, expected: &str) {
+    assert!(
+        found.0 == passes && found.1.contains(expected),
+        "{expected}: {found:?}"
+    );
+}
+
+#[test]
+fn a_node_must_accept_its_own_certificate() {
+    let issuer = Issuer::with_authority();
+    issuer.issue("other", by("", CA));
+    let servers_only = format!("{NODE}\nextendedKeyUsage=serverAuth");
+    let with_key = |key| Order {
+        key,
+        ..by("ca", NODE)
+    };
+    for (order, more, expected) in [
+        (
+            by("other", NODE),
+            "",
+            "is not signed by an authority in the truststore",
+        ),
+        (
+            by("ca", "subjectAltName=DNS:elsewhere"),
+            "",
+            "is not valid for localhost, only for DNS:elsewhere",
+        ),
+        (
+            by("ca", &servers_only),
+            "",
+            "its extended key usage lacks clientAuth",
+        ),
+        (
+            Order {
+                sign: "-days -1",
+                ..by("ca", NODE)
+            },
+            "",
+            "has expired",
+        ),
+        (
+            with_key("rsa:1024"),
+            "",
+            "has an RSA key of 1024 bits, which kraftd does not support",
+        ),
+        (
+            with_key("rsa-pss"),
+            "",
+            "has an RSASSA-PSS key of 2048 bits, which kraftd does not support",
+        ),
+        (
+            with_key("ed448"),
+            "",
+            "has a key of the type ed448, which kraftd does not support",
+        ),
+        (
+            by("ca", NODE),
+            "ssl.principal.mapping.rules=RULE:x/y/",
+            "matches the certificate name CN=own",
+        ),
+        (
+            by("ca", NODE),
+            "ssl.cipher.suites=TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384",
+            "cipher suite in common",
+        ),
+    ] {
+        issuer.issue("own", order);
+        let settings = format!("{TLS}{}{more}", issuer.stores("own", &["ca"]));
+        assert_said(check(&issuer, &[settings]), false, expected);
+    }
+    // The command in the warning about the unformatted directory has a path with a blank.
+    let settings = format!("{TLS}{}", issuer.stores("node", &["ca"]));
+    let command = format!("-c '{}'", issuer.path("node 0.properties").display());
+    assert_said(check(&issuer, &[settings]), true, &command);
+}
+
+#[test]
+fn the_nodes_must_accept_each_other() {
+    let issuer = Issuer::with_authority();
+    issuer.issue("other", by("", CA));
+    issuer.issue("second", by("other", NODE));
+    let both = |first: &[&str], second: &[&str]| {
+        [
+            issuer.stores("node", first),
+            issuer.stores("second", second),
+        ]
+        .map(|stores| format!("{TLS}{stores}"))
+    };
+    let apart = check(&issuer, &both(&["ca"], &["other"]));
+    assert_said(
+        apart,
+        false,
+        "error: This node cannot connect to the controller of",
+    );
+    let crosswise = check(&issuer, &both(&["other"], &["ca"]));
+    assert_said(
+        crosswise,
+        true,
+        "warning: Commands such as kraftd status cannot connect",
+    );
+    let rights = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:CN=node";
+    let [first, second] = both(&["ca", "other"], &["ca", "other"]);
+    let found = check(&issuer, &[first + rights, second]);
+    assert_said(found, true, "super.users does not include User:CN=second");
+}
+
+#[test]
+fn the_nodes_must_know_each_others_passwords() {
+    let issuer = Issuer::with_authority();
+    let plain = format!("{SASL}{PLAIN}");
+    assert_said(
+        check(&issuer, &[plain.clone(), plain.clone()]),
+        true,
+        "Found 0 errors",
+    );
+    let other = plain.replace("admin-secret", "other");
+    assert_said(
+        check(&issuer, &[plain.clone(), other]),
+        false,
+        "Invalid username or password",
+    );
+    let scram = |user: &str| {
+        format!(
+            "{SASL}sasl.enabled.mechanisms=SCRAM-SHA-256\nsasl.mechanism.controller.protocol=SCRAM-SHA-256\n\
+             listener.name.controller.scram-sha-256.sasl.jaas.config=\
+             org.apache.kafka.common.security.scram.ScramLoginModule required username={user} password=secret;"
+        )
+    };
+    assert_said(
+        check(&issuer, &[plain, scram("a")]),
+        false,
+        "not enabled in the server",
+    );
+    assert_said(
+        check(&issuer, &[scram("a"), scram("b")]),
+        true,
+        "format every controller with --add-scram",
+    );
+    let (passes, said) = check(&issuer, &[scram("a"), scram("a")]);
+    assert!(passes && !said.contains("cannot connect"), "{said}");
+}
