@@ -2,9 +2,15 @@
 //!
 //! Run it with `cargo bench --bench secured`, which needs a JDK and Maven (see scripts/setup.sh). The nodes and the client
 //! authenticate each other with certificates (`tests/certificates`).
+//!
+//! `KRAFTD_OTHER_BUILD=PROGRAM` compares with another build of kraftd instead of Java.
 
-use std::time::{Duration, Instant};
+use std::{
+    env,
+    time::{Duration, Instant},
+};
 
+use kraftd::protocol::messages::api_versions::ApiVersionsRequest;
 use support::{
     DEFAULT_JVM, Kind, Settings,
     certificates::{own_config, stores},
@@ -14,7 +20,8 @@ use support::{
 
 mod support;
 
-const ROUNDS: usize = 6;
+const ROUNDS: usize = 20;
+const CONNECTIONS: usize = 50;
 const COMMITS: usize = 100;
 /// Java compiles its hot code meanwhile.
 const WARM_UP: usize = 600;
@@ -27,15 +34,24 @@ struct Contender {
 }
 
 fn main() {
-    let java = || {
+    let other_build = env::var("KRAFTD_OTHER_BUILD")
+        .ok()
+        .map(|program| &*program.leak());
+    let rival = || {
+        if let Some(program) = other_build {
+            return Settings::new(Kind::OtherBuild(program), 3, 0);
+        }
         let mut settings = Settings::new(Kind::Java(kafka::RELEASE), 3, 0);
         settings.controller_jvm = DEFAULT_JVM;
         settings.with("controller.quorum.append.linger.ms=0")
     };
     let kraftd = || Settings::new(Kind::Kraftd, 3, 0);
     let mut contenders = [
-        ("Java", java()),
-        ("Java, TLS", over_tls(java())),
+        (other_build.map_or("Java", |_| "other"), rival()),
+        (
+            other_build.map_or("Java, TLS", |_| "other, TLS"),
+            over_tls(rival()),
+        ),
         ("kraftd", kraftd()),
         ("kraftd, TLS", over_tls(kraftd())),
     ]
@@ -82,13 +98,22 @@ fn over_tls(mut settings: Settings) -> Settings {
 }
 
 impl Contender {
-    /// Commits one write after the other over a new connection.
+    /// Opens new connections, and commits one write after the other over the last one.
     fn commit(&mut self, count: usize) {
         let leader = self.cluster.wait_for_leader(ELECTION_TIMEOUT);
-        let start = Instant::now();
-        let connected = self.cluster.controllers[leader.index].connect();
-        let mut client = connected.expect("a connection to the leader");
-        self.connections.push(start.elapsed());
+        let mut connect = || {
+            let controller = &self.cluster.controllers[leader.index];
+            let start = Instant::now();
+            let mut client = controller.connect().expect("a connection to the leader");
+            // The first request performs the handshake.
+            client
+                .call(0, ApiVersionsRequest::default())
+                .expect("an answer");
+            self.connections.push(start.elapsed());
+            client
+        };
+        (1..CONNECTIONS).for_each(|_| drop(connect()));
+        let mut client = connect();
         for number in 0..count {
             let start = Instant::now();
             let answer = client.exchange(1, &write(number)).expect("an answer");

@@ -20,6 +20,9 @@ const ROLES: &str = "KAFKA_PROCESS_ROLES";
 /// Where the images of Apache and Confluent expect stores, and files with their passwords.
 const SECRETS: &str = "/etc/kafka/secrets";
 
+/// What can have such a password.
+const OWNERS: [&str; 3] = ["key", "keystore", "truststore"];
+
 /// Variables that do not stand for keys.
 const VARIABLES_WITHOUT_KEY: &[&str] = &[
     "KAFKA_VERSION",
@@ -156,7 +159,7 @@ fn resolve_secrets(keys: &mut BTreeMap<String, String>, folder: &Path) {
             location.or_insert(format!("{}/{name}", folder.display()));
         }
     }
-    for owner in ["key", "keystore", "truststore"] {
+    for owner in OWNERS {
         let key = format!("ssl.{owner}.credentials");
         let file = keys
             .get(&key)
@@ -172,10 +175,12 @@ fn resolve_secrets(keys: &mut BTreeMap<String, String>, folder: &Path) {
 /// Explains a key such as `ssl.key.credentials`, which [`resolve_secrets`] has left.
 pub fn unread_password(key: &str) -> Option<String> {
     let owner = key.strip_prefix("ssl.")?.strip_suffix(".credentials")?;
-    Some(format!(
-        "{} must name a readable file in {SECRETS}, and sets ssl.{owner}.password only in container mode",
-        variable(key)
-    ))
+    OWNERS.contains(&owner).then(|| {
+        format!(
+            "{} sets no password: it must name a readable file in {SECRETS}",
+            variable(key)
+        )
+    })
 }
 
 /// Returns the variable that sets a key. This is the inverse of [`key`].

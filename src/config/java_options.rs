@@ -1,4 +1,4 @@
-//! The system properties that Kafka's scripts pass to Java (`-DNAME=VALUE`). Some of them decide whom a node trusts. Each of those
+//! The system properties that Kafka's scripts pass to Java (`-DNAME=VALUE`). Some of them decide what a node trusts. Each of those
 //! has its effect where it is read, or stops the start here.
 
 use std::{collections::BTreeMap, io::ErrorKind};
@@ -32,9 +32,49 @@ pub struct Guards {
     security: &'static [&'static str],
 }
 
-const NO_REVOCATION: &str = "kraftd does not check whether certificates are revoked. Use short-lived certificates, or deny their users with ACLs";
+const NO_REVOCATION: &str =
+    "use short-lived certificates, or deny the users of revoked ones with ACLs";
 const USE_SUITES: &str = "set ssl.cipher.suites instead";
-const FIXED: &str = "kraftd uses only current algorithms, and has no setting for them";
+const FIXED: &str = "make sure that the node can do without this limit";
+
+/// What to say after the advice.
+const BOTH_ROLES: &str = "If this node is also a broker, first separate the roles with kraftd split, so that the broker keeps it";
+
+/// The items in [`SECURITY_FILE`] that ask for nothing: algorithms that kraftd lacks anyway, and Java's own providers. A star
+/// stands for any ending.
+const MET: &[&str] = &[
+    "",
+    "3DES*",
+    "anon",
+    "DES*",
+    "DH *",
+    "DHE*",
+    "DSA*",
+    "DTLS*",
+    "EC keySize < 224",
+    "ECDH",
+    "include jdk.disabled.namedCurves",
+    "Jdk*",
+    "MD2",
+    "MD5*",
+    "NULL",
+    "RC4*",
+    "RSA keySize < 1024",
+    "SHA1 jdkCA*",
+    "SHA1 usage SignedJAR*",
+    "SSL*",
+    "SUN",
+    "Sun*",
+    "sun.security.provider.ConfigFile",
+    "TLS_DH*",
+    "TLS_RSA_*",
+    "TLSv1",
+    "TLSv1.1",
+    "XMLDSig",
+    "dsa_sha1*",
+    "ecdsa_sha1 usage*",
+    "rsa_pkcs1_sha1 usage*",
+];
 
 pub const OF_TLS: Guards = Guards {
     system: &[
@@ -122,26 +162,38 @@ impl JavaOptions {
                 .is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("false"))
         };
         if let Some((name, advice)) = guards.system.iter().find(|(name, _)| is_on(name)) {
-            let problem = Problem::new(format!("kraftd cannot follow {}", self.place(name)));
-            return Err(problem.hint(format!("{advice}. Then remove the option for this node")));
+            let problem = Problem::new(format!("kraftd does not support {}", self.place(name)));
+            return Err(problem.hint(format!("{advice}. Then remove the option. {BOTH_ROLES}")));
         }
         let file = self.get(SECURITY_FILE).map(path).unwrap_or_default();
         let bytes = match files::read(file.as_ref()) {
-            // Java ignores a missing file, too.
-            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            // Java ignores a missing file, too. It would find one whose URL has escapes.
+            Err(error) if error.kind() == ErrorKind::NotFound && !file.contains('%') => Vec::new(),
             read => read.map_err(|error| Problem::unreadable(file.as_ref(), error))?,
         };
         let text = properties::latin_1(&bytes);
         let set = properties::parse(&text).unwrap_or_default();
-        let is_guard = |name: &&String| guards.security.iter().any(|guard| name.starts_with(guard));
-        match set.keys().find(is_guard) {
+        let is_met = |item: &str| {
+            MET.iter().any(|met| {
+                met.strip_suffix('*')
+                    .map_or(*met == item, |first| item.starts_with(first))
+            })
+        };
+        let mut guarding = set
+            .iter()
+            .filter(|(name, _)| guards.security.iter().any(|it| name.starts_with(it)));
+        let unmet = guarding.find_map(|(name, list)| {
+            Some((name, list.split(',').map(str::trim).find(|it| !is_met(it))?))
+        });
+        match unmet {
             None => Ok(()),
-            Some(name) => Err(
-                Problem::new(format!("kraftd cannot follow {name} in {file}")).hint(format!(
-                    "if this node can do without it, remove {} for this node",
-                    self.place(SECURITY_FILE)
-                )),
-            ),
+            Some((name, item)) => Err(Problem::new(format!(
+                "kraftd does not support \"{item}\" in {name} of {file}"
+            ))
+            .hint(format!(
+                "{FIXED}. Then remove {}. {BOTH_ROLES}",
+                self.place(SECURITY_FILE)
+            ))),
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::{
         Secret,
         sasl::jwt::{Signed, Unsigned, Validator},
     },
+    words::shell_word,
 };
 
 pub const HANDLER: &str = "sasl.server.callback.handler.class";
@@ -150,7 +151,7 @@ impl IdentityProvider {
         };
         Ok(IdentityProvider {
             location,
-            name: values.printed(URL, url),
+            name: values.printed(URL, without_password(&url)),
             refresh: pause("refresh")?,
             retry_backoff: pause("retry.backoff")?,
             retry_backoff_max: pause("retry.backoff.max")?,
@@ -185,12 +186,13 @@ fn url(values: &Values) -> Result<String, Problem> {
              verified, but it was not set."
         ))
     })?;
+    let shown = without_password(url);
     let has_known_scheme = ["file:", "http:", "https:"]
         .iter()
         .any(|scheme| url.starts_with(scheme));
     if !has_known_scheme {
         let problem = Problem::new(format!(
-            "The OAuth configuration option {URL} contains a URL ({url}) that is malformed"
+            "The OAuth configuration option {URL} contains a URL ({shown}) that is malformed"
         ));
         return Err(values.shown(
             URL,
@@ -203,11 +205,23 @@ fn url(values: &Values) -> Result<String, Problem> {
         .is_some_and(|allowed| allowed.contains(&url))
     {
         let problem = Problem::new(format!(
-            "Invalid value {url} for configuration {URL}: The URL cannot be accessed due to restrictions. Update the system \
+            "Invalid value {shown} for configuration {URL}: The URL cannot be accessed due to restrictions. Update the system \
              property '{ALLOWED_URLS}' to allow the URL to be accessed."
         ));
-        let hint = format!("add -D{ALLOWED_URLS}={url} to KAFKA_OPTS");
+        let hint = format!(
+            "add {} to KAFKA_OPTS",
+            shell_word(format!("-D{ALLOWED_URLS}={shown}"))
+        );
         return Err(values.shown(URL, problem.hint(hint)));
     }
     Ok(url.to_owned())
+}
+
+/// Hides the user and the password of a URL.
+fn without_password(url: &str) -> String {
+    let parts = url.split_once("://").and_then(|(scheme, rest)| {
+        let at = rest.split('/').next()?.rfind('@')?;
+        Some(format!("{scheme}://[hidden]{}", &rest[at..]))
+    });
+    parts.unwrap_or_else(|| url.to_owned())
 }

@@ -18,6 +18,7 @@ use crate::{
             server::{Enabled, Settings, Users},
         },
     },
+    words::listed,
 };
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
@@ -25,8 +26,6 @@ const OWN_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 const JAAS: &str = "sasl.jaas.config";
 const JAAS_FILE: &str = "java.security.auth.login.config";
 const SECTION: &str = "KafkaServer";
-/// The package of Kafka's own login modules.
-const KAFKA_MODULES: &str = "org.apache.kafka.common.security.";
 
 /// Keys for Java classes that replace parts of SASL, each with those of Kafka's classes for it whose work kraftd does.
 const CLASSES: [(&str, &[&str]); 5] = [
@@ -81,16 +80,18 @@ impl Sasl {
                         .unwrap_or_default(),
                 ),
                 Err(_) if has_usable => {
-                    let text = format!(
-                        "{MECHANISMS} has {name}, which kraftd does not support and leaves out"
-                    );
+                    let text = format!("{MECHANISMS} has {name}, which is left out: {AVAILABLE}");
                     mechanisms.warnings.push(Warning::new(MECHANISMS, text));
                 }
                 Err(problem) => problems.push(problem),
             }
         }
-        if names.is_empty() {
-            problems.push(Problem::new("No SASL mechanisms are enabled").hint(AVAILABLE));
+        if mechanisms.enabled.is_empty() && problems.is_empty() {
+            let why = mechanisms
+                .warnings
+                .last()
+                .map_or(AVAILABLE, |warning| &warning.text);
+            problems.push(Problem::new("No SASL mechanisms are enabled").hint(why));
         }
         let login = source.login();
         let numbers =
@@ -219,9 +220,10 @@ impl<'a> Source<'a> {
             }
             (_, None) if modules.is_none() => Err(self.no_section(mechanism)),
             (_, None) => {
+                let found = modules.unwrap_or_default();
                 let text = format!(
-                    "{}, so kraftd leaves {mechanism} out",
-                    self.no_module(mechanism, &[]).message
+                    "{mechanism} is left out: {}",
+                    self.no_module(mechanism, &found).on_one_line()
                 );
                 all.warnings.push(Warning::new(MECHANISMS, text));
                 return Ok(());
@@ -304,7 +306,7 @@ impl<'a> Source<'a> {
         let modules = match self.values.set_text(&key) {
             Some(text) => {
                 let module = [jaas::parse(text).map_err(|problem| problem.within(&key))?];
-                if !module[0].class.starts_with(KAFKA_MODULES) {
+                if module[0].class != class_of(mechanism) {
                     return Err(self.no_module(mechanism, &module));
                 }
                 Some(module.into())
@@ -361,12 +363,9 @@ impl<'a> Source<'a> {
     }
 
     fn no_module(&self, mechanism: Mechanism, found: &[LoginModule]) -> Problem {
-        let found = found
-            .iter()
-            .map(|module| format!(", only {}", module.class));
-        let found: String = found.collect();
+        let found = listed(found.iter().map(|module| &module.class));
         Problem::new(format!(
-            "{} has no login module for {mechanism}{found}",
+            "{} has no login module for {mechanism}, only {found}",
             self.place(mechanism)
         ))
         .hint(format!(
@@ -416,8 +415,8 @@ impl<'a> Source<'a> {
             let is_known = class
                 .strip_prefix(OAUTH_PACKAGE)
                 .is_some_and(|it| known.contains(&it));
-            // Without its handler, OAUTHBEARER would accept unsigned tokens.
-            let is_unset = class.is_empty() && !(is_oauth && name == oauth::HANDLER);
+            // A template may have left out the handler that decides. Without it, OAUTHBEARER would accept unsigned tokens.
+            let is_unset = class.is_empty() && name != oauth::HANDLER;
             if is_unset || is_oauth && is_known || !is_oauth && name == VALIDATOR {
                 return None;
             }

@@ -1,6 +1,6 @@
 //! Where the keystore and the truststore are. The rules and the messages are those of Kafka's `DefaultSslEngineFactory`.
 
-use std::{fmt, path::PathBuf};
+use std::{env, fmt, io::ErrorKind, path::PathBuf};
 
 use super::{Problem, environment::unread_password, tls::invalid, values::Values};
 use crate::{
@@ -204,36 +204,52 @@ impl Store {
     pub fn key_entry(&self) -> Result<KeyEntry, Problem> {
         let password = self.password.as_ref().map_or("", Secret::reveal);
         let key_password = self.key_password.as_ref().map(Secret::reveal);
-        self.read(|bytes| keystore::key_entry(bytes, self.store_type, password, key_password))
+        let entry = self
+            .bytes()
+            .and_then(|bytes| keystore::key_entry(&bytes, self.store_type, password, key_password));
+        entry.map_err(|reason| self.unusable(reason))
     }
 
     pub fn trusted_certificates(&self) -> Result<Certificates, Problem> {
         if let Content::System = self.content {
-            let mut found = rustls_native_certs::load_native_certs().certs;
-            found.retain(|der| Certificate::parse(der).is_ok());
-            return match found.is_empty() {
-                false => Ok(found),
-                true => Err(Problem::new(
-                    "no truststore is set, and the system has no certificate authorities",
-                )
-                .hint("set ssl.truststore.location, or install the package ca-certificates")),
-            };
+            return authorities_of_system();
         }
         let password = self.password.as_ref().map(Secret::reveal);
-        self.read(|bytes| keystore::trusted_certificates(bytes, self.store_type, password))
+        let trusted = self
+            .bytes()
+            .and_then(|bytes| keystore::trusted_certificates(&bytes, self.store_type, password));
+        trusted.map_err(|reason| self.unusable(reason))
     }
 
-    fn read<T, E: ToString>(&self, parse: impl Fn(&[u8]) -> Result<T, E>) -> Result<T, Problem> {
-        let failed = |reason: String| {
-            Problem::new(format!("Failed to load SSL keystore {}", self.name)).hint(reason)
-        };
-        let parsed = match &self.content {
-            Content::Text(text) => parse(text.reveal().as_bytes()),
-            Content::System => parse(&[]),
-            Content::File(path) => {
-                parse(&files::read(path).map_err(|error| failed(error.to_string()))?)
-            }
-        };
-        parsed.map_err(|error| failed(error.to_string()))
+    fn bytes(&self) -> Result<Vec<u8>, String> {
+        match &self.content {
+            Content::Text(text) => Ok(text.reveal().into()),
+            Content::File(path) => files::read(path).map_err(|error| error.to_string()),
+            Content::System => Ok(Vec::new()),
+        }
+    }
+
+    /// Kafka says "keystore" of a truststore, too.
+    fn unusable(&self, reason: String) -> Problem {
+        Problem::new(format!("Failed to load SSL keystore {self}")).hint(reason)
+    }
+}
+
+fn authorities_of_system() -> Result<Certificates, Problem> {
+    // The library would read a file of any size.
+    if let Some(path) = env::var_os("SSL_CERT_FILE").map(PathBuf::from)
+        && let Err(error) = files::read(&path)
+        && error.kind() == ErrorKind::FileTooLarge
+    {
+        return Err(Problem::unreadable(&path, error).hint("correct SSL_CERT_FILE"));
+    }
+    let mut found = rustls_native_certs::load_native_certs().certs;
+    found.retain(|der| Certificate::parse(der).is_ok());
+    match found.is_empty() {
+        false => Ok(found),
+        true => Err(Problem::new(
+            "no truststore is set, and the system has no certificate authorities",
+        )
+        .hint("set a truststore, or install the package ca-certificates")),
     }
 }

@@ -10,6 +10,7 @@ use crate::{
         broker_keys::{BROKER_KEYS, BrokerKey},
         own_keys::OWN_KEYS,
     },
+    security::sasl::Mechanism,
     words::counted,
 };
 
@@ -166,16 +167,23 @@ pub fn of_listener(values: &BTreeMap<String, String>, listener: &str) -> Vec<War
     let warning = |key: &String| {
         let lower = key.to_lowercase();
         let rest = lower.strip_prefix(&prefix)?;
-        // The name of a mechanism may come first.
-        let names = [Some(rest), rest.split_once('.').map(|(_, name)| name)];
-        let mut names = names.into_iter().flatten();
-        let why = match names.clone().find(|name| BrokerKey::named(name).is_some()) {
+        let of_mechanism = rest.split_once('.').filter(|(first, _)| {
+            Mechanism::named(&first.to_uppercase()).is_some() || *first == "gssapi"
+        });
+        let name = of_mechanism.map_or(rest, |(_, name)| name);
+        let mut endings = name.match_indices('.').map(|(at, _)| &name[at + 1..]);
+        let why = match BrokerKey::named(name) {
             _ if OF_AUTHORIZER.contains(&rest) => {
                 "the authorizer has the same settings on all listeners".to_owned()
             }
             Some(_) if lower == *key => return None,
             Some(_) => format!("write it in lower case, as {lower}"),
-            None => format!("did you mean {}?", names.find_map(nearest)?),
+            None => match endings.find(|ending| BrokerKey::named(ending).is_some()) {
+                Some(ending) => format!(
+                    "only the name of a mechanism, such as scram-sha-512, may come before {ending}"
+                ),
+                None => format!("did you mean {}?", nearest(name)?),
+            },
         };
         Some(Warning::new(key, format!("{key} has no effect: {why}")))
     };

@@ -157,7 +157,7 @@ impl Translator<'_> {
                 }
                 Escape::Other(part) if part.starts_with(['[', '&']) => part,
                 Escape::Other(_) => {
-                    return Err("a class has an escape that stands for no letter".to_owned());
+                    return Err("a class has an escape that stands for no character".to_owned());
                 }
             };
         }
@@ -264,7 +264,7 @@ fn hexadecimal(digits: &str) -> Result<Escape, String> {
         .and_then(char::from_u32);
     letter
         .map(Escape::Letter)
-        .ok_or_else(|| format!("{digits} is not the number of a letter"))
+        .ok_or_else(|| format!("{digits} is not the number of a character"))
 }
 
 fn unsupported(what: &str) -> String {

@@ -343,7 +343,10 @@ impl CombinedNode {
     /// Waits until the quorum has a leader. A broker gives up after a minute without one, and an administrator may take
     /// longer to start the other hosts.
     async fn wait_for_leader(&self, nodes: &mut Nodes) -> Result<(), SupervisorError> {
-        let (broker, file) = (self.role_files.broker.node_id, self.file.display());
+        let (broker, file) = (
+            self.role_files.broker.node_id,
+            shell_word(self.file.display()),
+        );
         let started = Instant::now();
         let (mut has_logged, mut search) = (false, None);
         loop {

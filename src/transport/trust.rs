@@ -21,8 +21,8 @@ use crate::{
     },
 };
 
-/// How many certificates a peer may send beside its own. This is Java's limit.
-const MAX_ISSUERS: usize = 9;
+/// How many certificates a peer may send. This is Java's limit.
+const MAX_CHAIN: usize = 10;
 
 /// Verifies the certificates of both clients and servers.
 #[derive(Debug)]
@@ -81,8 +81,8 @@ impl Trust {
         role: Role,
         now: UnixTime,
     ) -> Result<Certificate<'a>, Flaw> {
-        if others.len() > MAX_ISSUERS {
-            return Err(Flaw::TooLong(MAX_ISSUERS));
+        if others.len() >= MAX_CHAIN {
+            return Err(Flaw::TooLong(MAX_CHAIN));
         }
         let own = Certificate::parse(der)?;
         own.check_key()?;
@@ -115,8 +115,7 @@ impl Trust {
             });
             match verified {
                 Ok(()) => return Ok(own),
-                Err(Flaw::UnknownIssuer) => {}
-                Err(Flaw::WrongSignature(_)) if refusal != Flaw::UnknownIssuer => {}
+                Err(Flaw::Namesake(_)) if refusal != Flaw::UnknownIssuer => {}
                 Err(flaw) => refusal = flaw,
             }
         }
@@ -127,7 +126,7 @@ impl Trust {
         let of_issuer =
             sent_issuers.find_map(|it| Some(it.check_authority().err()?.of_issuer(it.subject())));
         Err(of_issuer
-            .filter(|_| refusal == Flaw::UnknownIssuer)
+            .filter(|_| matches!(refusal, Flaw::Namesake(_)))
             .unwrap_or(refusal))
     }
 
@@ -168,8 +167,7 @@ impl Entry {
             .map_err(|flaw| flaw.of_issuer(self.subject.clone()))?;
         x509::find_path(der, others, &self.der).map_err(|error| match error {
             x509::Error::Unreadable => Flaw::Unreadable,
-            x509::Error::NoPath => Flaw::UnknownIssuer,
-            x509::Error::WrongSignature => Flaw::WrongSignature(self.subject.clone()),
+            x509::Error::NoPath => Flaw::Namesake(self.subject.clone()),
             x509::Error::NoAuthority => Flaw::IssuerMayNotSign,
             x509::Error::ForbiddenName => Flaw::ForbiddenName,
             x509::Error::Other(words) => Flaw::Other(words),

@@ -15,9 +15,8 @@ use aws_lc_sys as sys;
 pub enum Error {
     /// A certificate cannot be parsed.
     Unreadable,
-    /// The certificates do not lead to the authority.
+    /// The certificates do not lead to the authority, or a signature is wrong.
     NoPath,
-    WrongSignature,
     /// An issuer may not sign certificates, or not so many levels of them.
     NoAuthority,
     /// A name is outside the constraints of an issuer.
@@ -105,9 +104,9 @@ fn error(code: c_int) -> Error {
     match code {
         sys::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT
         | sys::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
+        | sys::X509_V_ERR_CERT_SIGNATURE_FAILURE
         | sys::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT
         | sys::X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN => Error::NoPath,
-        sys::X509_V_ERR_CERT_SIGNATURE_FAILURE => Error::WrongSignature,
         sys::X509_V_ERR_INVALID_CA | sys::X509_V_ERR_PATH_LENGTH_EXCEEDED => Error::NoAuthority,
         sys::X509_V_ERR_PERMITTED_VIOLATION | sys::X509_V_ERR_EXCLUDED_VIOLATION => {
             Error::ForbiddenName

@@ -131,7 +131,7 @@ fn undo(node: &Node) -> Outcome {
     {
         say!(
             "First restore Kafka's own scripts: kraftd install-scripts --undo {}",
-            kafka.home().display()
+            shell_word(kafka.home().display())
         );
     }
     Ok(())

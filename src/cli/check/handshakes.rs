@@ -4,11 +4,12 @@
 use std::{fmt, path::PathBuf, sync::Arc};
 
 use kraftd::{
-    config::{Config, ControllerListener, Identity, login_of, tls::Tls as Settings},
+    config::{Config, ControllerListener, Identity, login_of, tls::Tls as Settings, voters},
     driver::{RestoredAccounts, shared::Credentials},
     log::bootstrap,
     security::{
         Principal,
+        certificate::Certificate,
         sasl::{Login, Mechanism},
     },
     server::security::{ScramAccounts, SigningKeys, Tls},
@@ -60,14 +61,15 @@ pub fn check(nodes: &[Node], is_here: impl Fn(&Node) -> bool, findings: &mut Fin
         clients.extend(Client::of(node, is_sure, findings));
     }
     for server in &servers {
-        // A controller stands for the voters whose files are not given. Otherwise only commands connect with its own file.
-        let is_given = |id| {
-            nodes
+        // A controller stands for the voters that cannot be tried. Otherwise only commands connect with its own file.
+        let is_tried = |id| {
+            clients
                 .iter()
-                .any(|node| node.is_controller && node.id == Some(id))
+                .any(|it| it.is_sure && it.node.is_controller && it.node.id == Some(id))
         };
         let voters = &server.node.voters;
-        let stands_for_others = voters.is_empty() || !voters.iter().all(|voter| is_given(voter.id));
+        let stands_for_others = voters.is_empty() || !voters.iter().all(|voter| is_tried(voter.id));
+        let stands_for_others = stands_for_others && !server.may_trust_only_others();
         for client in &clients {
             let is_itself = client.node.file == server.node.file;
             let matters = !is_itself || stands_for_others || client.node.is_broker;
@@ -77,7 +79,14 @@ pub fn check(nodes: &[Node], is_here: impl Fn(&Node) -> bool, findings: &mut Fin
                 false => format!("This node cannot connect to the controller of {}", server.node.file.display()),
             };
             let file = client.node.file;
-            match server.try_client(client) {
+            let voter = client
+                .node
+                .voters
+                .iter()
+                .find(|voter| Some(voter.id) == server.node.id);
+            let listener = &server.config.listener;
+            let host = voter.map_or(&listener.advertised.host, |voter| &voter.host);
+            match server.try_client(client, host) {
                 Ok(principal) if !is_itself => server.check_rights(client, principal, findings),
                 Ok(_) => {}
                 Err(failure) if !(client.is_sure && server.is_sure) => {
@@ -88,11 +97,49 @@ pub fn check(nodes: &[Node], is_here: impl Fn(&Node) -> bool, findings: &mut Fin
                         ),
                     );
                 }
+                Err(failure) if voter.is_none() && listener.is_host_guessed => {
+                    findings.warning(
+                        file,
+                        format!("{to}, if it runs on this machine: {failure}."),
+                    );
+                }
                 Err(Failure::Certain(why)) if matters => {
                     findings.error(file, format!("{to}: {why}."))
                 }
                 Err(failure) => findings.warning(file, format!("{to}: {failure}.")),
             }
+        }
+    }
+    for client in clients
+        .iter()
+        .filter(|it| it.tls.is_some() && it.node.voters.is_empty())
+    {
+        check_bootstrap_names(client, &servers, findings);
+    }
+}
+
+/// Reports names in `controller.quorum.bootstrap.servers` that are in no controller's certificate. Any controller may answer at
+/// such a name.
+fn check_bootstrap_names(client: &Client, servers: &[Server], findings: &mut Findings) {
+    let names = voters::bootstrap_servers(&client.node.values).unwrap_or_default();
+    let reached = servers.iter().filter(|it| {
+        it.try_client(client, &it.config.listener.advertised.host)
+            .is_ok()
+    });
+    let reached: Vec<&Server> = reached.collect();
+    // Otherwise the name may be that of a controller whose certificate is elsewhere.
+    let has_all = reached.iter().filter(|it| it.is_sure).count() >= names.len();
+    for (host, _) in names.iter().filter(|_| has_all) {
+        if reached
+            .iter()
+            .all(|server| server.try_client(client, host).is_err())
+        {
+            let key = voters::BOOTSTRAP_SERVERS;
+            let text = format!(
+                "{key} has {host}, but none of these controllers has a certificate for that name. Add it to their subject \
+                 alternative names, or use other names."
+            );
+            findings.error(client.node.file, text);
         }
     }
 }
@@ -163,8 +210,31 @@ impl<'a> Server<'a> {
         None
     }
 
-    /// Returns the principal that a client gets. Returns `None` if they differ in their protocol, which another rule reports.
-    fn try_client(&self, client: &Client) -> Result<Option<Principal>, Failure> {
+    /// Returns whether it has signed its own certificate, and does not trust it. Then each node may trust just the others.
+    fn may_trust_only_others(&self) -> bool {
+        let of_stores = |tls: &Settings| {
+            let own = tls
+                .keystore
+                .as_ref()?
+                .key_entry()
+                .ok()?
+                .chain
+                .into_iter()
+                .next()?;
+            let is_self_signed =
+                Certificate::parse(&own).is_ok_and(|it| it.subject() == it.issuer());
+            Some(is_self_signed && !tls.truststore.trusted_certificates().ok()?.contains(&own))
+        };
+        self.config
+            .listener
+            .tls
+            .as_ref()
+            .and_then(of_stores)
+            .unwrap_or_default()
+    }
+
+    /// Returns the principal that a client gets under this name of the host. Returns `None` if they differ in their protocol, which another rule reports.
+    fn try_client(&self, client: &Client, host: &str) -> Result<Option<Principal>, Failure> {
         let listener = &self.config.listener;
         if client.tls.is_some() != self.tls.is_some()
             || client.login.is_some() != listener.sasl.is_some()
@@ -173,12 +243,6 @@ impl<'a> Server<'a> {
         }
         let mut principal = None;
         if let Some((own, tls)) = client.tls.as_ref().zip(self.tls.as_ref()) {
-            let voter = client
-                .node
-                .voters
-                .iter()
-                .find(|voter| Some(voter.id) == self.node.id);
-            let host = voter.map_or(&listener.advertised.host, |voter| &voter.host);
             let certificate = trial::handshake(own, &tls.server_config(), host).map_err(certain)?;
             if listener.sasl.is_none() {
                 let mapped = tls.principal(certificate.as_ref());

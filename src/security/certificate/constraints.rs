@@ -1,7 +1,7 @@
 //! Name constraints for the common name. The library checks all other names, and a common name only if it has a dot. Java also
 //! holds `CN=admin` against the domains of an authority (`NameConstraintsExtension.verify`).
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 
 use x509_parser::extensions::{GeneralName, GeneralSubtree};
 

@@ -7,15 +7,16 @@ use crate::words::listed;
 /// Each message is the rest of a sentence that begins with "the certificate".
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum Flaw {
-    #[error("is damaged, or is no X.509 certificate")]
+    #[error("is damaged, or is not an X.509 certificate")]
     Unreadable,
     #[error("is not signed by an authority in the truststore of this node")]
     UnknownIssuer,
     #[error(
-        "is not signed by the key of {0}. The truststore may have an older or newer authority of that name"
+        "is not signed by the authority {0} as the truststore and the chain have it. An issuer may have been replaced by \
+         another with the same name: compare their keys and key identifiers"
     )]
-    WrongSignature(String),
-    #[error("comes with more than {0} others")]
+    Namesake(String),
+    #[error("has a chain of more than {0} certificates")]
     TooLong(usize),
     #[error("has expired")]
     Expired,
@@ -50,7 +51,7 @@ pub enum Flaw {
         "cannot be valid for {0}: Java accepts only letters, digits, hyphens and dots in the name of a host. Use another name"
     )]
     InvalidHost(String),
-    #[error("depends on that of {name}, which {flaw}")]
+    #[error("has the issuer {name}, whose certificate {flaw}")]
     OfIssuer { name: String, flaw: Box<Flaw> },
     /// In the words of the library that verifies paths.
     #[error("cannot be verified: {0}")]
@@ -60,6 +61,12 @@ pub enum Flaw {
 impl Flaw {
     /// Turns the flaw of an issuer's certificate into one of the certificates that depend on it.
     pub fn of_issuer(self, name: String) -> Flaw {
+        // The name may come from a stranger.
+        let name = name
+            .chars()
+            .filter(|it| !it.is_control())
+            .take(200)
+            .collect();
         let flaw = Box::new(self);
         Flaw::OfIssuer { name, flaw }
     }

@@ -1,6 +1,6 @@
 //! Whether a certificate is that of a host (`HostnameChecker` of Java).
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 
 use x509_parser::extensions::GeneralName;
 

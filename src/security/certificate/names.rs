@@ -1,6 +1,6 @@
 //! The names in certificates, as text.
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 
 use x509_parser::{
     asn1_rs::{Any, Tag, ToDer},

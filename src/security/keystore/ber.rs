@@ -86,3 +86,20 @@ fn parts(mut bytes: &[u8]) -> Option<Vec<(u8, &[u8])>> {
     }
     Some(parts)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_store_is_converted_without_a_panic() {
+        let store = include_bytes!("../../../tests/certificates/node.ber.p12");
+        assert!(without_mac(store).is_some());
+        for at in 0..store.len() {
+            let mut damaged = store.to_vec();
+            damaged[at] ^= 0xff;
+            let _any = without_mac(&damaged);
+            assert_eq!(without_mac(&store[..at]), None);
+        }
+    }
+}

@@ -114,9 +114,7 @@ impl Signed {
         {
             if scope.is_empty() || !scopes.insert(scope) {
                 let claim = &self.scope_claim_name;
-                return Err(format!(
-                    "the claim {claim} has an empty scope, or one twice"
-                ));
+                return Err(format!("the claim {claim} has an empty or duplicate scope"));
             }
         }
         let name = text(&claims, &self.sub_claim_name)?.map(trim);
@@ -387,7 +385,7 @@ mod tests {
             ("aud", json!("other"), "is for \"other\""),
             ("iss", json!("https://other"), "https://other"),
             ("sub", json!(" "), "No principal name"),
-            ("scope", json!([""]), "empty scope"),
+            ("scope", json!([""]), "empty or duplicate scope"),
         ] {
             let token = signed(&claims(name, value), "one");
             let error = validator.check(&token, &keys(), 150_000).expect_err(name);

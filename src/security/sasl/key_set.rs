@@ -118,10 +118,11 @@ impl KeySet {
         let key = keys.first().ok_or_else(|| {
             format!("the identity provider has no key {id} for signatures with {name}")
         })?;
+        if key.numbers.is_too_short(&algorithm) {
+            return Err(format!("the key {id} is too short for {name}"));
+        }
         let verified = key.numbers.verify(&algorithm, signed, signature);
-        verified.ok_or_else(|| {
-            format!("the signature does not match the key {id}, or the key is too short")
-        })
+        verified.ok_or_else(|| format!("the signature does not match the key {id}"))
     }
 }
 
@@ -168,6 +169,17 @@ impl Key {
 }
 
 impl Numbers {
+    /// RFC 7518, sections 3.2 and 3.3.
+    fn is_too_short(&self, algorithm: &Algorithm) -> bool {
+        match (self, algorithm) {
+            (Numbers::Rsa { n, .. }, _) => number(n).is_some_and(|n| n.len() < 2048 / 8),
+            (Numbers::Shared { k }, Algorithm::Hmac(algorithm)) => {
+                decode(k).is_some_and(|key| key.len() < algorithm.digest_algorithm().output_len())
+            }
+            _ => false,
+        }
+    }
+
     fn verify(&self, algorithm: &Algorithm, signed: &[u8], signature: &[u8]) -> Option<()> {
         let verified = match (self, algorithm) {
             (Numbers::Rsa { n, e }, Algorithm::Rsa(parameters)) => {
@@ -187,9 +199,7 @@ impl Numbers {
                 UnparsedPublicKey::new(&signature::ED25519, decode(x)?).verify(signed, signature)
             }
             (Numbers::Shared { k }, Algorithm::Hmac(algorithm)) => {
-                let key = decode(k)
-                    .filter(|key| key.len() >= algorithm.digest_algorithm().output_len())?;
-                hmac::verify(&hmac::Key::new(*algorithm, &key), signed, signature)
+                hmac::verify(&hmac::Key::new(*algorithm, &decode(k)?), signed, signature)
             }
             _ => return None,
         };

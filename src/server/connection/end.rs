@@ -61,7 +61,7 @@ pub enum End {
 /// Why the TLS handshake or the SASL exchange with a client has failed.
 #[derive(Debug, Error)]
 pub enum AuthenticationError {
-    #[error("{explanation}")]
+    #[error("{explanation:.1000}")]
     Tls {
         explanation: String,
         source: io::Error,

@@ -38,6 +38,10 @@ pub enum DownloadError {
     Http(#[from] hyper::Error),
     #[error("cannot connect to the proxy {0}: {1}")]
     NoProxy(String, io::Error),
+    #[error(
+        "kraftd supports only proxies whose URL begins with http://. Correct https_proxy or http_proxy"
+    )]
+    OtherProxy,
     #[error("the proxy answered with {0}")]
     NoTunnel(StatusCode),
     #[error("the answer is {0}")]
@@ -97,7 +101,7 @@ impl Downloader {
         let authority = url.authority().map_or("", |it| it.as_str());
         let authority = authority.rsplit('@').next().unwrap_or_default();
         let path = url.path_and_query().map_or("/", |it| it.as_str());
-        let proxy = self.proxy(url);
+        let proxy = self.proxy(url)?;
         let mut socket: Box<dyn Socket> = Box::new(match &proxy {
             None => TcpStream::connect((host, port)).await?,
             Some(Proxy { host, port, .. }) => {
@@ -137,22 +141,27 @@ impl Downloader {
         exchange(socket, request, with_body).await
     }
 
-    fn proxy(&self, url: &Uri) -> Option<Proxy> {
+    fn proxy(&self, url: &Uri) -> Result<Option<Proxy>, DownloadError> {
         if let Some(proxies) = &self.proxies {
-            let (host, port) = proxies.of_host(url.host()?, is_https(url))?.clone();
-            return Some(Proxy {
+            let named = proxies
+                .of_host(url.host().unwrap_or_default(), is_https(url))
+                .cloned();
+            return Ok(named.map(|(host, port)| Proxy {
                 host,
                 port,
                 authorization: None,
-            });
+            }));
         }
-        let found = Matcher::from_env().intercept(url)?;
-        let (host, port) = address(found.uri())?;
-        Some(Proxy {
+        let Some(found) = Matcher::from_env().intercept(url) else {
+            return Ok(None);
+        };
+        let plain = address(found.uri()).filter(|_| found.uri().scheme_str() == Some("http"));
+        let (host, port) = plain.ok_or(DownloadError::OtherProxy)?;
+        Ok(Some(Proxy {
             host: host.to_owned(),
             port,
             authorization: found.basic_auth().cloned(),
-        })
+        }))
     }
 }
 

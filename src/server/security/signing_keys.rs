@@ -82,7 +82,11 @@ impl SigningKeys {
             }
             KeyLocation::Web { url, tls, proxies } => {
                 let downloader = Downloader {
-                    tls: tls.as_deref().map(client_config).transpose()?,
+                    tls: tls
+                        .as_deref()
+                        .map(client_config)
+                        .transpose()
+                        .map_err(for_provider)?,
                     proxies: proxies.clone(),
                 };
                 (Source::Web(url.clone(), downloader), None)
@@ -174,6 +178,14 @@ impl SigningKeys {
             }
         }
     }
+}
+
+/// The provider has other stores than the listener.
+fn for_provider(problem: Problem) -> Problem {
+    Problem::new(problem.on_one_line()).within("cannot set up TLS for the identity provider").hint(
+        "name its authority with -Djavax.net.ssl.trustStore=FILE in KAFKA_OPTS, or with the ssl.truststore.* options of the \
+         login module of OAUTHBEARER",
+    )
 }
 
 fn read_file(path: PathBuf) -> Result<KeySet, RefreshError> {

@@ -11,7 +11,7 @@ use tracing::{info, warn};
 use super::Tls;
 use crate::{
     config::{
-        Config, ConfigError, Environment,
+        Config, ConfigError, Environment, Problem,
         listeners::{Listener, own_key},
         tls::{RECONFIGURABLE, Tls as Settings},
         values::Values,
@@ -39,11 +39,17 @@ pub struct StoreWatcher {
 
 struct Watched {
     listener: Listener,
-    /// `None` if the listener does not use TLS.
-    tls: Option<Arc<Tls>>,
-    /// What was tried last, whether it could be used or not.
+    /// The keys that were set last, whether they could be used or not.
     changes: Changes,
-    settings: Option<Settings>,
+    /// `None` if the listener does not use TLS.
+    tls: Option<(Arc<Tls>, Files)>,
+    /// The stores that `changes` name, as long as they cannot be used.
+    wanted: Option<Files>,
+}
+
+/// A keystore and a truststore, as they were when they were last tried.
+struct Files {
+    settings: Settings,
     times: ChangeTimes,
 }
 
@@ -56,12 +62,11 @@ impl StoreWatcher {
         let listeners = config.listeners().zip(tls).map(|(listener, tls)| Watched {
             listener: listener.bound.clone(),
             changes: Changes::new(),
-            settings: listener.tls.clone(),
-            times: tls
-                .iter()
-                .flat_map(|tls| tls.first_change_times.clone())
-                .collect(),
-            tls,
+            tls: tls.zip(listener.tls.clone()).map(|(tls, settings)| {
+                let times = tls.first_change_times.clone();
+                (tls, Files { settings, times })
+            }),
+            wanted: None,
         });
         is_secured.then(|| StoreWatcher {
             node_id: config.identity.node_id,
@@ -115,50 +120,61 @@ impl Watched {
         self.tls.is_some() && key.is_some_and(|key| RECONFIGURABLE.contains(&key))
     }
 
-    /// Reloads the stores if their keys or their files have changed. Keeps the old ones if the new ones cannot be used.
+    /// Reloads the stores if their keys or their files have changed. Those in use stay until new ones can be used.
     fn update(&mut self, values: &Values, changes: Changes) {
-        let Listener { name, .. } = &self.listener;
-        let keep = |why: String| {
-            warn!(
-                "cannot reload the TLS keystore and truststore of {name}, so the old ones stay in use: {why}"
-            );
-        };
-        let has_new_keys = changes != self.changes;
-        if has_new_keys {
-            match self.settings_with(values, &changes) {
-                Ok(settings) => self.settings = settings,
-                Err(error) => error
-                    .problems
-                    .iter()
-                    .for_each(|problem| keep(problem.on_one_line())),
-            }
-            self.changes = changes;
-        }
-        let Some((tls, settings)) = self.tls.as_ref().zip(self.settings.as_ref()) else {
+        let Some((tls, in_use)) = &mut self.tls else {
             return;
         };
-        let times = change_times(settings);
-        if has_new_keys || times != self.times {
-            self.times = times;
-            match tls.reload(settings) {
-                Ok(()) => info!("reloaded the TLS keystore and truststore of {name}"),
-                Err(problem) => keep(problem.on_one_line()),
-            }
+        let Listener {
+            name,
+            security_protocol,
+            ..
+        } = &self.listener;
+        if changes != self.changes {
+            let values = values.with_changes(&changes, &Environment::of_process());
+            let settings = values
+                .map_err(ConfigError::from)
+                .and_then(|it| Settings::of(&it, name, security_protocol));
+            let settings = settings
+                .inspect_err(|error| error.problems.iter().for_each(|it| log_failure(name, it)));
+            self.wanted = settings.ok().flatten().map(|settings| Files {
+                settings,
+                times: Vec::new(),
+            });
+            self.changes = changes;
+        }
+        match self
+            .wanted
+            .take_if(|wanted| wanted.reload_if_changed(tls, name))
+        {
+            Some(wanted) => *in_use = wanted,
+            None => _ = in_use.reload_if_changed(tls, name),
         }
     }
+}
 
-    fn settings_with(
-        &self,
-        values: &Values,
-        changes: &Changes,
-    ) -> Result<Option<Settings>, ConfigError> {
-        let values = values.with_changes(changes, &Environment::of_process())?;
-        Settings::of(
-            &values,
-            &self.listener.name,
-            &self.listener.security_protocol,
-        )
+impl Files {
+    /// Returns whether the listener now has these stores, after a change.
+    fn reload_if_changed(&mut self, tls: &Tls, listener: &str) -> bool {
+        let times = change_times(&self.settings);
+        if times == self.times {
+            return false;
+        }
+        self.times = times;
+        let reloaded = tls.reload(&self.settings);
+        match &reloaded {
+            Ok(()) => info!("reloaded the TLS keystore and truststore of {listener}"),
+            Err(problem) => log_failure(listener, problem),
+        }
+        reloaded.is_ok()
     }
+}
+
+fn log_failure(listener: &str, problem: &Problem) {
+    let why = problem.on_one_line();
+    warn!(
+        "cannot reload the TLS keystore and truststore of {listener}, so the old ones stay in use: {why}"
+    );
 }
 
 /// Returns when the files of the stores were last changed. This uses ctime rather than mtime, because a change of

@@ -138,6 +138,59 @@ fn the_nodes_must_accept_each_other() {
 }
 
 #[test]
+fn stores_and_names_that_may_differ_elsewhere_hide_no_error_and_cause_none() {
+    let issuer = Issuer::with_authority();
+    issuer.issue(
+        "old",
+        Order {
+            sign: "-days -1",
+            ..by("ca", NODE)
+        },
+    );
+    let [port] = free_ports();
+    let apart = format!(
+        "{TLS}{}controller.quorum.voters=0@localhost:{port},1@192.0.2.1:9093\n",
+        issuer.stores("old", &["ca"])
+    );
+    let files = [
+        format!("{apart}listeners=CONTROLLER://:{port}"),
+        format!("{apart}listeners=CONTROLLER://:9093"),
+    ];
+    assert_said(
+        check(&issuer, &files),
+        false,
+        "error: Nodes with these settings cannot connect",
+    );
+
+    issuer.issue("pinned", by("", NODE));
+    let pinned = format!("{TLS}{}", issuer.stores("pinned", &["node"]));
+    assert_said(
+        check(&issuer, &[pinned]),
+        true,
+        "warning: Commands such as kraftd status",
+    );
+
+    issuer.issue("named", by("ca", "subjectAltName=DNS:localhost"));
+    let dynamic = |host: &str| {
+        let stores = issuer.stores("named", &["ca"]);
+        format!(
+            "{TLS}{stores}controller.quorum.voters=\ncontroller.quorum.bootstrap.servers={host}:{port}\n"
+        )
+    };
+    assert_said(
+        check(&issuer, &[dynamic("127.0.0.1")]),
+        false,
+        "has 127.0.0.1, but none of these controllers",
+    );
+    let guessed = format!("{}listeners=CONTROLLER://:{port}", dynamic("localhost"));
+    assert_said(
+        check(&issuer, &[guessed]),
+        true,
+        "if it runs on this machine",
+    );
+}
+
+#[test]
 fn the_nodes_must_know_each_others_passwords() {
     let issuer = Issuer::with_authority();
     let plain = format!("{SASL}{PLAIN}");

@@ -81,7 +81,6 @@ fn start(folder: &Issuer, lines: &str, variables: &[(&str, &str)]) -> Result<Str
          listener.security.protocol.map=CONTROLLER:SASL_SSL,TLS:SSL\n{stores}\n{PLAIN}\
          authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:admin\n\
          sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url={URL}\n\
-         sasl.server.callback.handler.class=\n\
          listener.name.controller.oauthbearer.sasl.server.callback.handler.class=\
          org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler\n{lines}\n"
     );
@@ -247,11 +246,15 @@ fn an_empty_or_misplaced_value_turns_no_guard_off() {
         ),
         (
             "sasl.enabled.mechanisms=GSSAPI,PLAIN",
-            "has GSSAPI, which kraftd does not support and leaves out",
+            "has GSSAPI, which is left out",
         ),
         (
             "ssl.enabled.protocols=TLSv1.2,TLSv1.1,TLSv1",
             "has TLSv1.1 and TLSv1, which kraftd does not support",
+        ),
+        (
+            "listener.name.controller.plian.connections.max.reauth.ms=1",
+            "only the name of a mechanism",
         ),
         ("", "tokens of every issuer"),
     ] {
@@ -290,6 +293,13 @@ fn the_options_for_java_count_in_every_variable() {
     };
     for (option, expected) in [
         ("-Dcom.sun.net.ssl.checkRevocation=false", None),
+        (
+            &in_file(
+                "usual",
+                "jdk.tls.disabledAlgorithms=SSLv3, TLSv1, RC4, DH keySize < 1024\nsecurity.provider.1=SUN",
+            ),
+            None,
+        ),
         (&in_file("cache", "networkaddress.cache.ttl=30"), None),
         (
             &in_file("algorithms", "jdk.certpath.disabledAlgorithms=SHA1"),

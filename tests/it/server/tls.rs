@@ -228,6 +228,9 @@ fn stores_that_are_set_with_kafka_configs_take_effect() {
     controllers
         .wait_for_log("so the old ones stay in use: Failed to load SSL keystore /missing.pem");
     assert!(controllers.answers(&client));
+    // The files in use are still watched.
+    issuer.stores("node", &["ca", "old"]);
+    controllers.wait_for_log("reloaded the TLS keystore and truststore");
     set(
         "ssl.truststore.location",
         &issuer.path("ca.crt").to_string_lossy(),
@@ -350,7 +353,7 @@ fn invalid_tls_settings_are_reported() {
 
 #[test]
 fn corrupt_stores_cause_no_panic() {
-    for name in ["node.jks", "trust.jks", "trust.p12", "node.ber.p12"] {
+    for name in ["node.jks", "trust.jks", "trust.p12"] {
         let bytes = fs::read(certificate(name)).expect("a store");
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();

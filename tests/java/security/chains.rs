@@ -248,7 +248,7 @@ fn intermediates(table: &mut Table) {
     show(
         table,
         "below an expired issuer",
-        Refused("CN=middle, which has expired"),
+        Refused("CN=middle, whose certificate has expired"),
         by("middle", LEAF),
         &["ca"],
     );
@@ -287,6 +287,16 @@ fn intermediates(table: &mut Table) {
         by("middle", LEAF),
         &["middle"],
     );
+    table.issuer.issue(
+        "pinned",
+        by("middle", "authorityKeyIdentifier=keyid,issuer:always"),
+    );
+    table.issuer.shell(
+        "openssl x509 -req -in middle.csr -CA upper.crt -CAkey upper.key -extfile middle.ext -out renewed.crt
+         cat pinned.key pinned.crt renewed.crt upper.crt >pinned.pem",
+    );
+    let name = "the serial number of an issuer that was renewed";
+    show_issued(table, name, OnlyJava("key identifiers"), "pinned", &["ca"]);
     table.issuer.shell(": >middle.chain");
     show(
         table,
@@ -312,7 +322,7 @@ fn intermediates(table: &mut Table) {
     show(
         table,
         "ten issuers",
-        Refused("more than 9 others"),
+        Refused("more than 10 certificates"),
         by("level9", LEAF),
         &["ca"],
     );
@@ -408,7 +418,7 @@ fn constraints(table: &mut Table) {
 }
 
 fn truststores(table: &mut Table) {
-    const NO_AUTHORITY: Verdict = Refused("which may not sign others");
+    const NO_AUTHORITY: Verdict = Refused("whose certificate may not sign others");
     for (name, order, verdict) in [
         ("a client", by("", LEAF), NO_AUTHORITY),
         ("an issued client", by("p384", NODE), NO_AUTHORITY),

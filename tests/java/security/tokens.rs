@@ -325,10 +325,14 @@ fn signed_claims(table: &mut Table) {
         (
             json!({"scope": ["a", " a"]}),
             EXPECTED,
-            Refused("one twice"),
+            Refused("duplicate scope"),
         ),
         (json!({"scope": ["a", 7]}), EXPECTED, Refused("not text")),
-        (json!({"scope": ""}), EXPECTED, Refused("empty scope")),
+        (
+            json!({"scope": ""}),
+            EXPECTED,
+            Refused("empty or duplicate"),
+        ),
     ] {
         let token = signer.token("ES256", &claims(&changes));
         let name = format!("the claims {changes} with {settings:?}");

@@ -6,7 +6,7 @@ use kraftd::{
     config::{Environment, tls::Tls, values::Values},
     transport::tls::client_config,
 };
-use rustls::ClientConfig;
+use rustls::{ClientConfig, client::Resumption};
 
 use crate::repository;
 
@@ -34,5 +34,9 @@ pub fn own_config() -> Arc<ClientConfig> {
         &Environment::default(),
     );
     let tls = Tls::of(&values.expect("the settings"), "", "SSL").expect("valid settings");
-    client_config(&tls.expect("a protocol with TLS")).expect("stores")
+    let config = client_config(&tls.expect("a protocol with TLS")).expect("stores");
+    // A resumed session would skip the certificates.
+    let mut config = Arc::unwrap_or_clone(config);
+    config.resumption = Resumption::disabled();
+    Arc::new(config)
 }
