@@ -193,6 +193,10 @@ impl Store {
         })
     }
 
+    pub fn is_of_system(&self) -> bool {
+        matches!(self.content, Content::System)
+    }
+
     /// Returns its file, if it has one.
     pub fn path(&self) -> Option<&PathBuf> {
         match &self.content {

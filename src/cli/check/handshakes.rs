@@ -21,13 +21,14 @@ use kraftd::{
 };
 use rustls::ClientConfig;
 
-use super::{Findings, Node, one_line};
+use super::{Findings, Node, names::Names, one_line};
 
 /// A node as a client of the controllers.
 struct Client<'a> {
     node: &'a Node<'a>,
     is_sure: bool,
-    tls: Option<Arc<ClientConfig>>,
+    /// With its own settings, and without the check of a server's name.
+    tls: Option<[Arc<ClientConfig>; 2]>,
     login: Option<Arc<Login>>,
 }
 
@@ -35,6 +36,7 @@ struct Client<'a> {
 struct Server<'a> {
     node: &'a Node<'a>,
     is_sure: bool,
+    is_here: bool,
     config: Config,
     tls: Option<Tls>,
 }
@@ -47,7 +49,12 @@ enum Failure {
 }
 
 /// `is_here` says whether a node runs on this machine.
-pub fn check(nodes: &[Node], is_here: impl Fn(&Node) -> bool, findings: &mut Findings) {
+pub fn check(
+    nodes: &[Node],
+    names: &Names,
+    is_here: impl Fn(&Node) -> bool,
+    findings: &mut Findings,
+) {
     // The same path on another host may lead to another file.
     let is_sure = |node: &Node| {
         let own = keystore_path(node);
@@ -86,7 +93,19 @@ pub fn check(nodes: &[Node], is_here: impl Fn(&Node) -> bool, findings: &mut Fin
                 .find(|voter| Some(voter.id) == server.node.id);
             let listener = &server.config.listener;
             let host = voter.map_or(&listener.advertised.host, |voter| &voter.host);
-            match server.try_client(client, host) {
+            // A guessed name is that of this machine, on which the controller may not run.
+            let is_guessed = voter.is_none() && listener.is_host_guessed;
+            let outcome = server.try_client(client, Some(host.as_str()).filter(|_| !is_guessed));
+            if is_guessed
+                && outcome.is_ok()
+                && let Err(failure) = server.try_client(client, Some(host))
+            {
+                findings.warning(
+                    file,
+                    format!("{to}, if it runs on this machine: {failure}."),
+                );
+            }
+            match outcome {
                 Ok(principal) if !is_itself => server.check_rights(client, principal, findings),
                 Ok(_) => {}
                 Err(failure) if !(client.is_sure && server.is_sure) => {
@@ -95,12 +114,6 @@ pub fn check(nodes: &[Node], is_here: impl Fn(&Node) -> bool, findings: &mut Fin
                         format!(
                             "{to}, if their hosts have the same stores as this machine: {failure}."
                         ),
-                    );
-                }
-                Err(failure) if voter.is_none() && listener.is_host_guessed => {
-                    findings.warning(
-                        file,
-                        format!("{to}, if it runs on this machine: {failure}."),
                     );
                 }
                 Err(Failure::Certain(why)) if matters => {
@@ -114,30 +127,33 @@ pub fn check(nodes: &[Node], is_here: impl Fn(&Node) -> bool, findings: &mut Fin
         .iter()
         .filter(|it| it.tls.is_some() && it.node.voters.is_empty())
     {
-        check_bootstrap_names(client, &servers, findings);
+        check_bootstrap_names(client, &servers, names, findings);
     }
 }
 
-/// Reports names in `controller.quorum.bootstrap.servers` that are in no controller's certificate. Any controller may answer at
-/// such a name.
-fn check_bootstrap_names(client: &Client, servers: &[Server], findings: &mut Findings) {
-    let names = voters::bootstrap_servers(&client.node.values).unwrap_or_default();
-    let reached = servers.iter().filter(|it| {
-        it.try_client(client, &it.config.listener.advertised.host)
-            .is_ok()
-    });
-    let reached: Vec<&Server> = reached.collect();
-    // Otherwise the name may be that of a controller whose certificate is elsewhere.
-    let has_all = reached.iter().filter(|it| it.is_sure).count() >= names.len();
-    for (host, _) in names.iter().filter(|_| has_all) {
-        if reached
+/// Reports names in `controller.quorum.bootstrap.servers` that lead to a controller on this machine, and that its certificate
+/// lacks.
+fn check_bootstrap_names(
+    client: &Client,
+    servers: &[Server],
+    names: &Names,
+    findings: &mut Findings,
+) {
+    let listed = voters::bootstrap_servers(&client.node.values).unwrap_or_default();
+    for (host, port) in listed.iter().filter(|(host, _)| names.is_here(host)) {
+        let there = servers
             .iter()
-            .all(|server| server.try_client(client, host).is_err())
+            .filter(|it| it.is_here && it.config.listener.bound.port == *port);
+        let mut tried = there
+            .filter(|it| it.try_client(client, None).is_ok())
+            .peekable();
+        if tried.peek().is_some()
+            && tried.all(|server| server.try_client(client, Some(host)).is_err())
         {
             let key = voters::BOOTSTRAP_SERVERS;
             let text = format!(
-                "{key} has {host}, but none of these controllers has a certificate for that name. Add it to their subject \
-                 alternative names, or use other names."
+                "{key} has {host}, but the certificate of the controller there lacks that name. Add it to the subject \
+                 alternative names, or use another name."
             );
             findings.error(client.node.file, text);
         }
@@ -158,7 +174,17 @@ impl<'a> Client<'a> {
     fn of(node: &'a Node, is_sure: bool, findings: &mut Findings) -> Option<Client<'a>> {
         let identity = Identity::of(node.values.clone()).ok()?;
         let tls = Settings::to_controllers(&identity).ok()?;
-        let tls = tls.as_ref().map(client_config).transpose();
+        let both = |tls: Settings| {
+            let own = client_config(&tls)?;
+            Ok([
+                own,
+                client_config(&Settings {
+                    verifies_hosts: false,
+                    ..tls
+                })?,
+            ])
+        };
+        let tls = tls.map(both).transpose();
         if let (Err(problem), false) = (&tls, node.is_controller) {
             findings.warning(node.file, not_tried(node, &one_line(problem)));
         }
@@ -200,6 +226,7 @@ impl<'a> Server<'a> {
                 return Some(Server {
                     node,
                     is_sure,
+                    is_here,
                     config,
                     tls,
                 });
@@ -223,7 +250,11 @@ impl<'a> Server<'a> {
                 .next()?;
             let is_self_signed =
                 Certificate::parse(&own).is_ok_and(|it| it.subject() == it.issuer());
-            Some(is_self_signed && !tls.truststore.trusted_certificates().ok()?.contains(&own))
+            Some(
+                is_self_signed
+                    && !tls.truststore.is_of_system()
+                    && !tls.truststore.trusted_certificates().ok()?.contains(&own),
+            )
         };
         self.config
             .listener
@@ -233,8 +264,12 @@ impl<'a> Server<'a> {
             .unwrap_or_default()
     }
 
-    /// Returns the principal that a client gets under this name of the host. Returns `None` if they differ in their protocol, which another rule reports.
-    fn try_client(&self, client: &Client, host: &str) -> Result<Option<Principal>, Failure> {
+    /// Returns the principal that a client gets under this name of the host, or under any name. Returns `None` if they differ in their protocol, which another rule reports.
+    fn try_client(
+        &self,
+        client: &Client,
+        host: Option<&str>,
+    ) -> Result<Option<Principal>, Failure> {
         let listener = &self.config.listener;
         if client.tls.is_some() != self.tls.is_some()
             || client.login.is_some() != listener.sasl.is_some()
@@ -242,7 +277,8 @@ impl<'a> Server<'a> {
             return Ok(None);
         }
         let mut principal = None;
-        if let Some((own, tls)) = client.tls.as_ref().zip(self.tls.as_ref()) {
+        if let Some(([own, trusting], tls)) = client.tls.as_ref().zip(self.tls.as_ref()) {
+            let (own, host) = host.map_or((trusting, "localhost"), |host| (own, host));
             let certificate = trial::handshake(own, &tls.server_config(), host).map_err(certain)?;
             if listener.sasl.is_none() {
                 let mapped = tls.principal(certificate.as_ref());

@@ -53,7 +53,7 @@ pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
         broker_release(node, findings);
     }
     quorums(nodes.iter().filter(is_here), findings);
-    handshakes::check(nodes, |node| is_here(&node), findings);
+    handshakes::check(nodes, names, |node| is_here(&node), findings);
 }
 
 /// Reports controllers that were formatted as the first voters of different quorums.

@@ -174,13 +174,13 @@ fn stores_and_names_that_may_differ_elsewhere_hide_no_error_and_cause_none() {
     let dynamic = |host: &str| {
         let stores = issuer.stores("named", &["ca"]);
         format!(
-            "{TLS}{stores}controller.quorum.voters=\ncontroller.quorum.bootstrap.servers={host}:{port}\n"
+            "{TLS}{stores}controller.quorum.voters=\ncontroller.quorum.bootstrap.servers={host}:{port}\nlisteners=CONTROLLER://localhost:{port}\n"
         )
     };
     assert_said(
         check(&issuer, &[dynamic("127.0.0.1")]),
         false,
-        "has 127.0.0.1, but none of these controllers",
+        "has 127.0.0.1, but the certificate",
     );
     let guessed = format!("{}listeners=CONTROLLER://:{port}", dynamic("localhost"));
     assert_said(
@@ -188,6 +188,12 @@ fn stores_and_names_that_may_differ_elsewhere_hide_no_error_and_cause_none() {
         true,
         "if it runs on this machine",
     );
+    let expired = format!(
+        "{}{}listeners=CONTROLLER://:{port}",
+        dynamic("localhost"),
+        issuer.stores("old", &["ca"])
+    );
+    assert_said(check(&issuer, &[expired]), false, "has expired");
 }
 
 #[test]
