@@ -37,6 +37,10 @@ use crate::{
 /// How long a link is idle without a connection before it opens one in advance.
 const CONNECT_AFTER: Duration = Duration::from_secs(1);
 
+/// How long a link asks one address of a bootstrap server. A node asks only while it has no leader, so a server that it
+/// still asks after this time has not helped. Without this delay, each request would need a new connection.
+const NEXT_BOOTSTRAP_ADDRESS_AFTER: Duration = Duration::from_millis(250);
+
 /// What a link is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
@@ -71,7 +75,7 @@ pub struct KnownPeer {
     is_reachable: AtomicBool,
     /// Whether the peer has accepted connections, but refused authentication or requests, since its last response.
     refuses_requests: AtomicBool,
-    /// The addresses to which its name resolved last time.
+    /// The addresses to which its name resolved last time, in the order in which they are tried.
     addresses: Mutex<Vec<SocketAddr>>,
 }
 
@@ -89,6 +93,18 @@ impl KnownPeer {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// Saves the result of a lookup. New addresses come first. The others keep their order, whatever order DNS gives them.
+    fn resolved(&self, mut found: Vec<SocketAddr>) {
+        let mut addresses = self.addresses();
+        found.sort_by_key(|address| addresses.iter().position(|known| known == address));
+        *addresses = found;
+    }
+
+    /// Moves an address behind the others, because it was unreachable or may lead to another node.
+    fn try_last(&self, address: SocketAddr) {
+        self.addresses().sort_by_key(|known| *known == address);
+    }
 }
 
 /// The connection to one peer for one purpose.
@@ -98,11 +114,10 @@ pub struct Link {
     client_id: String,
     context: Arc<LinkContext>,
     known: Arc<KnownPeer>,
-    /// How many times an address turned out to be unreachable or to lead to another node. Selects the address
-    /// to try first.
-    wrong_addresses: usize,
     /// The address of the last connection.
     connected_to: Option<SocketAddr>,
+    /// When the last connection was opened.
+    connected_at: Instant,
     delay: Delay,
     /// The running lookup of the name, which saves its result in `known`. It may take longer than a request.
     lookup: Option<JoinHandle<io::Result<()>>>,
@@ -151,8 +166,8 @@ impl Link {
             client_id: format!("raft-client-{}", context.own_id),
             context,
             known,
-            wrong_addresses: 0,
             connected_to: None,
+            connected_at: Instant::now(),
             delay: Delay::default(),
             lookup: None,
         }
@@ -206,6 +221,13 @@ impl Link {
         self.known.refuses_requests.store(false, Ordering::Relaxed);
         if !self.known.is_reachable.swap(true, Ordering::Relaxed) {
             info!("controller {} is now reachable", self.address);
+        }
+    }
+
+    /// Makes the next connection begin with another address than the last one, if the name has several.
+    fn try_next_address(&self) {
+        if let Some(address) = self.connected_to {
+            self.known.try_last(address);
         }
     }
 
@@ -263,9 +285,12 @@ impl Link {
                 self.delay.on_response(begun.elapsed(), held);
                 peer_responses.answered(peer, now_ms, request, &response);
                 self.reached();
-                if may_come_from_another_node(peer, &response) {
+                // Bootstrap servers have the ids below -1.
+                let has_not_helped = peer < NodeId::NONE
+                    && self.connected_at.elapsed() >= NEXT_BOOTSTRAP_ADDRESS_AFTER;
+                if has_not_helped || may_come_from_another_node(peer, &response) {
                     *connection = None;
-                    self.wrong_addresses += 1;
+                    self.try_next_address();
                 }
                 return Ok(response);
             }
@@ -280,7 +305,7 @@ impl Link {
         }
         *connection = None;
         if !was_connected {
-            self.wrong_addresses += 1;
+            self.try_next_address();
         } else if let Failure::Io(_) = &failure {
             self.disconnected();
         }
@@ -334,8 +359,7 @@ impl Link {
             let address = (self.address.host.clone(), self.address.port);
             let known = self.known.clone();
             tokio::spawn(async move {
-                let found = lookup_host(address).await?.collect();
-                *known.addresses() = found;
+                known.resolved(lookup_host(address).await?.collect());
                 Ok(())
             })
         });
@@ -358,11 +382,8 @@ impl Link {
     }
 
     async fn connect(&mut self) -> Result<Connection, Failure> {
-        let mut addresses = self.resolve().await?;
-        if !addresses.is_empty() {
-            let first = self.wrong_addresses % addresses.len();
-            addresses.rotate_left(first);
-        }
+        self.connected_to = None;
+        let addresses = self.resolve().await?;
         let socket = self.connect_any(&addresses).await?;
         listener::set_up(&socket)?;
         self.connected_to = socket.peer_addr().ok();
@@ -371,6 +392,7 @@ impl Link {
             None => Stream::Plain(socket),
         };
         let connection = Connection::open(stream, &self.context, &self.client_id).await?;
+        self.connected_at = Instant::now();
         // Without SASL, a new connection does not show that the peer serves this node.
         if self.context.login.is_some() || !self.known.refuses_requests.load(Ordering::Relaxed) {
             self.reached();
@@ -393,6 +415,7 @@ impl Link {
                 Ok(Err(error)) => failure = error.into(),
                 Err(_elapsed) => {}
             }
+            self.known.try_last(*address);
         }
         Err(failure)
     }
@@ -417,6 +440,19 @@ mod tests {
             request: request.into(),
             since: Instant::now(),
         }
+    }
+
+    #[test]
+    fn each_address_gets_its_turn_in_whatever_order_dns_answers() {
+        let [a, b, c] = [1, 2, 3].map(|host| SocketAddr::from(([192, 0, 2, host], 9093)));
+        let known = KnownPeer::new();
+        let tried = [[a, b, c], [a, c, b], [b, a, c], [c, b, a]].map(|found| {
+            known.resolved(found.to_vec());
+            let first = known.addresses()[0];
+            known.try_last(first);
+            first
+        });
+        assert_eq!(tried, [a, b, c, a]);
     }
 
     #[test]

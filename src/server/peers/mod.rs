@@ -7,7 +7,7 @@
 //!
 //! The name of a peer may resolve to another node, either for a moment or as one of several addresses. If an
 //! answer shows that it may come from another node, the connection is closed. The name is then resolved again,
-//! and the next address is tried first.
+//! and the next address is tried first. The addresses of a bootstrap server are asked in turn until the node has a leader.
 
 mod connection;
 mod delay;
@@ -35,7 +35,7 @@ use crate::{
 };
 
 /// Where a peer listens.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerAddress {
     pub id: NodeId,
     pub host: String,
@@ -68,6 +68,8 @@ pub struct Peers {
     runtime: Handle,
     context: Arc<LinkContext>,
     links: BTreeMap<NodeId, Links>,
+    /// What the links have found out. It outlasts them, because a peer may get an earlier address again.
+    known: BTreeMap<PeerAddress, Arc<KnownPeer>>,
 }
 
 /// The two links to a peer. Their tasks end when this is dropped.
@@ -84,6 +86,7 @@ impl Peers {
             runtime: runtime.clone(),
             context: Arc::new(context),
             links: BTreeMap::new(),
+            known: BTreeMap::new(),
         };
         addresses
             .into_iter()
@@ -100,7 +103,8 @@ impl Peers {
         self.context
             .peer_responses
             .expect(address.id, &address.host, address.port);
-        let known = Arc::new(KnownPeer::new());
+        let known = self.known.entry(address.clone());
+        let known = known.or_insert_with(|| Arc::new(KnownPeer::new())).clone();
         let start = |purpose| {
             let (requests, outgoing) = mpsc::unbounded_channel();
             let (context, known) = (self.context.clone(), known.clone());
@@ -119,6 +123,7 @@ impl Peers {
     /// Closes the links to all peers except these, because the voters have changed.
     pub fn retain(&mut self, is_needed: impl Fn(NodeId) -> bool) {
         self.links.retain(|id, _| is_needed(*id));
+        self.known.retain(|address, _| is_needed(address.id));
         self.context.peer_responses.retain(is_needed);
     }
 
