@@ -9,6 +9,10 @@ use super::{
     values::Values,
     voters::Voter,
 };
+use crate::protocol::{
+    control_records,
+    hosts::{Spread, is_local},
+};
 
 const MAX_CONNECTIONS: &str = "max.connections";
 
@@ -93,6 +97,54 @@ impl ControllerListener {
             (None, Some(tls)) => tls.own_principal(),
             (None, None) => Some(Principal::anonymous()),
         }
+    }
+}
+
+impl Identity {
+    /// Returns where the quorum runs, according to this file and the hosts of these voters.
+    pub fn spread(&self, voters: &[control_records::Voter]) -> Spread {
+        let servers = self.bootstrap_servers.iter().map(|(host, _)| host.as_str());
+        let in_file = self.voters.iter().map(|voter| voter.host.as_str());
+        let names = self.values.list("controller.listener.names");
+        let name = names
+            .unwrap_or_default()
+            .into_iter()
+            .next()
+            .unwrap_or_default();
+        let endpoints = voters.iter().flat_map(|voter| &voter.endpoints);
+        let for_peers = endpoints.filter(|it| it.name.eq_ignore_ascii_case(&name));
+        Spread::of(
+            servers
+                .chain(in_file)
+                .chain(for_peers.map(|it| it.host.as_str())),
+        )
+    }
+
+    /// Returns the host that the voters in the log have for a listener of this node. It is better than a guess, because
+    /// other nodes may not know the name of this machine. A local host counts only if the whole quorum is local.
+    pub fn host_in_log<'a>(
+        &self,
+        voters: &'a [control_records::Voter],
+        listener_name: &str,
+    ) -> Option<&'a str> {
+        let own = voters.iter().find(|voter| voter.voter_id == self.node_id)?;
+        let endpoint = own.endpoints.iter().find(|it| it.name == listener_name)?;
+        let is_usable = !is_local(&endpoint.host) || self.spread(voters) == Spread::Local;
+        is_usable.then_some(&endpoint.host)
+    }
+
+    /// Returns the endpoint of this controller for a new set of voters. `voters` are those in its log so far. If no key
+    /// gives the host, it is the one in the log, `localhost` in a local quorum, or else the name of this machine.
+    pub fn voter_endpoint(&self, voters: &[control_records::Voter]) -> Result<Listener, Problem> {
+        let endpoints = Endpoints::of(self)?;
+        let bound = endpoints.controller_listeners().next();
+        let bound = bound.ok_or_else(|| Problem::new("No controller listeners found."))?;
+        let (mut listener, is_guessed) = advertised(&endpoints, bound, self.own_voter());
+        let local = (self.spread(voters) == Spread::Local).then_some("localhost");
+        if is_guessed && let Some(host) = self.host_in_log(voters, &listener.name).or(local) {
+            listener.host = host.to_owned();
+        }
+        Ok(listener)
     }
 }
 

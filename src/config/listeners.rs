@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, fmt, net::IpAddr};
 
 use super::{Problem, problem::MAX_MISTAKES, values::Values};
+pub use crate::protocol::hosts::{host_port, is_any};
 
 const MAP: &str = "listener.security.protocol.map";
 /// The names of the security protocols, by their ids (`SecurityProtocol`).
@@ -48,27 +49,12 @@ pub fn in_order<'a>(
 /// A host to which other nodes cannot connect (`QuorumConfig.NON_ROUTABLE_HOST`).
 pub const NON_ROUTABLE: &str = "0.0.0.0";
 
-/// Returns whether a host stands for all addresses of its machine.
-pub fn is_any(host: &str) -> bool {
-    let address = host.parse::<IpAddr>();
-    host.is_empty() || address.is_ok_and(|address| address.is_unspecified())
-}
-
 /// Splits `HOST:PORT`, and removes the brackets around an IPv6 address.
 pub(super) fn split_host_port(address: &str) -> Option<(&str, &str)> {
     let (host, port) = address.rsplit_once(':')?;
     let host = host.strip_prefix('[').unwrap_or(host);
     let host = host.strip_suffix(']').unwrap_or(host);
     Some((host, port))
-}
-
-/// Returns `host:port`, with brackets around an IPv6 address.
-pub fn host_port(host: &str, port: u16) -> String {
-    if host.contains(':') {
-        format!("[{host}]:{port}")
-    } else {
-        format!("{host}:{port}")
-    }
 }
 
 /// Returns the entries of a value that Kafka parses as a map (`Csv.parseCsvMap`). In a valid

@@ -21,6 +21,7 @@ pub mod error_code;
 pub mod features;
 pub mod frame;
 pub mod header;
+pub mod hosts;
 pub mod ids;
 pub mod json;
 pub mod messages;

@@ -1,14 +1,14 @@
 //! Translates the configuration of a node into the options of its controller.
 
-use std::sync::Arc;
+use std::{iter, net::ToSocketAddrs, sync::Arc};
 
 use crate::{
-    config::{Config, ControllerListener},
+    config::{Config, ControllerListener, Identity},
     controller::{Options, PeriodicOptions, SnapshotOptions},
     log::meta_properties::MetaProperties,
     metadata,
     protocol::{
-        NodeId, Offset, Uuid,
+        Offset, Uuid,
         control_records::{ControlRecord, newest_voters},
         messages::controller_registration,
         records::MetadataRecord,
@@ -35,35 +35,44 @@ pub fn controller_options(
     });
     let endpoint = |listener: &ControllerListener| {
         let name = &listener.bound.name;
-        let known = host_in_log(voters_in_log, identity.node_id, name);
-        let host = known.filter(|_| listener.is_host_guessed);
+        let known = listener
+            .is_host_guessed
+            .then(|| host_in_log(identity, voters_in_log, name));
+        let host = known.flatten();
         raft::Endpoint {
             listener_name: name.clone(),
             host: host.unwrap_or(&listener.advertised.host).to_owned(),
             port: listener.advertised.port,
         }
     };
-    let registered = config.listeners().map(|listener| {
-        let raft::Endpoint {
-            listener_name: name,
-            host,
-            port,
-        } = endpoint(listener);
-        controller_registration::Listener {
-            name,
-            host,
-            port,
-            security_protocol: listener.bound.security_protocol_id(),
-            ..Default::default()
-        }
-    });
+    let advertised = endpoint(&config.listener);
+    let further_endpoints: Vec<_> = config.further_listeners.iter().map(endpoint).collect();
+    let endpoints = iter::once(&advertised).chain(&further_endpoints);
+    let registered = config
+        .listeners()
+        .zip(endpoints.cloned())
+        .map(|(listener, endpoint)| {
+            let raft::Endpoint {
+                listener_name: name,
+                host,
+                port,
+            } = endpoint;
+            controller_registration::Listener {
+                name,
+                host,
+                port,
+                security_protocol: listener.bound.security_protocol_id(),
+                ..Default::default()
+            }
+        });
+    let registered = registered.collect();
     Options {
         raft: raft::Options {
             node_id: identity.node_id,
             directory_id,
             cluster_id: properties.cluster_id.clone(),
-            advertised: endpoint(&config.listener),
-            further_endpoints: config.further_listeners.iter().map(endpoint).collect(),
+            advertised,
+            further_endpoints,
             election_timeout_ms: config.election_timeout_ms,
             fetch_timeout_ms: config.fetch_timeout_ms,
             election_backoff_max_ms: config.election_backoff_max_ms,
@@ -94,7 +103,7 @@ pub fn controller_options(
             mutation_burst_seconds: config.mutation_burst_seconds,
             partitions_per_step: metadata::partitions::transition::PARTITIONS_PER_STEP,
         },
-        listeners: registered.collect(),
+        listeners: registered,
         periodic: PeriodicOptions {
             max_idle_interval_ms: config.max_idle_interval_ms,
             leader_imbalance_check_interval_ms: config.leader_imbalance_check_interval_ms,
@@ -114,16 +123,17 @@ pub fn controller_options(
 }
 
 /// Returns the host at which the other voters reach this node, according to the newest voters in the log.
+///
+/// The only voter gives up a name that no longer resolves: a container gets a new name each time it is created. One of
+/// several voters keeps it, because DNS may be down, and the others still know its address.
 fn host_in_log<'a>(
+    identity: &Identity,
     records: &'a [(Offset, ControlRecord)],
-    node_id: NodeId,
     listener_name: &str,
 ) -> Option<&'a str> {
-    let mut voters = newest_voters(records.iter().map(|(_, record)| record)).iter();
-    let own = voters.find(|voter| voter.voter_id == node_id)?;
-    let mut endpoints = own.endpoints.iter();
-    let endpoint = endpoints.find(|endpoint| endpoint.name == listener_name)?;
-    Some(&endpoint.host)
+    let voters = newest_voters(records.iter().map(|(_, record)| record));
+    let host = identity.host_in_log(voters, listener_name)?;
+    (voters.len() > 1 || (host, 0).to_socket_addrs().is_ok()).then_some(host)
 }
 
 fn bootstrap_servers(config: &Config) -> Vec<raft::Endpoint> {

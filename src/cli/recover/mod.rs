@@ -123,8 +123,8 @@ fn new_quorum(
         directory_id,
     };
     let epoch = lost_majority::next_epoch(logs, now_ms);
-    let first_records = if situation.best.voters.is_some() {
-        FirstVoters::standalone(identity, own.directory_id)?.with_leader(own.id)
+    let first_records = if let Some(before) = &situation.best.voters {
+        FirstVoters::recovered(identity, own.directory_id, &before.voters)?.with_leader(own.id)
     } else {
         Vec::new()
     };

@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 
 use kraftd::{
-    config::{Endpoints, Identity},
+    config::Identity,
+    console::complain,
     protocol::{
         NodeId, Uuid,
-        control_records::{ControlRecord, LeaderChangeMessage, LeaderChangeVoter},
+        control_records::{self, ControlRecord, LeaderChangeMessage, LeaderChangeVoter},
+        hosts::{Spread, host_port, is_local},
     },
     raft::{Endpoint, KRAFT_VERSIONS, Voter, VoterSet},
 };
@@ -20,15 +22,29 @@ impl FirstVoters {
         if !identity.is_controller {
             return Err("You can only use --standalone on a controller.".to_owned());
         }
-        let endpoints = Endpoints::of(identity).map_err(|problem| problem.to_string())?;
-        let listener = endpoints
-            .advertised_controller_listener()
-            .ok_or("No controller listeners found.")?;
-        let host = match listener.host.as_str() {
-            "" => "localhost",
-            host => host,
-        };
-        let voter = voter(&listener.name, host, listener.port, directory_id);
+        FirstVoters::alone(identity, directory_id, &[])
+    }
+
+    /// Returns a quorum of this controller alone, which replaces the voters `before` in a recovered log.
+    pub fn recovered(
+        identity: &Identity,
+        directory_id: Uuid,
+        before: &[control_records::Voter],
+    ) -> Result<FirstVoters, String> {
+        let voters = FirstVoters::alone(identity, directory_id, before)?;
+        voters.check_addresses(identity)?;
+        Ok(voters)
+    }
+
+    fn alone(
+        identity: &Identity,
+        directory_id: Uuid,
+        before: &[control_records::Voter],
+    ) -> Result<FirstVoters, String> {
+        let own = identity
+            .voter_endpoint(before)
+            .map_err(|problem| problem.to_string())?;
+        let voter = voter(&own.name, &own.host, own.port, directory_id);
         Ok(FirstVoters(VoterSet::of([(identity.node_id, voter)])))
     }
 
@@ -49,6 +65,25 @@ impl FirstVoters {
         } else {
             Ok(FirstVoters(VoterSet::of(voters)))
         }
+    }
+
+    /// Refuses a voter with a local host, such as `localhost`, in a quorum on several machines. Prints a warning if the
+    /// other nodes may all run on the same machine.
+    pub fn check_addresses(&self, identity: &Identity) -> Result<(), String> {
+        let voters = self.0.to_record().voters;
+        let Some(problem) = local_address(identity, &voters) else {
+            return Ok(());
+        };
+        match identity.spread(&voters) {
+            Spread::Local => {}
+            Spread::OneMachine => complain!("hint: {problem}"),
+            Spread::SeveralMachines => {
+                return Err(format!(
+                    "The quorum runs on several machines, but {problem}"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the directory id of a node, if it is one of the voters.
@@ -74,6 +109,34 @@ impl FirstVoters {
         });
         [vec![leader], self.records()].concat()
     }
+}
+
+/// Describes the first voter that would have a local host, if there is one.
+fn local_address(identity: &Identity, voters: &[control_records::Voter]) -> Option<String> {
+    // When this node starts, the address in its file replaces the one in the list.
+    let own = identity.voter_endpoint(voters).ok();
+    let own = own.filter(|_| voters.iter().any(|it| it.voter_id == identity.node_id));
+    let own = own.iter().map(|own| {
+        (
+            identity.node_id,
+            &own.host,
+            own.port,
+            "advertised.listeners",
+        )
+    });
+    let listed = voters.iter().flat_map(|voter| {
+        let keys = "--initial-controllers and in the advertised.listeners of that controller";
+        voter
+            .endpoints
+            .iter()
+            .map(move |it| (voter.voter_id, &it.host, it.port, keys))
+    });
+    let (id, host, port, keys) = own.chain(listed).find(|(_, host, ..)| is_local(host))?;
+    Some(format!(
+        "voter {id} would have the address {}, which other machines cannot reach. Set a host that they can reach in \
+         {keys}.",
+        host_port(host, port)
+    ))
 }
 
 fn voter(listener_name: &str, host: &str, port: u16, directory_id: Uuid) -> Voter {

@@ -132,6 +132,11 @@ pub fn run(arguments: Arguments) -> Result<(), String> {
         None => error,
     })?;
     let mut unformatted = unformatted(&arguments, &identity)?;
+    if let Some(voters) = &first_voters
+        && unformatted.contains(&identity.metadata_log_dir)
+    {
+        voters.check_addresses(&identity)?;
+    }
     if arguments.check {
         return Ok(());
     }
