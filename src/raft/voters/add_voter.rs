@@ -81,6 +81,9 @@ impl Raft {
             );
             return Err((ErrorCode::DUPLICATE_VOTER, message));
         }
+        voters
+            .check_address(key.id, &endpoints, &self.options.advertised.listener_name)
+            .map_err(|problem| (ErrorCode::INVALID_REQUEST, problem))?;
         if !self.requests.ready(key.id, now.time) {
             let message = format!(
                 "New voter {} is not ready to receive requests",
@@ -147,7 +150,7 @@ impl Raft {
             return;
         };
         if !response.error_code.is_ok() {
-            return self.abort_addition(response.error_code.name());
+            return self.abort_addition(from, response.error_code.name());
         }
         let features = &response.supported_features;
         let found = features
@@ -207,20 +210,33 @@ impl Raft {
                 "Aborted add voter operation for {key} since another node answers at its address, or its directory id \
                  is different"
             );
-            self.finish_change(Err((ErrorCode::REQUEST_TIMED_OUT, message)));
+            self.abort_unreached(from, message);
         }
     }
 
     /// Gives up the addition if this is the new voter, because it did not answer.
     pub(in crate::raft) fn on_joining_voter_silent(&mut self, from: NodeId) {
         if self.joining(from).is_some() {
-            self.abort_addition(ErrorCode::BROKER_NOT_AVAILABLE.name());
+            self.abort_addition(from, ErrorCode::BROKER_NOT_AVAILABLE.name());
         }
     }
 
-    fn abort_addition(&mut self, error: &str) {
+    fn abort_addition(&mut self, peer: NodeId, error: &str) {
         let message =
             format!("Aborted add voter operation for since API_VERSIONS returned an error {error}");
+        self.abort_unreached(peer, message);
+    }
+
+    /// Gives up the addition of a voter that the leader did not find at its address. Says so if the address is local.
+    fn abort_unreached(&mut self, peer: NodeId, mut message: String) {
+        let endpoints = self
+            .joining(peer)
+            .map(|it| it.endpoints.clone())
+            .unwrap_or_default();
+        let listener_name = &self.options.advertised.listener_name;
+        if let Some(problem) = self.voters().local_address(peer, &endpoints, listener_name) {
+            message = format!("{message}. {problem}");
+        }
         self.finish_change(Err((ErrorCode::REQUEST_TIMED_OUT, message)));
     }
 }

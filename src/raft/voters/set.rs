@@ -6,6 +6,7 @@ use crate::protocol::{
     NodeId, ReplicaKey, Uuid,
     control_records::{self, ControlRecord, KRaftVersionFeature, KRaftVersionRecord, VotersRecord},
     features::VersionRange,
+    hosts::{Spread, host_port, is_local},
 };
 
 /// The address at which brokers and the other voters reach a voter.
@@ -155,6 +156,47 @@ impl VoterSet {
         others
             .find(|(_, voter)| voter.endpoints.iter().any(is_same))
             .map(|(other, _)| *other)
+    }
+
+    /// Describes the problem if a node asks for a local host, such as `localhost`, in a quorum that is not local. Only the
+    /// listener on which voters reach each other matters, and only an address that the voter does not have yet.
+    pub(in crate::raft) fn local_address(
+        &self,
+        id: NodeId,
+        endpoints: &[Endpoint],
+        listener_name: &str,
+    ) -> Option<String> {
+        let asked = endpoints
+            .iter()
+            .find(|it| it.listener_name == listener_name)?;
+        let is_new = self.endpoint(id, listener_name) != Some(asked);
+        (is_new && is_local(&asked.host) && self.spread(listener_name) != Spread::Local).then(|| {
+            format!(
+                "Other machines cannot reach controller {id} at {}. Set a host that they can reach in the \
+                 advertised.listeners of that controller.",
+                host_port(&asked.host, asked.port)
+            )
+        })
+    }
+
+    /// Refuses a [`VoterSet::local_address`] if the voters run on several machines. Otherwise only logs it.
+    pub(in crate::raft) fn check_address(
+        &self,
+        id: NodeId,
+        endpoints: &[Endpoint],
+        listener_name: &str,
+    ) -> Result<(), String> {
+        let Some(problem) = self.local_address(id, endpoints, listener_name) else {
+            return Ok(());
+        };
+        let is_refused = self.spread(listener_name) == Spread::SeveralMachines;
+        tracing::warn!(is_refused, "{problem}");
+        if is_refused { Err(problem) } else { Ok(()) }
+    }
+
+    fn spread(&self, listener_name: &str) -> Spread {
+        let endpoints = self.ids().filter_map(|id| self.endpoint(id, listener_name));
+        Spread::of(endpoints.map(|endpoint| endpoint.host.as_str()))
     }
 
     /// Returns whether this replica is a voter.

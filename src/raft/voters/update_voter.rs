@@ -102,6 +102,13 @@ impl Raft {
             endpoints: named_endpoints(listeners),
             kraft_versions,
         };
+        voters
+            .check_address(
+                key.id,
+                &voter.endpoints,
+                &self.options.advertised.listener_name,
+            )
+            .map_err(|_| ErrorCode::INVALID_REQUEST)?;
         self.append_voters(now, &voters.with(key.id, voter));
         Ok(())
     }

@@ -21,3 +21,4 @@ mod site;
 mod sockets;
 mod threads;
 mod unread;
+mod voter_addresses;
