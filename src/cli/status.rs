@@ -28,8 +28,8 @@ pub struct Arguments {
     /// Print one JSON object instead of text.
     #[arg(long)]
     json: bool,
-    /// How long to wait for the voters, in milliseconds. Increase it if the network or name lookups are slow.
-    #[arg(long, default_value_t = 30, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..))]
+    /// How long to wait for the voters, in milliseconds. The command returns as soon as all have responded.
+    #[arg(long, default_value_t = 2000, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..))]
     timeout: u64,
 }
 

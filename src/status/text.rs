@@ -12,6 +12,10 @@ use crate::{
     words::{counted, listed},
 };
 
+/// A node retries a failed request for as long as it needs the other voter. If the last attempt is older than this, the
+/// node has stopped trying, and the failure says nothing about the present.
+const CURRENT_FAILURE_MS: i64 = 3000;
+
 /// Formats the report, without wrapping its lines.
 pub fn format(report: &Report) -> String {
     let mut text = headline(report) + "\n\n";
@@ -137,7 +141,7 @@ fn voter_row(voter: &VoterReport, report: &Report) -> [String; 8] {
             Some(peer) if let Some(at_ms) = fetched_since(voter, peer, report) => {
                 format!("fetched {}", ago(report.now_ms, at_ms))
             }
-            Some(peer) => peer_text(peer, report.now_ms),
+            Some(peer) => peer_text(peer, voter.error.is_none(), report.now_ms),
             None if is_here => "(this node)".to_owned(),
             None => String::new(),
         },
@@ -176,16 +180,20 @@ fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or("-".to_owned(), |value| value.to_string())
 }
 
-fn peer_text(peer: &PeerStatus, now_ms: i64) -> String {
+/// Describes the last response and the last failure. An old failure is left out if the voter responds now.
+fn peer_text(peer: &PeerStatus, responds: bool, now_ms: i64) -> String {
     let answer = peer.last_response();
     let answer =
         answer.map(|(api, it)| format!("{}, {}", response_text(api, it), ago(now_ms, it.at_ms)));
-    let failure = peer.last_failure.as_ref().map(|failure| {
+    let failure = peer.last_failure.as_ref();
+    let failure = failure.filter(|it| !responds || now_ms - it.at_ms <= CURRENT_FAILURE_MS);
+    let failure = failure.map(|failure| {
         let duration = span(now_ms - failure.since_ms);
         let attempts = counted(failure.attempts, "attempt");
         format!("{} for {duration} ({attempts})", failure.kind)
     });
     match (answer, failure) {
+        (None, None) if peer.last_failure.is_some() => "no recent request".to_owned(),
         (None, None) => "no request sent yet".to_owned(),
         (Some(text), None) | (None, Some(text)) => text,
         (Some(answer), Some(failure)) => format!("{answer}; {failure}"),
@@ -272,6 +280,7 @@ pub(super) fn span(ms: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{protocol::NodeId, status::node::PeerFailure, transport::PeerError};
 
     #[test]
     fn long_lines_are_wrapped_to_the_width_of_the_terminal() {
@@ -280,5 +289,27 @@ mod tests {
                         again soon.";
         assert_eq!(wrap(text, 24), expected);
         assert_eq!(wrap(text, 80), text);
+    }
+
+    #[test]
+    fn an_old_failure_is_not_shown_beside_a_voter_that_responds() {
+        let peer = PeerStatus {
+            id: NodeId(2),
+            host: "localhost".to_owned(),
+            port: 9093,
+            last_answers: Default::default(),
+            last_failure: Some(PeerFailure {
+                at_ms: 1000,
+                since_ms: 0,
+                attempts: 9,
+                api: "Vote".to_owned(),
+                kind: PeerError::Closed,
+                reason: String::new(),
+            }),
+        };
+        assert_eq!(peer_text(&peer, true, 54_000), "no recent request");
+        assert!(peer_text(&peer, false, 54_000).ends_with("for 54 s (9 attempts)"));
+        // The voter responds to this command, but the node still fails to reach it.
+        assert!(peer_text(&peer, true, 2000).ends_with("for 2 s (9 attempts)"));
     }
 }

@@ -20,7 +20,7 @@ use super::{
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// `kraftd status` must take less time than this with two of three nodes down, including the start of the process.
+/// `kraftd status --timeout 30` must take less time than this with two of three nodes down, including its start.
 /// Other work on the machine can only make it slower, so it is enough if one of many runs is fast enough.
 const LIMIT: Duration = Duration::from_millis(50);
 
@@ -137,7 +137,7 @@ fn two_unreachable_voters_are_reported_with_the_reason() {
     });
     let took = wait_for("a quick status", TIMEOUT, || {
         let begun = Instant::now();
-        status(node, &[]);
+        status(node, &["--timeout", "30"]);
         let took = begun.elapsed();
         match took < LIMIT {
             true => Ok(took),

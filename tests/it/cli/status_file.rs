@@ -1,6 +1,12 @@
 //! Which file `kraftd status` reads. It must say which one it was.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    net::TcpListener,
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
 
 use testing::{limit::RunInTime, process::new_command};
 
@@ -48,4 +54,28 @@ fn status_uses_the_file_of_the_running_server_by_default() {
             && said.contains(&read);
         assert!(alone || among_others, "{said}");
     }
+}
+
+#[test]
+fn status_waits_for_a_slow_voter_but_not_for_the_whole_timeout() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address");
+    let file = format!(
+        "process.roles=controller\nnode.id=7400\ncontroller.quorum.voters=7400@{address}\n\
+         listeners=CONTROLLER://{address}\ncontroller.listener.names=CONTROLLER\nlog.dirs=data\n"
+    );
+    fs::write(dir.path().join("file"), file).expect("writes");
+    // This voter closes each of the two connections after 300 ms.
+    thread::spawn(move || {
+        for _connection in listener.incoming().take(2) {
+            thread::sleep(Duration::from_millis(300));
+        }
+    });
+    let (_, said) = status(dir.path(), &["file"]);
+    assert!(said.contains("0 of 1 voter available"), "{said}");
+    assert!(!said.contains("no answer in time"), "{said}");
+    let started = Instant::now();
+    status(dir.path(), &["--timeout", "60000", "file"]);
+    assert!(started.elapsed() < Duration::from_secs(20));
 }
