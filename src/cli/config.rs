@@ -1,10 +1,13 @@
 //! `kraftd config FILE`: prints the configuration of a node, and where each value comes from. The output is a
-//! valid properties file.
+//! properties file that behaves like the input.
+//!
+//! Defaults are printed as comments, because a key that is set can have another effect than the same value as a default.
+//! It can turn on a feature, take precedence over another key, or change the source that DescribeConfigs reports.
 
 use std::{path::PathBuf, process::ExitCode};
 
 use kraftd::{
-    config::values::Origin,
+    config::values::{HIDDEN, Origin},
     console::{complain, say},
     keys::broker_keys::{BROKER_KEYS, Usage},
     properties,
@@ -26,9 +29,14 @@ pub struct Arguments {
     overrides: Vec<String>,
 }
 
-/// Keys whose defaults have no effect, because they are overridden by `node.id`, `controller.listener.names`
-/// and `log.dirs`.
-const DECIDED_ELSEWHERE: [&str; 3] = ["broker.id", "listener.security.protocol.map", "log.dir"];
+/// Keys whose defaults have no effect, because `node.id`, `controller.listener.names`, `log.dirs` and
+/// `sasl.oauthbearer.expected.issuer` decide instead.
+const DECIDED_ELSEWHERE: [&str; 4] = [
+    "broker.id",
+    "listener.security.protocol.map",
+    "log.dir",
+    "sasl.oauthbearer.allow.unverified.issuer",
+];
 
 pub fn run(arguments: &Arguments) -> ExitCode {
     let file = match node_file::named_or_found(arguments.file.as_deref(), "config") {
@@ -59,13 +67,14 @@ fn print(mut file: NodeFile, arguments: &Arguments) -> Result<(), String> {
         let is_used = known.usage == Usage::Controller && !known.is_internal();
         is_used && !values.is_set(known.key.name) && !DECIDED_ELSEWHERE.contains(&known.key.name)
     });
-    let defaults = defaults.filter_map(|known| Some(line(known.key.name, known.key.default?)));
+    let defaults =
+        defaults.filter_map(|known| Some(default_line(known.key.name, known.key.default?)));
     for (origin, lines) in [
         (path.display().to_string(), of(Origin::File)),
         ("environment".to_owned(), of(Origin::Environment)),
         ("--override".to_owned(), of(Origin::Override)),
         (
-            "Kafka's defaults for the keys that controllers use".to_owned(),
+            "Kafka's defaults for the keys that controllers use, as kraftd applies them".to_owned(),
             defaults.collect(),
         ),
     ] {
@@ -73,7 +82,20 @@ fn print(mut file: NodeFile, arguments: &Arguments) -> Result<(), String> {
             say!("# {}\n{}\n", properties::escape(&origin), lines.join("\n"));
         }
     }
+    let mut set = values.all_set().iter();
+    if set.any(|(key, value)| values.safe_to_print(key, value) == HIDDEN) {
+        say!("# Replace each {HIDDEN} with its value before you use this output as a file.");
+    }
     Ok(())
+}
+
+/// Formats a comment with the value that is in use if the key is not set.
+fn default_line(key: &str, kafkas_default: &str) -> String {
+    let value = match key {
+        "controller.quorum.append.linger.ms" => "0",
+        _ => kafkas_default,
+    };
+    format!("#{}", line(key, value))
 }
 
 /// Formats a line that Java parses as this key and value.

@@ -16,7 +16,7 @@ use crate::keys::{
 };
 
 /// Printed instead of a value that came from a config provider. Kafka prints it instead of passwords.
-const HIDDEN: &str = "[hidden]";
+pub const HIDDEN: &str = "[hidden]";
 
 /// Where a value was set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,6 +7,7 @@ use std::{
     process::Output,
 };
 
+use kraftd::config::{Config, Environment, values::Values};
 use tempfile::TempDir;
 use testing::{limit::RunInTime, process::new_command};
 
@@ -162,6 +163,41 @@ fn check_and_format_reject_what_a_start_with_both_roles_rejects() {
     }
 }
 
+#[test]
+fn the_output_of_config_has_the_settings_of_its_input() {
+    let settings = |site: &Site| {
+        let values = Values::load(&site.file(), &[], &Environment::default()).expect("loads");
+        let set = values.all_set().clone();
+        (format!("{:#?}", Config::of(values).expect("valid")), set)
+    };
+    let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/certificates/authority.pem");
+    let node = authority.with_file_name("node.pem");
+    for file in [
+        CONTROLLER.to_owned(),
+        COMBINED.to_owned(),
+        CONTROLLER.replace("voters=1@", "bootstrap.servers="),
+        CONTROLLER
+            .replace("node.id", "broker.id")
+            .replace("log.dirs", "log.dir"),
+        format!("{CONTROLLER}controller.quorum.append.linger.ms=25\nlog.retention.minutes=5\n"),
+        format!(
+            "{CONTROLLER}listener.security.protocol.map=CONTROLLER:SSL\nssl.keystore.type=PEM\nssl.keystore.location={}\n\
+             ssl.truststore.type=PEM\nssl.truststore.location={}\nlistener.name.controller.ssl.client.auth=required\n",
+            node.display(),
+            authority.display()
+        ),
+    ] {
+        let input = Site::utf_8(&file);
+        let printed = input.run(&["config"]);
+        assert!(printed.status.success(), "{printed:?}");
+        assert_eq!(
+            settings(&Site::new(&printed.stdout)),
+            settings(&input),
+            "{file}"
+        );
+    }
+}
+
 /// The output of `kraftd config` is a valid file with the same configuration.
 #[test]
 fn the_effective_configuration_is_a_valid_file() {
@@ -190,7 +226,9 @@ fn the_effective_configuration_is_a_valid_file() {
         ),
         "\nnum.partitions=2\nours.token=[hidden]\nprocess.roles=controller\nssl.key.password=[hidden]\n\n# environment\n\
          broker.rack=three words of it\n\n# --override\ndefault.replication.factor=2\n\n# Kafka's defaults",
-        "\ncontroller.quorum.fetch.timeout.ms=2000\n",
+        "\n#controller.quorum.fetch.timeout.ms=2000\n",
+        "\n#controller.quorum.append.linger.ms=0\n",
+        "\n# Replace each [hidden] with its value",
     ] {
         assert!(printed.contains(lines), "{lines}\n{printed}");
     }
