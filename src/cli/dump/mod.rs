@@ -18,7 +18,7 @@ use kraftd::{
         connection::{Connector, RequestError},
         remote_log::{self, RemoteLog},
     },
-    console,
+    console::{self, complain},
     log::{
         LogError,
         kafka::{self, segments},
@@ -140,8 +140,10 @@ fn dump_directory(path: &Path, arguments: &Arguments, out: &mut impl Write) -> R
         reader::open(&dir)?
     };
     let Some(log) = opened else {
-        if kafka::is_java_log(&dir).unwrap_or_default() {
-            return dump_java_log(&dir, arguments, out);
+        // Other files may end in `.log`, too, such as the output of a server.
+        let has_segments = segments::list(&dir).is_ok_and(|segments| !segments.is_empty());
+        if has_segments && kafka::is_java_log(&dir).unwrap_or_default() {
+            return dump_java_log(path, &dir, arguments, out);
         }
         if let Err(error) = fs::read_dir(&dir) {
             return Err(Ended::Failed(format!(
@@ -150,11 +152,12 @@ fn dump_directory(path: &Path, arguments: &Arguments, out: &mut impl Write) -> R
             )));
         }
         return Err(Ended::Failed(format!(
-            "{} has no metadata log. Specify a directory from metadata.log.dir or log.dirs.",
+            "{} has no metadata log. Specify a directory from metadata.log.dir or log.dirs of a node that has been started.",
             path.display()
         )));
     };
     if let Some(id) = log.start() {
+        note_snapshot(path, id.offset);
         let path = snapshot_file::path(&dir, id);
         dump_batches(&path, snapshot_file::batches_of(&path)?, arguments, out)?;
     }
@@ -162,15 +165,23 @@ fn dump_directory(path: &Path, arguments: &Arguments, out: &mut impl Write) -> R
 }
 
 /// Prints the log of a Java controller. If it does not start at offset zero, prints the oldest snapshot first.
-fn dump_java_log(dir: &Path, arguments: &Arguments, out: &mut impl Write) -> Result<(), Ended> {
+fn dump_java_log(
+    path: &Path,
+    dir: &Path,
+    arguments: &Arguments,
+    out: &mut impl Write,
+) -> Result<(), Ended> {
     let segments = segments::list(dir)?;
     let begin = segments.first().map_or(Offset(0), |segment| segment.base);
     let snapshots = snapshot_file::list(dir)?.into_keys();
     let snapshots = snapshots.filter(|id| id.offset >= begin && begin > Offset(0));
     let snapshot = snapshots.min_by_key(|id| id.offset);
     if let Some(id) = snapshot {
+        note_snapshot(path, id.offset);
         let path = snapshot_file::path(dir, id);
         dump_batches(&path, snapshot_file::batches_of(&path)?, arguments, out)?;
+    } else {
+        note_start(path, begin);
     }
     let start = snapshot.map_or(begin, |id| id.offset);
     let is_in_snapshot = |batch: &RecordBatch| batch.end_offset() <= start;
@@ -189,6 +200,9 @@ fn dump_file(path: &Path, arguments: &Arguments, out: &mut impl Write) -> Result
              .checkpoint file, a log segment of a Java controller, or a directory from log.dirs.",
             path.display()
         )));
+    }
+    if let Some(Ok(first)) = batches.peek() {
+        note_start(path, first.base_offset());
     }
     dump_batches(path, batches, arguments, out)
 }
@@ -214,10 +228,30 @@ fn dump_quorum(
     let connector = connector.map_err(|error| Ended::Failed(error.to_string()))?;
     let (mut log, snapshot) = RemoteLog::open(address, &connector).map_err(failed)?;
     if let Some(id) = snapshot {
+        note_snapshot(path, id.offset);
         let batches = log.snapshot(id).map(|batch| batch.map_err(failed));
         dump_batches(&snapshot_file::path(path, id), batches, arguments, out)?;
     }
     dump_batches(path, log.map(|batch| batch.map_err(failed)), arguments, out)
+}
+
+/// Tells the user that a snapshot takes the place of the records before `end`.
+fn note_snapshot(path: &Path, end: Offset) {
+    complain!(
+        "{}: the output begins with a snapshot of the state before offset {end}, whose records are numbered from 0. The log \
+         follows from offset {end}. Earlier changes are not shown.",
+        path.display()
+    );
+}
+
+/// Tells the user if the output lacks the records before `start`.
+fn note_start(path: &Path, start: Offset) {
+    if start > Offset(0) {
+        complain!(
+            "{}: the output begins at offset {start}. Earlier records are not shown.",
+            path.display()
+        );
+    }
 }
 
 fn dump_batches<E>(

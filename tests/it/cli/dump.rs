@@ -158,9 +158,16 @@ fn dump_shows_a_snapshot_before_the_log_that_follows_it() {
     let snapshot = batch(Offset(0), 1, 10);
     let id = snapshot_id(4, 1);
     snapshot_file::write(&metadata, id, [snapshot.bytes().clone()]).expect("writes");
+    assert_eq!(dump(&[], dir.path()).stderr, b"", "the log begins at 0");
     log.drop_prefix(id).expect("drops");
 
-    let objects = objects(&dump(&["--json"], dir.path()));
+    let shown = dump(&["--json"], dir.path());
+    let note = String::from_utf8_lossy(&shown.stderr);
+    assert!(
+        note.contains("begins with a snapshot of the state before offset 4"),
+        "{note}"
+    );
+    let objects = objects(&shown);
     let offsets: Vec<i64> = objects
         .iter()
         .filter_map(|it| it["offset"].as_i64())
@@ -236,10 +243,28 @@ fn dump_shows_the_records_before_a_corrupt_batch() {
 #[test]
 fn dump_reports_a_directory_without_a_log() {
     let dir = tempfile::tempdir().expect("a folder");
-    let shown = dump(&[], dir.path());
-    assert_eq!(shown.status.code(), Some(1));
-    let error = String::from_utf8_lossy(&shown.stderr);
-    assert!(error.contains("has no metadata log"), "{error}");
+    let assert_reported = || {
+        let shown = dump(&[], dir.path());
+        assert_eq!(shown.status.code(), Some(1));
+        let error = String::from_utf8_lossy(&shown.stderr);
+        assert!(error.contains("has no metadata log"), "{error}");
+    };
+    assert_reported();
+    fs::write(dir.path().join("controller-1.log"), "INFO started\n").expect("writes");
+    assert_reported();
+}
+
+#[test]
+fn dump_says_where_a_later_segment_begins() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let file = dir.path().join("00000000000000000001.log");
+    fs::write(&file, records_of_a_topic().bytes()).expect("writes");
+    for path in [&file, dir.path()] {
+        let shown = dump(&["--json"], path);
+        assert_eq!(objects(&shown).len(), 2);
+        let note = String::from_utf8_lossy(&shown.stderr);
+        assert!(note.contains("the output begins at offset 1."), "{note}");
+    }
 }
 
 #[test]
