@@ -41,6 +41,8 @@ pub(super) const BOOTSTRAP_ID: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(0),
 };
 const READ_BYTES: usize = 1 << 20;
+/// A snapshot is synced in pieces of this size. Otherwise a sync of the log could wait until the whole snapshot is on disk.
+const SYNC_BYTES: u64 = 4 << 20;
 
 pub fn path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
     dir.join(format!("{id}{SUFFIX}"))
@@ -199,10 +201,34 @@ pub fn write_as(
 }
 
 fn fill(file: &mut File, batches: impl IntoIterator<Item = Bytes>) -> io::Result<()> {
-    let mut writer = BufWriter::with_capacity(1 << 20, file);
+    let mut writer = BufWriter::with_capacity(1 << 20, SyncingWriter { file, position: 0 });
     let mut batches = batches.into_iter();
     batches.try_for_each(|batch| writer.write_all(&batch))?;
     writer.flush()
+}
+
+/// Writes to a file from `position` on, and syncs it at each multiple of [`SYNC_BYTES`].
+struct SyncingWriter<'a> {
+    file: &'a File,
+    position: u64,
+}
+
+impl Write for SyncingWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let room = (SYNC_BYTES - self.position % SYNC_BYTES) as usize;
+        let written = self
+            .file
+            .write_at(&bytes[..bytes.len().min(room)], self.position)?;
+        self.position += written as u64;
+        if written == room {
+            self.file.sync_data()?;
+        }
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Writes a chunk of a snapshot that is being fetched. The first chunk deletes the files of earlier downloads that
@@ -223,7 +249,7 @@ pub fn write_chunk(
         .truncate(position == 0)
         .mode(OWNER_ONLY)
         .open(&part)
-        .and_then(|file| file.write_all_at(bytes, position))
+        .and_then(|ref file| SyncingWriter { file, position }.write_all(bytes))
         .map_err(LogError::io("cannot write", &part))
 }
 
@@ -369,5 +395,43 @@ impl Iterator for Batches {
         let next = self.next_batch().transpose();
         self.ended = !matches!(next, Some(Ok(_)));
         next
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// Accepts every write and fails every sync, so a result shows whether there was a sync.
+    const UNSYNCABLE: &str = "/dev/null";
+    const MIB: usize = 1 << 20;
+
+    #[test]
+    fn a_snapshot_is_synced_while_it_is_written() {
+        let mut file = File::options().write(true).open(UNSYNCABLE).expect("opens");
+        let batches = |count| vec![Bytes::from(vec![0; MIB]); count];
+        assert!(fill(&mut file, batches(3)).is_ok());
+        assert!(fill(&mut file, batches(5)).is_err());
+    }
+
+    #[test]
+    fn a_snapshot_is_synced_while_it_is_fetched() {
+        let dir = tempfile::tempdir().expect("a folder");
+        symlink(UNSYNCABLE, fetched_path(dir.path(), BOOTSTRAP_ID)).expect("links");
+        let is_synced = |mib: &usize| {
+            write_chunk(dir.path(), BOOTSTRAP_ID, (mib * MIB) as u64, &vec![0; MIB]).is_err()
+        };
+        assert_eq!((1..10).filter(is_synced).collect::<Vec<_>>(), [3, 7]);
+    }
+
+    #[test]
+    fn a_batch_is_intact_if_it_is_synced_in_pieces() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let batch: Bytes = (0..251).cycle().take(5 * MIB).collect();
+        write(dir.path(), BOOTSTRAP_ID, [batch.clone(), batch.clone()]).expect("writes");
+        let written = read(dir.path(), BOOTSTRAP_ID, 0, usize::MAX).expect("reads");
+        assert!(written == batch.repeat(2));
     }
 }
