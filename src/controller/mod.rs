@@ -165,7 +165,8 @@ impl Controller {
     }
 
     fn drop_prefix(&mut self, now: Now) {
-        if let Some(start) = self.snapshots.drop_prefix(now) {
+        let needed = self.raft.catch_up_offsets(now);
+        if let Some(start) = self.snapshots.drop_prefix(now, &needed) {
             let drop = raft::Effect::Disk(DiskJob::DropPrefix { start });
             self.effects.push_back(drop.into());
         }
@@ -282,6 +283,13 @@ impl Controller {
         self.raft.on_timeout(now);
         self.drain_raft(now);
         self.run_periodic_tasks(now);
+        if self
+            .snapshots
+            .drop_deadline()
+            .is_some_and(|at| at <= now.time)
+        {
+            self.drop_prefix(now);
+        }
         self.settle(now);
     }
 
@@ -295,6 +303,7 @@ impl Controller {
             active,
             self.postponed.deadline(),
             self.snapshots.deadline(&self.replayed),
+            self.snapshots.drop_deadline(),
         ];
         deadlines.into_iter().flatten().min()
     }

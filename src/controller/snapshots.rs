@@ -38,6 +38,14 @@ const LIMITS: Limits = Limits {
 /// number. At 72 bytes a batch, 2 MiB are about four idle hours.
 const ENOUGH_HISTORY_BYTES: u64 = 2 << 20;
 
+/// Nothing is kept for a replica that catches up if log and snapshots are larger than this, and also larger than
+/// [`MAX_CATCH_UP_SNAPSHOTS`] times the newest snapshot. So a replica that never catches up cannot fill the disk.
+const MAX_CATCH_UP_BYTES: u64 = 1 << 30;
+const MAX_CATCH_UP_SNAPSHOTS: u64 = 10;
+
+/// How often to check whether replicas still need what is kept only for them.
+const CATCH_UP_CHECK_MS: u64 = 1000;
+
 /// How long to wait before another snapshot is written if there was no room for the last one.
 const RETRY_MS: u64 = 60_000;
 
@@ -75,6 +83,8 @@ pub(super) struct Snapshots {
     retry_at: Option<Time>,
     /// The log before this snapshot is being deleted.
     dropping: Option<OffsetAndEpoch>,
+    /// When to try again to delete what a replica has needed.
+    drop_at: Option<Time>,
     /// Bytes committed since the newest snapshot was begun.
     bytes_since: u64,
     /// When the newest snapshot was begun, or when this process started.
@@ -94,6 +104,7 @@ impl Snapshots {
             writing: None,
             retry_at: None,
             dropping: None,
+            drop_at: None,
             bytes_since: 0,
             since: now.time,
         }
@@ -199,10 +210,18 @@ impl Snapshots {
     /// Returns the oldest snapshot to keep, if older ones can be deleted with their part of the log. They can
     /// if a retention limit is exceeded, or if [`ENOUGH_HISTORY_BYTES`] are left without them. The newest
     /// snapshot and the log after it are always kept.
-    pub(super) fn drop_prefix(&mut self, now: Now) -> Option<OffsetAndEpoch> {
+    ///
+    /// `needed` are the offsets from which replicas catch up. The last snapshot at or before each of them is kept, too,
+    /// up to [`MAX_CATCH_UP_BYTES`]. Otherwise a slow replica would have to begin again with every new snapshot.
+    pub(super) fn drop_prefix(&mut self, now: Now, needed: &[Offset]) -> Option<OffsetAndEpoch> {
+        let later = now.time.plus_ms(CATCH_UP_CHECK_MS);
         if self.dropping.is_some() {
+            self.drop_at = self.drop_at.and(Some(later));
             return None;
         }
+        self.drop_at = None;
+        let (newest_bytes, _) = self.newest(now);
+        let max_for_replicas = MAX_CATCH_UP_BYTES.max(MAX_CATCH_UP_SNAPSHOTS * newest_bytes);
         let mut total = self.bytes_since;
         total += self
             .kept
@@ -213,7 +232,7 @@ impl Snapshots {
         let mut history: u64 = self.kept.values().skip(1).map(|kept| kept.log_bytes).sum();
         let mut start = None;
         let mut dropped_log = 0;
-        for (old, (next_id, next)) in self.kept.values().zip(self.kept.iter().skip(1)) {
+        for ((old_id, old), (next_id, next)) in self.kept.iter().zip(self.kept.iter().skip(1)) {
             let exceeds = |limit: i64| u64::try_from(limit).is_ok_and(|limit| total > limit);
             let age_ms = now.wall_clock_ms.saturating_sub(old.timestamp_ms);
             let too_old =
@@ -223,6 +242,11 @@ impl Snapshots {
             if !exceeds(self.options.max_retention_bytes) && !too_old && !is_spare {
                 break;
             }
+            let part = old_id.offset..next_id.offset;
+            if total <= max_for_replicas && needed.iter().any(|offset| part.contains(offset)) {
+                self.drop_at = Some(later);
+                break;
+            }
             let log_bytes = old.log_bytes + next.log_bytes - dropped_log;
             total -= old.bytes + log_bytes;
             dropped_log = next.log_bytes;
@@ -230,6 +254,11 @@ impl Snapshots {
         }
         self.dropping = start;
         start
+    }
+
+    /// Returns when [`Snapshots::drop_prefix`] must be called again, because it has kept something for a replica.
+    pub(super) fn drop_deadline(&self) -> Option<Time> {
+        self.drop_at
     }
 
     /// Must be called when the log begins at the end of `id`, and older snapshots are deleted.
@@ -540,12 +569,12 @@ mod tests {
                 ..Default::default()
             };
             let mut snapshots = Snapshots::new(options, week(), now);
-            let start = snapshots.drop_prefix(now).expect("something goes");
+            let start = snapshots.drop_prefix(now, &[]).expect("something goes");
             snapshots.dropped(start);
             let history: u64 = snapshots.kept.values().map(|kept| kept.log_bytes).sum();
             let hour = BATCHES_AN_HOUR * IDLE_BATCH_BYTES;
             assert!((ENOUGH_HISTORY_BYTES..ENOUGH_HISTORY_BYTES + hour).contains(&history));
-            assert_eq!(snapshots.drop_prefix(now), None, "enough is kept");
+            assert_eq!(snapshots.drop_prefix(now, &[]), None, "enough is kept");
         }
     }
 
@@ -559,8 +588,38 @@ mod tests {
         let now = Now::default();
         let kept = week().into_iter().take(4).map(large);
         let mut snapshots = Snapshots::new(SnapshotOptions::default(), kept.collect(), now);
-        let start = snapshots.drop_prefix(now).expect("something goes");
+        let start = snapshots.drop_prefix(now, &[]).expect("something goes");
         let after = snapshots.kept.range(start..).count();
         assert_eq!(after, 2, "the log begins at the last but one");
+    }
+
+    #[test]
+    fn what_a_replica_needs_is_kept_up_to_a_limit() {
+        let now = Now::default();
+        let ids: Vec<_> = week().into_keys().collect();
+        // Returns the index of the oldest snapshot that stays, and whether the rest is checked again.
+        let oldest = |count: usize, mib: u64, needed: &[Offset]| {
+            let kept = KeptSnapshot {
+                bytes: mib << 20,
+                log_bytes: 20 << 20,
+                timestamp_ms: 0,
+            };
+            let kept = ids[..count].iter().map(|id| (*id, kept));
+            let mut snapshots = Snapshots::new(SnapshotOptions::default(), kept.collect(), now);
+            let start = snapshots.drop_prefix(now, needed).unwrap_or(ids[0]);
+            (
+                ids.partition_point(|id| *id < start),
+                snapshots.drop_deadline().is_some(),
+            )
+        };
+        let (first, second) = (ids[0].offset, ids[1].offset);
+        assert_eq!(oldest(4, 45, &[]), (3, false));
+        assert_eq!(oldest(4, 45, &[second, first]), (0, true));
+        assert_eq!(oldest(4, 45, &[Offset(second.0 + 1)]), (1, true));
+        assert_eq!(oldest(15, 45, &[first]), (0, true), "975 MiB");
+        assert_eq!(oldest(16, 45, &[first]), (15, false), "1040 MiB");
+        assert_eq!(oldest(16, 45, &[first, second]), (1, true));
+        assert_eq!(oldest(9, 500, &[first]), (0, true));
+        assert_eq!(oldest(10, 500, &[first]), (9, false));
     }
 }

@@ -70,6 +70,9 @@ impl Raft {
                 {
                     leader.progress.on_fetch_snapshot(now, replica);
                 }
+                if let Role::Leader(leader) = &mut self.role {
+                    leader.progress.begin_catch_up(now, replica, id.offset);
+                }
                 let mut answer = self.snapshot_answer(ErrorCode::NONE);
                 answer.size = size as i64;
                 answer.position = position as i64;
@@ -295,6 +298,13 @@ impl Raft {
             self.snapshots = self.snapshots.split_off(&id);
         }
         self.after_input(now);
+    }
+
+    /// Returns the offset from which each replica needs the log, if it fetches a snapshot from this leader or has not
+    /// caught up since it did. A replica that has stopped fetching is left out after a while.
+    pub fn catch_up_offsets(&self, now: Now) -> Vec<Offset> {
+        let leader = self.role.as_leader();
+        leader.map_or(Vec::new(), |leader| leader.progress.catch_up_offsets(now))
     }
 
     /// Returns the snapshot that a replica gets if it is too far behind the log.

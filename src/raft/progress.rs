@@ -17,6 +17,24 @@ const MAX_OBSERVERS: usize = 10_000;
 /// A replica that has not fetched for this long does not become a voter (`LeaderState.isReplicaCaughtUp`).
 const JOINING_SESSION_MS: u64 = 60 * 60 * 1000;
 
+/// A replica that has fetched a snapshot is expected to fetch again within this time, until it has caught up.
+const CATCH_UP_SESSION_MS: u64 = 30_000;
+
+/// A replica that fetches a snapshot, or the log after it.
+#[derive(Clone, Copy, Debug)]
+struct CatchUp {
+    /// The end of the snapshot, and later the replica's fetch offset.
+    needs: Offset,
+    expires: Time,
+}
+
+impl CatchUp {
+    fn new(now: Now, needs: Offset) -> CatchUp {
+        let expires = now.time.plus_ms(CATCH_UP_SESSION_MS);
+        CatchUp { needs, expires }
+    }
+}
+
 /// A replica that fetches from this leader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replica {
@@ -84,6 +102,7 @@ pub(super) struct Progress {
     /// The voters other than the leader.
     voters: BTreeMap<NodeId, Replica>,
     observers: BTreeMap<ReplicaKey, Replica>,
+    catching_up: BTreeMap<ReplicaKey, CatchUp>,
     high_watermark: Option<Offset>,
     since: Time,
 }
@@ -96,6 +115,7 @@ impl Progress {
             voter_set: VoterSet::default(),
             voters: BTreeMap::new(),
             observers: BTreeMap::new(),
+            catching_up: BTreeMap::new(),
             high_watermark: None,
             since: now.time,
         };
@@ -154,6 +174,26 @@ impl Progress {
         if let Some(known) = self.replica_mut(now, replica) {
             known.fetched(now, replica.directory_id, end, leader_end);
         }
+        if end >= self.high_watermark.unwrap_or(leader_end) {
+            self.catching_up.remove(&replica);
+        } else if let Some(catch_up) = self.catching_up.get_mut(&replica) {
+            *catch_up = CatchUp::new(now, end);
+        }
+    }
+
+    /// Records that a replica fetches the snapshot that ends at `end`, and so will need the log from there.
+    pub fn begin_catch_up(&mut self, now: Now, replica: ReplicaKey, end: Offset) {
+        self.catching_up
+            .retain(|key, it| *key != replica && now.time < it.expires);
+        if self.catching_up.len() < MAX_OBSERVERS {
+            self.catching_up.insert(replica, CatchUp::new(now, end));
+        }
+    }
+
+    /// Returns the offsets from which replicas need the log, if they catch up from a snapshot.
+    pub fn catch_up_offsets(&self, now: Now) -> Vec<Offset> {
+        let current = self.catching_up.values().filter(|it| now.time < it.expires);
+        current.map(|it| it.needs).collect()
     }
 
     /// Stops counting a voter for the records from `end` on, until it acknowledges them again.

@@ -3,7 +3,7 @@
 use kraftd::{
     controller::SnapshotOptions,
     protocol::{
-        Epoch, ErrorCode, NodeId, Offset,
+        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch,
         api::Response,
         features::MetadataVersion,
         messages::{
@@ -13,6 +13,11 @@ use kraftd::{
             describe_cluster::DescribeClusterRequest,
             describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
             describe_quorum::{DescribeQuorumRequest, RequestPartitionData, RequestTopicData},
+            fetch::{FetchPartition, FetchRequest, FetchTopic},
+            fetch_snapshot::{
+                FetchSnapshotRequest, RequestPartitionSnapshot, RequestSnapshotId,
+                RequestTopicSnapshot,
+            },
             unregister_broker::UnregisterBrokerRequest,
         },
         records::MetadataRecord,
@@ -478,6 +483,101 @@ fn old_snapshots_are_deleted_even_after_restarts() {
     let after = ends(&mut quorum);
     assert!(after.first() >= newest.as_ref(), "{after:?} of {before:?}");
     assert!(quorum.nodes[&id].disk.log.start().offset >= newest.expect("a snapshot"));
+}
+
+const SLOW_REPLICA: NodeId = NodeId(7401);
+const METADATA_TOPIC: &str = "__cluster_metadata";
+
+fn log_start(quorum: &mut Quorum) -> OffsetAndEpoch {
+    let id = quorum.active();
+    quorum.nodes[&id].disk.log.start()
+}
+
+/// Lets a replica fetch a chunk of the only snapshot, and then writes several more snapshots. Returns the fetched one.
+fn begin_slow_download() -> (Quorum, OffsetAndEpoch) {
+    let mut quorum = Quorum::with(1, |settings| {
+        settings.snapshots = SnapshotOptions {
+            max_retention_bytes: 1,
+            ..often()
+        };
+    });
+    Broker::start(11, &mut quorum);
+    let write = |quorum: &mut Quorum, numbers: std::ops::Range<i32>| {
+        for number in numbers {
+            create_topic(quorum, &format!("topic-{number}"), 2, 1);
+        }
+        quorum.run_for(100);
+    };
+    write(&mut quorum, 0..40);
+    let id = log_start(&mut quorum);
+    let request = FetchSnapshotRequest {
+        replica_id: SLOW_REPLICA,
+        max_bytes: 10,
+        topics: vec![RequestTopicSnapshot {
+            name: METADATA_TOPIC.to_owned(),
+            partitions: vec![RequestPartitionSnapshot {
+                current_leader_epoch: id.epoch,
+                snapshot_id: RequestSnapshotId {
+                    end_offset: id.offset,
+                    epoch: id.epoch,
+                    ..Default::default()
+                },
+                ..Default::default()
+            }],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let response = ask!(quorum, FetchSnapshot 0 request);
+    assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
+    write(&mut quorum, 40..80);
+    (quorum, id)
+}
+
+fn fetch_slowly(quorum: &mut Quorum, fetch_offset: Offset, epoch: Epoch) {
+    let request = FetchRequest {
+        replica_id: SLOW_REPLICA,
+        topics: vec![FetchTopic {
+            topic: METADATA_TOPIC.to_owned(),
+            partitions: vec![FetchPartition {
+                current_leader_epoch: epoch,
+                last_fetched_epoch: epoch,
+                fetch_offset,
+                ..Default::default()
+            }],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let response = ask!(quorum, Fetch 12 request);
+    assert_eq!(
+        response.responses[0].partitions[0].error_code,
+        ErrorCode::NONE
+    );
+}
+
+#[test]
+fn a_snapshot_is_kept_for_30_s_after_a_replica_has_fetched_from_it() {
+    let (mut quorum, id) = begin_slow_download();
+    quorum.run_for(25_000);
+    assert_eq!(log_start(&mut quorum), id);
+    quorum.run_for(7000);
+    assert!(log_start(&mut quorum).offset > id.offset);
+}
+
+#[test]
+fn the_log_after_a_fetched_snapshot_is_kept_until_the_replica_has_caught_up() {
+    let (mut quorum, id) = begin_slow_download();
+    for _ in 0..3 {
+        fetch_slowly(&mut quorum, id.offset, id.epoch);
+        quorum.run_for(20_000);
+        assert_eq!(log_start(&mut quorum), id);
+    }
+    let active = quorum.active();
+    let end = quorum.node(active).raft().end_offset();
+    fetch_slowly(&mut quorum, end, id.epoch);
+    quorum.run_for(2000);
+    assert!(log_start(&mut quorum).offset > id.offset);
 }
 
 #[test]
