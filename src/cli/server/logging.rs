@@ -40,6 +40,7 @@ const MODULES: &[&str] = &[
     "console",
     "controller",
     "driver",
+    "files",
     "keys",
     "log",
     "metadata",
