@@ -1,8 +1,5 @@
 //! `kraftd config FILE`: prints the configuration of a node, and where each value comes from. The output is a
 //! properties file that behaves like the input.
-//!
-//! Defaults are printed as comments, because a key that is set can have another effect than the same value as a default.
-//! It can turn on a feature, take precedence over another key, or change the source that DescribeConfigs reports.
 
 use std::{path::PathBuf, process::ExitCode};
 
@@ -89,13 +86,13 @@ fn print(mut file: NodeFile, arguments: &Arguments) -> Result<(), String> {
     Ok(())
 }
 
-/// Formats a comment with the value that is in use if the key is not set.
+/// Formats a line with the value that is in use if the key is not set. Setting it must change nothing.
 fn default_line(key: &str, kafkas_default: &str) -> String {
     let value = match key {
         "controller.quorum.append.linger.ms" => "0",
         _ => kafkas_default,
     };
-    format!("#{}", line(key, value))
+    line(key, value)
 }
 
 /// Formats a line that Java parses as this key and value.

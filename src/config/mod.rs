@@ -295,7 +295,8 @@ impl Config {
             append_linger_ms: values
                 .is_set(linger)
                 .then(|| values.ms(linger))
-                .transpose()?,
+                .transpose()?
+                .filter(|ms| *ms > 0),
             fetch_max_bytes: size("controller.quorum.fetch.max.bytes")?,
             fetch_snapshot_max_bytes: size("controller.quorum.fetch.snapshot.max.bytes")?,
             session_timeout_ms: values.ms("broker.session.timeout.ms")?,

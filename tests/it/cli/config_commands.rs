@@ -137,9 +137,8 @@ const COMBINED: &str = "process.roles=broker,controller\nnode.id=1\ncontroller.q
 fn check_and_format_reject_what_a_start_with_both_roles_rejects() {
     for (lines, message) in [
         (
-            "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\n",
-            "FILE: ssl.truststore.location is not set\nhint: set it to a truststore with the certificate authority that \
-             signed the certificates of the nodes. Unlike Java, kraftd does not fall back to public authorities"
+            "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.keystore.password=secret\n",
+            "FILE: SSL key store is not specified, but key store password is specified."
                 .to_owned(),
         ),
         (
@@ -167,8 +166,9 @@ fn check_and_format_reject_what_a_start_with_both_roles_rejects() {
 fn the_output_of_config_has_the_settings_of_its_input() {
     let settings = |site: &Site| {
         let values = Values::load(&site.file(), &[], &Environment::default()).expect("loads");
-        let set = values.all_set().clone();
-        (format!("{:#?}", Config::of(values).expect("valid")), set)
+        let config = Config::of(values).expect("valid");
+        // These are the lines of the file, and the rest is what they mean.
+        format!("{config:?}").replace(&format!("{:?}", config.identity.values), "")
     };
     let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/certificates/authority.pem");
     let node = authority.with_file_name("node.pem");
@@ -226,8 +226,8 @@ fn the_effective_configuration_is_a_valid_file() {
         ),
         "\nnum.partitions=2\nours.token=[hidden]\nprocess.roles=controller\nssl.key.password=[hidden]\n\n# environment\n\
          broker.rack=three words of it\n\n# --override\ndefault.replication.factor=2\n\n# Kafka's defaults",
-        "\n#controller.quorum.fetch.timeout.ms=2000\n",
-        "\n#controller.quorum.append.linger.ms=0\n",
+        "\ncontroller.quorum.fetch.timeout.ms=2000\n",
+        "\ncontroller.quorum.append.linger.ms=0\n",
         "\n# Replace each [hidden] with its value",
     ] {
         assert!(printed.contains(lines), "{lines}\n{printed}");
