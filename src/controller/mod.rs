@@ -278,6 +278,11 @@ impl Controller {
         self.settle(now);
     }
 
+    /// See [`Raft::on_state_saved`].
+    pub fn on_state_saved(&mut self, took_ms: u64) {
+        self.raft.on_state_saved(took_ms);
+    }
+
     /// Must be called when [`Controller::deadline`] has passed.
     pub fn on_timeout(&mut self, now: Now) {
         self.raft.on_timeout(now);

@@ -49,6 +49,13 @@ pub(super) fn answered(effect: &Effect) -> Option<Token> {
     }
 }
 
+pub(super) fn saves_state(effect: &Effect) -> bool {
+    matches!(
+        effect,
+        Effect::Raft(raft::Effect::Disk(DiskJob::SaveQuorumState(_)))
+    )
+}
+
 /// Performs an effect of a [`Controller`](crate::controller::Controller) or of [`Raft`](raft::Raft). Each effect must
 /// be performed before the next one is taken.
 pub fn perform(effect: impl Into<Effect>, io: &mut impl Io) {

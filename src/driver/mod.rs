@@ -44,6 +44,8 @@ pub struct Driver {
     heartbeats: BTreeMap<Token, Session>,
     /// Whether the controller has had an input since its state was last published.
     has_new_input: bool,
+    /// When the disk began to save the quorum state. The next effect is taken when it is done.
+    saves_since: Option<Time>,
     /// Set once the node has been told to stop.
     stop: Option<ControllerStop>,
     /// When to continue the shutdown if no input arrives earlier.
@@ -58,6 +60,7 @@ impl Driver {
             shared,
             heartbeats: BTreeMap::new(),
             has_new_input: true,
+            saves_since: None,
             stop: None,
             next_stop_check: None,
             has_ended: false,
@@ -95,6 +98,9 @@ impl Driver {
 
     /// Returns the next effect to perform. During a shutdown, its next step follows when there are no more effects.
     pub fn next_effect(&mut self, now: Now) -> Option<Effect> {
+        if let Some(since) = self.saves_since.take() {
+            self.controller.on_state_saved(now.time.ms_since(since));
+        }
         loop {
             if mem::take(&mut self.has_new_input) {
                 self.shared.publish(&self.controller);
@@ -104,6 +110,7 @@ impl Driver {
                 if let Some(session) = answered.and_then(|token| self.heartbeats.remove(&token)) {
                     self.shared.heartbeats.on_answered(session);
                 }
+                self.saves_since = effects::saves_state(&effect).then_some(now.time);
                 return Some(effect);
             }
             let stop = self.stop.as_mut()?;

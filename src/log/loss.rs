@@ -7,7 +7,7 @@ use crate::{
         Offset, OffsetAndEpoch, ReplicaKey,
         control_records::{self, ControlRecord, Voter},
     },
-    stored::{QuorumState, Standing},
+    stored::{FOUNDED_AGAIN, FOUNDED_AGAIN_REMEDY, QuorumState, Standing},
 };
 
 /// Describes the loss if the log ends before the acknowledged end.
@@ -42,10 +42,12 @@ pub(super) fn irreplaceable(
         Standing::Amnesiac(reason) => reason.clone(),
         Standing::Sound | Standing::Blank => String::new(),
     });
-    LogError::Refused(if is_only_voter || saved.voters.len() == 1 {
+    LogError::Refused(if loss == FOUNDED_AGAIN {
+        format!("{FOUNDED_AGAIN}. {FOUNDED_AGAIN_REMEDY}")
+    } else if is_only_voter || saved.voters.len() == 1 {
         format!(
-            "this is the only voter, and it has lost records: {loss}. Restore its log directory from a backup, or \
-             run `kraftd recover FILE` to see which records are left"
+            "this is the only voter, and it has lost records: {loss}. Keep its directory, and run `kraftd recover \
+             FILE` with copies of the brokers' logs or a backup"
         )
     } else {
         format!(

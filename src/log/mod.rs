@@ -9,8 +9,8 @@
 macro_rules! replace_directory {
     () => {
         "format an empty one with the same cluster id, and start while the other voters are up. If the voters are in \
-         the log, then remove the old voter and add this one. If this is the only voter, restore a backup instead: \
-         no other node has its records"
+         the log, then remove the old voter and add this one. If this is the only voter, or no leader is \
+         elected without it, keep the directory and run `kraftd recover FILE` instead"
     };
 }
 const REPLACE_DIRECTORY: &str = replace_directory!();

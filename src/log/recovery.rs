@@ -13,7 +13,7 @@ use crate::{
         Offset, OffsetAndEpoch, ReplicaKey, control_records::ControlRecord,
         record_batch::RecordBatch,
     },
-    stored::{QuorumState, Standing},
+    stored::{FOUNDED_AGAIN, QuorumState, Standing},
 };
 
 /// How many voters `controller.quorum.voters` lists.
@@ -164,6 +164,11 @@ impl Found<'_> {
     fn restart(&self, is_damaged: bool) -> Restart {
         if !is_damaged && !self.has_saved_loss() {
             return Restart::AsSameReplica;
+        }
+        let has_given_up = self.saved.standing == Standing::Amnesiac(FOUNDED_AGAIN.to_owned());
+        if has_given_up && !is_damaged && self.end.offset == Offset(0) {
+            // It has founded nothing, and joins the older quorum.
+            return Restart::AsNewReplica;
         }
         let loss = Loss {
             own: self.own,

@@ -120,6 +120,9 @@
 //! have changed and changed back, and a candidate that was a voter in between still has the forgotten vote. So format a
 //! replaced disk with `--no-initial-controllers`.
 //!
+//! A template may also format each new node as one of the first voters. If such a node has all that is committed, and the
+//! voters do not name it, it is sound without a new id (`is_founder_in_vain`): no candidate that counts it can be elected.
+//!
 //! When a static quorum becomes dynamic, the log gets the directory ids of its voters. A voter that loses records then does
 //! not know whether this is committed. Until a leader confirms the commit, it follows the static rules, except the rule for
 //! two voters. Then it stops, and takes a new id at its next start (`stop_for_new_directory_id`).
@@ -135,7 +138,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DiskJob, Effect, LogStatus, Raft,
+    LogStatus, Raft,
     role::{LeaderEnd, Role},
 };
 use crate::{
@@ -266,7 +269,7 @@ impl Raft {
     /// Returns whether this voter may vote for a candidate whose log ends at `end`.
     pub(super) fn may_vote_for(&self, end: OffsetAndEpoch) -> bool {
         match &self.state.standing {
-            Standing::Sound => true,
+            Standing::Sound => self.awaits_original_until().is_none(),
             Standing::Blank => end.offset == Offset(0),
             // The other of two voters has every committed record: see "Quorums of two" above.
             Standing::Amnesiac(_) => {
@@ -280,7 +283,8 @@ impl Raft {
     /// it was formatted as one of the first voters, and that these are still the voters.
     fn recovers_in_place(&self) -> bool {
         let founders = &self.history.base().voters;
-        self.has_static_voters() || (self.is_voter() && self.voters().keys().eq(founders.keys()))
+        let are_unchanged = || self.is_voter() && self.voters().keys().eq(founders.keys());
+        self.has_static_voters() || (are_unchanged() && !self.has_given_up_founding())
     }
 
     /// Saves the voters in the log if they are new and committed. A voter that is amnesiac or behind its leader keeps those
@@ -305,8 +309,7 @@ impl Raft {
 
     fn save_newest_voters(&mut self) {
         self.state.voters = self.history.newest().in_log().collect();
-        let save = DiskJob::SaveQuorumState(self.state.clone());
-        self.effects.push_back(Effect::Disk(save));
+        self.save_state();
     }
 
     /// Stops an amnesiac node that needs a new directory id. The next start gives it one, because the saved quorum state has
@@ -315,7 +318,9 @@ impl Raft {
     pub(super) fn stop_for_new_directory_id(&mut self) {
         let is_dynamic = self.kraft_version() > 0 && self.are_voters_committed();
         let needs_new_id = is_dynamic && !self.recovers_in_place() && self.has_all_committed();
-        if let (Some(why), true) = (self.amnesia(), needs_new_id) {
+        if self.amnesia().is_some() && needs_new_id && self.is_founder_in_vain() {
+            self.set_standing(Standing::Sound);
+        } else if let (Some(why), true) = (self.amnesia(), needs_new_id) {
             let reason = format!(
                 "this node has lost records ({why}), and the voters are now in the log (kraft.version 1). Restart it \
                  to give it a new directory id. Then remove the voter with the old directory id, and add the node \
@@ -324,6 +329,13 @@ impl Raft {
             self.save_newest_voters();
             self.fail(reason);
         }
+    }
+
+    /// Returns whether this node was formatted as one of the first voters of a quorum that does not count it.
+    fn is_founder_in_vain(&self) -> bool {
+        let (base, own) = (self.history.base(), self.own_key());
+        let is_founder = base.kraft_version > 0 && base.voters.has(own);
+        is_founder && !self.history.may_need(own, self.committed_end())
     }
 
     /// Returns whether this node has all records that the leader has called committed.

@@ -26,6 +26,7 @@ impl Raft {
     ) {
         let awaited = self.requests.finished(from, id);
         match outcome {
+            _ if from == self.options.node_id => self.on_original_answer(outcome),
             Ok(response) => self.on_answer(now, from, awaited, response),
             Err(error) if awaited => self.on_no_answer(now, from, error),
             Err(_) => {}
@@ -53,19 +54,44 @@ impl Raft {
             | Response::AddRaftVoter(_)
             | Response::RemoveRaftVoter(_)
             | Response::UpdateRaftVoter(_) => return,
+            Response::Vote(_) if from.known().is_none() => {
+                if awaited {
+                    self.on_moved_voter_answer(now, from, &response);
+                }
+                return;
+            }
             _ => {}
         }
         let Some(answer) = QuorumResponse::of(&response) else {
             panic!("raft sends no {} requests", api.name());
         };
+        let partition = answer.partition.filter(|_| answer.error.is_ok());
+        if from.known().is_none() && self.is_leader() {
+            if self.looks_for_older_quorum() {
+                self.on_founder_answer(now, from, partition.map(|it| it.epoch));
+            }
+            return;
+        }
+        let is_doubted = partition.is_some_and(|partition| match api {
+            ApiKey::FETCH | ApiKey::FETCH_SNAPSHOT | ApiKey::END_QUORUM_EPOCH => {
+                self.doubts_unaddressed_answer(now, from, partition)
+            }
+            _ => partition.error == ErrorCode::INVALID_VOTER_KEY && self.guards_its_history(),
+        });
         if !self.has_static_voters()
+            && !is_doubted
             && let Some(named) = quorum_answer::named_leader(&response)
         {
             self.learn_named_leader(from, named);
         }
         let before = self.state.clone();
-        let partition = answer.partition.filter(|_| answer.error.is_ok());
         let is_good = match partition {
+            Some(_) if is_doubted => {
+                if awaited {
+                    self.requests.back_off(from, now);
+                }
+                false
+            }
             Some(partition) => self.on_common_answer(now, from, awaited, partition),
             None => {
                 self.on_response_without_partition(now, from, awaited, api, answer.error);
@@ -73,6 +99,9 @@ impl Raft {
             }
         };
         let error = partition.map(|partition| partition.error);
+        if error == Some(ErrorCode::INVALID_VOTER_KEY) {
+            self.forget_found_endpoint(from);
+        }
         match response {
             _ if !awaited => {}
             Response::FetchSnapshot(_) if is_snapshot_lost(error) => self.drop_download(),
@@ -131,6 +160,11 @@ impl Raft {
 
     fn on_no_answer(&mut self, now: Now, from: NodeId, error: SendError) {
         self.requests.back_off(from, now);
+        if from.known().is_none() {
+            // A bootstrap server has no part in elections.
+            return;
+        }
+        self.forget_found_endpoint(from);
         self.on_directory_unconfirmed(from, false);
         self.on_joining_voter_silent(from);
         if error != SendError::UnsupportedVersion {

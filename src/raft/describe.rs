@@ -12,6 +12,7 @@ use crate::{
             DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, ReplicaState,
             ResponsePartitionData, ResponseTopicData,
         },
+        quorum_answer::{LOST_RECORDS, NO_VOTER},
     },
     time::Now,
 };
@@ -48,10 +49,23 @@ impl Raft {
                 | Role::Follower(_)
                 | Role::Resigned(_),
                 true,
-            ) => one_partition(error(0, ErrorCode::NOT_LEADER_OR_FOLLOWER)),
+            ) => one_partition(self.not_leader()),
         };
         let response = response.into();
         self.effects.push_back(Effect::Reply { token, response });
+    }
+
+    fn not_leader(&self) -> ResponsePartitionData {
+        let code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+        let reason = match (self.may_vote(), self.is_voter()) {
+            (false, _) => LOST_RECORDS.to_owned(),
+            (true, false) => format!("{NO_VOTER}{}", self.options.directory_id),
+            (true, true) => String::new(),
+        };
+        ResponsePartitionData {
+            error_message: Some(format!("{}{reason}", code.message())),
+            ..error(0, code)
+        }
     }
 
     fn describe(&self, now: Now, leader: &Leader, version: i16) -> DescribeQuorumResponse {

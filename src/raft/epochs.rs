@@ -79,6 +79,11 @@ impl LogStatus {
             return FetchPosition::Snapshot(latest);
         }
         let ours = self.end_of_epoch(epoch);
+        let before = self.end_of_epoch(Epoch(epoch.0.saturating_sub(1)));
+        if ours.epoch == epoch && epoch > self.start.epoch && offset <= before.offset {
+            // The epoch begins later in this log, so the replica has it from another history.
+            return FetchPosition::Diverging(before);
+        }
         match ours.epoch == epoch && offset <= ours.offset {
             true => FetchPosition::Valid,
             false => FetchPosition::Diverging(ours),

@@ -92,6 +92,14 @@ impl Raft {
             let response = self.fetch_response(inbound, ErrorCode::INVALID_REQUEST, None);
             return self.reply(token, response);
         }
+        let end = OffsetAndEpoch {
+            offset: partition.fetch_offset,
+            epoch: partition.last_fetched_epoch,
+        };
+        if self.has_older_history(replica_id, end) {
+            self.on_older_history(replica_id, end.offset);
+            return self.refuse_fetch(token, ErrorCode::INVALID_REQUEST);
+        }
         let replica = ReplicaKey {
             id: replica_id,
             directory_id: partition.replica_directory_id,

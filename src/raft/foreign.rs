@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, mem};
 
 use super::{Raft, role::Role};
-use crate::protocol::{ErrorCode, NodeId};
+use crate::protocol::{ErrorCode, NodeId, Offset};
 
 /// At most this many nodes are logged. A larger number is an attack, not a mistake.
 const MAX_NODES: usize = 64;
@@ -21,6 +21,8 @@ pub(super) struct Foreign {
     /// Voters whose `controller.quorum.voters` does not list this node.
     voters_not_listing_us: BTreeSet<NodeId>,
     has_duplicate_node_id: bool,
+    /// Nodes whose logs are of an older history of this cluster.
+    of_older_history: BTreeSet<NodeId>,
     /// Voters that have the address of this node.
     voters_at_our_address: BTreeSet<NodeId>,
     /// Voters that answered with an unexpected error, and that error.
@@ -110,6 +112,19 @@ impl Raft {
             tracing::warn!(
                 "this controller does not join the voters, because voter {voter} has its address. Remove that voter with \
                  kafka-metadata-quorum.sh remove-controller, or correct advertised.listeners"
+            );
+        }
+    }
+
+    /// Logs why a replica with records up to `end` is refused ([`super::origin`]).
+    pub(super) fn on_older_history(&mut self, replica: NodeId, end: Offset) {
+        let known = &mut self.foreign.of_older_history;
+        if known.len() < MAX_NODES && known.insert(replica) {
+            tracing::warn!(
+                "refused node {replica}: its metadata log, which ends at offset {end}, is of an older quorum with this cluster \
+                 id, and may be the only copy. If the controllers have lost their disks, stop them, and run `kraftd recover \
+                 FILE DIR` with a copy of that log. Only if this quorum is the right one, move __cluster_metadata-0 out of the \
+                 log directory of node {replica}, and restart it"
             );
         }
     }

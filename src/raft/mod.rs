@@ -37,6 +37,8 @@
 //! - [`namesakes`]: nodes that fetch under the id of a static voter
 //! - [`voters`]: the voters, and the requests that change them
 //! - [`seek`]: how a node that is not a voter finds the leader
+//! - [`moved`]: voters at new addresses, and copies of voters
+//! - [`origin`]: two histories with one cluster id
 //! - [`requests`] (requests in flight), [`foreign`] (nodes of other clusters), [`amnesia`] (voters
 //!   that have lost data), [`status`] (for `kraftd status`), [`invariants`]
 
@@ -66,7 +68,9 @@ mod fetch_snapshot;
 mod fingerprint;
 mod foreign;
 mod invariants;
+mod moved;
 mod namesakes;
+mod origin;
 mod progress;
 mod quorum_epoch;
 mod replicate;
@@ -91,6 +95,7 @@ pub use role::{Candidate, Follower, Leader, Prospective, Resigned, Role, Unattac
 pub use status::{
     ForeignNode, LeaderLossCause, ReplicaProgress, StandingStatus, Status, VoterAddress,
 };
+use timers::Failures;
 use voters::History;
 pub use voters::{Endpoint, KRAFT_VERSIONS, Voter, VoterSet, majority};
 
@@ -206,6 +211,8 @@ pub struct Raft {
     next_early_election: Time,
     /// The number of such elections since a leader last answered.
     early_elections: u32,
+    failures: Failures,
+    moved: moved::Moved,
     shutting_down: bool,
     failed: bool,
     foreign: foreign::Foreign,
@@ -308,6 +315,8 @@ impl Raft {
             parked: BTreeMap::new(),
             next_early_election: now.time,
             early_elections: 0,
+            failures: Failures::default(),
+            moved: moved::Moved::default(),
             shutting_down: false,
             failed: false,
             foreign: foreign::Foreign::default(),
@@ -522,6 +531,16 @@ impl Raft {
             }
         }
         self.effects.push_back(Effect::Disk(DiskJob::Append(batch)));
+    }
+
+    /// Saves the quorum state. One sync is enough for all changes between which nothing leaves this node.
+    fn save_state(&mut self) {
+        let save = Effect::Disk(DiskJob::SaveQuorumState(self.state.clone()));
+        let mut effects = self.effects.iter_mut();
+        match effects.rfind(|effect| !matches!(effect, Effect::LeaderChanged { .. })) {
+            Some(last @ Effect::Disk(DiskJob::SaveQuorumState(_))) => *last = save,
+            Some(_) | None => self.effects.push_back(save),
+        }
     }
 
     fn send(&mut self, to: NodeId, request: impl Into<Request>) {

@@ -42,29 +42,44 @@ impl Raft {
             && let ([partition], TOPIC) = (topic.partitions.as_slice(), topic.topic_name.as_str())
             && partition.partition_index == 0
         {
-            let (leader, epoch) = (partition.leader_id, partition.leader_epoch);
-            let told = request.leader_endpoints.into_iter();
-            let told: Vec<Endpoint> = told
-                .map(|it| Endpoint {
-                    listener_name: it.name,
-                    host: it.host,
-                    port: it.port,
-                })
-                .collect();
-            self.learn_leader_address(leader, epoch, &told);
-            let mut error = self.on_leader_claim(now, leader, epoch);
-            if self.state.leader == Some(leader) && self.state.epoch == epoch {
-                self.remember_leader_address(leader, epoch, &told);
-            }
-            if error.is_ok() && !self.is_own_key(request.voter_id, partition.voter_directory_id) {
-                error = ErrorCode::INVALID_VOTER_KEY;
-            }
+            let error = self.follow_announced_leader(now, &request, partition);
             self.begin_response(inbound, error)
         } else {
             begin_error(ErrorCode::INVALID_REQUEST)
         };
         let response = response.into();
         self.effects.push_back(Effect::Reply { token, response });
+    }
+
+    fn follow_announced_leader(
+        &mut self,
+        now: Now,
+        request: &begin::BeginQuorumEpochRequest,
+        partition: &begin::RequestPartitionData,
+    ) -> ErrorCode {
+        let (leader, epoch) = (partition.leader_id, partition.leader_epoch);
+        let (receiver, directory_id) = (request.voter_id, partition.voter_directory_id);
+        if self.refuses_for_other_replica(now, receiver, directory_id, epoch) {
+            return ErrorCode::INVALID_VOTER_KEY;
+        }
+        let told = request.leader_endpoints.iter();
+        let told: Vec<Endpoint> = told
+            .map(|it| Endpoint {
+                listener_name: it.name.clone(),
+                host: it.host.clone(),
+                port: it.port,
+            })
+            .collect();
+        self.learn_leader_address(leader, epoch, &told);
+        let error = self.on_leader_claim(now, leader, epoch);
+        if self.state.leader == Some(leader) && self.state.epoch == epoch {
+            self.remember_leader_address(leader, epoch, &told);
+            self.forget_found_endpoint(leader);
+        }
+        match error.is_ok() && !self.is_own_key(receiver, directory_id) {
+            true => ErrorCode::INVALID_VOTER_KEY,
+            false => error,
+        }
     }
 
     /// Handles the claim of `leader` to lead `epoch`. Follows it unless the epoch is stale.

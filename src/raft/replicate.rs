@@ -171,6 +171,7 @@ impl Raft {
             follower.leader_has_answered = true;
             follower.lost = None;
             self.early_elections = 0;
+            self.failures = Default::default();
         }
     }
 
@@ -182,7 +183,8 @@ impl Raft {
             return false;
         }
         let end = self.log.truncation_point(diverging);
-        if end < self.committed_end().max(self.log.start.offset) {
+        let is_other = end == Offset(0) && self.is_of_other_history(self.state.epoch);
+        if is_other || end < self.committed_end().max(self.log.start.offset) {
             self.fail_for_lost_majority(&format!("asks to truncate the log to offset {end}"));
             return false;
         }
@@ -217,8 +219,9 @@ impl Raft {
         );
         self.fail(format!(
             "leader {leader} of epoch {} {what}, but all records below offset {committed} are committed: a majority \
-             of the voters has lost records, or controller.quorum.voters differs between them. Stop all controllers, \
-             and restore the voters' directories before you start them again",
+             of the voters has lost records, or the voters differ between the nodes. This directory may have the only \
+             copy of these records, so keep it. Stop all controllers, and run `kraftd recover FILE` here with copies of \
+             their logs",
             self.state.epoch,
         ));
     }
@@ -229,12 +232,9 @@ impl Raft {
         let is_to_come = id.epoch > self.state.epoch;
         let ours = self.log.end_of_epoch(id.epoch);
         let contained = ours.epoch == id.epoch && ours.offset >= id.offset;
-        if known
-            && !is_to_come
-            && !contained
-            && self.log.start.offset < id.offset
-            && id.offset <= committed
-        {
+        let replaces_committed = self.log.start.offset < id.offset && id.offset <= committed;
+        let conflicts = replaces_committed || self.is_of_other_history(id.epoch);
+        if known && !is_to_come && !contained && conflicts {
             self.fail_for_lost_majority(&format!(
                 "offers snapshot {id}, which conflicts with this node's log"
             ));

@@ -37,7 +37,11 @@ impl Raft {
         let ready = peers
             .into_iter()
             .map(|peer| Some((self.requests.ready_at(peer)?, peer)));
-        let ready: Vec<(Time, NodeId)> = ready.collect::<Option<_>>()?;
+        let ready: Vec<(Time, NodeId)> = match self.looks_for_older_quorum() {
+            // It has no time to wait for a node that is down.
+            true => ready.flatten().collect(),
+            false => ready.collect::<Option<_>>()?,
+        };
         let (at, peer) = ready.into_iter().min_by_key(|(at, _)| *at)?;
         Some((peer, at))
     }
@@ -54,7 +58,8 @@ impl Raft {
                 follower.lost.is_some() || is_failing
             }
             Role::Resigned(_) => !self.may_stand(),
-            Role::Prospective(_) | Role::Candidate(_) | Role::Leader(_) => false,
+            Role::Leader(_) => self.looks_for_older_quorum(),
+            Role::Prospective(_) | Role::Candidate(_) => false,
         }
     }
 

@@ -31,7 +31,37 @@ enum Step {
     WaitLonger,
 }
 
+/// What has failed since this node last led, or heard from a leader.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Failures {
+    /// Rounds of pre-votes that it gave up.
+    pub rounds: u32,
+    /// Elections of its own that timed out.
+    pub elections: u32,
+}
+
 impl Raft {
+    /// Takes note that the disk needed `took_ms` to save the quorum state. A timeout that began before is extended by that
+    /// time, and by as much again for the disk of the voter that acts next.
+    pub fn on_state_saved(&mut self, took_ms: u64) {
+        let extra_ms = took_ms + took_ms.min(self.options.election_timeout_ms);
+        let until = match &mut self.role {
+            Role::Unattached(unattached) => &mut unattached.election_at,
+            Role::Candidate(candidate) => &mut candidate.election_at,
+            Role::Follower(follower) => &mut follower.leader_times_out_at,
+            Role::Prospective(_) | Role::Leader(_) | Role::Resigned(_) => return,
+        };
+        *until = until.plus_ms(extra_ms);
+    }
+
+    /// Returns how much longer than the election timeout a candidate waits. It grows with each failed election, until the
+    /// candidate waits as long as its requests do.
+    pub(super) fn patience_ms(&self) -> u64 {
+        let timeout_ms = self.options.election_timeout_ms;
+        let most_ms = self.options.request_timeout_ms.saturating_sub(timeout_ms);
+        most_ms.min(u64::from(self.failures.elections) * timeout_ms / 2)
+    }
+
     /// Returns a random time, one to two election timeouts from now, so that voters seldom stand for election
     /// together.
     pub(super) fn election_deadline(&mut self, now: Now) -> Time {
@@ -71,6 +101,10 @@ impl Raft {
 
     /// Acts on every expired deadline, then sends every request that can be sent.
     pub(super) fn drive(&mut self, now: Now) {
+        if self.look_for_original(now) {
+            return;
+        }
+        self.give_up_founding_if_late();
         while !self.failed && self.act_when_due(now) {}
         self.expire_parked_fetches(now);
         self.expire_change(now);
@@ -87,6 +121,7 @@ impl Raft {
             Role::Unattached(_) => {}
         }
         self.seek_leader(now);
+        self.look_for_moved_voters(now);
         self.save_voters();
         self.stop_for_new_directory_id();
     }
@@ -101,9 +136,17 @@ impl Raft {
             return false;
         }
         match step {
-            Step::AskForPreVotes(why) => self.become_prospective(now, why),
+            Step::AskForPreVotes(why) => {
+                if let Role::Candidate(_) = self.role {
+                    self.failures.elections = self.failures.elections.saturating_add(1);
+                }
+                self.become_prospective(now, why);
+            }
             Step::StandForElection(why) => self.become_candidate(now, why),
-            Step::GiveUpPreVote => self.give_up_pre_vote(now),
+            Step::GiveUpPreVote => {
+                self.failures.rounds = self.failures.rounds.saturating_add(1);
+                self.give_up_pre_vote(now);
+            }
             Step::Lead(granting) => self.become_leader(now, granting),
             Step::Resign(why) => self.become_resigned(now, why),
             Step::OpenEpoch => {
@@ -235,6 +278,9 @@ impl Raft {
 
     /// Returns when [`Raft::on_timeout`] must be called at the latest.
     pub fn deadline(&self) -> Option<Time> {
+        if let Some(until) = self.awaits_original_until() {
+            return Some(until);
+        }
         let next_request_at = match &self.role {
             Role::Unattached(_) => None,
             Role::Prospective(Prospective { ballots, .. })
@@ -254,6 +300,7 @@ impl Raft {
             self.parked.values().map(|fetch| fetch.deadline).min(),
             self.change_expires_at(),
             self.next_search_at(),
+            self.next_look_for_moved_voters_at(),
             self.next_membership_request_at(),
             self.next_epoch_question_at(),
             self.stops_awaiting_silent_voters_at(),

@@ -16,7 +16,7 @@ use crate::{
         control_records::{ControlRecord, LeaderChangeMessage, LeaderChangeVoter},
         record_batch::RecordBatch,
     },
-    stored::{QuorumState, Standing},
+    stored::{QuorumState, Standing, first_epoch},
     time::Now,
 };
 
@@ -61,13 +61,24 @@ impl Raft {
             let save = DiskJob::SaveQuorumState(self.state.clone());
             self.effects.push_front(Effect::Disk(save));
         }
+        if self.voters().size() == 0 && self.log.end > Offset(0) {
+            tracing::warn!(
+                "neither the log nor the configuration names the voters, so this node cannot take part in elections. If the \
+                 quorum has kraft.version 0, set controller.quorum.voters again"
+            );
+        }
+        self.give_up_founding_if_late();
+        self.begin_to_look_for_original(now);
         // After a loss, the log may lack newer voters than those that were saved.
         let only_voter = self.is_only_voter() && self.state.voters.len() <= 1;
+        let only_voter = only_voter && !self.has_given_up_founding();
         if let (true, Some(why)) = (only_voter, self.amnesia()) {
             self.fail(format!(
-                "this is the only voter, and it has lost records: {why}. Restore its log directory from a backup, or \
-                 run `kraftd recover FILE` to see which records are left"
+                "this is the only voter, and it has lost records: {why}. Keep its directory, and run `kraftd recover \
+                 FILE` with copies of the brokers' logs or a backup"
             ));
+        } else if self.is_blank() && self.looks_for_older_quorum() {
+            self.postpone_election(now.time.plus_ms(self.options.election_timeout_ms));
         } else if only_voter {
             self.become_prospective(now, "it is the only voter");
         }
@@ -150,11 +161,14 @@ impl Raft {
     /// Starts an election: opens a new epoch and votes for itself in it.
     pub(super) fn become_candidate(&mut self, now: Now, why: &str) {
         assert!(self.may_elect(), "this node must not start an election");
-        let Some(epoch) = self.next_epoch() else {
+        let Some(next) = self.next_epoch() else {
             return;
         };
         let state = QuorumState {
-            epoch,
+            epoch: match self.log.end {
+                Offset(0) => next.max(first_epoch(now.wall_clock_ms)),
+                _ => next,
+            },
             voted: Some(self.own_key()),
             leader: None,
             standing: self.state.standing.clone(),
@@ -162,7 +176,7 @@ impl Raft {
         };
         let role = Role::Candidate(Candidate {
             ballots: self.new_ballots(),
-            election_at: self.election_deadline(now),
+            election_at: self.election_deadline(now).plus_ms(self.patience_ms()),
         });
         self.transition(state, role, why);
     }
@@ -207,6 +221,7 @@ impl Raft {
     /// all records that earlier leaders left uncommitted.
     pub(super) fn become_leader(&mut self, now: Now, granting: Vec<NodeId>) {
         let own = self.options.node_id;
+        self.failures = Default::default();
         let state = QuorumState {
             leader: Some(own),
             standing: self.standing_after_election(),
@@ -277,8 +292,7 @@ impl Raft {
     pub(super) fn set_standing(&mut self, standing: Standing) {
         self.tell_standing(&standing);
         self.state.standing = standing;
-        let save = DiskJob::SaveQuorumState(self.state.clone());
-        self.effects.push_back(Effect::Disk(save));
+        self.save_state();
     }
 
     /// Logs when this voter becomes amnesiac, and why.
@@ -324,10 +338,9 @@ impl Raft {
         );
         self.tell_standing(&state.standing);
         if state != self.state {
-            let save = DiskJob::SaveQuorumState(state.clone());
-            self.effects.push_back(Effect::Disk(save));
+            self.state = state;
+            self.save_state();
         }
-        self.state = state;
         self.role = role;
         self.requests.forget();
         let leader = self.state.leader.filter(|id| *id != self.options.node_id);

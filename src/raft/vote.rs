@@ -67,7 +67,7 @@ impl Raft {
     }
 
     /// Decides whether to grant a vote or pre-vote. The order of the checks is Kafka's
-    /// (`KafkaRaftClient.handleVoteRequest`).
+    /// (`KafkaRaftClient.handleVoteRequest`), except that a voter in the log checks the receiver first ([`super::origin`]).
     fn decide_vote(
         &mut self,
         now: Now,
@@ -86,6 +86,17 @@ impl Raft {
         };
         if end.offset.known().is_none() || end.epoch.known().is_none() || illegal {
             return Err(ErrorCode::INVALID_REQUEST);
+        }
+        let candidate = ReplicaKey {
+            id: request.replica_id,
+            directory_id: request.replica_directory_id,
+        };
+        let (directory_id, epoch) = (request.voter_directory_id, request.replica_epoch);
+        if self.refuses_for_other_replica(now, voter, directory_id, epoch) {
+            return Err(ErrorCode::INVALID_VOTER_KEY);
+        }
+        if candidate == self.own_key() && voter == candidate.id && request.pre_vote {
+            return self.answer_copy();
         }
         if request.replica_epoch < self.state.epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
@@ -122,10 +133,6 @@ impl Raft {
         {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
-        let candidate = ReplicaKey {
-            id: request.replica_id,
-            directory_id: request.replica_directory_id,
-        };
         if self.is_blank() && end.offset > Offset(0) {
             match &self.role {
                 Role::Unattached(_) | Role::Follower(_) | Role::Resigned(_) => {

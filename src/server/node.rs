@@ -146,18 +146,18 @@ impl Node {
         if raft.has_static_voters() || *raft.voters() == self.linked_voters {
             return;
         }
-        let voters = raft.voters().clone();
+        let (voters, own) = (raft.voters().clone(), raft.id());
         self.peers
-            .retain(|id| id.known().is_none() || voters.contains(id));
-        voters.ids().for_each(|id| self.link(id));
+            .retain(|id| id.known().is_none() || (voters.contains(id) && id != own));
+        let others = voters.ids().filter(|id| *id != own);
+        others.for_each(|id| self.link(id));
         self.linked_voters = voters;
     }
 
     /// Opens links to a peer at its present address.
     fn link(&mut self, id: NodeId) {
         let raft = self.driver.controller.raft();
-        let endpoint = raft.peer_endpoint(id).filter(|_| id != raft.id());
-        if let Some(Endpoint { host, port, .. }) = endpoint {
+        if let Some(Endpoint { host, port, .. }) = raft.peer_endpoint(id) {
             let (host, port) = (host.clone(), *port);
             self.peers.connect(PeerAddress { id, host, port });
         }

@@ -81,7 +81,7 @@ pub fn controller_options(
             fetch_snapshot_max_bytes: config.fetch_snapshot_max_bytes,
             request_timeout_ms: config.request_timeout_ms,
             high_watermark_delay_ms: raft::HIGH_WATERMARK_DELAY_MS,
-            bootstrap_servers: bootstrap_servers(config),
+            bootstrap_servers: bootstrap_servers(config, !voters_in_log.is_empty()),
             auto_join: config.auto_join,
         },
         voters: raft::VoterSet::new(voters.collect()),
@@ -136,12 +136,18 @@ fn host_in_log<'a>(
     (voters.len() > 1 || (host, 0).to_socket_addrs().is_ok()).then_some(host)
 }
 
-fn bootstrap_servers(config: &Config) -> Vec<raft::Endpoint> {
-    let servers = config.identity.bootstrap_servers.iter();
-    let endpoint = |(host, port): &(String, u16)| raft::Endpoint {
+/// Returns where to ask for the leader and for voters that have moved. Once the voters are in the log, those of the
+/// configuration stand in for bootstrap servers, as in Java.
+fn bootstrap_servers(config: &Config, has_voters_in_log: bool) -> Vec<raft::Endpoint> {
+    let mut servers = config.identity.bootstrap_servers.clone();
+    if servers.is_empty() && has_voters_in_log {
+        let voters = config.identity.voters.iter();
+        servers.extend(voters.map(|voter| (voter.host.clone(), voter.port)));
+    }
+    let endpoint = |(host, port): (String, u16)| raft::Endpoint {
         listener_name: config.listener.bound.name.clone(),
-        host: host.clone(),
-        port: *port,
+        host,
+        port,
     };
-    servers.map(endpoint).collect()
+    servers.into_iter().map(endpoint).collect()
 }

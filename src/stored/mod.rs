@@ -2,9 +2,11 @@
 //! them. They lie here because these modules must not import each other.
 
 pub mod kept_snapshot;
+mod origin;
 mod quorum_state;
 mod recovered;
 
 pub use kept_snapshot::KeptSnapshot;
+pub use origin::{FOUNDED_AGAIN, FOUNDED_AGAIN_REMEDY, are_far_apart, first_epoch};
 pub use quorum_state::{QuorumState, Standing};
 pub use recovered::Recovered;

@@ -31,7 +31,7 @@ const SENTENCES: &[(&str, &str)] = &[
         "kraftd.raft.transition",
     ),
     (
-        "Becoming the active controller at epoch 1, next write offset 1.",
+        "Becoming the active controller at epoch ",
         "kraftd.controller.active",
     ),
     (

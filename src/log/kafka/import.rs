@@ -101,8 +101,8 @@ fn read(path: &Path, own: ReplicaKey, is_only_voter: bool) -> Result<JavaLog, Lo
         false => return Ok(java),
     };
     Err(LogError::Refused(format!(
-        "{which}, and its log has lost records: {loss}. Nothing was changed. Restore {} from a backup, or start the \
-         Java controller once, which continues without them",
+        "{which}, and its log has lost records: {loss}. Nothing was changed. Keep {}, and run `kraftd recover FILE` with \
+         copies of the brokers' logs or a backup. Or start the Java controller once, which continues without them",
         path.display()
     )))
 }

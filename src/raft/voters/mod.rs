@@ -126,7 +126,8 @@ impl Raft {
             .and_then(|leader| leader.change.as_ref());
         let joining = joining.and_then(|change| change.joining.as_ref());
         let joining = joining.filter(|joining| joining.key.id == peer);
-        told.and_then(|told| told.endpoint(listener_name))
+        self.found_endpoint(peer)
+            .or(told.and_then(|told| told.endpoint(listener_name)))
             .or(self.voters().endpoint(peer, listener_name))
             .or_else(|| {
                 let mut endpoints = joining?.endpoints.iter();

@@ -64,6 +64,18 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
         "await-leader" => world.await_leader(command.word()?),
         // set-back 60000: all wall clocks are set back by this many milliseconds.
         "set-back" => world.set_back_ms += command.word::<i64>()?,
+        // The wall clocks show a day in 2026, so a new quorum begins at a high epoch. By default they show 1970.
+        "today" => world.set_back_ms = -1_780_000_000_000,
+        // slow-saves 1 700: the disk needs this many milliseconds to save the epoch and the vote.
+        "slow-saves" => {
+            let id = node(command)?;
+            world.slow_saves(id, command.word()?);
+        }
+        // bootstrap 1 via=2,3: from its next start on, the node has these bootstrap servers, at their newest addresses.
+        "bootstrap" => {
+            let id = node(command)?;
+            world.set_bootstrap_servers(id, nodes(command.list("via")?.ok_or("via whom?")?));
+        }
         // stand-still 1 500: the process is suspended for this many milliseconds.
         "stand-still" => {
             let id = node(command)?;
@@ -121,7 +133,7 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
             };
             world.administer(leader, request.into());
         }
-        // move 2 new-host: from its next start on, node 2 announces another host name.
+        // move 2 new-host: from its next start on, node 2 has another host name, and the old one leads nowhere.
         "move" => {
             let id = node(command)?;
             world.change_host(id, command.word()?);
@@ -227,16 +239,19 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
         "restart" => world.restart(node(command)?),
         // replace-disk 2 [new-id=1] [joins=1] [via=1]: a node that is down gets a blank disk, with its old directory id or a new
         // one. A node that joins always has a new one, and its configuration does not list the voters. `via` is the node that it
-        // asks for the leader.
+        // asks for the leader. With `standalone=1`, the disk is formatted as that of the only voter.
         "replace-disk" => {
             let id = node(command)?;
             if command.value("new-id")? == Some(1) {
                 world.renew_directory_id(id);
             }
             let joins = command.value("joins")? == Some(1);
-            world.replace_disk(id, joins);
+            match command.value("standalone")? {
+                Some(1) => world.format_standalone(id),
+                Some(_) | None => world.replace_disk(id, joins),
+            }
             if let Some(via) = command.value("via")?.map(NodeId) {
-                world.set_bootstrap_server(id, via);
+                world.set_bootstrap_servers(id, vec![via]);
             }
         }
         // damage 2 tail-lost 7: the disk of a node that is down loses synced data. Another number damages another place.

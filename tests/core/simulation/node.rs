@@ -201,7 +201,7 @@ impl Node {
         let elapsed = time.0 * self.clock_percent / 100;
         Now {
             time: Time(self.clock_offset_us + elapsed),
-            wall_clock_ms: 1_700_000_000_000 + (elapsed / 1000) as i64 + self.wall_jump_ms,
+            wall_clock_ms: 1_780_000_000_000 + (elapsed / 1000) as i64 + self.wall_jump_ms,
         }
     }
 

@@ -304,6 +304,9 @@ impl World {
             .map_or(0, |until| until.0.saturating_sub(now.0));
         let us = match task {
             Task::Job(DiskJob::Append(_)) => return 0,
+            Task::Job(DiskJob::SaveQuorumState(_)) if is_slow => {
+                self.rng.random_range(SLOW_SYNC_US)
+            }
             Task::SaveAcknowledged
             | Task::Job(
                 DiskJob::SaveQuorumState(_) | DiskJob::Truncate { .. } | DiskJob::ReplyFetch { .. },

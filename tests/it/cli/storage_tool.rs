@@ -155,8 +155,8 @@ fn a_directory_with_a_log_but_no_id_is_not_formatted() {
         "{} is left over from this or another node, and its meta.properties is missing. If it belongs to this node, \
          restore the original meta.properties. To restart the node with an empty log, move __cluster_metadata-0 \
          away, format an empty one with the same cluster id, and start while the other voters are up. If the voters \
-         are in the log, then remove the old voter and add this one. If this is the only voter, restore a backup \
-         instead: no other node has its records.",
+         are in the log, then remove the old voter and add this one. If this is the only voter, or no leader is elected without it, \
+         keep the directory and run `kraftd recover FILE` instead.",
         log.display()
     );
     assert_refused(&site.format(&[]), &reason);

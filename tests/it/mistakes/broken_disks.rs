@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kraftd::protocol::api::Response;
+use kraftd::{log::lost_majority::Survivor, protocol::api::Response};
 
 use super::site::{Site, TIMEOUT};
 use testing::{
@@ -46,7 +46,8 @@ const BROKEN: Failure = Failure {
     words: "Input/output error (os error 5). The disk failed: see the system log. If the disk works again, restart \
         this node. If not, give this node a directory on another disk: format an empty one with the same cluster id, \
         and start while the other voters are up. If the voters are in the log, then remove the old voter and add \
-        this one. If this is the only voter, restore a backup instead: no other node has its records",
+        this one. If this is the only voter, or no leader is elected without it, \
+         keep the directory and run `kraftd recover FILE` instead",
 };
 const FULL: Failure = Failure {
     name: "ENOSPC",
@@ -59,6 +60,7 @@ struct Fault {
     calls: &'static str,
     failure: Failure,
     files: Vec<PathBuf>,
+    of_snapshots: bool,
     fillers: usize,
     after_a_kill: bool,
 }
@@ -74,6 +76,7 @@ impl Fault {
             calls,
             failure,
             files: files.iter().map(PathBuf::from).collect(),
+            of_snapshots: false,
             fillers: 0,
             after_a_kill: false,
         }
@@ -81,13 +84,10 @@ impl Fault {
 
     /// Calls that concern a snapshot, complete or partial, with any end offset.
     fn of_a_snapshot(calls: &'static str, failure: Failure) -> Fault {
-        let names = (0..OFFSETS).flat_map(|offset| {
-            let name = format!("{offset:020}-0000000001.checkpoint");
-            [format!("{name}.part"), name]
-        });
-        let mut fault = Fault::any(calls, failure);
-        fault.files = names.map(PathBuf::from).collect();
-        fault
+        Fault {
+            of_snapshots: true,
+            ..Fault::any(calls, failure)
+        }
     }
 
     /// Makes the log so long that it needs a second file.
@@ -108,7 +108,8 @@ impl Fault {
         let mut command = new_command("strace");
         command.args(["-D", "-f", "-y", "--seccomp-bpf", "-o"]);
         command.arg(trace(site));
-        for file in &self.files {
+        let snapshots = self.of_snapshots.then(|| next_snapshots(site));
+        for file in self.files.iter().chain(snapshots.iter().flatten()) {
             command.arg("-P").arg(site.metadata().join(file));
         }
         let (calls, name) = (self.calls, self.failure.name);
@@ -118,6 +119,20 @@ impl Fault {
         command.arg(site.file()).env("KRAFTD_LOG", "off");
         command
     }
+}
+
+/// Returns the names that the snapshots of a node's next run can have. They contain its epoch, which is known only after a
+/// first run.
+fn next_snapshots(site: &Site) -> Vec<PathBuf> {
+    let running = site.start();
+    site.wait_until_it_leads();
+    drop(running);
+    let epoch = Survivor::read(&site.data()).expect("a log").epoch.0 + 1;
+    let names = (0..OFFSETS).flat_map(|offset| {
+        let name = format!("{offset:020}-{epoch:010}.checkpoint");
+        [format!("{name}.part"), name]
+    });
+    names.map(PathBuf::from).collect()
 }
 
 fn trace(site: &Site) -> PathBuf {
@@ -296,7 +311,7 @@ fn a_failed_write_stops_the_node() {
     for failure in [BROKEN, FULL] {
         assert_ends(&Fault::of("write", failure, &["voter-state.tmp"]));
     }
-    assert_ends(&Fault::of_a_snapshot("write", BROKEN));
+    assert_ends(&Fault::of_a_snapshot("pwrite64", BROKEN));
     assert_ends(&Fault::of("pwrite64", FULL, &[SECOND]).with_a_long_log());
     // Preallocated space is released at the start after a kill.
     assert_ends(&Fault::any("ftruncate", BROKEN).after_a_kill());
@@ -320,7 +335,7 @@ fn a_file_that_cannot_be_created_stops_the_node() {
 /// The log is whole without the snapshot.
 #[test]
 fn a_disk_too_full_for_a_snapshot_does_not_stop_the_node() {
-    for call in ["openat", "write"] {
+    for call in ["openat", "pwrite64"] {
         run_each_failure(&Fault::of_a_snapshot(call, FULL), |what, _, life| {
             assert!(life.ended.success() && life.said.is_empty(), "{what}");
         });

@@ -85,7 +85,8 @@ const MOVE_IT_AWAY: &str = "Move the file away and start again. An older snapsho
 
 const COPY_FROM_OTHERS: &str = "Restore the files, or move the whole directory away, format an empty one with the \
     same cluster id, and start while the other voters are up. If the voters are in the log, then remove the old \
-    voter and add this one. If this is the only voter, restore a backup instead: no other node has its records";
+    voter and add this one. If this is the only voter, or no leader is elected without it, \
+         keep the directory and run `kraftd recover FILE` instead";
 
 /// The name of the damage, a function that causes it, and the expected message. `{snapshot}` stands for the
 /// path of the newest snapshot, `{start}` for its end offset, and `{engine}` for the path of the log.
@@ -122,8 +123,8 @@ const REFUSED: &[Damage] = &[
         |site| fs::remove_file(snapshot(site)).expect("removes"),
         "{snapshot}: the log begins at offset {start}, but its snapshot is missing. Restore the file, or move the \
          whole directory away, format an empty one with the same cluster id, and start while the other voters are \
-         up. If the voters are in the log, then remove the old voter and add this one. If this is the only voter, \
-         restore a backup instead: no other node has its records",
+         up. If the voters are in the log, then remove the old voter and add this one. If this is the only voter, or no leader is elected without it, \
+         keep the directory and run `kraftd recover FILE` instead",
     ),
     (
         "the voter-state of another node",
@@ -248,7 +249,7 @@ fn a_single_voter_does_not_change_its_damaged_log() {
             said.starts_with(&format!(
                 "this is the only voter, and it has lost records: {reason}"
             )) && said.ends_with(
-                ". Restore its log directory from a backup, or run `kraftd recover FILE` to see which records are left\n"
+                ". Keep its directory, and run `kraftd recover FILE` with copies of the brokers' logs or a backup\n"
             ),
             "{what}: {said}"
         );

@@ -25,7 +25,8 @@ const WHOLE: &str = "version=1\ncluster.id=MkU3OEVBNTcwNTJENDM2Qk\nnode.id=1\n";
 const RESTORE: &str = "Restore the file that `kraftd storage format` wrote (version=1, cluster.id, node.id and \
     directory.id), or move the directory away, format an empty one with the same cluster id, and start while the \
     other voters are up. If the voters are in the log, then remove the old voter and add this one. If this is the \
-    only voter, restore a backup instead: no other node has its records";
+    only voter, or no leader is elected without it, \
+         keep the directory and run `kraftd recover FILE` instead";
 
 /// The name of a mistake, a function that makes it in a formatted directory, and the expected error.
 /// `{restore}` stands for the hint above.
@@ -100,8 +101,8 @@ const MISTAKES: &[Mistake] = &[
         },
         "Invalid reserved directory ID AAAAAAAAAAAAAAAAAAAAAg found in {dir}. Move it away, format an empty one with \
          the same cluster id, and start while the other voters are up. If the voters are in the log, then remove the \
-         old voter and add this one. If this is the only voter, restore a backup instead: no other node has its \
-         records.",
+         old voter and add this one. If this is the only voter, or no leader is elected without it, \
+         keep the directory and run `kraftd recover FILE` instead.",
     ),
     (
         "a metadata log in the wrong directory",

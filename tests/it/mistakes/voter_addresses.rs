@@ -283,7 +283,6 @@ fn every_address_of_a_bootstrap_server_is_asked() {
 }
 
 #[test]
-#[ignore = "the new controller takes itself for a first voter that has lost its disk, and stops"]
 fn a_controller_that_is_formatted_with_the_list_of_all_joins_a_running_quorum() {
     let (one, two) = (controller(7_463, "h1"), controller(7_464, "h2"));
     let voters = initial_controllers(&[(&one, "h1"), (&two, "h2")]);

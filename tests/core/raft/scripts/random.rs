@@ -1,11 +1,13 @@
 //! Random histories of quorums: crashes, power cuts, lost and late messages, damaged and replaced disks, and changes of
 //! voters. The voters are static or in the log, or an administrator moves them there.
-//! Other histories change the voters all the time while the network is cut ([`partitions`]).
+//! Other histories change the voters all the time while the network is cut ([`partitions`]), or stop all nodes at once
+//! ([`bad_days`]).
 //!
 //! The [`invariants`] are checked after every command. At the end there are no faults any more, and every node must recover.
 //!
 //! `KRAFTD_SEEDS` is the number of histories. If one fails, it is printed as a golden script.
 
+mod bad_days;
 mod bank;
 mod history;
 mod invariants;

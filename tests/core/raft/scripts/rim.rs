@@ -61,6 +61,12 @@ impl Io for NodeIo<'_> {
         }
     }
 
+    fn wait_for_disk(&mut self) {
+        let time = self.world.time;
+        let node = self.world.node(self.id);
+        node.saves_until = (node.save_ms > 0).then(|| time.plus_ms(node.save_ms));
+    }
+
     fn read_snapshot(&mut self, read: SnapshotRead) {
         let log = &self.world.node(self.id).disk.log;
         let part = log.read_snapshot(read.id, read.position, read.max_bytes);
@@ -141,7 +147,9 @@ impl World {
         for line in said {
             self.add_line(id, line);
         }
-        while let Some(effect) = self.node(id).raft.as_mut().and_then(Raft::next_effect) {
+        while self.node(id).saves_until.is_none()
+            && let Some(effect) = self.node(id).raft.as_mut().and_then(Raft::next_effect)
+        {
             driver::perform(effect, &mut NodeIo { world: self, id });
         }
     }
@@ -163,6 +171,9 @@ impl World {
         };
         let ends = self.time.plus_ms(REQUEST_TIMEOUT_MS + wait_ms);
         self.node(from).pending.insert(id, (to, ends));
+        if self.is_old_address(from, to) {
+            return self.fail(from, id, to, SendError::Disconnected);
+        }
         let version = self.version(from, to, &request);
         let mut writer = Writer::new();
         let message = |from, to, content| Message {
@@ -190,6 +201,13 @@ impl World {
             ),
         };
         self.carry(message);
+    }
+
+    /// Returns whether `from` has an address for `to` at which that node no longer runs.
+    fn is_old_address(&self, from: NodeId, to: NodeId) -> bool {
+        let used = self.raft(from).and_then(|raft| raft.peer_endpoint(to));
+        let both = used.zip(self.nodes.get(&to));
+        both.is_some_and(|(used, node)| used.host != node.host)
     }
 
     fn reply(&mut self, from: NodeId, token: Token, response: Response) {
@@ -228,6 +246,22 @@ impl World {
     /// Runs until nothing is left to do without letting time pass.
     pub fn settle(&mut self) {
         while let Some(step) = self.next.pop_front() {
+            let receiver = match &step {
+                Step::Message(message) if matches!(message.content, Content::Request(_)) => *self
+                    .wrong
+                    .get(&(message.from, message.to))
+                    .unwrap_or(&message.to),
+                Step::Message(message) => message.to,
+                Step::Sync(id) => *id,
+            };
+            if let Some(node) = self
+                .nodes
+                .get_mut(&receiver)
+                .filter(|it| it.saves_until.is_some())
+            {
+                node.inbox.push(step);
+                continue;
+            }
             match step {
                 Step::Message(message) => self.arrive(*message),
                 Step::Sync(id) => self.sync(id),

@@ -142,6 +142,9 @@ pub fn answer(outcome: &Result<Response, SendError>) -> String {
         Response::UpdateRaftVoter(update) => {
             format!("UpdateRaftVoter: {}", error_or(update.error_code, "ok"))
         }
+        Response::Fetch(fetch) if !fetch.error_code.is_ok() => {
+            format!("Fetch: {}", fetch.error_code.name())
+        }
         Response::Fetch(fetch) => fetched(fetch),
         Response::FetchSnapshot(chunk) => snapshot_piece(chunk),
         other => panic!("raft asks no {}", other.api_key().name()),

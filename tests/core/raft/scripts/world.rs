@@ -94,14 +94,22 @@ pub(super) struct Node {
     pub(super) raft: Option<Raft>,
     pub(super) disk: Disk<MemoryLog>,
     pub(super) directory_id: Uuid,
-    /// The node that it asks for the leader, as `controller.quorum.bootstrap.servers` says.
-    pub(super) bootstrap_server: Option<NodeId>,
+    /// The nodes that it asks for the leader, as `controller.quorum.bootstrap.servers` says.
+    pub(super) bootstrap_servers: Vec<NodeId>,
     pub(super) auto_join: bool,
     /// Its configuration does not list the voters.
     pub(super) joins: bool,
     /// The host name that it announces, if it is not the one that everybody knows.
     pub(super) new_host: Option<String>,
+    /// The host name of its newest process.
+    pub(super) host: String,
     pub(super) starts: u64,
+    /// How long its disk needs to save the quorum state.
+    pub(super) save_ms: u64,
+    /// Until when it waits for that. It does nothing else meanwhile.
+    pub(super) saves_until: Option<Time>,
+    /// What has arrived meanwhile.
+    pub(super) inbox: Vec<Step>,
     /// Its last start refused the disk.
     pub(super) is_refused: bool,
     /// How far its clock is ahead of the others' clocks, in microseconds.
@@ -189,11 +197,15 @@ impl World {
             raft: None,
             disk: Disk::new(disk, load, Time(0)),
             directory_id: directory_id(id),
-            bootstrap_server: None,
+            bootstrap_servers: Vec::new(),
             auto_join: false,
             joins: self.is_dynamic,
             new_host: None,
+            host: endpoint(id).host,
             starts: 0,
+            save_ms: 0,
+            saves_until: None,
+            inbox: Vec::new(),
             is_refused: false,
             ahead_us: 0,
             stalls: false,
@@ -210,14 +222,26 @@ impl World {
         let disk = MemoryLog::formatted(replica(id), Vec::new());
         let node = self.add_node(id, disk);
         (node.auto_join, node.joins) = (auto_join, true);
-        self.set_bootstrap_server(id, via);
+        self.set_bootstrap_servers(id, vec![via]);
         self.restart(id);
     }
 
-    /// From its next start on, the node asks `via` for the leader.
-    pub fn set_bootstrap_server(&mut self, id: NodeId, via: NodeId) {
-        self.node(id).bootstrap_server = Some(via);
-        self.wrong.insert((id, FIRST_BOOTSTRAP_SERVER), via);
+    /// From its next start on, the node asks these for the leader.
+    pub fn set_bootstrap_servers(&mut self, id: NodeId, servers: Vec<NodeId>) {
+        for (at, server) in (0..).zip(&servers) {
+            let name = NodeId(FIRST_BOOTSTRAP_SERVER.0 - at);
+            self.wrong.insert((id, name), *server);
+        }
+        self.node(id).bootstrap_servers = servers;
+    }
+
+    /// Returns the address of a node from its next start on.
+    fn advertised(&self, id: NodeId) -> Endpoint {
+        let new_host = self.nodes.get(&id).and_then(|node| node.new_host.clone());
+        Endpoint {
+            host: new_host.unwrap_or(endpoint(id).host),
+            ..endpoint(id)
+        }
     }
 
     pub fn change_host(&mut self, id: NodeId, host: String) {
@@ -294,11 +318,9 @@ impl World {
         let voters = voters.map(|id| (*id, endpoint(*id)));
         let voters = VoterSet::new(voters.collect());
         let node = &self.nodes[&id];
-        let advertised = Endpoint {
-            host: node.new_host.clone().unwrap_or(endpoint(id).host),
-            ..endpoint(id)
-        };
-        let bootstrap_servers = node.bootstrap_server.map(endpoint);
+        let advertised = self.advertised(id);
+        let host = advertised.host.clone();
+        let bootstrap_servers = node.bootstrap_servers.iter().map(|id| self.advertised(*id));
         let options = Options {
             node_id: id,
             directory_id: node.directory_id,
@@ -313,13 +335,14 @@ impl World {
             fetch_snapshot_max_bytes: 20,
             request_timeout_ms: REQUEST_TIMEOUT_MS,
             high_watermark_delay_ms: self.high_watermark_delay_ms,
-            bootstrap_servers: bootstrap_servers.into_iter().collect(),
+            bootstrap_servers: bootstrap_servers.collect(),
             auto_join: node.auto_join,
         };
         let dispatch = self.dispatch.clone();
         let node = self.node(id);
         assert!(node.raft.is_none(), "{id} runs already");
         node.starts += 1;
+        node.host = host;
         node.dark = false;
         let opened = node.disk.log.open(id, voters.ids().count());
         node.is_refused = opened.is_err();
@@ -336,7 +359,7 @@ impl World {
     /// Corrects all names, except those that stand for bootstrap servers.
     pub fn correct_names(&mut self) {
         self.wrong
-            .retain(|(_, name), _| *name == FIRST_BOOTSTRAP_SERVER);
+            .retain(|(_, name), _| *name <= FIRST_BOOTSTRAP_SERVER);
     }
 
     pub fn disconnect(&mut self, peer: NodeId, id: NodeId) {
@@ -375,6 +398,8 @@ impl World {
         node.pending.clear();
         node.ahead_us = 0;
         node.stalls = false;
+        node.saves_until = None;
+        node.inbox.clear();
         node.installing = None;
     }
 
@@ -411,6 +436,13 @@ impl World {
         node.disk.log = MemoryLog::formatted(ReplicaKey { id, directory_id }, Vec::new());
     }
 
+    /// Gives a node that is down a disk that `format --standalone` has written.
+    pub fn format_standalone(&mut self, id: NodeId) {
+        self.replace_disk(id, true);
+        let own = self.replica_of(id);
+        self.node(id).disk.log = MemoryLog::formatted(own, first_voters([own]));
+    }
+
     /// Gives a node the new directory id that `format` has chosen for its disk.
     pub fn renew_directory_id(&mut self, id: NodeId) {
         self.node(id).directory_id.0[0] += 0x10;
@@ -419,7 +451,7 @@ impl World {
     /// From its next start on, the node's configuration has `via` as bootstrap server, and does not list the voters.
     pub fn reconfigure(&mut self, id: NodeId, via: NodeId) {
         self.node(id).joins = true;
-        self.set_bootstrap_server(id, via);
+        self.set_bootstrap_servers(id, vec![via]);
     }
 
     /// Damages the disk of a node that is down. Seeds differ in the place.
@@ -554,12 +586,12 @@ impl World {
         let end = self.time.plus_ms(ms);
         loop {
             self.settle();
-            let due = self.nodes.values().flat_map(|node| {
+            let due = self.nodes.values().filter_map(|node| {
                 let deadline = node.raft.as_ref().and_then(Raft::deadline);
                 let deadline = deadline.map(|at| Time(at.0.saturating_sub(node.ahead_us)));
-                deadline
-                    .into_iter()
-                    .chain(node.pending.values().map(|(_, ends)| *ends))
+                let timeouts = node.pending.values().map(|(_, ends)| *ends);
+                let next = deadline.into_iter().chain(timeouts).min();
+                node.saves_until.or(next)
             });
             let Some(next) = due.min().filter(|next| *next <= end) else {
                 break;
@@ -567,6 +599,9 @@ impl World {
             self.time = self.time.max(next);
             self.expire();
             for id in self.nodes.keys().copied().collect::<Vec<_>>() {
+                if self.is_still_saving(id) {
+                    continue;
+                }
                 let now = self.now(id);
                 let deadline = self.node(id).raft.as_ref().and_then(Raft::deadline);
                 if deadline.is_some_and(|at| at <= now.time) {
@@ -575,6 +610,22 @@ impl World {
             }
         }
         self.time = end;
+    }
+
+    /// Returns whether a node waits for its slow disk. If the wait has just ended, the node goes on.
+    fn is_still_saving(&mut self, id: NodeId) -> bool {
+        let time = self.time;
+        let node = self.node(id);
+        if node.saves_until.take_if(|until| *until <= time).is_some() {
+            let (took_ms, inbox) = (node.save_ms, std::mem::take(&mut node.inbox));
+            self.with(id, |raft, _| raft.on_state_saved(took_ms));
+            self.next.extend(inbox);
+        }
+        self.node(id).saves_until.is_some()
+    }
+
+    pub fn slow_saves(&mut self, id: NodeId, ms: u64) {
+        self.node(id).save_ms = ms;
     }
 
     /// Lets time pass until a node is elected, and holds its links before it sends anything as the leader.
@@ -591,7 +642,11 @@ impl World {
     fn expire(&mut self) {
         let time = self.time;
         let mut expired = Vec::new();
-        for (id, node) in &self.nodes {
+        for (id, node) in self
+            .nodes
+            .iter()
+            .filter(|(_, node)| node.saves_until.is_none())
+        {
             let pending = node.pending.iter();
             let over = pending.filter(|(_, (_, ends))| *ends <= time);
             expired.extend(over.map(|(request, (to, _))| (*id, *request, *to)));

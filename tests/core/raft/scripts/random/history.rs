@@ -22,6 +22,8 @@ pub struct History {
     pub invariants: Invariants,
     /// Whether an administrator may move static voters into the log.
     pub may_upgrade: bool,
+    /// Whether empty nodes may have founded a second quorum. The invariants are those of one history.
+    pub may_have_two_histories: bool,
     /// When a disk was last replaced or damaged.
     pub last_loss: Time,
     /// All commands so far, with their outcomes if they are shown.
@@ -38,6 +40,7 @@ impl History {
             rng,
             world: World::default(),
             invariants: Invariants::default(),
+            may_have_two_histories: false,
             last_loss: Time(0),
             script: Vec::new(),
         };
@@ -55,7 +58,9 @@ impl History {
         let outcome = outcome.unwrap_or_else(|mistake| panic!("{line}: {mistake}"));
         let outcome = outcome.lines().map(|line| format!("    {line}"));
         self.script.extend(outcome);
-        self.invariants.check(&self.world);
+        if !self.may_have_two_histories {
+            self.invariants.check(&self.world);
+        }
     }
 
     /// Chooses one of the nodes for which `is_wanted` returns true.

@@ -1,6 +1,6 @@
 //! What must hold at any time, whatever happens to the nodes.
 
-use std::{collections::BTreeMap, mem};
+use std::{cmp::Ordering, collections::BTreeMap, mem};
 
 use kraftd::{
     log::Recovered,
@@ -69,6 +69,17 @@ impl Invariants {
     pub fn first_committed_end(&self) -> Option<Offset> {
         let (_, first) = self.committed.first_key_value()?;
         Some(first.end_offset())
+    }
+
+    /// Returns whether a log, with the snapshot before it, has all committed records and no others in their place.
+    pub fn is_kept_in(&self, log: &MemoryLog) -> bool {
+        let start = log.start();
+        let is_there = |batch: &RecordBatch| match batch.end_offset().cmp(&start.offset) {
+            Ordering::Less => true,
+            Ordering::Equal => batch.epoch() == start.epoch,
+            Ordering::Greater => log.batches().iter().any(|it| it.bytes() == batch.bytes()),
+        };
+        self.committed.values().all(is_there)
     }
 
     /// Returns whether the log keeps the voters, for good.

@@ -1,0 +1,191 @@
+//! Voters in the log that start at another address than the log has for them.
+//!
+//! Only a leader changes an address in the log. So if most voters have moved, they must find each other without it. After a
+//! failed round of pre-votes, a voter asks each bootstrap server for the pre-vote of a voter that has not answered. The
+//! request names the directory of that voter, so only it can accept the request. It is then addressed there.
+//!
+//! A voter at a new address may also be a copy of a volume, whose acknowledgements would count as those of the original. So
+//! it first sends such a request for itself to the address in the log, and stops if it is accepted.
+
+use std::collections::BTreeMap;
+
+use super::{Endpoint, Raft, SendError, role::Role};
+use crate::{
+    protocol::{
+        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch,
+        api::Response,
+        quorum_answer::{PartitionResult, QuorumResponse},
+    },
+    time::{Now, Time},
+};
+
+/// What a node knows about addresses that are not in the log.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Moved {
+    /// The voter for whose pre-vote each bootstrap server was last asked.
+    asked: BTreeMap<NodeId, NodeId>,
+    found: BTreeMap<NodeId, Found>,
+    original: Option<Original>,
+}
+
+/// Where a voter has answered. It counts while the log has the same address for it.
+#[derive(Clone, Debug)]
+struct Found {
+    in_log: Option<Endpoint>,
+    at: Endpoint,
+}
+
+/// The question whether this replica also runs at the address that the log has for it.
+#[derive(Clone, Copy, Debug)]
+struct Original {
+    /// The epoch of the node at that address, as far as it has told it. It checks the receiver only in that epoch.
+    epoch: Epoch,
+    until: Time,
+}
+
+impl Raft {
+    fn endpoint_in_log(&self, voter: NodeId) -> Option<&Endpoint> {
+        let listener_name = &self.options.advertised.listener_name;
+        self.voters().endpoint(voter, listener_name)
+    }
+
+    /// Returns where a voter has answered, if that is not its address in the log.
+    pub(super) fn found_endpoint(&self, voter: NodeId) -> Option<&Endpoint> {
+        let found = self.moved.found.get(&voter)?;
+        (found.in_log.as_ref() == self.endpoint_in_log(voter)).then_some(&found.at)
+    }
+
+    pub(super) fn forget_found_endpoint(&mut self, voter: NodeId) {
+        self.moved.found.remove(&voter);
+    }
+
+    /// Asks the bootstrap servers for voters that do not answer at their addresses.
+    pub(super) fn look_for_moved_voters(&mut self, now: Now) {
+        for (server, voter) in self.questions_for_moved_voters() {
+            if self.requests.ready(server, now.time) {
+                self.moved.asked.insert(server, voter);
+                let question = self.vote_request(voter, true, self.log.end_id());
+                self.send(server, question);
+            }
+        }
+    }
+
+    pub(super) fn next_look_for_moved_voters_at(&self) -> Option<Time> {
+        let questions = self.questions_for_moved_voters().into_iter();
+        let ready = questions.filter_map(|(server, _)| self.requests.ready_at(server));
+        ready.min()
+    }
+
+    /// Returns each bootstrap server that may be a missing voter, with the next voter to ask it for.
+    fn questions_for_moved_voters(&self) -> Vec<(NodeId, NodeId)> {
+        let Role::Prospective(prospective) = &self.role else {
+            return Vec::new();
+        };
+        if self.failures.rounds == 0 || self.kraft_version() == 0 {
+            return Vec::new();
+        }
+        let others = self.others().into_iter();
+        let (answered, missing): (Vec<_>, Vec<_>) =
+            others.partition(|voter| prospective.ballots.answered(*voter));
+        let question = |server: NodeId| {
+            let address = self.peer_endpoint(server)?;
+            let is_there = |voter: &NodeId| self.peer_endpoint(*voter) == Some(address);
+            if *address == self.options.advertised || answered.iter().any(is_there) {
+                return None;
+            }
+            let last = self.moved.asked.get(&server);
+            let elsewhere = || missing.iter().filter(|voter| !is_there(voter));
+            let next = elsewhere().find(|voter| Some(*voter) > last);
+            Some((server, *next.or(elsewhere().next())?))
+        };
+        self.bootstrap_ids().filter_map(question).collect()
+    }
+
+    /// Handles the answer of a bootstrap server that was asked for the pre-vote of a voter.
+    pub(super) fn on_moved_voter_answer(&mut self, now: Now, server: NodeId, answer: &Response) {
+        self.requests.back_off(server, now);
+        let is_voter = partition(answer)
+            .is_some_and(|it| matches!(it.error, ErrorCode::NONE | ErrorCode::FENCED_LEADER_EPOCH));
+        let voter = self.moved.asked.get(&server).copied().filter(|_| is_voter);
+        if let (Some(voter), Some(at)) = (voter, self.peer_endpoint(server).cloned()) {
+            tracing::info!(
+                "voter {voter} answers at {}:{}, and not at its address in the log",
+                at.host,
+                at.port
+            );
+            let in_log = self.endpoint_in_log(voter).cloned();
+            self.moved.found.insert(voter, Found { in_log, at });
+            self.requests.forget_one(voter);
+        }
+    }
+
+    /// Begins to look for the original of this replica, if the log has another address for it.
+    pub(super) fn begin_to_look_for_original(&mut self, now: Now) {
+        let in_log = self.endpoint_in_log(self.options.node_id);
+        let has_moved = in_log.is_some_and(|it| *it != self.options.advertised);
+        if has_moved && self.kraft_version() > 0 && self.is_voter() && self.log.end > Offset(0) {
+            self.moved.original = Some(Original {
+                epoch: Epoch(0),
+                until: now.time.plus_ms(self.options.election_timeout_ms),
+            });
+        }
+    }
+
+    /// Returns until when this node waits for an answer of its original. Meanwhile it does nothing else.
+    pub(super) fn awaits_original_until(&self) -> Option<Time> {
+        self.moved.original.map(|original| original.until)
+    }
+
+    /// Asks the address in the log whether this replica runs there. Returns whether the answer is still awaited.
+    pub(super) fn look_for_original(&mut self, now: Now) -> bool {
+        self.moved.original.take_if(|it| it.until <= now.time);
+        let (Some(original), own) = (self.moved.original, self.options.node_id) else {
+            return false;
+        };
+        if self.requests.ready(own, now.time) {
+            let mut question = self.vote_request(own, true, OffsetAndEpoch::default());
+            question.topics[0].partitions[0].replica_epoch = original.epoch;
+            self.send(own, question);
+        }
+        true
+    }
+
+    /// Answers a request that this replica has sent to itself.
+    pub(super) fn answer_copy(&mut self) -> Result<bool, ErrorCode> {
+        if self.moved.original.is_some() {
+            // The old address is another name of this node.
+            return Err(ErrorCode::INVALID_VOTER_KEY);
+        }
+        tracing::warn!(
+            "a copy of this node's directory was started at another address. It stops, because it must not count as this \
+             voter. `kraftd recover --cluster-id` makes a copy a cluster of its own"
+        );
+        Ok(false)
+    }
+
+    pub(super) fn on_original_answer(&mut self, outcome: Result<Response, SendError>) {
+        let Some(original) = self.moved.original.take() else {
+            return;
+        };
+        let Some(PartitionResult { error, epoch, .. }) = outcome.ok().as_ref().and_then(partition)
+        else {
+            return;
+        };
+        let own = self.options.node_id;
+        if error == ErrorCode::FENCED_LEADER_EPOCH && epoch > original.epoch {
+            self.moved.original = Some(Original { epoch, ..original });
+        } else if let (true, Some(at)) = (error.is_ok(), self.endpoint_in_log(own)) {
+            self.fail(format!(
+                "this directory is a copy: voter {own} runs at {}:{} with the same directory id. To move the voter, stop it \
+                 there, and copy its directory again. To make the copy a cluster of its own, run `kraftd recover FILE \
+                 --cluster-id NEW_ID`",
+                at.host, at.port
+            ));
+        }
+    }
+}
+
+fn partition(response: &Response) -> Option<PartitionResult> {
+    let answer = QuorumResponse::of(response)?;
+    answer.partition.filter(|_| answer.error.is_ok())
+}
