@@ -18,6 +18,7 @@ use crate::{
             describe_quorum::ResponsePartitionData,
             fetch::FetchResponse,
         },
+        quorum_answer::{LOST_RECORDS, NO_VOTER},
     },
     transport::PeerError,
 };
@@ -42,6 +43,10 @@ pub struct Probe {
     /// The leader and its epoch, as far as this voter knows.
     pub leader: Option<NodeId>,
     pub epoch: Option<Epoch>,
+    /// Whether the node says that it has lost records. Only kraftd does.
+    pub has_lost_records: bool,
+    /// The directory id of the node, if it says that it is no voter. Only kraftd does.
+    pub observer_directory_id: Option<String>,
     /// The state of the quorum, if this voter is the leader.
     pub quorum: Option<ResponsePartitionData>,
 }
@@ -132,7 +137,10 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
             Response::Fetch(response) => probe.take_leader(response),
             Response::DescribeQuorum(response) => {
                 let mut partitions = response.topics.into_iter().flat_map(|it| it.partitions);
-                probe.quorum = partitions.next().filter(|it| it.error_code.is_ok());
+                partitions
+                    .next()
+                    .into_iter()
+                    .for_each(|it| probe.take_quorum(it));
             }
             Response::DescribeCluster(response) if response.error_code.is_ok() => {
                 probe.cluster_id = Some(response.cluster_id);
@@ -179,6 +187,13 @@ fn own_id_in(refusal: &str) -> Option<NodeId> {
 }
 
 impl Probe {
+    fn take_quorum(&mut self, partition: ResponsePartitionData) {
+        let message = partition.error_message.as_deref().unwrap_or_default();
+        self.has_lost_records = message.ends_with(LOST_RECORDS);
+        self.observer_directory_id = message.split_once(NO_VOTER).map(|(_, id)| id.to_owned());
+        self.quorum = partition.error_code.is_ok().then_some(partition);
+    }
+
     fn take_leader(&mut self, response: FetchResponse) {
         self.is_foreign = response.error_code == ErrorCode::INCONSISTENT_CLUSTER_ID;
         let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);

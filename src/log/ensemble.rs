@@ -143,6 +143,15 @@ impl Ensemble {
         Ok(own.expect("a directory is formatted, or unformatted, or unreadable"))
     }
 
+    /// Makes all directories those of another cluster.
+    pub fn set_cluster_id(&mut self, cluster_id: &str) -> Result<(), LogError> {
+        for (dir, properties) in &mut self.formatted {
+            cluster_id.clone_into(&mut properties.cluster_id);
+            meta_properties::write(dir, properties)?;
+        }
+        Ok(())
+    }
+
     /// Gives an id to each directory that has none, because it was formatted before Kafka
     /// 3.7. Returns the id of the metadata directory.
     pub fn name_directories(&mut self, mut new_id: impl FnMut() -> Uuid) -> Result<Uuid, LogError> {

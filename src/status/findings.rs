@@ -5,6 +5,7 @@ use std::path::Path;
 use rustix::process::Pid;
 
 use super::{
+    histories::{RECOVER, lost_majority, other_voters},
     node::NodeStatus,
     report::{Finding, FindingKind, NodeError, Report, VoterReport},
     socket::SOCKET_NAME,
@@ -18,7 +19,7 @@ use crate::{
         replaced_leaders::ReplacedLeader,
     },
     procfs::has_exited,
-    protocol::{ErrorCode, NodeId},
+    protocol::{ErrorCode, NodeId, Offset},
     raft::{Recovery, StandingStatus},
     words::{counted, listed},
 };
@@ -33,7 +34,8 @@ const MAX_LAG_MS: i64 = 5000;
 
 /// Returns the problems in a report. `dir` is the metadata directory of the local node.
 pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
-    let mut found: Vec<Finding> = cannot_commit(report).into_iter().collect();
+    let mut found: Vec<Finding> = other_voters(report).into_iter().collect();
+    found.extend(cannot_commit(report));
     found.extend(node_error(report, dir));
     if let Some(node) = &report.node {
         found.extend(standing(node, report));
@@ -62,17 +64,28 @@ fn cannot_commit(report: &Report) -> Option<Finding> {
     if report.is_committing() {
         return None;
     }
+    let has_records = |node: &NodeStatus| node.quorum.log_end_offset > Offset(0);
+    if report.voters.is_empty() && report.node.as_ref().is_some_and(has_records) {
+        return Some(Finding::new(
+            FindingKind::NoVoters,
+            "This node knows no voters: its log has kraft.version 0, and its file has no controller.quorum.voters.",
+            "Set controller.quorum.voters again, and restart the node. To do without that key, first upgrade kraft.version: \
+             see \"Move static voters into the log\" in docs/RUNNING.md.",
+        ));
+    }
     if report.voters.is_empty() {
         return Some(Finding::new(
             FindingKind::NoVoters,
             "This node knows no voters.",
             "If the voters are not in the log yet, restore controller.quorum.voters. If the quorum is new, format its first \
              controller with --standalone, or all controllers with --initial-controllers. If the quorum is running, make sure \
-             that one of controller.quorum.bootstrap.servers is reachable from this machine.",
+             that one of controller.quorum.bootstrap.servers is reachable from this machine. If it has run before and has no \
+             leader, format nothing: run kraftd status on each controller, and see \"Recover a lost majority\" in \
+             docs/TROUBLESHOOTING.md.",
         ));
     }
     if report.usable < report.majority {
-        return Some(no_majority(report));
+        return Some(lost_majority(report).unwrap_or_else(|| no_majority(report)));
     }
     Some(match &report.leader {
         Some(leader) => Finding::new(
@@ -95,14 +108,18 @@ fn cannot_commit(report: &Report) -> Option<Finding> {
 
 fn no_majority(report: &Report) -> Finding {
     let usable: Vec<NodeId> = report.usable_voters().map(|voter| voter.id).collect();
-    let voters = report.voters.iter().map(|voter| voter.id);
-    let missing: Vec<NodeId> = voters.filter(|id| !usable.contains(id)).collect();
+    let voters = report
+        .voters
+        .iter()
+        .filter(|voter| !usable.contains(&voter.id));
+    let can_return = |voter: &&VoterReport| !voter.has_lost_records || report.leader.is_some();
+    let missing: Vec<NodeId> = voters.filter(can_return).map(|voter| voter.id).collect();
     let consequence = match &report.leader {
         Some(leader) => format!("Node {} is about to lose its leadership", leader.id),
         None => "No leader can be elected".to_owned(),
     };
     let needed = report.majority - report.usable;
-    let which = if needed == missing.len() {
+    let which = if needed >= missing.len() {
         voter_list(&missing)
     } else {
         format!("at least {needed} of {}", voter_list(&missing))
@@ -110,7 +127,14 @@ fn no_majority(report: &Report) -> Finding {
     Finding::new(
         FindingKind::NoMajority,
         format!("{consequence}: {}.", availability(report)),
-        format!("Bring back {which}. The problems are listed below."),
+        match missing[..] {
+            // One of two static voters elects the other one, also without records.
+            [] => "An election takes a second or two, so try again.".to_owned(),
+            _ => format!(
+                "Bring back {which}. The problems are listed below. If the disks are lost, see \"Recover a lost majority\" \
+                 in docs/TROUBLESHOOTING.md."
+            ),
+        },
     )
 }
 
@@ -212,6 +236,9 @@ fn recovery_conditions(recovery: &Recovery, node: &NodeStatus) -> String {
 }
 
 fn recovery_remedy(recovery: &Recovery, report: &Report) -> String {
+    if lost_majority(report).is_some() {
+        return RECOVER.to_owned();
+    }
     let unavailable: Vec<NodeId> = report
         .voters
         .iter()
@@ -353,7 +380,7 @@ fn is_wrong_node(voter: &VoterReport) -> bool {
 }
 
 fn wrong_node(voter: &VoterReport, report: &Report) -> Option<Finding> {
-    if !is_wrong_node(voter) || voter.has_new_directory {
+    if !is_wrong_node(voter) || voter.has_new_directory || voter.has_lost_records {
         return None;
     }
     let other = match voter.impostor {
@@ -461,7 +488,7 @@ mod tests {
     use crate::{
         metadata::State,
         protocol::{
-            Offset, Uuid,
+            Uuid,
             records::{MetadataRecord, PartitionRecord, TopicRecord},
         },
     };

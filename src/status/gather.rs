@@ -22,7 +22,7 @@ use crate::{
     },
     config::{Identity, Voter},
     log::directory,
-    protocol::{ErrorCode, NodeId, Offset, messages::describe_quorum::ReplicaState},
+    protocol::{ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState},
     raft::{self, ReplicaProgress},
     transport::PeerError,
 };
@@ -113,7 +113,10 @@ impl Reporter {
         let leader_id = view.as_ref().map(|view| view.leader.id);
         let reports = voters.iter().zip(probes).map(|(voter, probed)| {
             let is_foreign = probed.as_ref().is_ok_and(&is_foreign);
+            let is_lost = |probe| !is_foreign && has_lost_records(probe, voter.id, node.as_ref());
+            let has_lost_records = probed.as_ref().is_ok_and(is_lost);
             let mut report = VoterReport::new(voter, probed, is_foreign, leader_id);
+            report.has_lost_records = has_lost_records && report.impostor.is_none();
             // If the node is foreign, the leader's data for this id belongs to the node that had the id before.
             let replica = view.as_ref().and_then(|view| view.voters.get(&voter.id));
             if let Some(replica) = replica.filter(|_| !is_foreign) {
@@ -132,10 +135,11 @@ impl Reporter {
             report
         });
         let reports = reports.collect();
-        let has_voters_in_log = identity.voters.is_empty()
-            || node
-                .as_ref()
-                .is_some_and(|node| !node.quorum.voters_in_log.is_empty());
+        let has_voters_in_log = match node.as_ref().map(|node| &node.quorum) {
+            Some(quorum) if !quorum.voters_in_log.is_empty() => true,
+            Some(quorum) if quorum.log_end_offset > Offset(0) => false,
+            Some(_) | None => identity.voters.is_empty(),
+        };
         let (leader, observers) = view.map(|view| (view.leader, view.observers)).unzip();
         let mut report = Report {
             now_ms: now_ms(),
@@ -156,6 +160,15 @@ impl Reporter {
         report.findings = findings(&report, dir);
         report
     }
+}
+
+/// Returns whether the node that has answered lacks the records of voter `id`. One that is no voter by its own account may
+/// only lack the record that adds it, so the directory id in the local node's log decides.
+fn has_lost_records(probe: &Probe, id: NodeId, local: Option<&NodeStatus>) -> bool {
+    let mut voters = local.iter().flat_map(|node| &node.quorum.voters_in_log);
+    let expected = voters.find(|it| it.id == id).map(|it| &it.directory_id);
+    let ids = expected.zip(probe.observer_directory_id.as_ref());
+    probe.has_lost_records || ids.is_some_and(|(expected, found)| expected != found)
 }
 
 /// A leader, and what it knows about the replicas.
@@ -201,7 +214,14 @@ fn remote_leader(voters: &[Voter], probes: &[Probed]) -> Option<LeaderView> {
     let quorum = answers.max_by_key(|quorum| quorum.leader_epoch)?;
     let mut all = quorum.current_voters.iter();
     let own = all.find(|replica| replica.replica_id == quorum.leader_id);
+    let key = |voter: &ReplicaState| {
+        let directory_id = Some(voter.replica_directory_id).filter(|id| *id != Uuid::ZERO);
+        (voter.replica_id, directory_id.map(|id| id.to_string()))
+    };
+    let mut keys: Vec<_> = quorum.current_voters.iter().map(key).collect();
+    keys.sort_unstable();
     let leader = Leader {
+        voters: keys,
         id: quorum.leader_id,
         epoch: quorum.leader_epoch,
         high_watermark: quorum.high_watermark.known(),
@@ -230,6 +250,7 @@ fn local_leader(node: &NodeStatus) -> Option<LeaderView> {
         epoch: quorum.epoch,
         high_watermark: quorum.high_watermark,
         log_end_offset: quorum.log_end_offset,
+        voters: Vec::new(),
     };
     let (voters, observers) = (quorum.voters.iter(), quorum.observers.iter());
     Some(LeaderView::new(leader, voters.cloned(), observers.cloned()))
@@ -290,6 +311,7 @@ impl VoterReport {
             cluster_id: probe.cluster_id,
             is_foreign,
             has_new_directory: false,
+            has_lost_records: false,
             epoch: probe.epoch,
             leader_id: probe.leader,
             replica: ReplicaReport {

@@ -6,6 +6,7 @@
 
 mod findings;
 mod gather;
+mod histories;
 mod node;
 mod report;
 mod socket;

@@ -47,6 +47,9 @@ pub struct Leader {
     /// `None` if it has been elected, but has not committed anything in its epoch yet.
     pub high_watermark: Option<Offset>,
     pub log_end_offset: Offset,
+    /// The voters that it counts, in order, with their directory ids if these are in the log. Empty for the local node.
+    #[serde(skip)]
+    pub voters: Vec<(NodeId, Option<String>)>,
 }
 
 #[derive(Serialize)]
@@ -76,6 +79,8 @@ pub struct VoterReport {
     /// Whether the node has another directory id than this voter, so it is not a voter. Its disk was replaced, or has lost
     /// records.
     pub has_new_directory: bool,
+    /// Whether the node says that it does not have this voter's records: it has lost some, or has another directory.
+    pub has_lost_records: bool,
     pub epoch: Option<Epoch>,
     pub leader_id: Option<NodeId>,
     #[serde(flatten)]
@@ -148,6 +153,8 @@ pub struct Finding {
 pub enum FindingKind {
     NoVoters,
     NoMajority,
+    LostMajority,
+    OtherVoters,
     NoLeader,
     NothingCommitted,
     LocalNode(NodeError),
@@ -196,7 +203,8 @@ impl Report {
             let answers = voter.error.is_none() || works;
             let is_there = voter.impostor.is_none() || works;
             let is_replica = is_there && !voter.is_foreign && !voter.has_new_directory;
-            answers && is_replica && Some(voter.id) != impaired
+            let cannot_elect = voter.has_lost_records && self.leader.is_none();
+            answers && is_replica && !cannot_elect && Some(voter.id) != impaired
         };
         self.voters.iter().filter(usable)
     }

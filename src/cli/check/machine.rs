@@ -71,13 +71,27 @@ fn quorums<'a>(nodes: impl Iterator<Item = &'a Node<'a>>, findings: &mut Finding
             continue;
         }
         let (file, others) = first.get_or_insert_with(|| (node.file, voters.clone()));
-        if *others != voters {
+        // A template may format each new controller with the list of all.
+        let has_grown = |fewer: &[NodeId], all: &[NodeId]| fewer.iter().all(|id| all.contains(id));
+        if has_grown(others, &voters) != has_grown(&voters, others) {
+            findings.warning(
+                node.file,
+                format!(
+                    "This controller was formatted with the voters {}, but {} with the voters {}. That is right only if \
+                     the quorum with fewer voters has run before the other controller starts.",
+                    listed(&voters),
+                    file.display(),
+                    listed(others)
+                ),
+            );
+        } else if *others != voters {
             findings.error(
                 node.file,
                 format!(
                     "This controller was formatted for a new quorum with the voters {}, but {} for one with the \
-                     voters {}. Use --standalone only for the first controller of a cluster. Format an empty \
-                     directory for this one with --no-initial-controllers.",
+                     voters {}. Use --standalone only for the first controller of a cluster. Keep the directory that has the \
+                     metadata: `kraftd recover FILE DIR` compares the logs. Format an empty directory for the other \
+                     controller with --no-initial-controllers.",
                     listed(&voters),
                     file.display(),
                     listed(others)

@@ -7,19 +7,43 @@ use kraftd::{
     words::{listed, shell_word},
 };
 
-use super::{Arguments, situation::Situation};
+use super::{Arguments, report, situation::Situation};
 
-/// Returns the command that confirms the recovery from the best log.
-pub fn confirmation(arguments: &Arguments, situation: &Situation) -> String {
+/// Says what a recovery from each history would lose, and how to confirm it. There is at least one history.
+pub fn choice(arguments: &Arguments, histories: &[Situation]) -> String {
+    let (found, question) = match histories {
+        [one] => match one.intact_voters().filter(|_| one.new_cluster_id.is_none()) {
+            Some(intact) => (
+                format!(
+                    "No recovery is needed: enough voters have intact logs to elect a leader ({}). Start them, each with its \
+                     own directory.\nWhen they have a leader, `kraftd status` says what to do about the others.\n",
+                    listed(&intact)
+                ),
+                "Only if these directories were restored from a backup, first recover",
+            ),
+            None => (
+                report::loss(one),
+                "If you cannot find a more complete log, recover",
+            ),
+        },
+        several => (report::histories(several), "Choose a history, and recover"),
+    };
+    if let Some(obstacle) = histories.iter().find_map(Situation::obstacle) {
+        return format!("{found}\n{obstacle}.");
+    }
     let mut command = format!("kraftd recover {}", shell_word(arguments.file.display()));
     for copy in &arguments.copies {
         command += &format!(" {}", shell_word(copy.display()));
     }
+    if let Some(cluster_id) = &arguments.cluster_id {
+        command += &format!(" --cluster-id {}", shell_word(cluster_id));
+    }
+    let confirm =
+        |it: &Situation| format!("\n  {command} --accept-loss-from {}", it.best.end.offset);
     format!(
-        "Nothing was changed. If you cannot find a more complete log, recover node {} from this one:\n  {command} \
-         --accept-loss-from {}",
-        situation.node_id(),
-        situation.best.end.offset
+        "{found}\nNothing was changed. {question} node {}:{}",
+        histories[0].node_id(),
+        histories.iter().map(confirm).collect::<String>()
     )
 }
 
@@ -30,9 +54,15 @@ pub fn after(file: &Path, situation: &Situation, restarted: &Restarted) -> Strin
     } else {
         share_log(file, situation, restarted)
     };
+    let brokers = match situation.new_cluster_id {
+        Some(id) => format!(
+            "Brokers:\n- In the copied directories of each broker, set cluster.id={id} in meta.properties."
+        ),
+        None => BROKERS.to_owned(),
+    };
     format!(
         "Node {} now has the log up to offset {} and starts epoch {}. Its previous directory is kept in:\n  {}\n\n\
-         Controllers:\n{controllers}\n{BROKERS}",
+         Controllers:\n{controllers}\n{brokers}",
         situation.node_id(),
         situation.best.end.offset,
         restarted.end.epoch,
@@ -44,12 +74,16 @@ pub fn after(file: &Path, situation: &Situation, restarted: &Restarted) -> Strin
 fn share_log(file: &Path, situation: &Situation, restarted: &Restarted) -> String {
     let (have, lack) = situation.others();
     let missing = situation.needed_logs().saturating_sub(1 + have.len());
+    let new_id = situation
+        .new_cluster_id
+        .map(|id| format!(" --cluster-id {}", shell_word(id)));
+    let new_id = new_id.unwrap_or_default();
     let share = format!(
         "Before you start any controller, copy this log to {missing} more of these voters: {}. A majority must have \
          it.\n   On this host:\n     scp -r {} HOST:/tmp/recovered\n   \
          On the other host (skip the first command if its directory is already formatted):\n     \
          kraftd storage format -t {} -c FILE\n     \
-         kraftd recover FILE /tmp/recovered --accept-loss-from {}",
+         kraftd recover FILE /tmp/recovered{new_id} --accept-loss-from {}",
         listed(&lack),
         shell_word(situation.metadata_log_dir().join(directory::NAME).display()),
         situation.cluster_id().unwrap_or("CLUSTER_ID"),
@@ -59,8 +93,8 @@ fn share_log(file: &Path, situation: &Situation, restarted: &Restarted) -> Strin
         "Start the controllers that have the log. `kraftd status {}` shows when they have elected a leader.",
         shell_word(file.display())
     );
-    let start_others =
-        "Start the other controllers. If a controller has a new disk, format it first.";
+    let start_others = "On each other controller, move the old directory away and keep it. Format an empty one, and start the \
+         controller.";
     let steps = [
         (missing > 0).then_some(share),
         Some(start),
@@ -76,8 +110,8 @@ fn share_log(file: &Path, situation: &Situation, restarted: &Restarted) -> Strin
 fn add_others(file: &Path, situation: &Situation) -> String {
     format!(
         "1. Start node {}. It is now the only voter. `kraftd status {}` shows when it is the leader.\n\
-         2. Add the other controllers one at a time. Each needs an empty directory, even if it still has an old \
-         log:\n     kraftd storage format -t {} -c FILE --no-initial-controllers\n     \
+         2. Add the other controllers one at a time. Each needs an empty directory, so move an old one away and \
+         keep it:\n     kraftd storage format -t {} -c FILE --no-initial-controllers\n     \
          kafka-server-start.sh -daemon FILE\n     \
          kafka-metadata-quorum.sh --command-config FILE --bootstrap-controller HOST:PORT add-controller\n",
         situation.node_id(),

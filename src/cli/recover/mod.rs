@@ -1,4 +1,4 @@
-//! `kraftd recover`: restarts a quorum that has lost most of its logs.
+//! `kraftd recover`: restarts a quorum that has lost most of its logs, or whose directories are copies.
 //!
 //! Without `--accept-loss-from` it only reads: it shows what is left in the node's own directory and in copies from
 //! other hosts, which log is the best, and what would be lost. The option takes the offset from which records are lost,
@@ -25,7 +25,10 @@ use kraftd::{
 };
 
 use self::situation::Situation;
-use super::{fail, now_ms, storage::first_voters::FirstVoters};
+use super::{
+    fail, now_ms,
+    storage::{first_voters::FirstVoters, format::cluster_id},
+};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -40,6 +43,9 @@ pub struct Arguments {
     /// is lost. Without this option, the command only reports what it finds.
     #[arg(long, value_name = "OFFSET")]
     accept_loss_from: Option<i64>,
+    /// Make a copy of a cluster's directories a cluster of its own, with this id.
+    #[arg(long, value_name = "ID", allow_hyphen_values = true, value_parser = cluster_id)]
+    cluster_id: Option<String>,
 }
 
 pub fn run(arguments: &Arguments) -> ExitCode {
@@ -68,46 +74,53 @@ fn recover(arguments: &Arguments) -> Result<(), String> {
         say!("{}", report::directory(dir, found, now_ms));
     }
     let logs: Vec<&Survivor> = found.iter().flatten().collect();
-    let Some(best) = best(&logs) else {
+    let new_id = arguments.cluster_id.as_deref();
+    let histories = lost_majority::best_of_each(&logs).into_iter();
+    let histories = histories.map(|best| Situation::new(&identity, &logs, best, new_id));
+    let histories: Vec<Situation> = histories.collect();
+    if histories.is_empty() {
         return Err(
             "None of these directories has a readable log. Copy __cluster_metadata-0 from other nodes, including \
              brokers, to this host, and add the copies to the command"
                 .to_owned(),
         );
-    };
-    let situation = Situation::new(&identity, &logs, best);
-    let obstacle = situation.intact_logs().or_else(|| situation.obstacle());
-    match (arguments.accept_loss_from, obstacle) {
-        (None, obstacle) => {
-            if situation.intact_logs().is_none() {
-                say!("{}", report::loss(&situation));
-            }
-            let next = obstacle.map(|obstacle| format!("{obstacle}."));
-            say!(
-                "{}",
-                next.unwrap_or_else(|| instructions::confirmation(arguments, &situation))
-            );
-            Ok(())
-        }
-        (Some(_), Some(obstacle)) => Err(format!("Nothing was changed. {obstacle}")),
-        (Some(offset), None) if offset != best.end.offset.0 => Err(format!(
-            "Nothing was changed. The best log ends at offset {}, not at {offset}. The report above shows what would \
-             be lost",
-            best.end.offset
-        )),
-        (Some(_), None) => {
-            let quorum = new_quorum(&identity, &logs, &situation, now_ms)?;
-            let restarted = lost_majority::restart_quorum(own, best, &quorum).map_err(text)?;
-            say!("{}", instructions::after(file, &situation, &restarted));
-            Ok(())
-        }
     }
+    let Some(offset) = arguments.accept_loss_from else {
+        say!("{}", instructions::choice(arguments, &histories));
+        return Ok(());
+    };
+    let situation =
+        chosen(&histories, offset).map_err(|why| format!("Nothing was changed. {why}"))?;
+    let quorum = new_quorum(&identity, &logs, situation, now_ms)?;
+    if let Some(new_id) = new_id {
+        situation.ensemble().set_cluster_id(new_id).map_err(text)?;
+    }
+    let restarted = lost_majority::restart_quorum(own, situation.best, &quorum).map_err(text)?;
+    say!("{}", instructions::after(file, situation, &restarted));
+    Ok(())
 }
 
-/// Returns the log that Raft would elect. If several are equal, returns the first one, which is the node's own.
-fn best<'a>(logs: &[&'a Survivor]) -> Option<&'a Survivor> {
-    let logs = logs.iter().copied().filter(|log| log.has_records());
-    logs.reduce(|best, log| if log.end > best.end { log } else { best })
+/// Returns the history whose best log ends at `offset`, or why it must not be recovered.
+fn chosen<'a>(histories: &'a [Situation], offset: i64) -> Result<&'a Situation<'a>, String> {
+    if let Some(obstacle) = histories.iter().find_map(Situation::obstacle) {
+        return Err(obstacle);
+    }
+    let end = |history: &Situation| history.best.end.offset.0;
+    let ending = histories.iter().filter(|history| end(history) == offset);
+    match ending.collect::<Vec<_>>()[..] {
+        [history] => Ok(history),
+        [] => {
+            let ends: Vec<String> = histories.iter().map(|it| end(it).to_string()).collect();
+            Err(format!(
+                "The best log ends at offset {}, not at {offset}. The report above shows what would be lost",
+                ends.join(" or ")
+            ))
+        }
+        [..] => Err(format!(
+            "Several histories end at offset {offset}. Run the command on a controller that has the right one, or an empty \
+             directory, and specify only logs of that history"
+        )),
+    }
 }
 
 fn new_quorum(

@@ -7,7 +7,7 @@ use kraftd::{
     log::{LogError, directory, lost_majority::Survivor},
     protocol::{Offset, Uuid},
     status::text::ago,
-    words::listed,
+    words::{counted, listed},
 };
 
 use super::situation::Situation;
@@ -73,6 +73,28 @@ fn log_lines(log: &Survivor, now_ms: i64) -> Vec<String> {
 fn time(ms: i64) -> Option<String> {
     let time = DateTime::from_timestamp_millis(ms)?;
     Some(time.format("%Y-%m-%d %H:%M:%S UTC").to_string())
+}
+
+/// Describes logs of which each has committed records that the others lack.
+pub fn histories(histories: &[Situation]) -> String {
+    let line = |history: &Situation| {
+        let log = history.best;
+        let written = log.last_record_ms.and_then(time);
+        format!(
+            "  {}: ends at offset {}, {}, last written {}\n",
+            log.dir.display(),
+            log.end.offset,
+            counted(log.brokers.len(), "registered broker"),
+            written.as_deref().unwrap_or("at an unknown time")
+        )
+    };
+    format!(
+        "These logs have {} histories. Each has committed records that the others lack, and they cannot be merged:\n{}\
+         Empty voters have founded a new quorum, or a quorum has continued from an older log. The longest history, the last\n\
+         one, is usually the right one. `kraftd dump DIR` prints the records. A recovery loses those of the other histories.\n",
+        histories.len(),
+        histories.iter().map(line).collect::<String>()
+    )
 }
 
 /// Says which log is the best, and what a recovery from it loses.

@@ -1,4 +1,4 @@
-//! The voters of the quorum, and whether it may be recovered. It may not while a majority could still come back.
+//! The voters of the quorum, and whether it may be recovered from one log. It may not while controllers run.
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
@@ -21,6 +21,8 @@ pub struct Situation<'a> {
     identity: &'a Identity,
     logs: &'a [&'a Survivor],
     pub best: &'a Survivor,
+    /// The id that the cluster gets, because it is a copy.
+    pub new_cluster_id: Option<&'a str>,
     /// Each voter, with its address.
     voters: Vec<(ReplicaKey, Voter)>,
 }
@@ -30,6 +32,7 @@ impl<'a> Situation<'a> {
         identity: &'a Identity,
         logs: &'a [&'a Survivor],
         best: &'a Survivor,
+        new_cluster_id: Option<&'a str>,
     ) -> Situation<'a> {
         let voters = match &best.voters {
             None => static_voters(identity),
@@ -47,6 +50,7 @@ impl<'a> Situation<'a> {
             identity,
             logs,
             best,
+            new_cluster_id,
             voters,
         }
     }
@@ -69,7 +73,8 @@ impl<'a> Situation<'a> {
 
     /// Returns the id of the cluster, if one of the directories has it.
     pub fn cluster_id(&self) -> Option<&str> {
-        self.logs.iter().find_map(|log| log.cluster_id.as_deref())
+        let found = || self.logs.iter().find_map(|log| log.cluster_id.as_deref());
+        self.new_cluster_id.or_else(found)
     }
 
     /// Returns how many voters must have a log before a leader can be elected. In a static quorum of two, every committed
@@ -81,11 +86,13 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// Returns the voters other than this node, first those that have the best log, too, then those that lack it.
+    /// Returns the voters other than this node, first those that have the recovered log already, then those that lack it.
     pub fn others(&self) -> (Vec<NodeId>, Vec<NodeId>) {
         let ids = self.voters.iter().map(|(key, _)| key.id);
         let has_log = |id: &NodeId| {
-            let is_equal = |log: &&Survivor| log.end == self.best.end && log.loss.is_none();
+            let is_equal = |log: &&Survivor| {
+                log.is_recovered && log.end == self.best.end && log.loss.is_none()
+            };
             let mut owners = self
                 .logs
                 .iter()
@@ -139,9 +146,13 @@ impl<'a> Situation<'a> {
     }
 
     fn other_cluster(&self) -> Option<String> {
-        let expected = self.cluster_id()?;
-        let is_other =
-            |log: &&&Survivor| log.cluster_id.as_deref().is_some_and(|id| id != expected);
+        let id = |log: &'a Survivor| {
+            log.cluster_id
+                .as_deref()
+                .filter(|id| Some(*id) != self.new_cluster_id)
+        };
+        let expected = self.logs.iter().find_map(|log| id(log))?;
+        let is_other = |log: &&&'a Survivor| id(log).is_some_and(|id| id != expected);
         let other = self.logs.iter().find(is_other)?;
         Some(format!(
             "{} belongs to cluster {}, but the other directories belong to {expected}. Remove it from the command",
@@ -159,23 +170,18 @@ impl<'a> Situation<'a> {
         })
     }
 
-    /// Returns advice if enough voters have intact logs: they elect a leader without any loss.
-    pub fn intact_logs(&self) -> Option<String> {
-        let is_voter = |owner: &ReplicaKey| self.voters.iter().any(|(key, _)| key.matches(*owner));
-        let intact = self
-            .logs
-            .iter()
-            .filter(|log| log.has_records() && log.loss.is_none());
-        let intact = intact.filter_map(|log| log.owner).filter(is_voter);
-        let intact: BTreeSet<NodeId> = intact.map(|owner| owner.id).collect();
-        let intact = Vec::from_iter(intact);
-        (intact.len() >= self.needed_logs()).then(|| {
-            format!(
-                "No recovery is needed: enough voters have intact logs to elect a leader ({}). Start them, each with \
-                 its own directory. Format empty directories for the others",
-                listed(&intact)
-            )
-        })
+    /// Returns the voters with intact logs, if they can elect a leader that has every committed record of all logs.
+    pub fn intact_voters(&self) -> Option<Vec<NodeId>> {
+        let is_voter = |owner: ReplicaKey| self.voters.iter().any(|(key, _)| key.matches(owner));
+        let is_intact = |log: &&Survivor| {
+            log.has_records() && log.loss.is_none() && log.owner.is_some_and(is_voter)
+        };
+        let intact: Vec<&Survivor> = self.logs.iter().copied().filter(is_intact).collect();
+        let elected = intact.iter().max_by_key(|log| log.end)?;
+        let has_all = self.logs.iter().all(|log| elected.continues(log));
+        let ids = intact.iter().filter_map(|log| log.owner).map(|it| it.id);
+        let ids = Vec::from_iter(ids.collect::<BTreeSet<NodeId>>());
+        (has_all && ids.len() >= self.needed_logs()).then_some(ids)
     }
 
     fn answering_voters(&self) -> Option<String> {

@@ -10,6 +10,9 @@
 //! best one has every record that any of the others has and that can be committed. Brokers copy the log, too, and often
 //! have more of it than the surviving controllers.
 //!
+//! That holds within one history. Empty voters may have founded a second one, whose epochs are later. So [`best_of_each`]
+//! compares what the logs have committed, and the administrator chooses.
+//!
 //! # Why the lost voters do no harm
 //!
 //! They may have elected leaders of which the survivor knows nothing. Their records can still be on brokers, or on a voter
@@ -20,8 +23,12 @@
 //! If the voters are in the log, this node becomes the only one, with the first batch of the new epoch. If they are static,
 //! all nodes keep their list of voters. So the log must be given to a majority of them before any of them is started.
 
+mod histories;
 mod new_quorum;
+mod restored;
 mod survivor;
 
+pub use histories::best_of_each;
 pub use new_quorum::{NewQuorum, Restarted, next_epoch, restart_quorum};
+pub use restored::recover_if_restored;
 pub use survivor::Survivor;

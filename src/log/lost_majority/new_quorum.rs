@@ -22,7 +22,7 @@ use crate::{
         record_batch::RecordBatch,
         records::{AbortTransactionRecord, MetadataRecord, ProducerIdsRecord},
     },
-    stored::{QuorumState, Standing},
+    stored::{QuorumState, Standing, first_epoch},
 };
 
 /// The lost voters may have used this many epochs of which the survivors know nothing.
@@ -56,6 +56,8 @@ pub struct Restarted {
 /// Returns an epoch that is later than any that the lost voters can have used, or `None` if there is none.
 pub fn next_epoch(logs: &[&Survivor], now_ms: i64) -> Option<Epoch> {
     let newest = logs.iter().map(|log| log.epoch).max().unwrap_or_default();
+    // Empty voters may have founded a quorum whose log is not among these.
+    let newest = newest.max(first_epoch(now_ms));
     let last_record_ms = logs.iter().filter_map(|log| log.last_record_ms).max();
     let seconds = last_record_ms.map_or(0, |last| (now_ms - last).max(0) / 1000);
     let skipped = i32::try_from(seconds).ok()?.checked_add(SKIPPED_EPOCHS)?;

@@ -49,6 +49,13 @@ pub struct Survivor {
     pub snapshots: Vec<OffsetAndEpoch>,
     /// Everything before this offset was committed, as far as the node knew. It may be beyond the end of a damaged log.
     pub committed_end: Offset,
+    /// The epochs from `start` on, each with the offset of its first record.
+    pub(super) epochs: Vec<(Epoch, Offset)>,
+    /// The end of the first record of the newest epoch with metadata. A leader writes metadata only when that record is
+    /// committed. Java's nodes do not save what is committed.
+    pub(super) led_end: Offset,
+    /// Whether `kraftd recover` has begun the newest epoch of a static quorum. A leader begins with a control record.
+    pub is_recovered: bool,
     /// When the last record was written, in milliseconds since 1970.
     pub last_record_ms: Option<i64>,
     /// The newest voters in the log. `None` if they are static.
@@ -113,6 +120,7 @@ impl Survivor {
         (self.start, self.end) = (snapshot, snapshot);
         (self.voters, self.ends_in_transaction) = (None, false);
         self.brokers.clear();
+        self.epochs.clear();
         if snapshot.offset > Offset(0) {
             self.last_record_ms = snapshot_file::timestamp_ms(&self.dir, snapshot);
             let voters = snapshot_file::voters(&self.dir, snapshot)?;
@@ -191,6 +199,7 @@ impl Survivor {
             };
             self.take_voters(voters.into_iter().map(|(_, record)| record));
             self.take_metadata(&batch);
+            self.take_epoch(&batch);
             self.last_record_ms = Some(batch.timestamp_ms());
             self.end = OffsetAndEpoch {
                 offset: batch.end_offset(),
@@ -198,6 +207,16 @@ impl Survivor {
             };
         }
         Ok(None)
+    }
+
+    fn take_epoch(&mut self, batch: &RecordBatch) {
+        if batch.epoch() > self.end.epoch {
+            self.epochs.push((batch.epoch(), batch.base_offset()));
+            self.is_recovered = !batch.is_control();
+        }
+        if let (false, Some((_, first))) = (batch.is_control(), self.epochs.last()) {
+            self.led_end = first.plus(1);
+        }
     }
 
     fn take_state(&mut self, state: QuorumState) {

@@ -17,7 +17,7 @@ mod inherited;
 mod names;
 mod other_nodes;
 mod outputs;
-mod site;
+pub mod site;
 mod sockets;
 mod threads;
 mod unread;

@@ -1,9 +1,9 @@
-//! `kraftd recover` with three controllers, of which two lose their disks.
+//! Three controllers whose disks a test can lose, copy and recover.
 
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
-    process::{Child, Output, Stdio},
+    process::{Child, Output},
     time::Duration,
 };
 
@@ -24,18 +24,23 @@ use testing::{
 use crate::cli::home::{CLUSTER_ID, free_ports, text, wait_until};
 
 /// Committed before the disks are lost.
-const VALUE: &str = "86400123";
+pub const VALUE: &str = "86400123";
 
-struct Quorum {
-    dir: tempfile::TempDir,
-    ports: [u16; 3],
+pub struct Quorum {
+    pub dir: tempfile::TempDir,
+    pub ports: [u16; 3],
     running: [Option<Child>; 3],
-    is_dynamic: bool,
+    pub is_dynamic: bool,
 }
 
 impl Quorum {
     /// Formats three controllers, starts them, and commits something.
-    fn start(is_dynamic: bool) -> Quorum {
+    pub fn start(is_dynamic: bool) -> Quorum {
+        Quorum::start_with(is_dynamic, "")
+    }
+
+    /// The same, with further lines in the files.
+    pub fn start_with(is_dynamic: bool, lines: &str) -> Quorum {
         let mut quorum = Quorum {
             dir: tempfile::tempdir().expect("a folder"),
             ports: free_ports(),
@@ -57,7 +62,7 @@ impl Quorum {
         for at in 0..3 {
             let properties = format!(
                 "process.roles=controller\nnode.id={}\n{voters}\ncontroller.listener.names=CONTROLLER\n\
-                 listeners=CONTROLLER://{}\nlog.dirs={}\n",
+                 listeners=CONTROLLER://{}\nlog.dirs={}\n{lines}",
                 at + 1,
                 address(at),
                 quorum.data(at).display()
@@ -84,44 +89,67 @@ impl Quorum {
         quorum
     }
 
-    fn data(&self, at: usize) -> PathBuf {
+    pub fn data(&self, at: usize) -> PathBuf {
         self.dir.path().join(format!("data-{}", at + 1))
     }
 
-    fn file(&self, at: usize) -> PathBuf {
+    pub fn file(&self, at: usize) -> PathBuf {
         self.dir.path().join(format!("{}.properties", at + 1))
     }
 
     /// Runs a command with the file of a node.
-    fn kraftd(&self, command: &[&str], at: usize, further: &[&str]) -> Output {
+    pub fn kraftd(&self, command: &[&str], at: usize, further: &[&str]) -> Output {
         let mut kraftd = new_command(env!("CARGO_BIN_EXE_kraftd"));
         kraftd.args(command).arg(self.file(at)).args(further);
         kraftd.output_in_time().expect("kraftd runs")
     }
 
-    fn format(&self, at: usize, options: &[&str]) {
+    pub fn format(&self, at: usize, options: &[&str]) {
         let format = ["storage", "format", "-t", CLUSTER_ID, "-c"];
         let formatted = self.kraftd(&format, at, options);
         assert!(formatted.status.success(), "{formatted:?}");
     }
 
-    fn start_node(&mut self, at: usize) {
-        let log = File::create(self.dir.path().join(format!("{}.log", at + 1)));
+    pub fn start_node(&mut self, at: usize) {
+        let log = File::create(self.log_file(at)).expect("a log");
         let mut kraftd = new_command(env!("CARGO_BIN_EXE_kraftd"));
         kraftd.arg("server").arg(self.file(at));
-        kraftd.stdout(log.expect("a log")).stderr(Stdio::null());
+        kraftd.stdout(log.try_clone().expect("a log")).stderr(log);
         self.running[at] = Some(kraftd.spawn().expect("starts"));
     }
 
-    fn kill_all(&mut self) {
-        for mut node in self.running.iter_mut().filter_map(Option::take) {
+    fn log_file(&self, at: usize) -> PathBuf {
+        self.dir.path().join(format!("{}.log", at + 1))
+    }
+
+    /// Returns the log of a node's newest process.
+    pub fn log(&self, at: usize) -> String {
+        fs::read_to_string(self.log_file(at)).unwrap_or_default()
+    }
+
+    pub fn is_started(&self, at: usize) -> bool {
+        self.running[at].is_some()
+    }
+
+    /// Returns whether a node has exited by itself since this was last asked.
+    pub fn has_exited(&mut self, at: usize) -> bool {
+        let has_exited = |node: &mut Child| node.try_wait().expect("our child").is_some();
+        self.running[at].take_if(has_exited).is_some()
+    }
+
+    pub fn kill_all(&mut self) {
+        (0..3).for_each(|at| self.kill(at));
+    }
+
+    pub fn kill(&mut self, at: usize) {
+        if let Some(mut node) = self.running[at].take() {
             node.kill().expect("our child");
             node.wait_in_time().expect("our child");
         }
     }
 
     /// Replaces the disk of a node by an empty one.
-    fn lose_disk(&self, at: usize) {
+    pub fn lose_disk(&self, at: usize) {
         fs::remove_dir_all(self.data(at)).expect("deletes");
         let options: &[&str] = match self.is_dynamic {
             true => &["--no-initial-controllers"],
@@ -131,10 +159,14 @@ impl Quorum {
     }
 
     /// Commits a configuration. Returns whether one of the controllers leads and has done so.
-    fn write(&self) -> bool {
+    pub fn write(&self) -> bool {
+        self.write_value(VALUE)
+    }
+
+    pub fn write_value(&self, value: &str) -> bool {
         let value = AlterableConfig {
             name: "log.retention.ms".to_owned(),
-            value: Some(VALUE.to_owned()),
+            value: Some(value.to_owned()),
             ..Default::default()
         };
         const OF_BROKERS: i8 = 4;
@@ -161,23 +193,27 @@ impl Quorum {
         })
     }
 
-    fn is_leading(&self, at: usize) -> bool {
+    pub fn is_leading(&self, at: usize) -> bool {
         self.kraftd(&["status"], at, &["--timeout", "1000"])
             .status
             .success()
     }
 
-    fn has_value(&self, at: usize) -> bool {
+    pub fn has_value(&self, at: usize) -> bool {
+        self.records(at).contains(VALUE)
+    }
+
+    pub fn records(&self, at: usize) -> String {
         let dump = new_command(env!("CARGO_BIN_EXE_kraftd"))
             .args(["dump", "--records"])
             .arg(self.data(at))
             .output_in_time();
-        text(&dump.expect("kraftd runs").stdout).contains(VALUE)
+        text(&dump.expect("kraftd runs").stdout)
     }
 
     /// Runs `recover` without and then with the decision that it names. Returns what it says to do next.
     #[track_caller]
-    fn recover(&self, at: usize, copies: &[&str]) -> String {
+    pub fn recover(&self, at: usize, copies: &[&str]) -> String {
         let report = self.kraftd(&["recover"], at, copies);
         let told = text(&report.stdout);
         assert!(report.status.success(), "{report:?}");
@@ -192,7 +228,7 @@ impl Quorum {
     }
 
     #[track_caller]
-    fn assert_refused(&self, at: usize, further: &[&str], why: &str) {
+    pub fn assert_refused(&self, at: usize, further: &[&str], why: &str) {
         let refused = self.kraftd(&["recover"], at, further);
         assert_eq!(refused.status.code(), Some(1), "{refused:?}");
         let told = text(&refused.stderr);
@@ -209,75 +245,10 @@ impl Drop for Quorum {
     }
 }
 
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     let copied = new_command("cp")
         .arg("-r")
         .args([from, to])
         .status_in_time();
     assert!(copied.expect("cp runs").success());
-}
-
-#[test]
-fn static_voters_recover_from_one_log() {
-    let mut quorum = Quorum::start(false);
-    quorum.assert_refused(0, &["--accept-loss-from=1"], "Node 1 is running on");
-    quorum.kill_all();
-    let other = quorum.data(1).display().to_string();
-    let whole = "No recovery is needed: enough voters have intact logs to elect a leader (1 and 2)";
-    quorum.assert_refused(0, &[&other[..], "--accept-loss-from=1"], whole);
-    quorum.lose_disk(1);
-    quorum.lose_disk(2);
-    quorum.start_node(2);
-    wait_until("the other controller", || {
-        let report = quorum.kraftd(&["recover"], 0, &[]);
-        text(&report.stdout).contains("Other controllers are running: 3")
-    });
-    quorum.kill_all();
-    quorum.assert_refused(0, &["--accept-loss-from=1"], "The best log ends at offset ");
-
-    let partition = quorum.data(0).join("orders-0");
-    fs::create_dir(&partition).expect("creates");
-    fs::write(partition.join("00000000000000000000.log"), "").expect("writes");
-    let reason = "orders-0 belongs to a Java broker";
-    quorum.assert_refused(0, &["--accept-loss-from=1"], reason);
-    fs::remove_dir_all(partition).expect("deletes");
-
-    let next = quorum.recover(0, &[]);
-    assert!(
-        next.contains("copy this log to 1 more of these voters: 2 and 3"),
-        "{next}"
-    );
-    let copied = quorum.dir.path().join("copied");
-    copy(&quorum.data(0).join("__cluster_metadata-0"), &copied);
-    let next = quorum.recover(1, &[&copied.display().to_string()[..]]);
-    assert!(
-        next.contains("\n1. Start the controllers that have the log"),
-        "{next}"
-    );
-    quorum.start_node(0);
-    quorum.start_node(1);
-    wait_until("a leader", || quorum.is_leading(0));
-    quorum.start_node(2);
-    wait_until("the copy of the third voter", || quorum.has_value(2));
-    wait_until("a write", || quorum.write());
-}
-
-#[test]
-fn a_voter_in_the_log_recovers_as_the_only_voter() {
-    let mut quorum = Quorum::start(true);
-    quorum.kill_all();
-    quorum.lose_disk(1);
-    quorum.lose_disk(2);
-    let next = quorum.recover(0, &[]);
-    assert!(next.contains("It is now the only voter"), "{next}");
-    quorum.start_node(0);
-    wait_until("a leader", || quorum.is_leading(0));
-    assert!(quorum.has_value(0));
-    // It joins by itself, because of its configuration.
-    quorum.start_node(1);
-    wait_until("two voters", || {
-        let status = quorum.kraftd(&["status"], 0, &["--timeout", "1000"]);
-        text(&status.stdout).contains("2 of 2 voters available")
-    });
-    assert!(quorum.has_value(1));
 }

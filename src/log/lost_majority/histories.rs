@@ -1,0 +1,107 @@
+//! Sorts logs by their histories. There are several if a quorum was founded again, or was started from a backup.
+
+use std::cmp::Reverse;
+
+use super::Survivor;
+use crate::{
+    protocol::{Epoch, Offset},
+    stored::are_far_apart,
+};
+
+/// Returns the best log of each history, the longest last. Of equal logs, the first one counts.
+pub fn best_of_each<'a>(logs: &[&'a Survivor]) -> Vec<&'a Survivor> {
+    let mut logs: Vec<&Survivor> = logs.iter().copied().filter(|it| it.has_records()).collect();
+    logs.sort_by_key(|log| Reverse(log.end));
+    let mut best: Vec<&Survivor> = Vec::new();
+    for log in logs {
+        if !best.iter().any(|other| other.continues(log)) {
+            best.push(log);
+        }
+    }
+    best.sort_by_key(|log| log.end.offset);
+    best
+}
+
+impl Survivor {
+    /// Returns the offset before which this log has only committed records.
+    fn certain_end(&self) -> Offset {
+        self.committed_end.max(self.led_end).min(self.end.offset)
+    }
+
+    /// Returns whether this log has every committed record of the other one, as far as their epochs show.
+    pub fn continues(&self, other: &Survivor) -> bool {
+        // A recovery or a new quorum knew nothing of the other log's end, which may be committed, too.
+        let end = match are_far_apart(other.end.epoch, self.end.epoch) {
+            true => other.end.offset,
+            false => other.certain_end(),
+        };
+        let epoch = other.epoch_before(end);
+        if end == Offset(0) {
+            true
+        } else if end < self.start.offset {
+            epoch <= self.start.epoch && !are_far_apart(other.end.epoch, self.start.epoch)
+        } else {
+            end <= self.end.offset && self.epoch_before(end) == epoch
+        }
+    }
+
+    /// Returns the epoch of the record before `offset`, which is not before the start of the log.
+    fn epoch_before(&self, offset: Offset) -> Epoch {
+        let found = self.epochs.iter().rfind(|(_, first)| *first < offset);
+        found.map_or(self.start.epoch, |(epoch, _)| *epoch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::OffsetAndEpoch;
+
+    /// A log with these epochs and their first offsets. It begins with a snapshot if the first offset is not 0.
+    fn log(epochs: &[(i32, i64)], committed: i64, end: i64) -> Survivor {
+        let epochs: Vec<_> = epochs
+            .iter()
+            .map(|it| (Epoch(it.0), Offset(it.1)))
+            .collect();
+        let (first, last) = (epochs[0], epochs[epochs.len() - 1]);
+        let at = |offset, epoch| OffsetAndEpoch { offset, epoch };
+        Survivor {
+            start: at(first.1, if first.1.0 > 0 { first.0 } else { Epoch(0) }),
+            end: at(Offset(end), last.0),
+            committed_end: Offset(committed),
+            epochs,
+            ..Default::default()
+        }
+    }
+
+    fn ends(logs: &[Survivor]) -> Vec<i64> {
+        let best = best_of_each(&Vec::from_iter(logs));
+        best.iter().map(|log| log.end.offset.0).collect()
+    }
+
+    #[test]
+    fn logs_that_differ_only_in_uncommitted_records_have_one_history() {
+        let deposed = log(&[(5, 0)], 10, 30);
+        assert_eq!(
+            ends(&[deposed.clone(), log(&[(5, 0), (6, 10)], 12, 12)]),
+            [12]
+        );
+        assert_eq!(ends(&[deposed, log(&[(9, 500)], 600, 600)]), [600]);
+    }
+
+    #[test]
+    fn a_later_epoch_does_not_hide_committed_records() {
+        let old = log(&[(5, 0), (6, 100)], 220, 220);
+        let founded = |start, end| log(&[(900_000, start)], end, end);
+        assert_eq!(ends(&[old.clone(), founded(0, 17)]), [17, 220]);
+        assert_eq!(ends(&[old.clone(), founded(0, 300)]), [220, 300]);
+        assert_eq!(ends(&[old.clone(), founded(400, 500)]), [220, 500]);
+        let (recovered, broker) = (
+            log(&[(5, 0), (1_000_005, 50)], 60, 60),
+            log(&[(5, 0)], 40, 100),
+        );
+        assert_eq!(ends(&[recovered, broker]), [60, 100]);
+        let restored = log(&[(5, 0), (7, 50)], 60, 60);
+        assert_eq!(ends(&[restored, old]), [60, 220]);
+    }
+}
