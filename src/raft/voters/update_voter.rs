@@ -108,7 +108,8 @@ impl Raft {
                 &voter.endpoints,
                 &self.options.advertised.listener_name,
             )
-            .map_err(|_| ErrorCode::INVALID_REQUEST)?;
+            // A Java voter stops if the answer is INVALID_REQUEST.
+            .map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?;
         self.append_voters(now, &voters.with(key.id, voter));
         Ok(())
     }

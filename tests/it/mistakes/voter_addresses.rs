@@ -235,7 +235,7 @@ fn a_leader_refuses_a_local_address_if_the_voters_run_on_several_machines() {
     wait_for_hosts(&three, &["h1", "h2", "h2"]);
     drop(running);
     advertise(&three, "localhost");
-    let refusals = || three.lines("INVALID_REQUEST").len();
+    let refusals = || three.lines("REQUEST_TIMED_OUT").len();
     let before = refusals();
     let _three = start(&three);
     wait_for("a refused update", TIMEOUT, || {
