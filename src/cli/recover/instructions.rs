@@ -125,6 +125,7 @@ Brokers:
 - Running brokers continue. A broker that has read records that are now lost exits with \"The leader requested
   truncation to offset ..., which is below the current high watermark\". Move __cluster_metadata-0 out of its log
   directory and restart it.
-- Do the same before you start a broker that is down now. Do not touch its other directories: they hold its messages.
+- Do the same with a broker that has followed another history, and before you start a broker that is down now. Do not
+  touch its other directories: they hold its messages.
 
 If a lost disk comes back, do not start a controller on it. Move __cluster_metadata-0 out of its log directory.";

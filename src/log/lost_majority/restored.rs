@@ -4,8 +4,9 @@
 //! `tar`, `rsync -a` and `cp -a` keep the time of a file's last change, so a copy was created after it was changed. A restored
 //! snapshot of a volume has no such sign, and needs `kraftd recover`.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use tracing::warn;
 
 use super::{NewQuorum, Restarted, Survivor, next_epoch, restart_quorum};
@@ -58,7 +59,12 @@ pub fn recover_if_restored(metadata_log_dir: &Path, is_only_static_voter: bool, 
     }
 }
 
+/// The standard library does not know the time of creation with musl, which the packages use.
 fn is_copy(file: &Path) -> bool {
-    let times = fs::metadata(file).and_then(|it| Ok((it.created()?, it.modified()?)));
-    times.is_ok_and(|(created, modified)| created > modified)
+    let wanted = StatxFlags::BTIME | StatxFlags::MTIME;
+    statx(CWD, file, AtFlags::empty(), wanted).is_ok_and(|found| {
+        let [created, changed] =
+            [found.stx_btime, found.stx_mtime].map(|it| (it.tv_sec, it.tv_nsec));
+        StatxFlags::from_bits_retain(found.stx_mask).contains(wanted) && created > changed
+    })
 }
