@@ -1,7 +1,7 @@
 //! A quorum of three loses two disks, and `kraftd recover` lets it begin anew. The controller that is left was down before,
 //! so the broker has read metadata that it lacks.
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{fs, path::PathBuf, thread, time::Duration};
 
 use kraftd::protocol::api::Response;
 use testing::process::new_command;
@@ -43,15 +43,19 @@ fn lose_majority(cluster: &mut Cluster) {
     cluster.wait_until_caught_up(0);
     cluster.controllers[0].stop(STOP_TIMEOUT);
     create(cluster, LATER_TOPIC);
+    wait_for_partition(cluster);
+    for index in [1, 2] {
+        cluster.controllers[index].kill();
+        cluster.controllers[index].replace_disk(&cluster.cluster_id);
+    }
+}
+
+fn wait_for_partition(cluster: &Cluster) {
     let partition = partition(cluster);
     wait_for("the broker's partition", START_TIMEOUT, || {
         let is_there = partition.exists();
         is_there.then_some(()).ok_or("it is missing".to_owned())
     });
-    for index in [1, 2] {
-        cluster.controllers[index].kill();
-        cluster.controllers[index].replace_disk(&cluster.cluster_id);
-    }
 }
 
 /// Returns where the broker has the partition of the later topic.
@@ -113,6 +117,43 @@ fn a_recovery_with_the_log_of_a_broker_loses_nothing() {
     assert!(ended.is_none(), "the broker ended: {ended:?}");
     create(&cluster, "after");
     assert!(partition(&cluster).exists());
+}
+
+#[test]
+fn a_broker_keeps_its_log_when_the_only_voter_founds_a_new_quorum() {
+    let _turn = turn();
+    let mut cluster = Cluster::start(&Settings::new(Kind::Kraftd, 1, 1));
+    create(&cluster, LATER_TOPIC);
+    wait_for_partition(&cluster);
+    // Quorums that are founded in the same second share their first epoch.
+    thread::sleep(Duration::from_secs(1));
+    cluster.controllers[0].kill();
+    cluster.controllers[0].replace_disk(&cluster.cluster_id);
+    cluster.controllers[0].start();
+    wait_for("the refusal of the broker", START_TIMEOUT, || {
+        let log = cluster.controllers[0].log_text();
+        log.contains("is of an older quorum")
+            .then_some(())
+            .ok_or(log)
+    });
+    cluster.controllers[0].stop(STOP_TIMEOUT);
+    let copy = copy_log(
+        &cluster,
+        cluster.brokers[0].metadata_folder(),
+        "log-of-broker",
+    );
+    recover(&cluster, 0, &[copy]);
+    cluster.controllers[0].start();
+    cluster.wait_for_leader(START_TIMEOUT);
+    create(&cluster, TOPIC);
+    let new = partition(&cluster).with_file_name(format!("{TOPIC}-0"));
+    wait_for("the broker's new partition", START_TIMEOUT, || {
+        new.exists()
+            .then_some(())
+            .ok_or(cluster.brokers[0].log_text())
+    });
+    let ended = cluster.brokers[0].process().ended();
+    assert!(ended.is_none() && partition(&cluster).exists(), "{ended:?}");
 }
 
 /// The broker ends, as docs/TROUBLESHOOTING.md says, and goes on with a new copy of the metadata.
