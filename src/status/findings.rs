@@ -5,7 +5,7 @@ use std::path::Path;
 use rustix::process::Pid;
 
 use super::{
-    histories::{RECOVER, lost_majority, other_voters},
+    histories::{RECOVER, lost_majority, other_voters, two_leaders},
     node::NodeStatus,
     report::{Finding, FindingKind, NodeError, Report, VoterReport},
     socket::SOCKET_NAME,
@@ -35,6 +35,7 @@ const MAX_LAG_MS: i64 = 5000;
 /// Returns the problems in a report. `dir` is the metadata directory of the local node.
 pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
     let mut found: Vec<Finding> = other_voters(report).into_iter().collect();
+    found.extend(two_leaders(report));
     found.extend(cannot_commit(report));
     found.extend(node_error(report, dir));
     if let Some(node) = &report.node {

@@ -29,6 +29,23 @@ pub fn lost_majority(report: &Report) -> Option<Finding> {
     is_lost.then(|| Finding::new(FindingKind::LostMajority, what, RECOVER))
 }
 
+/// Reports a voter that follows another leader than the one of its epoch.
+pub fn two_leaders(report: &Report) -> Option<Finding> {
+    let leader = report.leader.as_ref()?;
+    let is_ours = |voter: &&VoterReport| !voter.is_foreign && voter.epoch == Some(leader.epoch);
+    let mut named = report
+        .voters
+        .iter()
+        .filter(is_ours)
+        .filter_map(|it| it.leader_id);
+    let other = named.find(|other| *other != leader.id)?;
+    let what = format!(
+        "Epoch {} has two leaders, {} and {other}. Voters were started from a backup, or with different lists of voters.",
+        leader.epoch, leader.id
+    );
+    Some(Finding::new(FindingKind::TwoLeaders, what, RECOVER))
+}
+
 /// Reports a leader that counts other voters than the local node does.
 pub fn other_voters(report: &Report) -> Option<Finding> {
     let leader = report.leader.as_ref()?;

@@ -155,6 +155,7 @@ pub enum FindingKind {
     NoMajority,
     LostMajority,
     OtherVoters,
+    TwoLeaders,
     NoLeader,
     NothingCommitted,
     LocalNode(NodeError),

@@ -36,7 +36,10 @@ impl Survivor {
             false => other.certain_end(),
         };
         let epoch = other.epoch_before(end);
-        if end == Offset(0) {
+        let is_repeated = |(epoch, ms)| self.began_ms.get(epoch).is_some_and(|own| own != ms);
+        if other.began_ms.iter().any(is_repeated) {
+            false
+        } else if end == Offset(0) {
             true
         } else if end < self.start.offset {
             epoch <= self.start.epoch && !are_far_apart(other.end.epoch, self.start.epoch)
@@ -87,6 +90,16 @@ mod tests {
             [12]
         );
         assert_eq!(ends(&[deposed, log(&[(9, 500)], 600, 600)]), [600]);
+    }
+
+    #[test]
+    fn an_epoch_that_began_twice_has_two_histories() {
+        let began = |ms, end| Survivor {
+            began_ms: [(Epoch(6), ms)].into(),
+            ..log(&[(5, 0), (6, 10)], end, end)
+        };
+        assert_eq!(ends(&[began(1000, 300), began(1000, 20)]), [300]);
+        assert_eq!(ends(&[began(1000, 300), began(2000, 20)]), [20, 300]);
     }
 
     #[test]

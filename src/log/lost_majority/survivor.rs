@@ -1,7 +1,7 @@
 //! What is left of a log: the directory of a controller or of a broker, or a copy of one. Nothing in it is changed.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     thread,
 };
@@ -51,6 +51,8 @@ pub struct Survivor {
     pub committed_end: Offset,
     /// The epochs from `start` on, each with the offset of its first record.
     pub(super) epochs: Vec<(Epoch, Offset)>,
+    /// When each of these epochs began, in milliseconds since 1970. Voters from a backup use epochs a second time.
+    pub(super) began_ms: BTreeMap<Epoch, i64>,
     /// The end of the first record of the newest epoch with metadata. A leader writes metadata only when that record is
     /// committed. Java's nodes do not save what is committed.
     pub(super) led_end: Offset,
@@ -212,6 +214,7 @@ impl Survivor {
     fn take_epoch(&mut self, batch: &RecordBatch) {
         if batch.epoch() > self.end.epoch {
             self.epochs.push((batch.epoch(), batch.base_offset()));
+            self.began_ms.insert(batch.epoch(), batch.timestamp_ms());
             self.is_recovered = !batch.is_control();
         }
         if let (false, Some((_, first))) = (batch.is_control(), self.epochs.last()) {

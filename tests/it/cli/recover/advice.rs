@@ -4,6 +4,7 @@
 //! `KRAFTD_SEEDS` is the number of states. Even seeds have static voters.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::PathBuf,
     thread,
@@ -19,6 +20,8 @@ use super::quorum::{Quorum, VALUE, copy};
 use crate::cli::home::{text, wait_until};
 
 const STATES: u64 = 16;
+/// Seed 48: two restored voters lead an epoch a second time.
+const FAILED_ONCE: [u64; 1] = [48];
 /// States that one quorum plays at least. They mostly wait, so several quorums run at once.
 const STATES_PER_QUORUM: usize = 8;
 const MAX_QUORUMS: usize = 8;
@@ -45,7 +48,8 @@ enum Disk {
 
 #[test]
 fn the_advice_leads_to_a_working_quorum_with_all_records() {
-    let seeds: Vec<u64> = seeds::to_run(STATES).collect();
+    let failed_once = FAILED_ONCE.into_iter().filter(|_| !seeds::is_single());
+    let seeds: BTreeSet<u64> = seeds::to_run(STATES).chain(failed_once).collect();
     let quorums = (seeds.len() / STATES_PER_QUORUM / 2 * 2).clamp(2, MAX_QUORUMS) as u64;
     thread::scope(|scope| {
         for number in 0..quorums {
@@ -170,7 +174,7 @@ impl Night {
     }
 
     fn note(&mut self, line: String) {
-        if self.story.last() != Some(&line) {
+        if !self.story.iter().rev().take(3).any(|told| *told == line) {
             self.story.push(line);
         }
     }
