@@ -48,6 +48,12 @@ fn random_faults_and_changes_of_voters_lose_nothing() {
     }
 }
 
+/// The leader added a node that had lost records after its last Fetch, and the two could not elect a leader.
+#[test]
+fn a_node_that_has_lost_records_is_not_added() {
+    play_history(1_018_290);
+}
+
 fn play_history(seed: u64) {
     let mut history = History::new("random_faults_and_changes_of_voters", seed);
     history.begin();
