@@ -73,7 +73,7 @@ pub struct Network {
     pub peers: Peers,
     pub disk_wait: Arc<DiskWait>,
     pub traffic: Arc<Traffic>,
-    /// Of each listener.
+    /// One entry for each listener.
     pub authentications: Vec<Arc<Authentications>>,
     /// Its file is removed when this is dropped.
     pub status_socket: Option<Socket>,

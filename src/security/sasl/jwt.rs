@@ -121,7 +121,7 @@ impl Signed {
         identity(name, &self.sub_claim_name, expires_at_ms)
     }
 
-    /// Checks who has issued a token, and for whom.
+    /// Checks the issuer and the audience of a token.
     fn check_parties(&self, claims: &Claims) -> Result<(), String> {
         if let Some(expected) = &self.expected_audience {
             let audience = texts(claims, "aud")?;

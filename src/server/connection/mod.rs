@@ -90,7 +90,7 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
-    /// Performs the TLS handshake with a client, and notes who it is.
+    /// Performs the TLS handshake with a client, and records its identity.
     async fn secure(
         &self,
         tls: &Tls,

@@ -91,7 +91,7 @@ struct Web {
 }
 
 impl Web {
-    /// It serves TLS to those who begin with it, with the certificate for localhost in `tests/certificates`.
+    /// If a client begins a TLS handshake, the server uses the certificate for localhost in `tests/certificates`.
     fn start() -> Web {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let web = Web {

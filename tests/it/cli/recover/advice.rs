@@ -36,7 +36,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Disk {
     Whole,
-    /// It is whole, but nobody starts the node until kraftd asks for it.
+    /// The disk is intact, but the node stays down until the advice says to start it.
     SwitchedOff,
     Restored,
     Damaged,
