@@ -38,6 +38,8 @@ done
 if [ -z "$binary" ]; then
     scripts/setup.sh --musl
     target=$(uname -m)-unknown-linux-musl
+    # The allocator needs pages of at most the size that it was built for. Some kernels for ARM have 64 KiB.
+    [ "$(uname -m)" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
     cargo build --profile dist --locked --target "$target"
     binary=target/$target/dist/kraftd
 fi

@@ -56,6 +56,7 @@ fi
 if [ "${1:-}" = "--musl" ]; then
     need musl-gcc musl-tools
     need strip binutils
+    need make make
 fi
 if [ "${1:-}" = "--image" ]; then
     # Debian's package `busybox` has one that needs libraries.
