@@ -18,6 +18,7 @@ use kraftd::{
         Caller, Controller, LogEvent, RequestId, Restored, SnapshotBatches, SnapshotLoader,
     },
     driver::{self, Io},
+    metadata::brokers::listeners::Probe,
     metadata::{State, access::Rules},
     protocol::{
         BrokerEpoch, NodeId, Offset, OffsetAndEpoch, Uuid,
@@ -274,6 +275,8 @@ impl Io for Rig {
 
     /// [`Rig::ask`] resumes until the operation is finished.
     fn resume_later(&mut self) {}
+
+    fn probe(&mut self, _: Probe) {}
 
     fn fail(&mut self, reason: String) {
         panic!("{reason}");

@@ -24,6 +24,7 @@ with_seeds() {
 
 simulation() {
     with_seeds 300 raft_survives controllers_survive
+    with_seeds 1000 taken_for_dead
     with_seeds 40 voters_in_the_log_survive
     with_seeds 2 under_overload same_seed
     with_seeds 1000 raft::scripts::random::

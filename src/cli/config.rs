@@ -90,6 +90,11 @@ fn print(mut file: NodeFile, arguments: &Arguments) -> Result<(), String> {
 fn default_line(key: &str, kafkas_default: &str) -> String {
     let value = match key {
         "controller.quorum.append.linger.ms" => "0",
+        "leader.imbalance.check.interval.seconds" => {
+            return format!(
+                "# {key} is not set: leaders return soon after their broker has caught up"
+            );
+        }
         _ => kafkas_default,
     };
     line(key, value)

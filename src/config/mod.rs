@@ -40,7 +40,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-pub use crate::keys::own_keys::{ELECT_REPLACED_REPLICAS, HTTP_LISTENER, OWN_KEYS};
+pub use crate::keys::own_keys::{
+    ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, OWN_KEYS,
+};
 use crate::{
     protocol::NodeId,
     security::{Authorizer, Principal, TokenOptions},
@@ -211,7 +213,8 @@ pub struct Config {
     pub heartbeat_interval_ms: u64,
     /// 0 turns off NoOp records.
     pub max_idle_interval_ms: u64,
-    pub leader_imbalance_check_interval_ms: u64,
+    /// `None` if it is not set. By default, leaders return as soon as their broker has caught up.
+    pub leader_imbalance_check_interval_ms: Option<u64>,
     pub auto_leader_rebalance: bool,
     pub unclean_election_interval_ms: u64,
     pub max_bytes_between_snapshots: u64,
@@ -229,6 +232,7 @@ pub struct Config {
     pub default_replication_factor: i16,
     pub delete_topic_enable: bool,
     pub elect_replaced_replicas: bool,
+    pub fence_dead_brokers: bool,
     pub unstable_feature_versions_enable: bool,
     /// `None` if every client may do everything.
     pub authorizer: Option<Authorizer>,
@@ -261,7 +265,8 @@ impl Config {
         }
         voters::refuse_unroutable(&identity.voters)?;
         let (listener, further_listeners) = ControllerListener::all(&identity)?;
-        let seconds = values.number::<i64>("leader.imbalance.check.interval.seconds", 1)? as u64;
+        let imbalance_check = "leader.imbalance.check.interval.seconds";
+        let seconds = values.number::<i64>(imbalance_check, 1)? as u64;
         let bytes = |key| values.number::<i64>(key, 1).map(|bytes| bytes as u64);
         let size = |key| values.number::<i32>(key, 1).map(|bytes| bytes as usize);
         // Kafka also accepts 0. It then starts elections, or sends requests to an unreachable
@@ -302,7 +307,9 @@ impl Config {
             session_timeout_ms: values.ms("broker.session.timeout.ms")?,
             heartbeat_interval_ms: values.ms("broker.heartbeat.interval.ms")?,
             max_idle_interval_ms: values.ms("metadata.max.idle.interval.ms")?,
-            leader_imbalance_check_interval_ms: seconds.saturating_mul(1000),
+            leader_imbalance_check_interval_ms: values
+                .is_set(imbalance_check)
+                .then(|| seconds.saturating_mul(1000)),
             auto_leader_rebalance: values.boolean("auto.leader.rebalance.enable")?,
             unclean_election_interval_ms: values.ms("unclean.leader.election.interval.ms")?,
             max_bytes_between_snapshots: bytes("metadata.log.max.record.bytes.between.snapshots")?,
@@ -318,6 +325,7 @@ impl Config {
             default_replication_factor: values.number("default.replication.factor", 1)?,
             delete_topic_enable: values.boolean("delete.topic.enable")?,
             elect_replaced_replicas: values.own_boolean(ELECT_REPLACED_REPLICAS, true)?,
+            fence_dead_brokers: values.own_boolean(FENCE_DEAD_BROKERS, true)?,
             unstable_feature_versions_enable: values.boolean("unstable.feature.versions.enable")?,
             authorizer,
             tokens: access::tokens(&values)?,

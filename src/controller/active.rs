@@ -7,6 +7,8 @@ use super::{
     caller::{Caller, ReplyTo},
     decisions::Decisions,
     deferred::Deferred,
+    leaving::{Held, HeldHeartbeats},
+    measurements::Recorder,
     periodic::{Periodic, Task},
     replayed::Replayed,
     steps::{Steps, Unfinished},
@@ -17,9 +19,9 @@ use crate::{
         ApiError, Cx, Outcome, State,
         access::{Access, delegation_tokens, mutation_quota::MutationCounts},
         activation,
-        brokers::{heartbeats, sessions::Sessions},
+        brokers::{fencing, sessions::Sessions},
         features,
-        partitions::{periodic, transition::Transition},
+        partitions::{balance, periodic, transition::Transition},
     },
     protocol::{
         Epoch, ErrorCode, Offset,
@@ -38,6 +40,7 @@ pub(super) struct Active {
     pub(super) deferred: Deferred,
     pub(super) sessions: Sessions,
     pub(super) steps: Steps,
+    pub(super) leaving: HeldHeartbeats,
     mutations: MutationCounts,
     periodic: Periodic,
 }
@@ -56,7 +59,8 @@ impl Active {
     pub(super) fn deadline(&self) -> Option<Time> {
         let periodic = self.periodic.deadline();
         let periodic = periodic.filter(|_| self.steps.unfinished.is_none());
-        self.accumulator.due().into_iter().chain(periodic).min()
+        let deadlines = [self.accumulator.due(), periodic, self.leaving.deadline()];
+        deadlines.into_iter().flatten().min()
     }
 
     fn is_overloaded(&self) -> bool {
@@ -96,6 +100,7 @@ impl Active {
     /// Must be called when the last records of an operation are staged. They end at `end`.
     pub(super) fn finish(
         &mut self,
+        (now, recorder): (Now, &mut Recorder),
         replayed: &Replayed,
         transition: Option<Transition>,
         decisions: Decisions,
@@ -103,6 +108,9 @@ impl Active {
     ) {
         if let Some(transition) = transition {
             transition.on_written(&mut self.sessions, end);
+            if let Some((broker, cause)) = transition.fencing() {
+                recorder.fenced(now, broker, cause);
+            }
         }
         decisions.log(self.newest(replayed));
     }
@@ -158,6 +166,7 @@ impl Controller {
             deferred: Deferred::default(),
             sessions: Sessions::activate(state, now.time, log_end),
             steps: Steps::default(),
+            leaving: HeldHeartbeats::default(),
             mutations: MutationCounts::default(),
             periodic: Periodic::new(self.options.periodic, session_timeout_ms, now),
         });
@@ -193,6 +202,18 @@ impl Controller {
             && active.steps.has_work()
         {
             return active.steps.hold(caller.clone(), reply_to, request);
+        }
+        if let Some(until) = self.hold_until(now, caller, &request)
+            && let Some(active) = &mut self.active
+        {
+            let caller = caller.clone();
+            return active.leaving.hold(Held {
+                caller,
+                reply_to,
+                request,
+                write,
+                until,
+            });
         }
         let voters = match self.voters_for_log(now, &request) {
             Ok(voters) => voters,
@@ -299,7 +320,13 @@ impl Controller {
                     cause: None,
                 });
             }
-            finished => active.finish(&self.replayed, finished, decisions, end_offset),
+            finished => active.finish(
+                (now, &mut self.recorder),
+                &self.replayed,
+                finished,
+                decisions,
+                end_offset,
+            ),
         }
         self.append_due_batches(now);
         Ok((response, end_offset))
@@ -334,15 +361,8 @@ impl Controller {
             if self.is_between_steps() {
                 return;
             }
-            let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
-                Task::FenceStaleBrokers => heartbeats::fence_stale,
-                Task::WriteNoOp => |_, _| Outcome::atomic(vec![activation::no_op()], false),
-                Task::BalanceLeaders => periodic::balance_leaders,
-                Task::ElectMissingLeaders => periodic::elect_missing_leaders,
-                Task::RemoveExpiredTokens => delegation_tokens::remove_expired,
-            };
-            let again_soon = match self.operate(now, 0, None, |state, cx| Ok(run(state, cx))) {
-                Ok((again_soon, _)) => again_soon,
+            let again_soon = match self.run_task(now, task) {
+                Ok(again_soon) => again_soon,
                 Err(error) => {
                     tracing::error!("periodic task {task:?} failed and will be retried: {error}");
                     false
@@ -352,5 +372,19 @@ impl Controller {
                 active.periodic.done(now, task, again_soon);
             }
         }
+    }
+
+    /// Returns whether the task has more to do.
+    fn run_task(&mut self, now: Now, task: Task) -> Result<bool, ApiError> {
+        let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
+            Task::FenceStaleBrokers => fencing::fence_stale,
+            Task::WriteNoOp => |_, _| Outcome::atomic(vec![activation::no_op()], false),
+            Task::BalanceLeaders => balance::return_all,
+            Task::ReturnFewLeaders => balance::return_few,
+            Task::ElectMissingLeaders => periodic::elect_missing_leaders,
+            Task::RemoveExpiredTokens => delegation_tokens::remove_expired,
+        };
+        let (again_soon, _) = self.operate(now, 0, None, |state, cx| Ok(run(state, cx)))?;
+        Ok(again_soon)
     }
 }

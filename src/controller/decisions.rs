@@ -9,7 +9,7 @@ use crate::{
         State,
         partitions::{
             LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition,
-            transition::UNFENCE,
+            broker_events::UNFENCE,
         },
         replaced_leaders::ReplacedLeaders,
         topics::TopicIdPartition,

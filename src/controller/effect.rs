@@ -3,6 +3,7 @@
 
 use super::{replayed::LoadedSnapshot, snapshots::SnapshotBatches};
 use crate::{
+    metadata::brokers::listeners::Probe,
     protocol::{
         NodeId, Offset, OffsetAndEpoch,
         messages::controller_registration::ControllerRegistrationRequest,
@@ -35,6 +36,8 @@ pub enum Effect {
         id: OffsetAndEpoch,
         batches: SnapshotBatches,
     },
+    /// Probes a listener of a broker. The caller reports the result with [`Controller::on_probe`](super::Controller::on_probe).
+    Probe(Probe),
     /// The controller has paused a large operation. The caller passes on the waiting inputs of the quorum and of brokers,
     /// and then calls [`Controller::on_resume`](super::Controller::on_resume).
     Resume,

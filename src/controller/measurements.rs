@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Controller, replayed::Replayed};
 use crate::{
-    metadata::{brokers::Broker, topics::counts::Elections},
+    metadata::{
+        brokers::{Broker, fencing::FencingCause},
+        topics::counts::Elections,
+    },
     meters::{Histogram, Point, Recent, Totals},
     protocol::{Epoch, NodeId, Offset, api::Request, record_batch::RecordBatch},
     raft::{self, LeaderLossCause, Raft, Role},
@@ -16,6 +19,8 @@ use crate::{
 
 /// The number of past elections that are kept.
 const MAX_ELECTIONS: usize = 10;
+/// The number of past fencings that are kept.
+const MAX_FENCINGS: usize = 20;
 
 /// The state of a controller at one moment, in numbers.
 #[derive(Clone, Debug)]
@@ -61,6 +66,21 @@ pub struct Measurements {
     /// The elections that this voter held since its start, by cause.
     pub elections_held: Vec<(LeaderLossCause, u64)>,
     pub last_leaders: Vec<LeaderChange>,
+    /// The brokers that this node has fenced since its start, by cause.
+    pub fencings: Vec<(FencingCause, u64)>,
+    /// How often it has taken a live broker for dead, and removed it from its ISRs.
+    pub mistaken_fencings: u64,
+    pub last_fencings: Vec<Fencing>,
+}
+
+/// A broker that this node has fenced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Fencing {
+    /// Milliseconds since 1970.
+    pub at_ms: i64,
+    pub broker: NodeId,
+    pub cause: FencingCause,
 }
 
 /// What the metadata consists of, in numbers.
@@ -159,6 +179,9 @@ pub(super) struct Recorder {
     expired_heartbeats: u64,
     new_active_controllers: u64,
     loaded_snapshots: u64,
+    fencings: [(FencingCause, u64); FencingCause::ALL.len()],
+    pub mistaken_fencings: u64,
+    last_fencings: VecDeque<Fencing>,
 }
 
 impl Recorder {
@@ -192,6 +215,9 @@ impl Recorder {
             expired_heartbeats: 0,
             new_active_controllers: 0,
             loaded_snapshots: u64::from(has_snapshot),
+            fencings: FencingCause::ALL.map(|cause| (cause, 0)),
+            mistaken_fencings: 0,
+            last_fencings: VecDeque::new(),
         }
     }
 
@@ -203,6 +229,21 @@ impl Recorder {
     pub fn expired(&mut self, request: &Request) {
         self.expired_requests += 1;
         self.expired_heartbeats += u64::from(matches!(request, Request::BrokerHeartbeat(_)));
+    }
+
+    pub fn fenced(&mut self, now: Now, broker: NodeId, cause: FencingCause) {
+        let counted = self
+            .fencings
+            .iter_mut()
+            .filter(|(other, _)| *other == cause);
+        counted.for_each(|(_, count)| *count += 1);
+        let at_ms = now.wall_clock_ms;
+        self.last_fencings.push_front(Fencing {
+            at_ms,
+            broker,
+            cause,
+        });
+        self.last_fencings.truncate(MAX_FENCINGS);
     }
 
     pub fn appended(&mut self, now: Now, batch: &RecordBatch, is_leader: bool) {
@@ -374,6 +415,9 @@ impl Controller {
             election_us: recorder.election_us.last_minute(now.time),
             elections_held: recorder.held.to_vec(),
             last_leaders: recorder.last_leaders.iter().copied().collect(),
+            fencings: recorder.fencings.to_vec(),
+            mistaken_fencings: recorder.mistaken_fencings,
+            last_fencings: recorder.last_fencings.iter().copied().collect(),
         }
     }
 

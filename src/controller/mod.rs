@@ -15,6 +15,7 @@ mod active;
 pub mod apis;
 mod batches;
 mod caller;
+mod dead_brokers;
 mod decisions;
 mod deferred;
 mod effect;
@@ -22,6 +23,7 @@ mod envelope;
 mod error_response;
 pub mod gate;
 mod lanes;
+mod leaving;
 mod measurements;
 mod periodic;
 mod postponed;
@@ -38,7 +40,9 @@ use rand_chacha::{ChaCha8Rng, rand_core::SeedableRng};
 pub use caller::Caller;
 pub use effect::{Effect, LogEvent, RequestId};
 pub use lanes::{Lane, Lanes};
-pub use measurements::{BrokerNumbers, CommitTimes, LeaderChange, Measurements, MetadataNumbers};
+pub use measurements::{
+    BrokerNumbers, CommitTimes, Fencing, LeaderChange, Measurements, MetadataNumbers,
+};
 pub use periodic::PeriodicOptions;
 pub use replayed::{LoadedSnapshot, replay};
 pub use snapshots::{SnapshotBatches, SnapshotError, SnapshotLoader, SnapshotOptions};
@@ -48,6 +52,7 @@ use self::{
     apis::{Api, Handler, Timeout},
     caller::ReplyTo,
     envelope::{Forwarded, Forwarding},
+    leaving::Held,
     measurements::Recorder,
     postponed::PostponedReplay,
     reads::View,
@@ -57,7 +62,10 @@ use self::{
 };
 use crate::{
     metadata::{
-        self, ApiError, Cx, State, access::Rules, brokers::heartbeats::KnownBrokers, health::Health,
+        self, ApiError, Cx, State,
+        access::Rules,
+        brokers::{heartbeats::KnownBrokers, processes::Processes},
+        health::Health,
     },
     protocol::{
         BrokerEpoch, Epoch, ErrorCode, NodeId, Offset,
@@ -110,6 +118,7 @@ pub struct Controller {
     snapshots: Snapshots,
     registration: Registration,
     rules: Rules,
+    processes: Processes,
     /// What only the active controller has. It is dropped at the end of the epoch.
     active: Option<Active>,
     leader: Option<NodeId>,
@@ -152,6 +161,7 @@ impl Controller {
             snapshots,
             registration,
             rules,
+            processes: Processes::default(),
             active: None,
             leader: None,
             forwardings: BTreeMap::new(),
@@ -306,6 +316,7 @@ impl Controller {
             self.raft.deadline(),
             registration,
             active,
+            self.processes.deadline(),
             self.postponed.deadline(),
             self.snapshots.deadline(&self.replayed),
             self.snapshots.drop_deadline(),
@@ -482,6 +493,8 @@ impl Controller {
         self.replay_committed(now);
         self.follow_voters();
         self.register(now);
+        self.probe_brokers(now);
+        self.release_leaving(now);
         self.append_due_batches(now);
         self.drain_raft(now);
         self.release_deferred();
@@ -602,11 +615,18 @@ impl Controller {
 
     fn on_leader_change(&mut self, now: Now, leader: Option<NodeId>, epoch: Epoch) {
         let was_active = self.active.take();
-        if let Some(active) = was_active {
+        if let Some(mut active) = was_active {
             let message = wrong_controller(leader);
             self.effects
                 .extend(active.deferred.fail(ErrorCode::NOT_CONTROLLER, &message));
             self.effects.extend(active.steps.fail(&message));
+            for Held {
+                reply_to, request, ..
+            } in active.leaving.take()
+            {
+                let refusal = reply_to.fail(&request, ErrorCode::NOT_CONTROLLER, &message);
+                self.effects.push_back(refusal);
+            }
         }
         self.leader = leader;
         if leader.is_some() {

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::time::{Now, Time};
+use crate::{
+    metadata::{brokers::sessions::CHECKS_PER_SESSION, partitions::balance},
+    time::{Now, Time},
+};
 
 /// Pause before a task runs again if there was more to do than one run may do.
 const AGAIN_SOON_MS: u64 = 10;
@@ -13,8 +16,8 @@ pub struct PeriodicOptions {
     /// `metadata.max.idle.interval.ms`: after this time without records, a NoOp record is
     /// written. 0 turns this off.
     pub max_idle_interval_ms: u64,
-    /// `leader.imbalance.check.interval.seconds`, in milliseconds.
-    pub leader_imbalance_check_interval_ms: u64,
+    /// `leader.imbalance.check.interval.seconds`, in milliseconds, if the operator has set it.
+    pub leader_imbalance_check_interval_ms: Option<u64>,
     /// `auto.leader.rebalance.enable`
     pub auto_leader_rebalance_enable: bool,
     /// `unclean.leader.election.interval.ms`
@@ -27,7 +30,7 @@ impl Default for PeriodicOptions {
     fn default() -> Self {
         PeriodicOptions {
             max_idle_interval_ms: 500,
-            leader_imbalance_check_interval_ms: 300_000,
+            leader_imbalance_check_interval_ms: None,
             auto_leader_rebalance_enable: true,
             unclean_leader_election_interval_ms: 300_000,
             token_expiry_check_interval_ms: 3_600_000,
@@ -42,8 +45,10 @@ pub(super) enum Task {
     FenceStaleBrokers,
     /// Writes a NoOp record after some time without other records, so that followers see that the log moves.
     WriteNoOp,
-    /// Returns partitions to their preferred leaders.
+    /// Returns all partitions to their preferred leaders.
     BalanceLeaders,
+    /// Returns a few partitions to each preferred leader that has caught up.
+    ReturnFewLeaders,
     /// Elects leaders for partitions that have none. A replica that may lack messages is
     /// elected only if the topic allows it.
     ElectMissingLeaders,
@@ -59,15 +64,18 @@ pub(super) struct Periodic {
 
 impl Periodic {
     pub(super) fn new(options: PeriodicOptions, session_timeout_ms: u64, now: Now) -> Periodic {
-        let balance = match options.auto_leader_rebalance_enable {
-            true => options.leader_imbalance_check_interval_ms,
-            false => 0,
+        let balance = match options.leader_imbalance_check_interval_ms {
+            _ if !options.auto_leader_rebalance_enable => (Task::BalanceLeaders, 0),
+            Some(interval_ms) => (Task::BalanceLeaders, interval_ms),
+            None => (Task::ReturnFewLeaders, balance::INTERVAL_MS),
         };
         let interval_ms: BTreeMap<Task, u64> = [
-            // Eight checks per session timeout, as in Kafka.
-            (Task::FenceStaleBrokers, (session_timeout_ms / 8).max(1)),
+            (
+                Task::FenceStaleBrokers,
+                (session_timeout_ms / CHECKS_PER_SESSION).max(1),
+            ),
             (Task::WriteNoOp, options.max_idle_interval_ms),
-            (Task::BalanceLeaders, balance),
+            balance,
             (
                 Task::ElectMissingLeaders,
                 options.unclean_leader_election_interval_ms,
@@ -86,6 +94,7 @@ impl Periodic {
             Task::FenceStaleBrokers
             | Task::WriteNoOp
             | Task::BalanceLeaders
+            | Task::ReturnFewLeaders
             | Task::RemoveExpiredTokens => (*task, now.time.plus_ms(*interval_ms)),
         };
         Periodic {

@@ -6,7 +6,8 @@
 //!
 //! If another controller takes over in between, the log has only the first steps. A fencing continues when the broker asks for
 //! it again or its new session times out, and a shutdown continues at the broker's next heartbeat. After an unfencing, the new
-//! controller elects the missing leaders by itself.
+//! controller elects the missing leaders by itself. A registration, a removal and the failure of a disk are on record only after
+//! their last step, so their senders repeat them.
 
 use std::{collections::VecDeque, mem};
 
@@ -140,7 +141,13 @@ impl Controller {
             Ok(end) => {
                 active.steps.last_end = *end;
                 let transition = Some(unfinished.transition);
-                active.finish(&self.replayed, transition, unfinished.decisions, *end);
+                active.finish(
+                    (now, &mut self.recorder),
+                    &self.replayed,
+                    transition,
+                    unfinished.decisions,
+                    *end,
+                );
             }
             Err(error) => tracing::error!("cannot complete a broker's state change: {error}"),
         }

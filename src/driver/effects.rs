@@ -2,6 +2,7 @@
 
 use crate::{
     controller::{Effect, RequestId, SnapshotBatches},
+    metadata::brokers::listeners::Probe,
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
@@ -29,6 +30,11 @@ pub trait Io {
 
     /// See [`Effect::Resume`]. Raft alone never needs this.
     fn resume_later(&mut self) {
+        unreachable!("this node runs no controller");
+    }
+
+    /// See [`Effect::Probe`]. Raft alone never needs this.
+    fn probe(&mut self, _probe: Probe) {
         unreachable!("this node runs no controller");
     }
 
@@ -80,6 +86,7 @@ pub fn perform(effect: impl Into<Effect>, io: &mut impl Io) {
             io.send(to, RequestId::Registration(id), request.into());
         }
         Effect::WriteSnapshot { id, batches } => io.write_snapshot(id, batches),
+        Effect::Probe(probe) => io.probe(probe),
         Effect::Resume => io.resume_later(),
     }
 }

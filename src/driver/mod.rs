@@ -26,9 +26,10 @@ pub use restore::restore;
 pub use restored_accounts::RestoredAccounts;
 pub use tail::Tail;
 
-use self::shared::{Contact, Session, SharedState, session_of};
+use self::shared::{Contact, SharedState, session_of};
 use crate::{
     controller::{Caller, Controller, Effect},
+    metadata::brokers::Session,
     protocol::api::Request,
     raft::Token,
     stopping::{Cluster, ControllerStop, Step},

@@ -3,4 +3,10 @@
 pub const HTTP_LISTENER: &str = "kraftd.http.listener";
 pub const METRICS_DIALECT: &str = "kraftd.metrics.dialect";
 pub const ELECT_REPLACED_REPLICAS: &str = "kraftd.elect.replaced.replicas";
-pub const OWN_KEYS: &[&str] = &[HTTP_LISTENER, METRICS_DIALECT, ELECT_REPLACED_REPLICAS];
+pub const FENCE_DEAD_BROKERS: &str = "kraftd.fence.dead.brokers";
+pub const OWN_KEYS: &[&str] = &[
+    HTTP_LISTENER,
+    METRICS_DIALECT,
+    ELECT_REPLACED_REPLICAS,
+    FENCE_DEAD_BROKERS,
+];

@@ -49,6 +49,8 @@ pub struct Options {
     pub delete_topic_enable: bool,
     /// `kraftd.elect.replaced.replicas`: whether a partition gets a leader although the directories of all replicas are missing.
     pub elect_replaced_replicas: bool,
+    /// `kraftd.fence.dead.brokers`: whether a broker whose process is provably dead is fenced before its session ends.
+    pub fence_dead_brokers: bool,
     /// `unstable.feature.versions.enable`: whether to support feature levels that the release marks as unstable.
     pub unstable_feature_versions_enable: bool,
     /// The settings in `server.properties`, by key. They are the STATIC_BROKER_CONFIG level of configs.
@@ -81,6 +83,7 @@ impl Default for Options {
             default_replication_factor: 1,
             delete_topic_enable: true,
             elect_replaced_replicas: true,
+            fence_dead_brokers: true,
             unstable_feature_versions_enable: false,
             static_configs: Arc::default(),
             bootstrap: Arc::default(),
@@ -176,6 +179,14 @@ impl<R> Outcome<R> {
             transition: self.transition,
             atomic: self.atomic,
             response: change(self.response),
+        }
+    }
+
+    /// The records of a transition.
+    pub fn in_steps(transition: Transition, response: R) -> Self {
+        Outcome {
+            transition: Some(transition),
+            ..Outcome::split(Vec::new(), response)
         }
     }
 

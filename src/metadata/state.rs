@@ -135,12 +135,15 @@ impl State {
     /// Returns the state after records that were made of this one.
     pub(super) fn after(&self, records: &[MetadataRecord]) -> State {
         let mut after = self.clone();
-        for record in records {
-            // Only registrations and transactions depend on the offset.
-            let replayed = after.replay(Offset(0), record);
-            replayed.expect("a change that was made of this state");
-        }
+        records.iter().for_each(|record| after.advance(record));
         after
+    }
+
+    /// Replays a record that was made of this state, and has no offset yet.
+    pub(super) fn advance(&mut self, record: &MetadataRecord) {
+        // Only registrations and transactions depend on the offset.
+        let replayed = self.replay(Offset(0), record);
+        replayed.expect("a change that was made of this state");
     }
 
     fn begin(&mut self, offset: Offset) -> Result<(), String> {

@@ -2,7 +2,12 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::wire::{Malformed, Result};
+use super::{
+    api::ApiKey,
+    header::RequestHeader,
+    schema::Message,
+    wire::{Malformed, Result, Writer},
+};
 
 /// Above this length, a connection does not keep the memory of a frame.
 const LARGE_BYTES: usize = 1 << 16;
@@ -65,6 +70,20 @@ pub fn of_parts(mut parts: Vec<Bytes>) -> Result<Vec<Bytes>> {
         *first = framed.freeze();
     }
     Ok(parts)
+}
+
+/// Returns the frame of an ApiVersions request without a body. That is right for versions 0 to 2, and for unknown ones.
+pub fn api_versions(version: i16, client_id: &str) -> Result<Bytes> {
+    let key = ApiKey::API_VERSIONS;
+    let header = RequestHeader {
+        request_api_key: key.0,
+        request_api_version: version,
+        client_id: Some(client_id.to_owned()),
+        ..Default::default()
+    };
+    let mut writer = Writer::new();
+    header.encode(&mut writer, key.request_header_version(version))?;
+    Ok(frame(&writer.into_bytes()))
 }
 
 #[cfg(test)]

@@ -169,6 +169,14 @@ impl Progress {
         self.observers.iter().map(|(key, replica)| (*key, replica))
     }
 
+    /// Returns the observer with this id that has fetched last. Others had another directory.
+    pub fn newest_observer(&self, id: NodeId) -> Option<&Replica> {
+        let directory_id = Uuid::ZERO;
+        let from_id = self.observers.range(ReplicaKey { id, directory_id }..);
+        let with_id = from_id.take_while(|(key, _)| key.id == id);
+        with_id.map(|(_, it)| it).max_by_key(|it| it.last_fetch)
+    }
+
     /// Records a Fetch from offset `end`, which shows that all records below it are durable on the replica.
     pub fn on_fetch(&mut self, now: Now, replica: ReplicaKey, end: Offset, leader_end: Offset) {
         if let Some(known) = self.replica_mut(now, replica) {

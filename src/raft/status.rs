@@ -11,7 +11,7 @@ use super::{
 use crate::{
     protocol::{Epoch, NodeId, Offset, ReplicaKey},
     stored::Standing,
-    time::Time,
+    time::{Now, Time},
 };
 
 /// The state of a voter at one moment.
@@ -143,6 +143,14 @@ impl Raft {
     /// Returns when a majority last fetched from this leader. `None` for other roles, and for the only voter.
     pub fn last_majority_contact(&self) -> Option<Time> {
         self.role.as_leader()?.progress.quorum_lost_at(0)
+    }
+
+    /// Returns the end of the records that an observer of this leader has, and knows to be committed. `None` if it has not
+    /// fetched within `ms` milliseconds.
+    pub fn committed_on_observer(&self, now: Now, id: NodeId, ms: u64) -> Option<Offset> {
+        let replica = self.role.as_leader()?.progress.newest_observer(id)?;
+        let is_recent = now.time.ms_since(replica.last_fetch?) <= ms;
+        is_recent.then(|| replica.end.min(replica.told_high_watermark))
     }
 
     /// Returns whether this voter has everything that was committed when its leader last answered. A leader has it

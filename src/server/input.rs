@@ -5,7 +5,14 @@ use tokio::sync::oneshot;
 use super::connection::in_flight::Permit;
 use crate::{
     controller::{Caller, LogEvent, Measurements, RequestId},
-    metadata::health::Health,
+    metadata::{
+        brokers::{
+            Session,
+            listeners::{Probe, ProbeResult},
+            processes::ConnectionEvent,
+        },
+        health::Health,
+    },
     protocol::{
         NodeId,
         api::{Request, Response},
@@ -33,6 +40,9 @@ pub enum Input {
     Silent {
         peer: NodeId,
     },
+    /// A connection of a broker has begun or ended.
+    BrokerConnection(Session, ConnectionEvent),
+    Probed(Probe, ProbeResult),
     Log(LogEvent),
     /// The controller may continue the large operation that it has paused.
     Resume,
@@ -81,6 +91,7 @@ impl Input {
             Input::Status(reply) => !reply.is_closed(),
             Input::Measure(reply) => !reply.is_closed(),
             Input::Response { .. } | Input::Disconnected { .. } | Input::Silent { .. } => true,
+            Input::BrokerConnection(..) | Input::Probed(..) => true,
             Input::Log(_) | Input::Resume | Input::Shutdown => true,
         }
     }

@@ -20,6 +20,7 @@ mod options;
 mod peer_responses;
 mod peers;
 mod preflight;
+mod prober;
 mod quick;
 mod replies;
 pub mod runtime;

@@ -23,6 +23,7 @@ use super::{
     peer_responses::PeerResponses,
     peers::{LinkContext, PeerAddress, Peers},
     preflight::BoundListener,
+    prober::Prober,
     report,
     runtime::{self, SpawnError, spawn_thread},
     security::{SaslListener, StoreWatcher},
@@ -71,6 +72,7 @@ pub struct NetworkSetup<'a> {
 /// The controller thread's handles to the running network thread.
 pub struct Network {
     pub peers: Peers,
+    pub prober: Arc<Prober>,
     pub disk_wait: Arc<DiskWait>,
     pub traffic: Arc<Traffic>,
     /// One entry for each listener.
@@ -113,6 +115,7 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
     // socket behind.
     let signals = startup.end();
     let peers = Peers::start(runtime.handle(), addresses, context);
+    let prober = Prober::new(runtime.handle().clone(), inbox.clone())?;
     let disk_wait = Arc::new(DiskWait::default());
     let source = Arc::new(Source {
         cluster_id,
@@ -176,6 +179,7 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
     }
     Ok(Network {
         peers,
+        prober,
         disk_wait,
         traffic,
         authentications,

@@ -17,12 +17,14 @@ use super::{
     inbox::{Idle, Inbox},
     input::Input,
     peers::{PeerAddress, Peers},
+    prober::Prober,
     replies::Replies,
     status::DiskWait,
 };
 use crate::{
     controller::{RequestId, SnapshotBatches},
     driver::{Driver, Io, Tail, perform},
+    metadata::brokers::listeners::Probe,
     protocol::{
         Epoch, NodeId, OffsetAndEpoch,
         api::{Request, Response},
@@ -38,6 +40,7 @@ pub struct Node {
     pub inbox: Arc<Inbox>,
     pub disk: DiskThread,
     pub peers: Peers,
+    pub prober: Arc<Prober>,
     pub disk_wait: Arc<DiskWait>,
     pub replies: Arc<Replies>,
     pub tail: Tail,
@@ -179,6 +182,10 @@ impl Node {
             }
             Input::Disconnected { peer } => controller.on_disconnect(now, peer),
             Input::Silent { peer } => controller.on_silence(now, peer),
+            Input::BrokerConnection(session, event) => {
+                controller.on_broker_connection(now, session, event)
+            }
+            Input::Probed(probe, result) => controller.on_probe(now, &probe, result),
             Input::Log(event) => controller.on_log(now, event),
             Input::Resume => controller.on_resume(now),
             Input::Status(reply) => {
@@ -242,6 +249,10 @@ impl Io for Node {
 
     fn resume_later(&mut self) {
         self.inbox.push(Input::Resume);
+    }
+
+    fn probe(&mut self, probe: Probe) {
+        self.prober.start(probe);
     }
 
     fn on_leader_change(&mut self, leader: Option<NodeId>, Epoch(epoch): Epoch) {

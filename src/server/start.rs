@@ -80,6 +80,7 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
     let controller = Controller::new(options, restored, seed, clock.now());
     let Network {
         peers,
+        prober,
         disk_wait,
         traffic,
         authentications,
@@ -103,6 +104,7 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
         inbox,
         disk,
         peers,
+        prober,
         disk_wait,
         replies,
         tail,

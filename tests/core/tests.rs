@@ -3,6 +3,7 @@
 mod controller {
     mod access;
     mod api_document;
+    mod departures;
     pub mod envelope;
     mod fencing;
     mod measurements;

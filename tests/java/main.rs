@@ -11,6 +11,7 @@ mod config;
 mod conformance;
 mod crash;
 mod days;
+mod dead_brokers;
 mod differential;
 mod directories;
 mod dynamic_quorum;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kraftd::{
     config::{
-        ELECT_REPLACED_REPLICAS, HTTP_LISTENER, Voter, address_mismatch,
+        ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, Voter, address_mismatch,
         listeners::{Listener, is_any},
         listens_on_address_of_other_voter,
         voters::{self, BOOTSTRAP_SERVERS},
@@ -444,7 +444,7 @@ fn same_settings(nodes: &[Node], _: &Names, findings: &mut Findings) {
             .filter(|known| known.usage == Usage::Controller);
         let keys = of_controllers
             .map(|known| known.key.name)
-            .chain([ELECT_REPLACED_REPLICAS]);
+            .chain([ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS]);
         let differing: Vec<&str> = keys
             .filter(|key| !OWN.contains(key) && node.values.text(key) != first.values.text(key))
             .collect();

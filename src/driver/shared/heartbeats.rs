@@ -18,16 +18,16 @@ use std::{
 
 use super::lock;
 use crate::{
-    metadata::brokers::heartbeats::{self, KnownBrokers},
+    metadata::brokers::{
+        Session,
+        heartbeats::{self, KnownBrokers},
+    },
     protocol::{
-        BrokerEpoch, NodeId, Offset,
+        Offset,
         messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
     },
     time::Time,
 };
-
-/// A broker and its epoch, which is new after each restart.
-pub type Session = (NodeId, BrokerEpoch);
 
 /// When a broker was last heard from.
 #[derive(Clone, Copy, Debug)]
@@ -149,7 +149,10 @@ mod tests {
     use super::*;
     use crate::{
         metadata::State,
-        protocol::records::{MetadataRecord, RegisterBrokerRecord},
+        protocol::{
+            BrokerEpoch, NodeId,
+            records::{MetadataRecord, RegisterBrokerRecord},
+        },
     };
 
     fn beat() -> BrokerHeartbeatRequest {

@@ -1,9 +1,17 @@
-//! The ids of the brokers and controllers of the cluster. The server reserves connections for these nodes.
+//! The brokers and controllers of the cluster. The server reserves connections for these nodes, and tells the controller which
+//! brokers have one.
 
-use std::{collections::BTreeSet, sync::Mutex};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Mutex,
+};
 
 use super::lock;
-use crate::{metadata::brokers::Brokers, protocol::NodeId};
+use crate::{
+    metadata::brokers::{Brokers, Session, processes::ConnectionEvent},
+    protocol::{NodeId, Uuid, api::Request, messages::fetch::FetchRequest},
+    security::{Principal, Sender},
+};
 
 /// The nodes of the cluster, whether or not this controller is active.
 #[derive(Debug, Default)]
@@ -16,6 +24,8 @@ struct Inner {
     brokers: Brokers,
     /// The voters, and the controllers that want to become voters.
     controllers: BTreeSet<NodeId>,
+    /// The directory id and the principal with which each broker fetches.
+    fetchers: BTreeMap<Session, (Uuid, Option<Principal>)>,
 }
 
 impl Members {
@@ -25,11 +35,116 @@ impl Members {
         inner.brokers.contains(id) || inner.controllers.contains(&id)
     }
 
+    /// Returns the session of a registered broker, if this is a heartbeat or a Fetch in its name. A Fetch names no broker
+    /// epoch, and counts for the current one.
+    pub fn session_named(&self, request: &Request) -> Option<Session> {
+        let (id, named) = match request {
+            Request::BrokerHeartbeat(it) => (it.broker_id, Some(it.broker_epoch)),
+            Request::Fetch(it) => (it.replica(), None),
+            _ => return None,
+        };
+        let epoch = lock(&self.inner).brokers.get(id)?.epoch;
+        named
+            .is_none_or(|named| named == epoch)
+            .then_some((id, epoch))
+    }
+
+    /// Returns the event for a connection that begins with this request of an authorized sender, if it is the broker's.
+    pub fn opening(
+        &self,
+        session: Session,
+        sender: &Sender,
+        request: &Request,
+    ) -> Option<ConnectionEvent> {
+        match request {
+            Request::Fetch(fetch) => {
+                let is_broker = lock(&self.inner).is_fetcher(session, sender, fetch);
+                is_broker.then_some(ConnectionEvent::Fetches)
+            }
+            _ => Some(ConnectionEvent::Heartbeats),
+        }
+    }
+
     pub(super) fn publish(&self, brokers: &Brokers, controllers: BTreeSet<NodeId>) {
         let mut inner = lock(&self.inner);
         if !inner.brokers.is_same(brokers) {
             inner.brokers = brokers.clone();
+            let is_current =
+                |(id, epoch): &Session| brokers.get(*id).is_some_and(|it| it.epoch == *epoch);
+            inner.fetchers.retain(|session, _| is_current(session));
         }
         inner.controllers = controllers;
+    }
+}
+
+impl Inner {
+    /// Whether a Fetch comes from the broker, and not from a tool or a second process with its id. A separate
+    /// `metadata.log.dir` is not among the registered directories. So the first sender counts, until one names a registered directory.
+    fn is_fetcher(&mut self, session: Session, sender: &Sender, fetch: &FetchRequest) -> bool {
+        let partition = fetch.topics.iter().flat_map(|it| &it.partitions).next();
+        let directory = partition.map_or(Uuid::ZERO, |it| it.replica_directory_id);
+        let fetcher = (directory, sender.principal.clone());
+        let known = self.fetchers.entry(session).or_insert(fetcher.clone());
+        if self.brokers.owner(directory) == Some(session.0) && known.0 != directory {
+            *known = fetcher.clone();
+        }
+        *known == fetcher
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        metadata::State,
+        protocol::{
+            BrokerEpoch, Offset,
+            messages::fetch::{FetchPartition, FetchTopic},
+            records::RegisterBrokerRecord,
+        },
+    };
+
+    #[test]
+    fn only_one_sender_fetches_as_a_broker() {
+        let [registered, first, other] = [1, 2, 3].map(|byte| Uuid([byte; 16]));
+        let (members, mut state) = (Members::default(), State::default());
+        let record = RegisterBrokerRecord {
+            broker_id: NodeId(1),
+            broker_epoch: BrokerEpoch(7),
+            log_dirs: vec![registered],
+            ..Default::default()
+        };
+        state
+            .replay(Offset(7), &record.into())
+            .expect("a registration");
+        members.publish(&state.brokers, BTreeSet::new());
+        let counts = |replica_directory_id: Uuid, sender: &Sender| {
+            let partitions = vec![FetchPartition {
+                replica_directory_id,
+                ..Default::default()
+            }];
+            let topics = vec![FetchTopic {
+                partitions,
+                ..Default::default()
+            }];
+            let request = FetchRequest {
+                topics,
+                ..Default::default()
+            }
+            .into();
+            members
+                .opening((NodeId(1), BrokerEpoch(7)), sender, &request)
+                .is_some()
+        };
+        let (broker, tool) = (
+            Sender::default(),
+            Sender {
+                principal: None,
+                ..Sender::default()
+            },
+        );
+        assert!(counts(first, &broker) && !counts(other, &broker));
+        assert!(counts(registered, &broker) && !counts(first, &broker));
+        assert!(!counts(registered, &tool) && counts(registered, &broker));
     }
 }

@@ -15,7 +15,7 @@ pub use access_rules::AccessRules;
 pub use client_quotas::ClientQuotas;
 pub use configs::DynamicConfigs;
 pub use credentials::Credentials;
-pub use heartbeats::{Contact, Heartbeats, Session, session_of};
+pub use heartbeats::{Contact, Heartbeats, session_of};
 pub use members::Members;
 
 use super::RestoredAccounts;

@@ -3,18 +3,12 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{Broker, Brokers};
+use super::{Broker, Brokers, fencing::FencingCause};
 use crate::{
-    metadata::{
-        ApiError, Cx, Outcome, State,
-        partitions::{
-            broker_events,
-            transition::{Target, Transition},
-        },
-    },
+    metadata::{ApiError, Cx, Outcome, State, partitions::transition::Transition},
     protocol::{
         BrokerEpoch, ErrorCode, NodeId, Uuid, features::MetadataVersion,
-        messages::broker_heartbeat::*, records::MetadataRecord,
+        messages::broker_heartbeat::*,
     },
 };
 
@@ -102,16 +96,15 @@ pub fn broker_heartbeat(
     let is_fenced = matches!(next, Control::Fenced | Control::ShutdownNow);
     cx.sessions
         .on_progress(id, request.current_metadata_offset, is_fenced);
-    let records = directories(state, cx, request, broker);
-    let target = match next {
-        Control::Fenced | Control::ShutdownNow => Target::Fenced,
-        Control::Unfenced => Target::Unfenced,
-        Control::ControlledShutdown => Target::ControlledShutdown,
-    };
-    // A broker that is unfenced must not lead where its disk has failed. Kafka elects it there, and nothing would take such
-    // a leadership away again.
-    let transition =
-        (next != current).then(|| Transition::new(state.after(&records), cx.sessions, id, target));
+    let mut transition = Transition::new(state.clone(), cx.sessions, id);
+    report_directories(state, request, broker, &mut transition);
+    match next {
+        _ if next == current => {}
+        Control::Fenced => transition.fence(FencingCause::Requested),
+        Control::ShutdownNow => transition.fence(FencingCause::Shutdown),
+        Control::Unfenced => transition.unfence(),
+        Control::ControlledShutdown => transition.begin_shutdown(),
+    }
     if next == Control::ShutdownNow {
         // The broker stops now, and may register again at once. That registration follows the fencing in the log, so
         // it cannot be committed before the fencing. (Kafka 4 refuses the registration until the session has timed
@@ -124,10 +117,7 @@ pub fn broker_heartbeat(
         should_shut_down: next == Control::ShutdownNow,
         ..Default::default()
     };
-    Ok(Outcome {
-        transition,
-        ..Outcome::split(records, response)
-    })
+    Ok(Outcome::in_steps(transition, response))
 }
 
 /// Returns the next state of the broker. Granted requests are logged in Kafka's words. Requests that have to wait are
@@ -145,6 +135,8 @@ fn next_control(
     let mut disks = broker.directories.iter();
     let has_disk = broker.directories.is_empty()
         || disks.any(|directory| !request.offline_log_dirs.contains(directory));
+    // The heartbeat may have waited here while its sender died.
+    let is_dead = cx.sessions.is_dead((id, broker.epoch));
     match (current, request.want_fence, request.want_shut_down) {
         (Control::Fenced, _, true) => {
             tracing::info!(
@@ -152,7 +144,7 @@ fn next_control(
             );
             Control::ShutdownNow
         }
-        (Control::Fenced, false, false) if is_caught_up && has_disk => {
+        (Control::Fenced, false, false) if is_caught_up && has_disk && !is_dead => {
             tracing::info!(
                 "The request from broker {id} to unfence has been granted because it has caught up with the offset \
                  of its register broker record {}.",
@@ -187,6 +179,13 @@ fn next_control(
                     );
                     Control::ShutdownNow
                 }
+                _ if cx.sessions.has_grace_ended(id, cx.now.time) => {
+                    tracing::info!(
+                        "The request from broker {id} to shut down has been granted since all active brokers have fetched \
+                         the new leaders."
+                    );
+                    Control::ShutdownNow
+                }
                 _ => Control::ControlledShutdown,
             }
         }
@@ -195,29 +194,20 @@ fn next_control(
 }
 
 /// Records log directories that failed since the last heartbeat, and changes of the cordoned directories.
-fn directories(
+fn report_directories(
     state: &State,
-    cx: &Cx<'_>,
     request: &BrokerHeartbeatRequest,
     broker: &Broker,
-) -> Vec<MetadataRecord> {
-    let mut records = Vec::new();
+    transition: &mut Transition,
+) {
     let version = state.metadata_version().unwrap_or(MetadataVersion::MINIMUM);
-    let id = request.broker_id;
     if version.is_directory_assignment_supported() {
-        records =
-            broker_events::fail_directories(state, cx, (id, broker), &request.offline_log_dirs);
+        transition.fail_directories(&request.offline_log_dirs);
     }
     if version.is_cordoned_log_dirs_supported() && cordons_others(broker, request) {
-        records.push(broker_events::registration_change(
-            id,
-            request.broker_epoch,
-            |change| {
-                change.cordoned_log_dirs = request.cordoned_log_dirs.clone();
-            },
-        ));
+        let cordoned = request.cordoned_log_dirs.clone();
+        transition.then_write(transition.registration_change(|it| it.cordoned_log_dirs = cordoned));
     }
-    records
 }
 
 /// Whether the broker reports other cordoned directories than those registered.
@@ -226,30 +216,4 @@ fn cordons_others(broker: &Broker, request: &BrokerHeartbeatRequest) -> bool {
     let known = broker.cordoned_directories.as_ref().map(set);
     let named = request.cordoned_log_dirs.as_ref().map(set);
     named.is_some() && named != known
-}
-
-/// Fences one broker whose session has timed out. Returns true if there may be more.
-pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
-    let (now, timeout_ms) = (cx.now.time, cx.options.session_timeout_ms);
-    while let Some((id, epoch)) = cx.sessions.expired(now, timeout_ms) {
-        let broker = state.brokers.get(id);
-        if broker.is_some_and(|broker| broker.epoch == epoch && !broker.fenced) {
-            tracing::info!(
-                "Fencing broker {id} at epoch {epoch} because its session has timed out."
-            );
-            cx.sessions.on_fenced(id);
-            // Keep the session until the state shows the broker as fenced, since these records may be rejected.
-            return Outcome {
-                transition: Some(Transition::new(
-                    state.clone(),
-                    cx.sessions,
-                    id,
-                    Target::Fenced,
-                )),
-                ..Outcome::split(Vec::new(), true)
-            };
-        }
-        cx.sessions.end(id, epoch);
-    }
-    Outcome::unchanged(false)
 }

@@ -1,7 +1,10 @@
 //! Registered brokers: what they reported about themselves, and whether they may lead partitions
 //! (`org.apache.kafka.metadata.BrokerRegistration`).
 
+pub mod fencing;
 pub mod heartbeats;
+pub mod listeners;
+pub mod processes;
 pub mod registration;
 pub mod sessions;
 
@@ -15,6 +18,9 @@ use crate::protocol::{
     features::{MetadataVersion, VersionRange},
     records::*,
 };
+
+/// A broker and its epoch, which is new after each restart.
+pub type Session = (NodeId, BrokerEpoch);
 
 /// One registered broker.
 #[derive(Clone, Debug, PartialEq)]

@@ -3,8 +3,9 @@
 
 use std::{ops::RangeInclusive, slice};
 
+use super::Broker;
 use crate::{
-    metadata::{ApiError, Cx, Outcome, State, broker_quirks, partitions::broker_events},
+    metadata::{ApiError, Cx, Outcome, State, partitions::transition::Transition},
     protocol::{
         BrokerEpoch, ErrorCode,
         features::{METADATA_VERSION, MetadataVersion},
@@ -50,29 +51,29 @@ pub fn register_broker(
         ..Default::default()
     };
     let record = MetadataRecord::from(record);
-    let mut records = match same_life {
-        Some(_) => Vec::new(),
+    let mut transition = match same_life {
+        Some(_) => Transition::new(state.clone(), cx.sessions, id),
         None => replace_process(state, cx, request, &record),
     };
-    records.push(record);
+    transition.then_write(record);
     if may_be_anywhere && same_life.is_some_and(|known| known.directories.is_empty()) {
         // Brokers register their directories when the metadata.version is raised to 3.7 or later.
-        records.extend(broker_quirks::ask_for_unreported(state, id));
+        transition.ask_for_unreported();
     }
     let response = BrokerRegistrationResponse {
         broker_epoch,
         ..Default::default()
     };
-    Ok(Outcome::split(records, response))
+    Ok(Outcome::in_steps(transition, response))
 }
 
-/// Returns the records that precede the `registration` of a new process of a broker.
+/// Returns the changes that precede the `registration` of a new process of a broker.
 fn replace_process(
     state: &State,
     cx: &mut Cx<'_>,
     request: &BrokerRegistrationRequest,
     registration: &MetadataRecord,
-) -> Vec<MetadataRecord> {
+) -> Transition {
     let id = request.broker_id;
     let existing = state.brokers.get(id).map(|known| &**known);
     // The broker names its previous epoch only after an orderly stop. Nothing is on record to compare it with if the
@@ -82,22 +83,31 @@ fn replace_process(
         && previous != BrokerEpoch::NONE
         && existing.is_none_or(|known| known.epoch == previous);
     cx.sessions.forget_reports(id);
-    let registered = state.after(slice::from_ref(registration));
-    let records = broker_events::restart(&registered, cx, id, existing, was_orderly);
-    let (incarnation, count, epoch) = (request.incarnation_id, records.len(), cx.next_offset);
-    match existing {
-        None => tracing::info!(
-            "No previous registration found for broker {id}. New incarnation ID is {incarnation}. Generated \
-             {count} record(s) to clean up previous incarnations. New broker epoch is {epoch}."
-        ),
-        Some(existing) => tracing::info!(
-            "Registering a new incarnation of broker {id}. Previous incarnation ID was {}; new incarnation ID \
-             is {incarnation}. Generated {count} record(s) to clean up previous incarnations. Broker epoch \
-             will become {epoch}.",
-            existing.incarnation_id
-        ),
+    if let Some(known) = existing.filter(|known| !known.fenced) {
+        let timeout_ms = cx.options.session_timeout_ms;
+        cx.sessions.on_removed_early((id, known.epoch), timeout_ms);
     }
-    records
+    let (incarnation, epoch) = (request.incarnation_id, cx.next_offset);
+    let cleaned = " record(s) to clean up previous incarnations.";
+    let message = match existing.map(|known| known.incarnation_id) {
+        None => (
+            format!(
+                "No previous registration found for broker {id}. New incarnation ID is {incarnation}. Generated "
+            ),
+            format!("{cleaned} New broker epoch is {epoch}."),
+        ),
+        Some(previous) => (
+            format!(
+                "Registering a new incarnation of broker {id}. Previous incarnation ID was {previous}; new incarnation ID \
+                 is {incarnation}. Generated "
+            ),
+            format!("{cleaned} Broker epoch will become {epoch}."),
+        ),
+    };
+    let registered = state.after(slice::from_ref(registration));
+    let mut transition = Transition::new(registered, cx.sessions, id);
+    transition.restart(existing, was_orderly, message);
+    transition
 }
 
 fn check(state: &State, cx: &Cx<'_>, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
@@ -118,6 +128,7 @@ fn check(state: &State, cx: &Cx<'_>, request: &BrokerRegistrationRequest) -> Res
             && cx
                 .sessions
                 .is_valid(id, known.epoch, cx.now.time, timeout_ms)
+            && !is_gone(cx, request, known)
     });
     if alive_elsewhere {
         return Err(ApiError::new(
@@ -146,6 +157,17 @@ fn check(state: &State, cx: &Cx<'_>, request: &BrokerRegistrationRequest) -> Res
         }
         check_listener(name, host, listener.port, listener.security_protocol)
     })
+}
+
+/// Whether the `known` process of a broker is provably gone, although its session has not ended. If the controller had a doubt,
+/// and has not removed that process, the new one must also have its directories.
+fn is_gone(cx: &Cx<'_>, request: &BrokerRegistrationRequest, known: &Broker) -> bool {
+    let session = (request.broker_id, known.epoch);
+    let has_its_disk = request
+        .log_dirs
+        .iter()
+        .any(|it| known.directories.contains(it));
+    cx.sessions.was_removed_early(session) || (cx.sessions.is_dead(session) && has_its_disk)
 }
 
 /// Checks that Java nodes can read a listener (`ListenerInfo`). Any other value would stop them when they replay the
@@ -273,8 +295,9 @@ pub fn unregister_broker(
         ..Default::default()
     });
     cx.sessions.forget_reports(id);
-    let mut records = broker_events::unregister(&state.after(slice::from_ref(&record)), cx, id);
-    records.push(record);
+    let mut transition = Transition::new(state.after(slice::from_ref(&record)), cx.sessions, id);
+    transition.unregister();
+    transition.then_write(record);
     let response = UnregisterBrokerResponse::default();
-    Ok(Outcome::split(records, response))
+    Ok(Outcome::in_steps(transition, response))
 }

@@ -1,9 +1,12 @@
 //! AssignReplicasToDirs: a broker with several log directories reports where it placed its replicas (KIP-858,
 //! `ReplicationControlManager.handleAssignReplicasToDirs`).
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, convert::Infallible};
 
-use super::{broker_events, partition_change::Changes};
+use super::{
+    edits::{Edit, Tally},
+    partition_change::Changes,
+};
 use crate::{
     metadata::{ApiError, Cx, Outcome, State, brokers::heartbeats, topics::TopicIdPartition},
     protocol::{
@@ -53,13 +56,17 @@ pub fn assign_replicas_to_dirs(
     if !offline.is_empty() {
         // Kafka uses the state before the assignments, and may elect a replica in an offline directory.
         let state = state.after(&records);
-        let (changes, context) = (&Changes::new(&state, cx), "offline-dir-assignment");
-        records.extend(broker_events::leave_all(
-            changes,
-            context,
-            id,
-            offline.into_iter(),
-        ));
+        let (changes, partitions) = (
+            Changes::new(&state, cx),
+            state.topics.each(offline.into_iter()),
+        );
+        let mut tally = Tally::default();
+        let Ok(()) =
+            Edit::Leave.apply::<Infallible>(&changes, id, partitions, &mut tally, |record| {
+                records.push(record.clone());
+                Ok(())
+            });
+        tally.log("offline-dir-assignment");
     }
     let response = AssignReplicasToDirsResponse {
         directories,

@@ -1,232 +1,203 @@
-//! What follows from an event of a broker, such as its failure: the records that change leaders, ISRs and the broker's
-//! registration (`ReplicationControlManager.generateLeaderAndIsrUpdates` and the `handleBroker*` methods).
-
-use std::{collections::BTreeSet, convert::Infallible, fmt::Display};
+//! What follows from an event of a broker, such as its failure: which partitions change, and when its registration does (the
+//! `handleBroker*` methods of `ReplicationControlManager`).
+//!
+//! A broker leads only while its registration says that it may. So the registration changes after the partitions if the broker
+//! loses something, and before them if it gains.
 
 use super::{
-    LOST, Partition, UNASSIGNED,
-    election::Election,
-    fast_path::FastPath,
-    is_unreported,
-    partition_change::{Changes, PartitionChange},
+    edits::{Edit, Restart},
+    transition::{Part, Transition},
 };
 use crate::{
-    metadata::{Cx, State, broker_quirks, brokers::Broker, topics::TopicIdPartition},
+    metadata::{
+        broker_quirks,
+        brokers::{Broker, fencing::FencingCause},
+        topics::Mark,
+    },
     protocol::{
-        BrokerEpoch, NodeId, Uuid,
+        Uuid,
         records::{BrokerRegistrationChangeRecord, MetadataRecord},
     },
 };
 
-/// Returns the changes for a new process of a broker. `state` has its registration already, and `previous` is the one before.
-///
-/// The old process leaves all ISRs. If it did not stop in order, the broker may lack acknowledged messages, and leaves all
-/// ELRs too (KIP-966). If its directories only have new ids, its replicas keep their ranks. If a directory is lost, the
-/// replicas whose directory was never reported may have been there.
-pub(crate) fn restart(
-    state: &State,
-    cx: &Cx<'_>,
-    id: NodeId,
-    previous: Option<&Broker>,
-    was_orderly: bool,
-) -> Vec<MetadataRecord> {
-    let old = previous.map_or(&[][..], |it| &it.directories);
-    let new = state.brokers.get(id).map_or(&[][..], |it| &it.directories);
-    let is_gone = |directory: &Uuid| old.contains(directory) && !new.contains(directory);
-    let is_renamed = was_orderly && broker_quirks::are_renamed(old, new);
-    // Nothing is known of the directories of a broker that was unregistered.
-    let has_lost = !is_renamed && (previous.is_none() || old.iter().any(is_gone));
-    if is_renamed {
+/// Values of `fenced` in a BrokerRegistrationChange record.
+const FENCE: i8 = 1;
+pub(crate) const UNFENCE: i8 = -1;
+const IN_CONTROLLED_SHUTDOWN: i8 = 1;
+
+impl Transition {
+    /// The broker leaves all ISRs, and is fenced. A dead one stays where it is the last replica in sync, and is not fenced
+    /// then: nothing is gained if such a partition loses its leader before the session ends.
+    pub(crate) fn fence(&mut self, cause: FencingCause) {
+        let edit = match cause {
+            FencingCause::Dead | FencingCause::DeadButLastInSync => Edit::LeaveUnlessLast,
+            FencingCause::TimedOut | FencingCause::Shutdown | FencingCause::Requested => {
+                Edit::Leave
+            }
+        };
+        self.then([
+            Part::Reread,
+            Part::Edit(Mark::InIsr(self.id), edit),
+            Part::Fence(self.registration_change(|it| it.fenced = FENCE), cause),
+            log("handleBrokerFenced"),
+        ]);
+    }
+
+    /// The broker is unfenced, and leads partitions that have no leader. It must not lead where its disk has just failed. Kafka
+    /// elects it there, and nothing would take such a leadership away again.
+    pub(crate) fn unfence(&mut self) {
+        self.then([
+            Part::Reread,
+            Part::Write(self.registration_change(|it| it.fenced = UNFENCE)),
+            Part::Edit(Mark::Leaderless, Edit::Join),
+            log("handleBrokerUnfenced"),
+        ]);
+    }
+
+    /// The broker leaves all ISRs, but is not fenced yet.
+    pub(crate) fn begin_shutdown(&mut self) {
+        self.then([Part::Reread]);
+        if !self.broker().in_controlled_shutdown {
+            let begin = |it: &mut BrokerRegistrationChangeRecord| {
+                it.in_controlled_shutdown = IN_CONTROLLED_SHUTDOWN;
+            };
+            self.then_write(self.registration_change(begin));
+        }
+        self.then([
+            Part::Edit(Mark::InIsr(self.id), Edit::Leave),
+            Part::BeginShutdown,
+            Part::Log(format!("enterControlledShutdown[{}]", self.id)),
+        ]);
+    }
+
+    /// The partitions that have a replica on the broker and no leader get one, if their topics allow that.
+    pub(crate) fn elect_missing_leaders(&mut self) {
+        self.then([Part::Reread, Part::Edit(Mark::Leaderless, Edit::Elect)]);
+    }
+
+    /// A new process replaces the `previous` one. The state of this transition must have the new registration already. The log
+    /// gets the number of records between the two texts of `message`.
+    ///
+    /// The old process leaves all ISRs. If it did not stop in order, the broker may lack acknowledged messages, and leaves all
+    /// ELRs too (KIP-966). If its directories only have new ids, its replicas keep their ranks.
+    pub(crate) fn restart(
+        &mut self,
+        previous: Option<&Broker>,
+        was_orderly: bool,
+        message: (String, String),
+    ) {
+        let id = self.id;
+        let old = previous.map_or(&[][..], |it| &it.directories);
+        let new = &self.broker().directories;
+        let gone: Vec<Uuid> = old.iter().copied().filter(|it| !new.contains(it)).collect();
+        let is_renamed = was_orderly && broker_quirks::are_renamed(old, new);
+        // Nothing is known of the directories of a broker that was unregistered.
+        let has_lost = !is_renamed && (previous.is_none() || !gone.is_empty());
+        if is_renamed {
+            tracing::warn!(
+                "Broker {id} has stopped in order with the directories {}, and now has {}. Its replicas count as intact.",
+                list(old),
+                list(new)
+            );
+        }
+        let edit = Edit::Restart(Restart {
+            was_orderly,
+            renamed: if is_renamed { gone } else { Vec::new() },
+            has_lost,
+        });
+        match () {
+            () if is_renamed => self.edit([Mark::InIsr(id), Mark::OutOfSync(id)], edit),
+            () if has_lost => self.edit_dependent(edit),
+            () if was_orderly => self.edit([Mark::InIsr(id)], edit),
+            () => self.edit([Mark::InIsr(id), Mark::InElr(id)], edit),
+        }
+        let context = match was_orderly {
+            true => "handleBrokerShutdown",
+            false => "handleBrokerUncleanShutdown",
+        };
+        self.then([Part::LogTwice(context.to_owned(), message)]);
+    }
+
+    /// The broker is unregistered. The state of this transition must not have it any more.
+    pub(crate) fn unregister(&mut self) {
+        self.edit_dependent(Edit::Leave);
+        self.then([log("handleBrokerUnregistered")]);
+    }
+
+    /// The broker reports the replicas that it has not reported yet.
+    pub(crate) fn ask_for_unreported(&mut self) {
+        self.edit([Mark::Unreported(self.id)], Edit::AskForDirectory);
+    }
+
+    /// Directories of the broker have failed. Its replicas there leave the ISR, and its registration loses the directories.
+    /// Replicas whose directory was never reported may have been there, and count as lost. The broker then reports those that
+    /// it still has.
+    pub(crate) fn fail_directories(&mut self, offline: &[Uuid]) {
+        let (id, directories) = (self.id, self.broker().directories.iter());
+        let (newly_offline, online): (Vec<Uuid>, Vec<Uuid>) =
+            directories.partition(|directory| offline.contains(directory));
+        if newly_offline.is_empty() {
+            return;
+        }
         tracing::warn!(
-            "Broker {id} has stopped in order with the directories {}, and now has {}. Its replicas count as intact.",
-            list(old),
-            list(new)
+            "Directories {} in broker {id} marked offline, remaining directories: {}",
+            list(&newly_offline),
+            list(&online)
         );
-    }
-    let edit = |change: &mut PartitionChange| {
-        change.leave(id);
-        if !was_orderly {
-            change.start_over(id);
+        for directory in newly_offline {
+            self.then([
+                Part::Edit(Mark::InIsr(id), Edit::LeaveDirectory(directory)),
+                Part::Log(format!("handleDirectoriesOffline[{id}:{directory}]")),
+            ]);
         }
-        match change.before.directory(id) {
-            Some(it) if is_renamed && is_gone(&it) => change.set_directory(id, UNASSIGNED),
-            Some(it) if has_lost && is_unreported(it) => change.set_directory(id, LOST),
-            _ => {}
+        let log = Part::Log(format!("handleDirectoriesOffline[{id}]"));
+        self.then([
+            Part::Edit(Mark::Unreported(id), Edit::Lose),
+            log.clone(),
+            Part::Write(self.registration_change(|it| it.log_dirs = online)),
+        ]);
+        // A replacement may have waited for a replica on these disks.
+        if !self.notes.replacements.is_empty() {
+            let elect = Part::Edit(Mark::Leaderless, Edit::ElectReplacement);
+            self.then([Part::Reread, elect, log]);
         }
-    };
-    let topics = &state.topics;
-    let keys: Box<dyn Iterator<Item = TopicIdPartition>> = match () {
-        () if is_renamed => Box::new(topics.with_replica(id)),
-        () if has_lost => Box::new(depending_on(state, id)),
-        () if was_orderly => Box::new(topics.with_isr_member(id)),
-        () => Box::new(topics.with_isr_member(id).chain(topics.with_elr_member(id))),
-    };
-    let context = match was_orderly {
-        true => "handleBrokerShutdown",
-        false => "handleBrokerUncleanShutdown",
-    };
-    edit_all(&Changes::new(state, cx), context, keys, edit)
-}
-
-/// Returns the changes for a broker that is unregistered. `state` does not have it any more.
-pub(crate) fn unregister(state: &State, cx: &Cx<'_>, id: NodeId) -> Vec<MetadataRecord> {
-    let changes = &Changes::new(state, cx);
-    leave_all(
-        changes,
-        "handleBrokerUnregistered",
-        id,
-        depending_on(state, id),
-    )
-}
-
-/// Handles failed directories of a broker. Its replicas there leave the ISR, and its registration loses the directories.
-/// Replicas whose directory was never reported may have been there. They count as lost if another replica is complete. The
-/// broker then reports those that it still has.
-pub(crate) fn fail_directories(
-    state: &State,
-    cx: &Cx<'_>,
-    (id, broker): (NodeId, &Broker),
-    offline: &[Uuid],
-) -> Vec<MetadataRecord> {
-    let directories = broker.directories.iter();
-    let (newly_offline, online): (Vec<Uuid>, Vec<Uuid>) =
-        directories.partition(|directory| offline.contains(directory));
-    if newly_offline.is_empty() {
-        return Vec::new();
     }
-    tracing::warn!(
-        "Directories {} in broker {id} marked offline, remaining directories: {}",
-        list(&newly_offline),
-        list(&online)
-    );
-    let (changes, topics, mut records) = (&Changes::new(state, cx), &state.topics, Vec::new());
-    for directory in newly_offline {
-        let context = format!("handleDirectoriesOffline[{id}:{directory}]");
-        records.extend(leave_all(
-            changes,
-            context,
-            id,
-            topics.in_directory(id, directory),
-        ));
+
+    /// Edits the partitions whose leader may depend on the broker: those in which it is complete, and those that it may have
+    /// kept waiting.
+    fn edit_dependent(&mut self, edit: Edit) {
+        self.edit([Mark::InIsr(self.id), Mark::InElr(self.id)], edit.clone());
+        self.edit([Mark::Leaderless], Edit::IfIncomplete(edit.into()));
     }
-    // The only complete replica keeps its rank: no other could take over.
-    let is_one_of_several = |key: &TopicIdPartition| {
-        topics.partition(*key).is_some_and(|it| {
-            let is_eligible = it.elr.contains(&id) && (it.leader.is_some() || it.elr.len() > 1);
-            is_eligible || it.isr.contains(&id) && it.isr.len() > 1
-        })
-    };
-    let context = format!("handleDirectoriesOffline[{id}]");
-    let unreported = topics.unreported_by(id).filter(is_one_of_several);
-    records.extend(edit_all(changes, &context, unreported, |change| {
-        change.leave(id);
-        change.set_directory(id, LOST);
-    }));
-    records.push(registration_change(id, broker.epoch, |it| {
-        it.log_dirs = online
-    }));
-    // A replacement may have waited for a replica on these disks.
-    let replaced = cx.sessions.notes.replacements.keys();
-    let waiting: BTreeSet<TopicIdPartition> = replaced.map(|(_, key)| *key).collect();
-    if !waiting.is_empty() {
-        let state = state.after(&records);
-        records.extend(edit_all(
-            &Changes::new(&state, cx),
-            context,
-            waiting.into_iter(),
-            |change| change.rules.election = Election::Online,
-        ));
+
+    fn edit<const N: usize>(&mut self, marks: [Mark; N], edit: Edit) {
+        self.then(marks.map(|mark| Part::Edit(mark, edit.clone())));
     }
-    records
-}
 
-/// Returns the partitions whose leader may depend on a broker: those in which it is complete, and those that it may have kept
-/// waiting.
-fn depending_on(state: &State, id: NodeId) -> impl Iterator<Item = TopicIdPartition> {
-    let topics = &state.topics;
-    let waiting = topics.each(topics.without_leader()).filter(move |(_, it)| {
-        it.replicas.contains(&id) && !it.isr.contains(&id) && !it.elr.contains(&id)
-    });
-    let complete = topics.with_isr_member(id).chain(topics.with_elr_member(id));
-    complete.chain(waiting.map(|(key, _)| key))
-}
-
-/// Returns the records of `edit` for these partitions, and logs their number.
-fn edit_all(
-    changes: &Changes,
-    context: impl Display,
-    keys: impl Iterator<Item = TopicIdPartition>,
-    edit: impl Fn(&mut PartitionChange),
-) -> Vec<MetadataRecord> {
-    let record = |(key, partition): (TopicIdPartition, Partition)| {
-        let mut change = changes.of(key, &partition);
-        edit(&mut change);
-        change.build().map(MetadataRecord::from)
-    };
-    let records: Vec<_> = changes.state.topics.each(keys).filter_map(record).collect();
-    log_changes(context, records.len());
-    records
-}
-
-/// Returns the records with which a broker leaves the ISRs of these partitions, and logs their number.
-pub(super) fn leave_all(
-    changes: &Changes,
-    context: impl Display,
-    id: NodeId,
-    keys: impl Iterator<Item = TopicIdPartition>,
-) -> Vec<MetadataRecord> {
-    let (partitions, mut records) = (changes.state.topics.each(keys), Vec::new());
-    let Ok(()) = write_leaving(changes, id, partitions, |record| {
-        records.push(record.clone());
-        Ok::<(), Infallible>(())
-    });
-    log_changes(context, records.len());
-    records
-}
-
-/// Calls `write` with the record of each partition that changes when a broker leaves its ISR.
-pub(super) fn write_leaving<'a, E>(
-    changes: &Changes,
-    id: NodeId,
-    mut partitions: impl Iterator<Item = (TopicIdPartition, Partition<'a>)>,
-    mut write: impl FnMut(&MetadataRecord) -> Result<(), E>,
-) -> Result<(), E> {
-    let mut fast_path = FastPath::new(changes.state, id);
-    partitions.try_for_each(|(key, partition)| {
-        let min_isr = changes.rules(key.topic_id).min_isr;
-        if let Some(record) = fast_path.change(min_isr, key, &partition) {
-            return write(record);
-        }
-        let mut change = changes.of(key, &partition);
-        change.leave(id);
-        change
-            .build()
-            .map_or(Ok(()), |record| write(&record.into()))
-    })
-}
-
-/// Logs how many partitions an event changes. As in Kafka, `context` is the name of the Java method that handles the event.
-pub(super) fn log_changes(context: impl Display, count: usize) {
-    if count > 0 {
-        tracing::info!("{context}: changing {count} partition(s)");
+    fn broker(&self) -> &Broker {
+        let broker = self.state.brokers.get(self.id);
+        broker.expect("only a registered broker has this event")
     }
+
+    pub(crate) fn registration_change(
+        &self,
+        set: impl FnOnce(&mut BrokerRegistrationChangeRecord),
+    ) -> MetadataRecord {
+        let mut change = BrokerRegistrationChangeRecord {
+            broker_id: self.id,
+            broker_epoch: self.broker().epoch,
+            ..Default::default()
+        };
+        set(&mut change);
+        change.into()
+    }
+}
+
+fn log(context: &str) -> Part {
+    Part::Log(context.to_owned())
 }
 
 fn list(directories: &[Uuid]) -> String {
     let directories: Vec<String> = directories.iter().map(Uuid::to_string).collect();
     format!("[{}]", directories.join(", "))
-}
-
-pub(crate) fn registration_change(
-    broker_id: NodeId,
-    broker_epoch: BrokerEpoch,
-    set: impl FnOnce(&mut BrokerRegistrationChangeRecord),
-) -> MetadataRecord {
-    let mut change = BrokerRegistrationChangeRecord {
-        broker_id,
-        broker_epoch,
-        ..Default::default()
-    };
-    set(&mut change);
-    change.into()
 }

@@ -5,8 +5,10 @@
 
 pub mod alter_partition;
 pub mod assign_replicas_to_dirs;
+pub mod balance;
 pub mod broker_events;
 mod deletion;
+mod edits;
 pub mod elect_leaders;
 pub mod election;
 pub mod eligibility;

@@ -38,7 +38,7 @@ pub(super) struct Rules {
 pub(super) struct Changes<'a> {
     pub state: &'a State,
     options: &'a Options,
-    notes: &'a Notes,
+    pub notes: &'a Notes,
     /// The rules of the last topic. Partitions usually come topic by topic.
     last_rules: Cell<Option<(Uuid, Rules)>>,
 }
@@ -90,12 +90,16 @@ impl<'a> Changes<'a> {
             eligible.sort_unstable();
             eligible.dedup();
         }
+        let mut rules = self.rules(key.topic_id);
+        if rules.election == Election::Unclean && self.notes.awaits_session(before) {
+            rules.election = Election::Online;
+        }
         PartitionChange {
             changes: self,
             key,
             before,
             is_elr_enabled,
-            rules: self.rules(key.topic_id),
+            rules,
             isr: before.isr.into(),
             replicas: before.replicas.into(),
             removing_replicas: before.removing_replicas.into(),
@@ -113,7 +117,7 @@ impl<'a> Changes<'a> {
 /// A change to one partition. Set the fields to the desired values, then call [`PartitionChange::build`].
 pub(super) struct PartitionChange<'a> {
     changes: &'a Changes<'a>,
-    key: TopicIdPartition,
+    pub key: TopicIdPartition,
     pub before: &'a Partition<'a>,
     is_elr_enabled: bool,
     pub rules: Rules,

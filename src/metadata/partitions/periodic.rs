@@ -1,22 +1,20 @@
-//! The periodic elections of the active controller. These return leadership to preferred leaders, and find leaders for
-//! partitions without one (`ReplicationControlManager.maybeBalancePartitionLeaders`, `maybeElectUncleanLeaders`).
+//! The periodic elections of the active controller for partitions without a leader
+//! (`ReplicationControlManager.maybeElectUncleanLeaders`).
 
 use std::collections::BTreeSet;
 
-use super::{election::Election, partition_change::Changes};
+use super::{Partition, election::Election, partition_change::Changes};
 use crate::{
-    metadata::{Cx, Outcome, State, topics::Mark},
+    metadata::{
+        Cx, Outcome, State,
+        topics::{Mark, TopicIdPartition},
+    },
     protocol::records::{MetadataRecord, PartitionChangeRecord},
 };
 
 /// Maximum number of elections in one run of a periodic task
 /// (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
-const MAX_ELECTIONS_PER_RUN: usize = 1_000;
-
-/// Returns partitions to their preferred leaders. The response is true if there may be more to do.
-pub fn balance_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
-    elect_marked(state, cx, Mark::Imbalanced, Some(Election::Preferred))
-}
+pub(super) const MAX_ELECTIONS_PER_RUN: usize = 1_000;
 
 /// Elects leaders for partitions without one. If the topic allows unclean elections, the new leader may lack
 /// messages. The response is true if there may be more to do.
@@ -24,30 +22,28 @@ pub fn balance_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
 /// When a broker is unfenced, the elections may take several batches. If a new controller takes over in between, it
 /// finds the remaining partitions here.
 pub fn elect_missing_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
-    let mut outcome = elect_marked(state, cx, Mark::Leaderless, None);
-    if !outcome.response {
-        outcome.records.extend(end_reassignments(state, cx));
+    let changes = Changes::new(state, cx);
+    let elected = elect(&changes, state.topics.marked(Mark::Leaderless), None);
+    let mut records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
+    let more = records.len() == MAX_ELECTIONS_PER_RUN;
+    if !more {
+        records.extend(end_reassignments(state, cx));
         cx.sessions.forget_outdated(state);
     }
-    outcome
+    Outcome::split(records, more)
 }
 
-/// Holds an election in the partitions with a mark: of this kind, or else as their topic says.
-fn elect_marked(
-    state: &State,
-    cx: &Cx<'_>,
-    mark: Mark,
+/// Holds an election in each partition: of this kind, or else as its topic says. Returns the records of the new leaders.
+pub(super) fn elect<'a>(
+    changes: &'a Changes,
+    partitions: impl Iterator<Item = (TopicIdPartition, Partition<'a>)> + 'a,
     election: Option<Election>,
-) -> Outcome<bool> {
-    let changes = Changes::new(state, cx);
-    let elected = state.topics.marked(mark).filter_map(|(key, partition)| {
+) -> impl Iterator<Item = MetadataRecord> + 'a {
+    partitions.filter_map(move |(key, partition)| {
         let mut change = changes.of(key, &partition);
         change.rules.election = election.unwrap_or(change.rules.election);
         change.build_if_elected().map(MetadataRecord::from)
-    });
-    let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
-    let more = records.len() == MAX_ELECTIONS_PER_RUN;
-    Outcome::split(records, more)
+    })
 }
 
 /// Ends the reassignments that wait only for their leader. An unclean election can leave a partition in this state, and no

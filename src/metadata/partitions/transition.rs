@@ -1,149 +1,176 @@
-//! A broker is fenced, is unfenced, or begins to shut down. This may change a third of all partitions, so the records are
-//! made in steps.
+//! The records that follow from an event of one broker, such as its fencing or the failure of a disk. An event may change a
+//! third of all partitions, so the records are made in steps. [`broker_events`](super::broker_events) says which parts each
+//! event has.
+
+use std::{collections::VecDeque, mem};
 
 use super::{
-    broker_events::{log_changes, registration_change, write_leaving},
+    edits::{Edit, Tally},
     notes::Notes,
     partition_change::Changes,
 };
 use crate::{
     metadata::{
         MAX_RECORDS_PER_USER_OP, Options, State,
-        brokers::sessions::Sessions,
+        brokers::{fencing::FencingCause, sessions::Sessions},
         topics::{Mark, TopicIdPartition},
     },
     protocol::{NodeId, Offset, records::MetadataRecord},
+    words::counted,
 };
 
 /// Partitions per step. Their records and the change of the registration fit into one batch.
 pub const PARTITIONS_PER_STEP: usize = MAX_RECORDS_PER_USER_OP - 1;
 
-/// Values of `fenced` in a BrokerRegistrationChange record.
-const FENCE: i8 = 1;
-pub(crate) const UNFENCE: i8 = -1;
-const IN_CONTROLLED_SHUTDOWN: i8 = 1;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Target {
-    /// The broker leaves all ISRs. Also used when it stops.
-    Fenced,
-    /// The broker leads partitions that have no leader.
-    Unfenced,
-    /// The broker leaves all ISRs, but is not fenced yet.
-    ControlledShutdown,
-}
-
-/// A change of a broker's state, whose records are still to be made. No other operation may change brokers, topics or
-/// settings until it is finished.
+/// The records of an event that are still to be made. No other operation may change brokers, topics or settings until it is
+/// finished.
 #[derive(Clone, Debug)]
 pub struct Transition {
-    /// The state before the first step.
-    state: State,
-    notes: Notes,
-    id: NodeId,
-    target: Target,
-    next: Next,
-    /// The number of partitions that have changed so far.
-    changed: usize,
+    /// The state by which the partitions are judged.
+    pub(super) state: State,
+    pub(super) id: NodeId,
+    pub(super) notes: Notes,
+    parts: VecDeque<Part>,
+    /// Where the next step begins, if the first part is an edit.
+    next: TopicIdPartition,
+    /// The state after the records so far. Only a [`Part::Reread`] needs it.
+    latest: Option<State>,
+    /// What has happened to partitions since the last log line.
+    tally: Tally,
+    /// Why the broker was fenced, once the record for that is made.
+    fenced_for: Option<FencingCause>,
+    /// How many partitions a controlled shutdown has changed, once their records are made.
+    changed_by_shutdown: Option<usize>,
 }
 
-/// Where the next step begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Next {
-    Start,
-    Partition(TopicIdPartition),
-    Finished,
+/// One part of a transition.
+#[derive(Clone, Debug)]
+pub(super) enum Part {
+    Write(MetadataRecord),
+    /// Changes the partitions with a mark.
+    Edit(Mark, Edit),
+    /// Later parts judge by the state after all records so far.
+    Reread,
+    /// Writes this record, which fences the broker, unless an edit has kept the broker in an ISR.
+    Fence(MetadataRecord, FencingCause),
+    /// The broker's controlled shutdown begins with the records so far.
+    BeginShutdown,
+    /// Logs how many partitions have changed. See [`Tally::log`].
+    Log(String),
+    /// Logs as [`Part::Log`] does, and then logs the same number between the two other texts, also if it is zero.
+    LogTwice(String, (String, String)),
 }
 
 impl Transition {
-    pub(crate) fn new(state: State, sessions: &Sessions, id: NodeId, target: Target) -> Transition {
+    /// Returns a transition without parts.
+    pub(crate) fn new(state: State, sessions: &Sessions, id: NodeId) -> Transition {
         Transition {
             state,
-            notes: sessions.notes.clone(),
             id,
-            target,
-            next: Next::Start,
-            changed: 0,
+            notes: sessions.notes.clone(),
+            parts: VecDeque::new(),
+            next: TopicIdPartition::default(),
+            latest: None,
+            tally: Tally::default(),
+            fenced_for: None,
+            changed_by_shutdown: None,
         }
     }
 
-    /// Calls `write` with each record for the next [`Options::partitions_per_step`] partitions. A broker leads only while its
-    /// registration says that it may: the registration changes after the partitions if the broker is fenced, and before
-    /// them otherwise.
+    /// Appends parts.
+    pub(super) fn then(&mut self, parts: impl IntoIterator<Item = Part>) {
+        for part in parts {
+            if let Part::Reread = part {
+                if self.parts.is_empty() {
+                    continue;
+                }
+                self.latest = Some(self.state.clone());
+            }
+            self.parts.push_back(part);
+        }
+    }
+
+    pub(crate) fn then_write(&mut self, record: MetadataRecord) {
+        self.then([Part::Write(record)]);
+    }
+
+    /// Calls `write` with the next records. It examines at most [`Options::partitions_per_step`] partitions.
     pub fn step<E>(
         &mut self,
         options: &Options,
         mut write: impl FnMut(&MetadataRecord) -> Result<(), E>,
     ) -> Result<(), E> {
-        let first = match self.next {
-            Next::Start => TopicIdPartition::default(),
-            Next::Partition(first) => first,
-            Next::Finished => unreachable!("a finished transition has no step"),
-        };
-        let (state, id) = (&self.state, self.id);
-        let broker = state
-            .brokers
-            .get(id)
-            .expect("only a registered broker changes its state");
-        let record = |set: fn(&mut _)| Some(registration_change(id, broker.epoch, set));
-        let (before, after) = match self.target {
-            Target::Fenced => (None, record(|it| it.fenced = FENCE)),
-            Target::Unfenced => (record(|it| it.fenced = UNFENCE), None),
-            Target::ControlledShutdown if broker.in_controlled_shutdown => (None, None),
-            Target::ControlledShutdown => (
-                record(|it| it.in_controlled_shutdown = IN_CONTROLLED_SHUTDOWN),
-                None,
-            ),
-        };
-        if let Some(record) = before.filter(|_| self.next == Next::Start) {
-            write(&record)?;
-        }
-        let mark = match self.target {
-            Target::Unfenced => Mark::Leaderless,
-            Target::Fenced | Target::ControlledShutdown => Mark::InIsr(id),
-        };
-        let mut remaining = state.topics.marked_from(mark, first);
-        let partitions = remaining.by_ref().take(options.partitions_per_step);
-        let changes = &Changes::with(state, options, &self.notes);
-        let mut write_change = |record: &MetadataRecord| {
-            self.changed += 1;
-            write(record)
-        };
-        if self.target == Target::Unfenced {
-            for (key, partition) in partitions {
-                let mut change = changes.of(key, &partition);
-                change.join(id);
-                change
-                    .build()
-                    .map_or(Ok(()), |it| write_change(&it.into()))?;
+        let mut room = options.partitions_per_step;
+        while let Some(part) = self.parts.pop_front() {
+            let latest = &mut self.latest;
+            let mut write = |record: &MetadataRecord| {
+                latest.iter_mut().for_each(|state| state.advance(record));
+                write(record)
+            };
+            match part {
+                Part::Write(record) => write(&record)?,
+                Part::Edit(mark, edit) => {
+                    let changes = Changes::with(&self.state, options, &self.notes);
+                    let first = mem::take(&mut self.next);
+                    let mut marked = self.state.topics.marked_from(mark, first);
+                    let partitions = marked.by_ref().take(room).inspect(|_| room -= 1);
+                    edit.apply(&changes, self.id, partitions, &mut self.tally, write)?;
+                    if let Some((next, _)) = marked.next() {
+                        self.next = next;
+                        self.parts.push_front(Part::Edit(mark, edit));
+                        break;
+                    }
+                }
+                Part::Reread => self.reread(),
+                Part::Fence(record, cause) if self.tally.kept == 0 => {
+                    write(&record)?;
+                    if cause == FencingCause::Dead {
+                        tracing::info!("Fencing broker {} because its process has ended.", self.id);
+                    }
+                    let broker = self.state.brokers.get(self.id);
+                    self.fenced_for = broker.filter(|it| !it.fenced).map(|_| cause);
+                }
+                Part::Fence(..) => {
+                    self.fenced_for = Some(FencingCause::DeadButLastInSync);
+                    tracing::info!(
+                        "Broker {} stays unfenced until its session ends, because it is the last replica in sync of {}. It \
+                         has left all other ISRs.",
+                        self.id,
+                        counted(self.tally.kept, "partition")
+                    );
+                }
+                Part::BeginShutdown => self.changed_by_shutdown = Some(self.tally.changed),
+                Part::Log(context) => mem::take(&mut self.tally).log(&context),
+                Part::LogTwice(context, (before, after)) => {
+                    let tally = mem::take(&mut self.tally);
+                    tally.log(&context);
+                    tracing::info!("{before}{}{after}", tally.changed);
+                }
             }
-        } else {
-            write_leaving(changes, id, partitions, write_change)?;
         }
-        self.next = match remaining.next() {
-            Some((key, _)) => Next::Partition(key),
-            None => Next::Finished,
-        };
-        match &after {
-            Some(record) if self.is_finished() => write(record),
-            _ => Ok(()),
-        }
+        Ok(())
+    }
+
+    fn reread(&mut self) {
+        let latest = self.latest.take();
+        self.state = latest.expect("a transition that rereads has the latest state");
+        let rereads_again = self.parts.iter().any(|it| matches!(it, Part::Reread));
+        self.latest = rereads_again.then(|| self.state.clone());
     }
 
     pub fn is_finished(&self) -> bool {
-        self.next == Next::Finished
+        self.parts.is_empty()
+    }
+
+    /// Returns the broker that this transition has fenced, and why.
+    pub fn fencing(&self) -> Option<(NodeId, FencingCause)> {
+        self.fenced_for.map(|cause| (self.id, cause))
     }
 
     /// Must be called when the records of the last step have their offsets, which end at `end`.
     pub fn on_written(&self, sessions: &mut Sessions, end: Offset) {
-        let context = match self.target {
-            Target::Fenced => "handleBrokerFenced".to_owned(),
-            Target::Unfenced => "handleBrokerUnfenced".to_owned(),
-            Target::ControlledShutdown => {
-                sessions.on_controlled_shutdown(self.id, end.plus(-1));
-                format!("enterControlledShutdown[{}]", self.id)
-            }
-        };
-        log_changes(context, self.changed);
+        if let Some(changed) = self.changed_by_shutdown {
+            sessions.on_controlled_shutdown(self.id, end.plus(-1), changed);
+        }
     }
 }

@@ -63,8 +63,12 @@ impl Counts {
                     self.partitions -= count;
                     self.offline -= count;
                 }
-                Mark::Imbalanced => self.imbalanced -= count,
-                Mark::InIsr(_) | Mark::InElr(_) | Mark::Reassigning | Mark::Unreported(_) => {}
+                Mark::Imbalanced(_) => self.imbalanced -= count,
+                Mark::InIsr(_)
+                | Mark::OutOfSync(_)
+                | Mark::InElr(_)
+                | Mark::Reassigning
+                | Mark::Unreported(_) => {}
             }
         }
     }

@@ -11,11 +11,13 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::metadata) enum Mark {
     InIsr(NodeId),
+    /// The broker has a replica that is not in the ISR.
+    OutOfSync(NodeId),
     InElr(NodeId),
     LedBy(NodeId),
     Leaderless,
-    /// The leader is not the preferred one.
-    Imbalanced,
+    /// The broker is the preferred leader, and does not lead.
+    Imbalanced(NodeId),
     /// The partition is being reassigned.
     Reassigning,
     /// The broker has not reported the directory of its replica.
@@ -28,10 +30,13 @@ impl Mark {
     pub fn is_on(self, partition: &Partition) -> bool {
         match self {
             Mark::InIsr(broker) => partition.isr.contains(&broker),
+            Mark::OutOfSync(broker) => {
+                partition.replicas.contains(&broker) && !partition.isr.contains(&broker)
+            }
             Mark::InElr(broker) => partition.elr.contains(&broker),
             Mark::LedBy(broker) => partition.leader == Some(broker),
             Mark::Leaderless => partition.leader.is_none(),
-            Mark::Imbalanced => !partition.has_preferred_leader(),
+            Mark::Imbalanced(_) => imbalanced(partition) == Some(self),
             Mark::Reassigning => partition.is_reassigning(),
             Mark::Unreported(broker) => partition.is_directory_unreported(broker),
         }
@@ -51,7 +56,6 @@ impl Mark {
             }
         };
         let leader = |it: &Partition| it.leader.map_or(Mark::Leaderless, Mark::LedBy);
-        let imbalanced = |it: &Partition| (!it.has_preferred_leader()).then_some(Mark::Imbalanced);
         let reassigning = |it: &Partition| it.is_reassigning().then_some(Mark::Reassigning);
         compare(before.map(leader), Some(leader(after)));
         compare(before.and_then(imbalanced), imbalanced(after));
@@ -66,6 +70,8 @@ impl Mark {
         };
         compare(Mark::InIsr, before.map_or(&[], |it| it.isr), after.isr);
         compare(Mark::InElr, before.map_or(&[], |it| it.elr), after.elr);
+        let was_out_of_sync = before.map(out_of_sync).unwrap_or_default();
+        compare(Mark::OutOfSync, &was_out_of_sync, &out_of_sync(after));
         // Most changes keep these two lists, and then both partitions borrow the same ones.
         let is_placed_as = |it: &Partition| {
             ptr::eq(it.replicas, after.replicas) && ptr::eq(it.directories, after.directories)
@@ -75,6 +81,19 @@ impl Mark {
             compare(Mark::Unreported, &before, &unreported(after));
         }
     }
+}
+
+#[inline]
+fn imbalanced(partition: &Partition) -> Option<Mark> {
+    let preferred = partition.replicas.first().copied();
+    (!partition.has_preferred_leader()).then(|| Mark::Imbalanced(preferred.unwrap_or(NodeId::NONE)))
+}
+
+/// Returns the replicas that are not in the ISR.
+#[inline]
+fn out_of_sync(partition: &Partition) -> Replicas {
+    let replicas = partition.replicas.iter().copied();
+    replicas.filter(|id| !partition.isr.contains(id)).collect()
 }
 
 /// Returns the brokers that have not reported the directory of their replica.

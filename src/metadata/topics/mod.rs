@@ -163,9 +163,14 @@ impl Topics {
         self.with(Mark::Leaderless)
     }
 
-    /// Returns the partitions whose leader is not the preferred one.
-    pub fn imbalanced(&self) -> impl Iterator<Item = TopicIdPartition> {
-        self.with(Mark::Imbalanced)
+    /// Returns the partitions whose preferred leader is the broker, and that it does not lead.
+    pub fn imbalanced(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
+        self.with(Mark::Imbalanced(broker))
+    }
+
+    /// Returns the partitions in which the broker has a replica that is not in the ISR.
+    pub fn out_of_sync(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
+        self.with(Mark::OutOfSync(broker))
     }
 
     /// Returns the partitions that are being reassigned.
@@ -178,16 +183,14 @@ impl Topics {
         self.with(Mark::Unreported(broker))
     }
 
-    /// Returns the partitions with a replica on the broker. This examines all partitions.
-    pub fn with_replica(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
-        self.topics.iter().flat_map(move |(topic_id, topic)| {
-            let partitions = topic.partitions();
-            let found = partitions.filter(move |(_, it)| it.replicas.contains(&broker));
-            found.map(|(partition_id, _)| TopicIdPartition {
-                topic_id: *topic_id,
-                partition_id,
-            })
-        })
+    pub fn has_replica_on(&self, broker: NodeId) -> bool {
+        self.any(Mark::InIsr(broker)) || self.any(Mark::OutOfSync(broker))
+    }
+
+    /// Returns whether a partition has the mark, without examining any.
+    pub(super) fn any(&self, mark: Mark) -> bool {
+        let next = self.marked.range((mark, Uuid::ZERO)..).next();
+        next.is_some_and(|(other, _)| *other == mark)
     }
 
     fn with(&self, mark: Mark) -> impl Iterator<Item = TopicIdPartition> {
@@ -224,19 +227,6 @@ impl Topics {
                 (key, partition)
             })
         })
-    }
-
-    /// Returns the partitions with an in-sync replica in this directory of the broker.
-    pub fn in_directory(
-        &self,
-        broker: NodeId,
-        directory: Uuid,
-    ) -> impl Iterator<Item = TopicIdPartition> {
-        let lies_there = move |key: &TopicIdPartition| {
-            let partition = self.partition(*key);
-            partition.is_some_and(|partition| partition.directory(broker) == Some(directory))
-        };
-        self.with_isr_member(broker).filter(lies_there)
     }
 
     pub(super) fn replay_topic(&mut self, record: &TopicRecord) -> Result<(), String> {

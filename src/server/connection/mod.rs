@@ -4,6 +4,7 @@
 
 pub mod accept;
 mod authentication;
+mod broker_link;
 mod connection_slots;
 mod end;
 pub mod in_flight;
@@ -32,6 +33,7 @@ use tokio::{
 
 use self::{
     authentication::ClientSession,
+    broker_link::BrokerLink,
     connection_slots::Slot,
     end::{AuthenticationError, End, foreign},
     turns::Turns,
@@ -139,6 +141,8 @@ struct Connection {
     received: BytesMut,
     /// The first request, if it was read to identify the client and has not been answered yet.
     first: Option<Bytes>,
+    /// Set once a broker has sent a heartbeat or a Fetch.
+    broker: Option<BrokerLink>,
 }
 
 impl Connection {
@@ -170,6 +174,7 @@ impl Connection {
             client_id: None,
             received: BytesMut::new(),
             first: None,
+            broker: None,
         })
     }
 
@@ -201,6 +206,7 @@ impl Connection {
     async fn serve(&mut self, slot: &Slot) -> End {
         loop {
             if let Err(end) = self.serve_next(slot).await {
+                self.broker.iter_mut().for_each(|link| link.ends_with(&end));
                 return end;
             }
             slot.touch();
@@ -292,6 +298,7 @@ impl Connection {
     /// sender has no right to send them, are answered here.
     async fn ask(&mut self, api_version: i16, request: Request) -> Result<Answer, End> {
         let received = self.acceptor.clock.time();
+        BrokerLink::follow(&mut self.broker, &self.acceptor, &self.sender, &request);
         if let Request::BrokerHeartbeat(heartbeat) = &request {
             let shared = &self.acceptor.shared;
             let refusal = shared.rules.refuse_heartbeat(&self.sender);

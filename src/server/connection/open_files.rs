@@ -4,10 +4,10 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
 
-use crate::log::engine::FILE_BYTES;
+use crate::{log::engine::FILE_BYTES, server::prober::MAX_OPEN_PROBES};
 
-/// File descriptors for snapshots, connections to peers, and everything else.
-const RESERVED: u64 = 64;
+/// File descriptors for snapshots, connections to peers, probes, and everything else.
+const RESERVED: u64 = 64 + MAX_OPEN_PROBES as u64;
 /// The log engine's files can take this many times the size of the retained log: the engine deletes files only
 /// when they have grown to more than twice that size.
 const LOG_OVERHEAD: u64 = 3;

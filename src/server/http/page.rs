@@ -49,10 +49,12 @@ impl ReportCache {
         let commits = measured.map(|measured| &measured.recent_commits);
         let commits: Vec<Value> = commits.into_iter().flatten().map(point).collect();
         let leaders = measured.map(|measured| measured.last_leaders.as_slice());
+        let fencings = measured.map(|measured| measured.last_fencings.as_slice());
         let data = json!({
             "report": &*report,
             "leaders": leaders.unwrap_or_default(),
             "commits": commits,
+            "fencings": fencings.unwrap_or_default(),
         });
         Ok(data.to_string())
     }

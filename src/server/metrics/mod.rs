@@ -24,6 +24,7 @@ use super::{inbox::Inbox, input::Input, load::LoadNumbers, status::DiskWait};
 use crate::{
     config::Dialect,
     controller::Measurements,
+    metadata::brokers::fencing::FencingCause,
     meters::Totals,
     protocol::{NodeId, Offset, features::METADATA_VERSION},
     raft::LeaderLossCause,
@@ -107,6 +108,7 @@ fn text(dialect: Dialect, measured: Option<&Measurements>, node: &NodeNumbers) -
         add_controller(&mut families, measured);
         add_metadata(&mut families, measured);
         add_quorum(&mut families, measured);
+        add_fencings(&mut families, measured);
         add_commits(&mut families, measured);
     }
     add_node(&mut families, node);
@@ -256,6 +258,32 @@ fn add_quorum(families: &mut Families, measured: &Measurements) {
     let (start, end) = (quorum.log_start_offset, quorum.log_end_offset);
     families.labelled_gauge(LOG, "LogStartOffset", &labels, start.0 as f64);
     families.labelled_gauge(LOG, "LogEndOffset", &labels, end.0 as f64);
+}
+
+/// Adds why brokers were fenced, which Java does not count.
+fn add_fencings(families: &mut Families, measured: &Measurements) {
+    for (cause, count) in &measured.fencings {
+        let cause = match cause {
+            FencingCause::Dead => "dead",
+            FencingCause::DeadButLastInSync => "dead_but_last_in_sync",
+            FencingCause::TimedOut => "timed_out",
+            FencingCause::Shutdown => "shutdown",
+            FencingCause::Requested => "requested",
+        };
+        let help = "Brokers that this controller has fenced, by cause.";
+        families.own_counter(
+            "kraftd_broker_fencings_total",
+            help,
+            &[("cause", cause)],
+            *count as f64,
+        );
+    }
+    families.own_counter(
+        "kraftd_broker_fencings_mistaken_total",
+        "Brokers that this controller took for dead and removed from their ISRs, although they were alive.",
+        &[],
+        measured.mistaken_fencings as f64,
+    );
 }
 
 /// Adds what Java does not have: how long commits take, and why elections were held.

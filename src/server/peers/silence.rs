@@ -15,7 +15,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -24,13 +23,7 @@ use tokio::{
 
 use super::{LinkContext, PeerAddress};
 use crate::{
-    protocol::{
-        api::ApiKey,
-        frame,
-        header::RequestHeader,
-        schema::Message,
-        wire::{self, Writer},
-    },
+    protocol::frame,
     server::{input::Input, security::Stream},
 };
 
@@ -85,26 +78,13 @@ impl Watched {
             Some(tls) => tls.connect(socket, &self.peer.host).await?,
             None => Stream::Plain(socket),
         };
-        let question = question(&self.client_id).map_err(io::Error::other)?;
+        // Every node answers a version that does not exist before authentication (KIP-511), and without its controller
+        // thread, which may be busy.
+        let question = frame::api_versions(i16::MAX, &self.client_id).map_err(io::Error::other)?;
         stream.write_all(&question).await?;
         stream.flush().await?;
         stream.read_u8().await.map(drop)
     }
-}
-
-/// Returns an ApiVersions request of a version that does not exist. Every node answers it before authentication (KIP-511), and
-/// without its controller thread, which may be busy.
-fn question(client_id: &str) -> wire::Result<Bytes> {
-    let key = ApiKey::API_VERSIONS;
-    let header = RequestHeader {
-        request_api_key: key.0,
-        request_api_version: i16::MAX,
-        client_id: Some(client_id.to_owned()),
-        ..Default::default()
-    };
-    let mut writer = Writer::new();
-    header.encode(&mut writer, key.request_header_version(i16::MAX))?;
-    Ok(frame::frame(&writer.into_bytes()))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use kraftd::{
     metadata::{
         Cx, Options, State,
         access::Access,
-        brokers::{heartbeats::fence_stale, sessions::Sessions},
+        brokers::{fencing::fence_stale, sessions::Sessions},
     },
     protocol::{
         BrokerEpoch, NodeId, Offset,

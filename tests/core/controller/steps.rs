@@ -3,8 +3,11 @@
 use kraftd::{
     protocol::{
         ErrorCode, NodeId,
-        api::Response,
-        messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
+        api::{Request, Response},
+        messages::{
+            broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
+            unregister_broker::UnregisterBrokerRequest,
+        },
         records::MetadataRecord,
     },
     raft::Token,
@@ -81,6 +84,55 @@ fn the_records_do_not_depend_on_the_size_of_the_steps() {
     assert_eq!(in_one_step.len(), 3 * PARTITIONS + 4);
     for partitions_per_step in [1, 7, 64, 70, PARTITIONS - 1] {
         assert_eq!(records(partitions_per_step), in_one_step);
+    }
+}
+
+#[test]
+fn a_failed_disk_a_registration_and_a_removal_take_steps() {
+    type Ask = fn(&mut Quorum, &Broker) -> (i16, Request);
+    let failed_disk: Ask = |quorum, broker| {
+        let mut heartbeat = broker.heartbeat(quorum);
+        heartbeat.offline_log_dirs = vec![broker.directory_id()];
+        (2, heartbeat.into())
+    };
+    let registration: Ask = |quorum, broker| {
+        // Its session times out before the controller looks at the sessions again.
+        quorum.run_for(500);
+        broker.unfence(quorum);
+        quorum.run_for(9_000);
+        let mut request = broker.registration();
+        request.incarnation_id.0[0] += 1;
+        (4, request.into())
+    };
+    let removal: Ask = |_, broker| {
+        let broker_id = broker.id;
+        (
+            0,
+            UnregisterBrokerRequest {
+                broker_id,
+                ..Default::default()
+            }
+            .into(),
+        )
+    };
+    for ask in [failed_disk, registration, removal] {
+        let records = |partitions_per_step: usize| -> Vec<MetadataRecord> {
+            let (mut quorum, broker) = cluster(partitions_per_step);
+            let (active, (version, request)) = (quorum.active(), ask(&mut quorum, &broker));
+            assert_eq!(isr_count(&quorum, active, &broker), PARTITIONS);
+            let before = quorum.records(active).len();
+            let token = quorum.send(active, version, request);
+            let has_more_steps = quorum.node(active).is_between_steps();
+            assert_eq!(has_more_steps, partitions_per_step < PARTITIONS);
+            quorum.answer(token);
+            assert_eq!(isr_count(&quorum, active, &broker), 0);
+            let records = quorum.records(active).into_iter().skip(before);
+            let mut records: Vec<_> = records.map(|(_, record)| record).collect();
+            // The registration changes last. A new broker epoch depends on the NoOp records before it.
+            assert_ne!(records.pop().expect("a record").name(), "PartitionChange");
+            records
+        };
+        assert_eq!(records(7), records(10 * PARTITIONS));
     }
 }
 

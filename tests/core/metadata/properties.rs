@@ -378,6 +378,14 @@ fn check_indexes(state: &State, script: &str) {
                 with(&|partition| partition.elr.contains(&id)),
             ),
             (
+                topics.out_of_sync(id).collect(),
+                with(&|it| it.replicas.contains(&id) && !it.isr.contains(&id)),
+            ),
+            (
+                topics.imbalanced(id).collect(),
+                with(&|it| it.replicas[0] == id && it.leader != Some(id)),
+            ),
+            (
                 topics.led_by(id).collect(),
                 with(&|partition| partition.leader == Some(id)),
             ),
@@ -391,14 +399,10 @@ fn check_indexes(state: &State, script: &str) {
             assert_eq!(index, scan, "partitions of {id}\n{script}");
         }
     }
-    let indexes: [(Vec<_>, _); 3] = [
+    let indexes: [(Vec<_>, _); 2] = [
         (
             topics.without_leader().collect(),
             with(&|partition| partition.leader.is_none()),
-        ),
-        (
-            topics.imbalanced().collect(),
-            with(&|partition| !partition.has_preferred_leader()),
         ),
         (
             topics.reassigning().collect(),

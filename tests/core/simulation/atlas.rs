@@ -94,6 +94,7 @@ const HARMS: &[Harm] = &[
     harm(27, "rolling restarts of controllers, also with another release", &[Resign], In("rim.rs", "fn change_release"), &[Mark::ReleaseChanged, Mark::StoppedGracefully]),
     harm(28, "requests from foreign nodes: other clusters, wrong ids, past and future epochs", &[Stranger], Nowhere, &[]),
     harm(29, "voters kept in the log change: the administrator removes one, or a new disk makes it another replica", &[], In("voters.rs", "fn remove_voter"), &[Mark::VoterRemoved, Mark::VoterReplaced]),
+    harm(30, "brokers are killed, also with the active controller or their host; their connections close; proxies restart", &[], In("processes.rs", "fn disturb_broker"), &[Mark::DeathProven, Mark::FencedEarly, Mark::ReplacedEarly, Mark::DiedWithController, Mark::LiveBrokerRefused]),
 ];
 
 #[rustfmt::skip]
@@ -119,7 +120,7 @@ const RULES: &[Rule] = &[
     rule(19, "a partition leader is in sync, not fenced, and has its replica on a working disk", &[In("images.rs", "fn check_brokers"), In("images.rs", "fn check_directory")]),
     rule(20, "a broker in the ISR is a replica, and is not in the ELR, too", &[In("images.rs", "fn check_partition")]),
     rule(21, "a metadata transaction is applied as a whole or not at all", &[In("images.rs", "stable()"), Elsewhere("tests/core/scripts/metadata")]),
-    rule(22, "live brokers are not fenced, silent ones are", &[In("witness.rs", "fn check_fencing"), In("watch.rs", "fn check_sessions")]),
+    rule(22, "live brokers are not fenced, silent ones are", &[In("witness.rs", "fn check_fencing"), In("processes.rs", "for dead, and it lives"), In("watch.rs", "fn check_sessions")]),
     rule(23, "a client does only what the ACLs allow", &[Elsewhere("tests/core/controller/access.rs"), Elsewhere("tests/java/differential")]),
     rule(24, "every record can be replayed", &[In("images.rs", "committed, but")]),
     rule(25, "five election timeouts after the last fault, something is committed again", &[In("world.rs", "five election timeouts")]),
@@ -208,6 +209,7 @@ fn every_place_on_the_page_of_faults_exists() {
         Mark::OF_RAFT_ALONE,
         Mark::OF_CONTROLLERS,
         Mark::OF_VOTERS_IN_LOG,
+        Mark::OF_PROCESSES,
     ]
     .concat();
     for mark in HARMS.iter().flat_map(|harm| harm.reached) {

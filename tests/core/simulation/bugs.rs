@@ -2,8 +2,9 @@
 //! docs/BUG-BANK.md says where each comes from.
 
 use kraftd::{
-    driver::shared::{Contact, Session},
+    driver::shared::Contact,
     log::Log,
+    metadata::brokers::Session,
     protocol::{
         ErrorCode, NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},

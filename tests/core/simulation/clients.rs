@@ -31,6 +31,9 @@ use crate::simulation::{
 /// Ids of the brokers.
 pub const BROKERS: Range<i32> = 102..105;
 
+/// The port of a broker's proxy is this much higher than its own.
+pub const PROXY_PORTS: u16 = 10_000;
+
 /// Which requests of a broker are heartbeats. A real broker sends them on a connection of its own. Here it waits for
 /// each response before it sends the next request, so another request can delay a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +58,8 @@ pub struct Broker {
     disks: [u8; 2],
     /// It was started by mistake, with the id of another broker.
     has_duplicate_id: bool,
+    /// It has a second listener, behind a proxy.
+    pub has_proxy: bool,
     epoch: Option<BrokerEpoch>,
     /// It asks for a controlled shutdown.
     leaving: bool,
@@ -84,6 +89,7 @@ impl Broker {
             lives: 0,
             disks: [0xd0, 0xe0],
             has_duplicate_id: false,
+            has_proxy: false,
             epoch: None,
             leaving: false,
             left: None,
@@ -119,6 +125,19 @@ impl Broker {
         self.has_duplicate_id
     }
 
+    pub fn incarnation_id(&self) -> Uuid {
+        self.incarnation_id
+    }
+
+    pub fn port(&self) -> u16 {
+        9_000 + self.id.0 as u16 + 100 * u16::from(self.has_duplicate_id)
+    }
+
+    /// Whether its listeners are open.
+    pub fn listens(&self) -> bool {
+        self.epoch.is_some()
+    }
+
     /// The failed directory that it reports while it is registered.
     pub fn failed_directory(&self) -> Option<Uuid> {
         self.failed_directory
@@ -131,7 +150,7 @@ impl Broker {
 
     /// Starts a new process. `left` is the epoch of the old one if that was shut down gracefully. Otherwise messages
     /// may be lost.
-    fn restart(&mut self, left: Option<BrokerEpoch>, history: &mut History) {
+    pub fn restart(&mut self, left: Option<BrokerEpoch>, history: &mut History) {
         (self.leaving, self.failed_directory, self.left) = (false, None, left);
         self.lives = self.lives.wrapping_add(1);
         self.incarnation_id.0[0] = self.lives;
@@ -249,16 +268,21 @@ impl Broker {
             },
             ..Default::default()
         });
+        let proxy = self
+            .has_proxy
+            .then_some(("EXTERNAL", self.port() + PROXY_PORTS));
+        let listeners = [("PLAINTEXT", self.port())].into_iter().chain(proxy);
+        let listeners = listeners.map(|(name, port)| Listener {
+            name: name.to_owned(),
+            host: "localhost".to_owned(),
+            port,
+            ..Default::default()
+        });
         BrokerRegistrationRequest {
             broker_id: self.id,
             cluster_id: CLUSTER_ID.to_owned(),
             incarnation_id: self.incarnation_id,
-            listeners: vec![Listener {
-                name: "PLAINTEXT".to_owned(),
-                host: "localhost".to_owned(),
-                port: 9092,
-                ..Default::default()
-            }],
+            listeners: listeners.collect(),
             features: features.collect(),
             rack: None,
             log_dirs: self.log_dirs(),

@@ -3,12 +3,9 @@
 use bytes::Bytes;
 use kraftd::{
     controller::{Caller, Controller, Effect, LoadedSnapshot, LogEvent, RequestId, SnapshotLoader},
-    driver::{
-        Driver,
-        shared::{Contact, Session},
-    },
+    driver::{Driver, shared::Contact},
     log::LogError,
-    metadata::State,
+    metadata::{State, brokers::Session},
     protocol::{
         NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
@@ -39,6 +36,13 @@ impl Core {
         match self {
             Core::Raft(_) => None,
             Core::Controller(driver) => Some(&driver.controller),
+        }
+    }
+
+    pub fn controller_mut(&mut self) -> &mut Controller {
+        match self {
+            Core::Raft(_) => panic!("raft knows no brokers"),
+            Core::Controller(driver) => &mut driver.controller,
         }
     }
 

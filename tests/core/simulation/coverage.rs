@@ -17,6 +17,13 @@ use crate::simulation::{images::elected_uncleanly, nemesis::Fault};
 /// Something that must happen in some of the runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
+    /// Only if the plan has the processes of brokers.
+    DeathProven,
+    FencedEarly,
+    ReplacedEarly,
+    DiedWithController,
+    /// An address that had answered refused a probe, although its broker lives.
+    LiveBrokerRefused,
     Elected,
     PreVoteGranted,
     PreVoteRefused,
@@ -204,6 +211,17 @@ impl Mark {
         Mark::ElectedFromElr,
         Mark::ReassignmentEnded,
         Mark::StateLoadedFromSnapshot,
+    ];
+
+    /// What the runs with the processes of brokers must reach.
+    pub const OF_PROCESSES: &[Mark] = &[
+        Mark::DeathProven,
+        Mark::FencedEarly,
+        Mark::ReplacedEarly,
+        Mark::DiedWithController,
+        Mark::LiveBrokerRefused,
+        Mark::TwinRefused,
+        Mark::BackToPreferred,
     ];
 }
 

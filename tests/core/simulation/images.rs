@@ -343,10 +343,14 @@ fn check_lost_directories(id: NodeId, before: &[Uuid], after: &State) {
         .expect("it was just written")
         .directories;
     for lost in before.iter().filter(|lost| !online.contains(lost)) {
-        let leads = |key: &TopicIdPartition| {
-            after.topics.partition(*key).and_then(|one| one.leader) == Some(id)
+        let lies_there = |key: &TopicIdPartition| {
+            after
+                .topics
+                .partition(*key)
+                .and_then(|one| one.directory(id))
+                == Some(*lost)
         };
-        let led = after.topics.in_directory(id, *lost).find(leads);
+        let led = after.topics.led_by(id).find(lies_there);
         assert_eq!(
             led, None,
             "broker {id} has lost {lost}, and leads from there"

@@ -21,6 +21,8 @@ impl World {
             Event::Answer { to, .. } => Some(to.node),
             Event::Late { of, .. } => Some(of.node),
             Event::Disconnect { node, .. }
+            | Event::BrokerConnection { node, .. }
+            | Event::Probed { node, .. }
             | Event::DiskDone { node, .. }
             | Event::DiskRested { node, .. }
             | Event::Log { node, .. }

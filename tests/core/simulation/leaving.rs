@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use kraftd::{
     controller::Controller,
-    driver::shared::Session,
+    metadata::brokers::Session,
     protocol::{
         BrokerEpoch, NodeId, Offset, api::Request,
         messages::broker_heartbeat::BrokerHeartbeatRequest,

@@ -23,6 +23,7 @@ mod network;
 mod node;
 mod observer;
 mod plan;
+mod processes;
 mod promises;
 mod replicas;
 mod rim;
@@ -57,6 +58,7 @@ use world::{Outcome, run};
 
 const RAFT_SEEDS: u64 = 200;
 const CONTROLLER_SEEDS: u64 = 120;
+const PROCESS_SEEDS: u64 = 100;
 /// Number of seeds that are run twice, to compare the two runs.
 const TWICE_SEEDS: u64 = 3;
 const THREADS: usize = 2;
@@ -192,6 +194,22 @@ fn controllers_survive_every_seed() {
     };
     reached(CONTROLLER_SEEDS, Mark::OF_RAFT);
     reached(CONTROLLER_SEEDS, Mark::OF_CONTROLLERS);
+}
+
+#[test]
+fn no_live_broker_is_taken_for_dead() {
+    let seeds = seeds(PROCESS_SEEDS);
+    let coverage = run_seeds(
+        "no_live_broker_is_taken_for_dead",
+        seeds.clone(),
+        Plan::with_processes,
+    );
+    let gaps = coverage.gaps(Mark::OF_PROCESSES, &[]);
+    assert!(
+        gaps.is_empty() || !must_reach_rare_cases(&seeds, PROCESS_SEEDS),
+        "never reached: {}",
+        gaps.join(", ")
+    );
 }
 
 #[test]

@@ -5,11 +5,9 @@ use std::{collections::BTreeMap, mem, sync::Arc};
 use bytes::{Bytes, BytesMut};
 use kraftd::{
     controller::{Lanes, RequestId, Restored},
-    driver::{
-        self, Disk, Load, Tail, Task,
-        shared::{Session, SharedState},
-    },
+    driver::{self, Disk, Load, Tail, Task, shared::SharedState},
     log::Recovered,
+    metadata::brokers::Session,
     protocol::{NodeId, Offset, OffsetAndEpoch, Uuid, api::Request, record_batch::RecordBatch},
     raft::{DiskJob, Raft, Token},
     stored::{QuorumState, Standing},

@@ -10,7 +10,7 @@ use kraftd::{
 use rand::{Rng, SeedableRng, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
-use crate::simulation::{bugs::PlantedBug, clients::Heartbeats, nemesis::Fault};
+use crate::simulation::{bugs::PlantedBug, clients::Heartbeats, nemesis::Fault, processes::Reach};
 
 /// The probability that a seed includes a certain fault.
 const FAULT_PROBABILITY: f64 = 0.35;
@@ -54,9 +54,13 @@ pub struct Plan {
     /// The additional time for each record that it appends.
     pub record_us: u64,
     pub more_observers: i32,
+    /// The mean pause between the fetches of the two usual observers.
+    pub observer_pause_ms: u64,
     pub heartbeats: Heartbeats,
     /// Brokers neither restart nor lose disks.
     pub calm_brokers: bool,
+    /// If this is set, brokers have connections that close, and listeners that answer probes.
+    pub reach: Option<Reach>,
     /// A second broker is started with an id that is in use.
     pub twin: bool,
     /// One in this many topics that are created in a rush is huge.
@@ -132,8 +136,10 @@ impl Plan {
             cpu_us: [0, 0, 20, 200][rng.random_range(0..4)],
             record_us: [0, 0, 50, 400][rng.random_range(0..4)],
             more_observers: [0, 0, 0, 10][rng.random_range(0..4)],
+            observer_pause_ms: 3,
             heartbeats: Heartbeats::AtLeastEverySecond,
             calm_brokers: false,
+            reach: None,
             // In tiny steps, a huge topic would keep the controller busy for most of the run.
             huge_one_in: if has_tiny_steps { u32::MAX } else { 30 },
             lose_one_in,
@@ -147,7 +153,7 @@ impl Plan {
             old_node: rng.random_bool(0.2),
             twin: rng.random_bool(0.2),
             periodic: PeriodicOptions {
-                leader_imbalance_check_interval_ms: [1_000, 5_000, SELDOM_MS]
+                leader_imbalance_check_interval_ms: [1_000, 5_000, SELDOM_MS].map(Some)
                     [rng.random_range(0..3)],
                 unclean_leader_election_interval_ms: [1_000, 10_000, SELDOM_MS]
                     [rng.random_range(0..3)],
@@ -173,7 +179,7 @@ impl Plan {
     /// Whether controllers move leaderships back to the preferred replicas by themselves. If so, administrators never
     /// request it.
     pub fn rebalances(&self) -> bool {
-        self.periodic.leader_imbalance_check_interval_ms < SELDOM_MS
+        self.periodic.leader_imbalance_check_interval_ms != Some(SELDOM_MS)
     }
 
     /// Keeps clocks closer together if one node has no pre-votes. Otherwise, if that voter has a short log and a fast
@@ -197,6 +203,47 @@ impl Plan {
             // A controller's snapshots are so large that with smaller chunks the next snapshot would always replace
             // them before they are complete.
             snapshot_chunk_bytes: plan.snapshot_chunk_bytes.max(20_000),
+            ..plan
+        }
+    }
+
+    /// The plan of a seed, with whole controllers and the processes of their brokers. The runs are short and the load is
+    /// light, so that there can be many.
+    pub fn with_processes(seed: u64) -> Plan {
+        use Reach::*;
+        let mut plan = Plan::with_controllers(seed).with(Fault::Rush, None);
+        plan.periodic
+            .leader_imbalance_check_interval_ms
+            .take_if(|_| seed.is_multiple_of(2));
+        // With many faults, the controller rarely has no doubt.
+        if !seed.is_multiple_of(3) {
+            let kept = [
+                Fault::Kill,
+                Fault::Partition,
+                Fault::CutClients,
+                Fault::Pause,
+                Fault::Resign,
+            ];
+            plan.faults.retain(|fault, _| kept.contains(fault));
+            (plan.lose_one_in, plan.crash_one_in) = (None, None);
+        }
+        Plan {
+            reach: Some(
+                [
+                    Direct,
+                    AlsoByProxy,
+                    Direct,
+                    AlsoByProxy,
+                    Direct,
+                    Never,
+                    ByOneProxy,
+                ][seed as usize % 7],
+            ),
+            faults_until_ms: 12_000,
+            ends_at_ms: 28_000,
+            propose_every_ms: plan.propose_every_ms.max(150),
+            more_observers: 0,
+            observer_pause_ms: 2_000,
             ..plan
         }
     }

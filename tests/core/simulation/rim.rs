@@ -5,7 +5,7 @@ use kraftd::{
     controller::{self, Controller, LogEvent, RequestId, SnapshotBatches, SnapshotOptions},
     driver::{self, Done, Driver, Io, Task, with_snapshot_part},
     log::{Log, LogError},
-    metadata::{self, configs::ResourceType},
+    metadata::{self, brokers::listeners::Probe, configs::ResourceType},
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
@@ -593,6 +593,10 @@ impl Io for NodeIo<'_> {
             .rng
             .random_range(0..=self.world.plan.max_delay_us / 10);
         self.world.after(us, Event::Resume { node, life });
+    }
+
+    fn probe(&mut self, probe: Probe) {
+        self.world.probe(self.id, probe);
     }
 
     fn on_leader_change(&mut self, leader: Option<NodeId>, epoch: Epoch) {

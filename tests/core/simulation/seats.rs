@@ -20,6 +20,7 @@ use crate::simulation::{
     coverage::Mark,
     node::{Asker, Node},
     observer::Observer,
+    processes::Reach,
     world::{Event, World},
 };
 
@@ -50,13 +51,15 @@ pub struct ClientState {
 impl World {
     pub fn add_clients(&mut self) {
         let observer = |id, version| Client::Observer(Box::new(Observer::new(id, version)));
+        let pause_ms = self.plan.observer_pause_ms;
         let mut clients = vec![
-            (observer(NodeId(100), 18), 3),
-            (observer(NodeId(101), 17), 3),
+            (observer(NodeId(100), 18), pause_ms),
+            (observer(NodeId(101), 17), pause_ms),
         ];
         if self.plan.controllers {
             for id in BROKERS {
-                let broker = Broker::new(NodeId(id), self.plan.heartbeats);
+                let mut broker = Broker::new(NodeId(id), self.plan.heartbeats);
+                broker.has_proxy = self.plan.reach == Some(Reach::AlsoByProxy);
                 clients.push((Client::Broker(broker), BROKER_PAUSE_MS));
             }
             let pause_ms = self.plan.propose_every_ms;
@@ -159,6 +162,9 @@ impl World {
     }
 
     pub fn on_client(&mut self, id: NodeId) {
+        if let Some(down_us) = self.disturb_broker(id) {
+            return self.after(down_us, Event::Client(id));
+        }
         let any = NodeId(self.rng.random_range(1..=self.plan.nodes));
         let (is_rush, calm) = (self.is_rush(), self.healed || self.plan.calm_brokers);
         let seat = self.clients.get_mut(&id).expect("a client");
@@ -257,6 +263,9 @@ impl World {
             Client::Observer(_) | Client::Admin(_) => 0,
         }
         .min(calm.0.saturating_sub(now.0));
+        self.processes
+            .paused_until
+            .insert(to.node, Time(now.0 + sleep_us));
         let us = self.rng.random_range(0..=seat.mean_pause_ms * 2_000);
         self.after(sleep_us + us, Event::Client(to.node));
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::{
     controller::Controller,
-    driver::shared::Session,
+    metadata::brokers::Session,
     protocol::{
         BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
     },
@@ -58,7 +58,7 @@ pub struct Watch {
     committed_at: Time,
     committed: Offset,
     able_since: Time,
-    /// Epochs of brokers that it has fenced or replaced while it has been active, and not unfenced since.
+    /// Epochs of brokers that it has fenced, replaced or unregistered while it has been active, and not unfenced since.
     pub ended: BTreeSet<BrokerEpoch>,
     /// The last second in which its timer fired, and how often it did.
     wakes: (u64, u32),
@@ -148,6 +148,7 @@ impl World {
                     let known = state.and_then(|state| state.brokers.get(new.broker_id));
                     known.map(|known| known.epoch)
                 }
+                MetadataRecord::UnregisterBroker(old) => Some(old.broker_epoch),
                 _ => None,
             };
             node.watch.ended.extend(ended);

@@ -195,8 +195,8 @@ impl World {
         }
     }
 
-    /// Checks that a leader fences a broker only after a whole session without a heartbeat, or if the broker asked
-    /// for its shutdown.
+    /// Checks that a leader fences a broker only after a whole session without a heartbeat, if the broker asked for its
+    /// shutdown, or if its process has died. The same holds for the registration of another process.
     fn check_fencing(&mut self, id: NodeId, records: &[(Offset, MetadataRecord)]) {
         let node = &self.nodes[&id];
         // The last step has the record, but the decision was made at the first.
@@ -206,23 +206,41 @@ impl World {
             None => (node.now(self.now).time, &node.heard),
         };
         for (_, record) in records {
-            let MetadataRecord::BrokerRegistrationChange(change) = record else {
-                continue;
+            let state = node.core.as_ref().and_then(Core::stable_state);
+            let (session, early) = match record {
+                MetadataRecord::BrokerRegistrationChange(change) if change.fenced == 1 => {
+                    ((change.broker_id, change.broker_epoch), Mark::FencedEarly)
+                }
+                MetadataRecord::RegisterBroker(new)
+                    if let Some(old) = state.and_then(|it| it.brokers.get(new.broker_id))
+                        && self.plan.reach.is_some()
+                        && !old.fenced
+                        && old.epoch != new.broker_epoch
+                        && !node.watch.ended.contains(&old.epoch) =>
+                {
+                    ((new.broker_id, old.epoch), Mark::ReplacedEarly)
+                }
+                _ => continue,
             };
-            if change.fenced != 1 || self.checker.history.may_be_fenced(change.broker_epoch) {
+            let (broker, epoch) = session;
+            if self.checker.history.may_be_fenced(epoch) {
                 continue;
             }
-            let session = (change.broker_id, change.broker_epoch);
             let heard = heard.get(&session);
             // The controller knows nothing about the time before it was active, if it has never heard from the
             // broker.
             let since = heard.copied().max(node.watch.active_since);
             let silent_ms = since.map_or(0, |since| now.ms_since(since));
             let timeout_ms = self.plan.session_timeout_ms;
+            if self.has_died(id, session) {
+                if silent_ms < timeout_ms {
+                    self.coverage.reach(early);
+                }
+                continue;
+            }
             assert!(
                 silent_ms >= timeout_ms,
-                "{id} fences broker {}, heard from {silent_ms} ms ago",
-                change.broker_id
+                "{id} fences broker {broker}, heard from {silent_ms} ms ago"
             );
             let is_from = |event: &Event| match event {
                 Event::Request {
@@ -234,8 +252,7 @@ impl World {
             assert!(
                 first_step.is_some()
                     || !node.inbox.iter().any(is_from) && !node.has_unanswered_heartbeat(session),
-                "{id} fences broker {}, whose heartbeat waits for it",
-                change.broker_id
+                "{id} fences broker {broker}, whose heartbeat waits for it"
             );
         }
     }

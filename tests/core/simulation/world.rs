@@ -5,6 +5,11 @@ use std::collections::BTreeMap;
 
 use kraftd::{
     controller::{LogEvent, SnapshotBatches},
+    metadata::brokers::{
+        Session,
+        listeners::{Probe, ProbeResult},
+        processes::ConnectionEvent,
+    },
     protocol::{
         NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
@@ -25,6 +30,7 @@ use crate::simulation::{
     network::Network,
     node::{Asker, Node},
     plan::Plan,
+    processes::Processes,
     seats::ClientState,
     steps::Steps,
 };
@@ -56,6 +62,18 @@ pub enum Event {
         node: NodeId,
         life: u64,
         peer: NodeId,
+    },
+    BrokerConnection {
+        node: NodeId,
+        life: u64,
+        session: Session,
+        event: ConnectionEvent,
+    },
+    Probed {
+        node: NodeId,
+        life: u64,
+        probe: Probe,
+        result: ProbeResult,
     },
     /// The disk has finished its task.
     DiskDone {
@@ -149,6 +167,7 @@ pub struct World {
     pub on_pre_vote: bool,
     pub on_fetch: Option<OffsetAndEpoch>,
     pub network: Network,
+    pub processes: Processes,
     pub checker: Checker,
     pub healed: bool,
     /// Where the committed log ended when all faults did, and by when more must be committed.
@@ -229,6 +248,7 @@ impl World {
             on_pre_vote: false,
             on_fetch: None,
             network: Network::default(),
+            processes: Processes::default(),
             checker: Checker::default(),
             healed: false,
             healed_at: Offset(0),
@@ -316,10 +336,11 @@ impl World {
         self.nodes.keys().copied().collect()
     }
 
-    fn handle(&mut self, mut event: Event) {
+    pub fn handle(&mut self, mut event: Event) {
         if let Some(until) = self.pause_of(&event) {
             return self.at(until, event);
         }
+        self.open_link(&event);
         if self.receive(&mut event) {
             return;
         }
@@ -344,6 +365,21 @@ impl World {
             Event::Disconnect { node, life, peer } => {
                 self.with(node, life, |core, now| core.on_disconnect(now, peer));
             }
+            Event::BrokerConnection {
+                node,
+                life,
+                session,
+                event,
+            } => self.with(node, life, |core, now| {
+                core.controller_mut()
+                    .on_broker_connection(now, session, event);
+            }),
+            Event::Probed {
+                node,
+                life,
+                probe,
+                result,
+            } => self.on_probed(node, life, &probe, result),
             Event::DiskDone { node, life } => self.on_disk_done(node, life),
             Event::DiskRested { node, life, at } => self.on_disk_rested(node, life, at),
             Event::Log { node, life, event } => self.on_log(node, life, event),

@@ -14,6 +14,7 @@ use std::{
 };
 
 pub mod broker;
+pub mod busy_cluster;
 pub mod certificates;
 pub mod class_archive;
 pub mod client;
@@ -26,11 +27,14 @@ pub mod limit;
 pub mod load;
 pub mod memory_log;
 pub mod metadata_log;
+mod metadata_processes;
 pub mod metadata_requests;
 pub mod metadata_text;
 pub mod metadata_world;
 pub mod process;
 pub mod programs;
+pub mod proxy;
+pub mod pulse;
 pub mod quorum;
 pub mod quorum_of_one;
 pub mod requests;
@@ -38,6 +42,7 @@ pub mod script;
 pub mod seeds;
 pub mod tokens;
 pub mod voters;
+pub mod watcher;
 
 /// Returns the path of a file or folder in the repository.
 pub fn repository(path: &str) -> PathBuf {
@@ -46,13 +51,15 @@ pub fn repository(path: &str) -> PathBuf {
     root.expect("the repository").join(path)
 }
 
-/// Returns the path of the program that Cargo has built for the running test or benchmark.
+/// Returns the path of the program that Cargo has built for the running test or benchmark. `KRAFTD_BINARY` names
+/// another one.
 pub fn kraftd() -> PathBuf {
     let beside_tests = || {
         let test = env::current_exe().expect("the path of the test");
         test.with_file_name("../kraftd")
     };
-    env::var_os("CARGO_BIN_EXE_kraftd").map_or_else(beside_tests, PathBuf::from)
+    let named = env::var_os("KRAFTD_BINARY").or_else(|| env::var_os("CARGO_BIN_EXE_kraftd"));
+    named.map_or_else(beside_tests, PathBuf::from)
 }
 
 /// Returns whether a test has what it needs. If not, this says that the test is skipped, and why. In CI it panics.

@@ -8,7 +8,7 @@ use std::{
 };
 
 use kraftd::{
-    keys::own_keys::ELECT_REPLACED_REPLICAS,
+    keys::own_keys::{ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS},
     log::Log,
     metadata::{
         State,
@@ -18,7 +18,7 @@ use kraftd::{
         BrokerEpoch, ErrorCode, NodeId, Offset, Uuid,
         features::{METADATA_VERSION, MetadataVersion},
         messages::{
-            broker_heartbeat::BrokerHeartbeatRequest,
+            broker_heartbeat::BrokerHeartbeatRequest, broker_registration::Listener,
             controller_registration::ControllerRegistrationRequest,
             unregister_broker::UnregisterBrokerRequest,
             unregister_controller::UnregisterControllerRequest,
@@ -35,7 +35,7 @@ use crate::{
 };
 
 /// Node id of the only controller, far from those of the brokers.
-const CONTROLLER: i32 = 3000;
+pub const CONTROLLER: i32 = 3000;
 /// How often brokers send heartbeats (`broker.heartbeat.interval.ms`).
 const HEARTBEAT_INTERVAL_MS: u64 = 2_000;
 
@@ -137,6 +137,12 @@ impl World {
             "unregister" => self.unregister(command)?,
             "register-controller" => self.register_controller(command)?,
             "unregister-controller" => self.unregister_controller(command)?,
+            "connect" => self.connect(command)?,
+            "disconnect" => self.disconnect(command)?,
+            "listen" => self.listen(command)?,
+            "kill" => self.kill(command)?,
+            "pause-controller" => self.pause_controller(command)?,
+            "fencings" => self.fencings(),
             "advance" => self.advance(command)?,
             "restart-controller" => self.restart_controller(),
             "lose-last-batch" => self.lose_last_batch()?,
@@ -210,10 +216,16 @@ impl World {
         let version: Option<String> = command.value(METADATA_VERSION)?;
         let version = version.map(|name| level(&name)).transpose()?;
         let elects_replacements = command.value(ELECT_REPLACED_REPLICAS)?;
+        let fences_dead = command.value(FENCE_DEAD_BROKERS)?;
+        let balances = command.value("auto.leader.rebalance.enable")?;
+        let seconds: Option<u64> = command.value("leader.imbalance.check.interval.seconds")?;
         let properties: BTreeMap<_, _> = command.settings().into_iter().collect();
         *self = World::with(|settings| {
             settings.metadata_version = version.map_or(settings.metadata_version, MetadataVersion);
             settings.metadata.elect_replaced_replicas = elects_replacements.unwrap_or(true);
+            settings.metadata.fence_dead_brokers = fences_dead.unwrap_or(true);
+            settings.periodic.auto_leader_rebalance_enable = balances.unwrap_or(true);
+            settings.periodic.leader_imbalance_check_interval_ms = seconds.map(|it| it * 1000);
             settings.metadata.static_configs = Arc::new(properties);
         });
         self.told = Offset(0);
@@ -247,6 +259,14 @@ impl World {
             if let Some(port) = command.value("port")? {
                 listener.port = port;
             }
+        }
+        if let Some(port) = command.value("second-port")? {
+            let (name, first) = ("EXTERNAL".to_owned(), request.listeners[0].clone());
+            request.listeners.push(Listener {
+                name,
+                port,
+                ..first
+            });
         }
         if is_clean {
             request.previous_broker_epoch = previous;

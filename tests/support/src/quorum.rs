@@ -14,7 +14,10 @@ use kraftd::{
     },
     driver::{self, Disk, Done, Driver, Io, Task, shared::SharedState, with_snapshot_part},
     log::LogError,
-    metadata,
+    metadata::{
+        self,
+        brokers::listeners::{Probe, ProbeResult},
+    },
     protocol::{
         NodeId, Offset, OffsetAndEpoch, Uuid,
         api::{ApiKey, Request, Response},
@@ -45,6 +48,10 @@ pub struct Quorum {
     pub settings: Settings,
     /// How long requests wait before a controller sees them, in milliseconds.
     pub queued_for_ms: u64,
+    /// What a probe of each port finds. A probe of another port waits until that port is listed.
+    pub ports: BTreeMap<u16, ProbeResult>,
+    /// The probes without a result, and the nodes that have sent them.
+    probes: Vec<(NodeId, Probe)>,
     in_transit: VecDeque<Transit>,
     /// The sender of the request behind each token.
     asked: BTreeMap<Token, Asked>,
@@ -155,6 +162,8 @@ impl Quorum {
             nodes: ids.map(|id| (id, node(id))).collect(),
             settings,
             queued_for_ms: 0,
+            ports: BTreeMap::new(),
+            probes: Vec::new(),
             in_transit: VecDeque::new(),
             asked: BTreeMap::new(),
             answers: BTreeMap::new(),
@@ -243,6 +252,7 @@ impl Quorum {
     pub fn kill(&mut self, id: NodeId) {
         self.node_mut(id).driver = None;
         self.node_mut(id).unsynced = false;
+        self.probes.retain(|(node, _)| *node != id);
         self.asked.retain(|_, asked| asked.server != id);
         for other in self.ids() {
             self.give(other, |controller, now| controller.on_disconnect(now, id));
@@ -384,6 +394,18 @@ impl Quorum {
             self.sync(id);
             return true;
         }
+        if let Some(at) = self
+            .probes
+            .iter()
+            .position(|(_, it)| self.ports.contains_key(&it.port))
+        {
+            let (id, probe) = self.probes.remove(at);
+            let result = self.ports[&probe.port];
+            self.give(id, |controller, now| {
+                controller.on_probe(now, &probe, result)
+            });
+            return true;
+        }
         let Some(transit) = self.in_transit.pop_front() else {
             return false;
         };
@@ -443,7 +465,7 @@ impl Quorum {
     }
 
     /// Gives a node an input, if it runs, and performs the effects that follow.
-    fn give(&mut self, id: NodeId, input: impl FnOnce(&mut Controller, Now)) {
+    pub fn give(&mut self, id: NodeId, input: impl FnOnce(&mut Controller, Now)) {
         let now = self.now;
         if let Some(driver) = &mut self.node_mut(id).driver {
             driver.begin(now);
@@ -467,7 +489,7 @@ impl Quorum {
         next.is_some_and(|next| next <= self.now.time)
     }
 
-    fn set_time(&mut self, time: Time) {
+    pub fn set_time(&mut self, time: Time) {
         self.now.wall_clock_ms += time.ms_since(self.now.time) as i64;
         self.now.time = time;
     }
@@ -585,6 +607,10 @@ impl Io for NodeIo<'_> {
 
     fn resume_later(&mut self) {
         self.quorum.in_transit.push_back(Transit::Resume(self.id));
+    }
+
+    fn probe(&mut self, probe: Probe) {
+        self.quorum.probes.push((self.id, probe));
     }
 
     fn reply(&mut self, token: Token, response: Response) {

@@ -47,6 +47,7 @@ pub fn options() -> Options {
             default_replication_factor: 1,
             delete_topic_enable: true,
             elect_replaced_replicas: true,
+            fence_dead_brokers: false,
             unstable_feature_versions_enable: false,
             static_configs: Default::default(),
             bootstrap: default_bootstrap(MetadataVersion::LATEST_PRODUCTION).into(),
@@ -55,7 +56,6 @@ pub fn options() -> Options {
         listeners: Vec::new(),
         periodic: PeriodicOptions {
             max_idle_interval_ms: 0,
-            leader_imbalance_check_interval_ms: 0,
             auto_leader_rebalance_enable: false,
             unclean_leader_election_interval_ms: 0,
             ..Default::default()

@@ -1,0 +1,351 @@
+//! What this node has observed of the process of each broker, and whether that proves it dead.
+//!
+//! A process is dead if all of this is true:
+//!
+//! 1. It has no connection to the active controller, and that controller did not close the last one.
+//! 2. An address that has answered a probe under this broker epoch now refuses connections.
+//! 3. Every other such address refuses, too, or closes the connection without an answer.
+//!
+//! Closed connections alone prove nothing, because proxies restart. A refusal alone also proves nothing, because an advertised
+//! address may lead elsewhere from here. So every controller keeps track of the [listeners](super::listeners) that answer it. The
+//! active one *checks* these for as long as their broker has no connection. A new active controller therefore checks all
+//! brokers, until they have found it.
+
+use core::net::SocketAddr;
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
+
+use super::{
+    Broker, Brokers, Session,
+    listeners::{Listener, Probe, ProbeKind, ProbeResult},
+};
+use crate::time::Time;
+
+/// Further listeners of a broker are not probed.
+const MAX_LISTENERS: usize = 8;
+/// The shortest and the longest pause before a check. If the fault is on this side, the connections of other brokers close
+/// during the first pause.
+const CHECK_PAUSE_MS: (u64, u64) = (10, 40);
+/// After an answer, the pause is at least this long for each broker that is being checked. That limits the probes after a
+/// failover.
+const PAUSE_PER_BROKER_MS: u64 = 10;
+/// If a broker seemed dead and is alive, it is not checked for this long.
+const DISTRUST_MS: u64 = 600_000;
+
+/// The processes of all registered brokers.
+#[derive(Debug, Default)]
+pub struct Processes {
+    processes: BTreeMap<Session, Process>,
+    /// The registrations that `processes` follows.
+    brokers: Brokers,
+    is_active: bool,
+    /// The number of checks so far.
+    checks: u64,
+    /// The number of brokers that are being checked.
+    suspects: u64,
+    deadline: Option<Time>,
+}
+
+/// What has happened to a connection on which a broker sends heartbeats or fetches the metadata.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConnectionEvent {
+    /// Its first request has arrived, and is a heartbeat.
+    Heartbeats,
+    /// Its first request has arrived, and is a Fetch. That may come from the next process, which fetches before it registers.
+    Fetches,
+    ClosedByPeer,
+    /// This node has closed it, or has given up on it.
+    ClosedHere,
+}
+
+/// What an input has shown about a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Each further check says so again, until the broker is fenced.
+    Dead,
+    /// It seemed dead, and is alive.
+    Revived,
+}
+
+#[derive(Debug)]
+struct Process {
+    is_fenced: bool,
+    connections: usize,
+    was_closed_here: bool,
+    /// Whether a check has found it dead, and it has shown no sign of life since.
+    is_dead: bool,
+    /// No check begins before this time.
+    checks_from: Time,
+    listeners: Vec<Listener>,
+    /// When its first listener answered. The others are open from then on, too.
+    listens_since: Option<Time>,
+    check: Option<Check>,
+}
+
+/// One probe of each listener that has answered.
+#[derive(Debug)]
+struct Check {
+    /// When it begins. `None` once it has.
+    due: Option<Time>,
+    number: u64,
+    probes: usize,
+    results: Vec<ProbeResult>,
+    /// The pause before it.
+    pause_ms: u64,
+}
+
+impl Processes {
+    /// Must be called after each input, with the committed brokers, and with whether this controller is active.
+    pub fn follow(&mut self, now: Time, brokers: &Brokers, is_active: bool) {
+        if self.brokers.is_same(brokers) && self.is_active == is_active {
+            return;
+        }
+        let has_new_role = mem::replace(&mut self.is_active, is_active) != is_active;
+        let mut known = mem::take(&mut self.processes);
+        for (id, broker) in brokers.iter() {
+            let session = (id, broker.epoch);
+            let mut process = known
+                .remove(&session)
+                .unwrap_or_else(|| Process::new(broker));
+            process.is_fenced = broker.fenced;
+            if has_new_role {
+                (process.was_closed_here, process.is_dead) = (false, false);
+            }
+            self.processes.insert(session, process);
+        }
+        self.brokers = brokers.clone();
+        self.plan(now);
+    }
+
+    pub fn on_connection(
+        &mut self,
+        now: Time,
+        session: Session,
+        event: ConnectionEvent,
+    ) -> Option<Verdict> {
+        let process = self.processes.get_mut(&session)?;
+        match event {
+            ConnectionEvent::Heartbeats | ConnectionEvent::Fetches => process.connections += 1,
+            ConnectionEvent::ClosedByPeer | ConnectionEvent::ClosedHere => {
+                process.connections = process.connections.saturating_sub(1);
+                process.was_closed_here = event == ConnectionEvent::ClosedHere;
+            }
+        }
+        let shows_life = event == ConnectionEvent::Heartbeats;
+        let verdict = shows_life.then(|| process.on_life(now)).flatten();
+        self.plan(now);
+        verdict
+    }
+
+    pub fn on_probe(&mut self, now: Time, probe: &Probe, result: ProbeResult) -> Option<Verdict> {
+        let process = self.processes.get_mut(&probe.session)?;
+        let verdict = match probe.kind {
+            ProbeKind::Check(_) => process.on_check(now, probe.number, result, self.suspects),
+            ProbeKind::Greeting | ProbeKind::Visit(_) => {
+                process.on_listener(now, probe, result);
+                None
+            }
+        };
+        self.plan(now);
+        verdict
+    }
+
+    /// Returns when the next probe is due.
+    pub fn deadline(&self) -> Option<Time> {
+        self.deadline
+    }
+
+    /// Returns the probes that are due. Each must get its result by [`Processes::on_probe`].
+    pub fn take_probes(&mut self, now: Time) -> Vec<Probe> {
+        if self.deadline.is_none_or(|deadline| now < deadline) {
+            return Vec::new();
+        }
+        let shared = LazyCell::new(|| self.shared_addresses());
+        let checked = self.unfenced().filter(|(_, it)| it.is_check_due(now));
+        let checks: Vec<(Session, Vec<Probe>)> = checked
+            .zip(self.checks..)
+            .map(|((session, process), number)| {
+                (session, process.check_probes(session, number, &shared))
+            })
+            .collect();
+        let mut probes = Vec::new();
+        for (session, of_check) in checks {
+            let check = self
+                .processes
+                .get_mut(&session)
+                .and_then(|it| it.check.as_mut());
+            check
+                .expect("it is due")
+                .begin(now, self.checks, of_check.len());
+            self.checks += 1;
+            probes.extend(of_check);
+        }
+        for (session, process) in self.processes.iter_mut().filter(|(_, it)| !it.is_fenced) {
+            let listeners = process.listeners.iter_mut().enumerate();
+            probes.extend(listeners.filter_map(|(index, it)| it.take_due(now, *session, index)));
+        }
+        self.plan(now);
+        probes
+    }
+
+    /// Returns the processes that have an open connection to this node.
+    pub fn connected(&self) -> BTreeSet<Session> {
+        let connected = self.processes.iter().filter(|(_, it)| it.connections > 0);
+        connected.map(|(session, _)| *session).collect()
+    }
+
+    /// Whether a check has found the process dead, and it has shown no sign of life since.
+    pub fn is_dead(&self, session: Session) -> bool {
+        self.processes.get(&session).is_some_and(|it| it.is_dead)
+    }
+
+    fn unfenced(&self) -> impl Iterator<Item = (Session, &Process)> {
+        let unfenced = self.processes.iter().filter(|(_, it)| !it.is_fenced);
+        unfenced.map(|(session, it)| (*session, it))
+    }
+
+    /// Returns the addresses that have answered for several brokers: shared proxies, or `localhost`. They prove nothing about
+    /// one of these brokers.
+    fn shared_addresses(&self) -> BTreeSet<SocketAddr> {
+        let (mut first_users, mut shared) = (BTreeMap::new(), BTreeSet::new());
+        for (session, process) in self.unfenced() {
+            let addresses = process.listeners.iter().filter_map(|it| it.last_address);
+            shared.extend(
+                addresses.filter(|it| *first_users.entry(*it).or_insert(session) != session),
+            );
+        }
+        shared
+    }
+
+    /// Plans checks for the brokers that have no connection, drops those of the others, and sets the deadline.
+    fn plan(&mut self, now: Time) {
+        self.suspects = 0;
+        for process in self.processes.values_mut() {
+            let is_missing = process.connections == 0 && !process.was_closed_here;
+            let is_suspect =
+                self.is_active && !process.is_fenced && is_missing && process.can_be_checked();
+            let first = || Check::after(now.max(process.checks_from), CHECK_PAUSE_MS.0);
+            process.check = is_suspect.then(|| process.check.take().unwrap_or_else(first));
+            self.suspects += u64::from(is_suspect);
+        }
+        self.deadline = self.unfenced().filter_map(|(_, it)| it.deadline()).min();
+    }
+}
+
+impl Process {
+    fn new(broker: &Broker) -> Process {
+        let endpoints = broker.endpoints.iter().take(MAX_LISTENERS);
+        Process {
+            is_fenced: broker.fenced,
+            connections: 0,
+            was_closed_here: false,
+            is_dead: false,
+            checks_from: Time(0),
+            listeners: endpoints.map(Listener::new).collect(),
+            listens_since: None,
+            check: None,
+        }
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        let listeners = self.listeners.iter().filter_map(|it| it.due);
+        listeners
+            .chain(self.check.as_ref().and_then(|it| it.due))
+            .min()
+    }
+
+    fn on_listener(&mut self, now: Time, probe: &Probe, result: ProbeResult) {
+        let may_be_dead = self.check.is_some() && self.checks_from <= now;
+        self.listeners[probe.number as usize].on_result(now, probe, result, may_be_dead);
+        if let ProbeResult::Answered(_) = result {
+            self.listens_since.get_or_insert(now);
+        }
+        if let Some(since) = self.listens_since {
+            let listeners = self.listeners.iter_mut();
+            listeners.for_each(|it| it.greet_unless_known(now, since));
+        }
+    }
+
+    /// Whether a listener answers, and all others have been probed since the first answer. That answer may be
+    /// from a proxy.
+    fn can_be_checked(&self) -> bool {
+        let are_known = |since| self.listeners.iter().all(|it| it.is_known_since(since));
+        self.listens_since.is_some_and(are_known)
+            && self.listeners.iter().any(|it| it.address().is_some())
+    }
+
+    fn is_check_due(&self, now: Time) -> bool {
+        let due = self.check.as_ref().and_then(|it| it.due);
+        due.is_some_and(|due| due <= now)
+    }
+
+    fn check_probes(
+        &self,
+        session: Session,
+        number: u64,
+        shared: &BTreeSet<SocketAddr>,
+    ) -> Vec<Probe> {
+        let probe = |listener: &Listener| {
+            let address = listener.address().filter(|it| !shared.contains(it))?;
+            Some(listener.probe(session, ProbeKind::Check(address), number))
+        };
+        self.listeners.iter().filter_map(probe).collect()
+    }
+
+    fn on_check(
+        &mut self,
+        now: Time,
+        number: u64,
+        result: ProbeResult,
+        suspects: u64,
+    ) -> Option<Verdict> {
+        let check = self.check.as_mut();
+        let check = check.filter(|it| it.due.is_none() && it.number == number)?;
+        check.results.push(result);
+        if check.results.len() < check.probes {
+            return None;
+        }
+        let results = mem::take(&mut check.results);
+        let pause_ms = (2 * check.pause_ms).min(CHECK_PAUSE_MS.1);
+        if results
+            .iter()
+            .any(|it| matches!(it, ProbeResult::Answered(_)))
+        {
+            *check = Check::after(now, pause_ms.max(suspects * PAUSE_PER_BROKER_MS));
+            return self.on_life(now);
+        }
+        *check = Check::after(now, pause_ms);
+        let is_proof =
+            results.contains(&ProbeResult::Refused) && !results.contains(&ProbeResult::Nothing);
+        self.is_dead |= is_proof;
+        is_proof.then_some(Verdict::Dead)
+    }
+
+    fn on_life(&mut self, now: Time) -> Option<Verdict> {
+        mem::take(&mut self.is_dead).then(|| {
+            (self.checks_from, self.check) = (now.plus_ms(DISTRUST_MS), None);
+            Verdict::Revived
+        })
+    }
+}
+
+impl Check {
+    fn after(time: Time, pause_ms: u64) -> Check {
+        Check {
+            due: Some(time.plus_ms(pause_ms)),
+            number: 0,
+            probes: 0,
+            results: Vec::new(),
+            pause_ms,
+        }
+    }
+
+    /// Without any probes it is put off: an address may stop being a shared one.
+    fn begin(&mut self, now: Time, number: u64, probes: usize) {
+        self.due = (probes == 0).then(|| now.plus_ms(CHECK_PAUSE_MS.1));
+        (self.number, self.probes) = (number, probes);
+    }
+}

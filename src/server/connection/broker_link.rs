@@ -1,0 +1,58 @@
+//! Tells the controller which brokers have connections for heartbeats or fetches, and which side closes them.
+
+use std::{io::ErrorKind, sync::Arc};
+
+use super::{Acceptor, end::End};
+use crate::{
+    metadata::brokers::{Session, processes::ConnectionEvent},
+    protocol::api::Request,
+    security::Sender,
+    server::{inbox::Inbox, input::Input},
+};
+
+/// A connection that counts for a broker until this is dropped.
+pub struct BrokerLink {
+    inbox: Arc<Inbox>,
+    session: Session,
+    /// What to report at the end.
+    end: ConnectionEvent,
+}
+
+impl BrokerLink {
+    /// Must be called for each request of a connection, before it is handled. The sender must have the right to send
+    /// heartbeats. Otherwise any client could vouch for a broker.
+    pub fn follow(
+        link: &mut Option<BrokerLink>,
+        acceptor: &Acceptor,
+        sender: &Sender,
+        request: &Request,
+    ) {
+        let Acceptor { shared, inbox, .. } = acceptor;
+        if let Some(session) = shared.members.session_named(request)
+            && link.as_ref().is_none_or(|link| link.session != session)
+            && shared.rules.refuse_heartbeat(sender).is_none()
+            && let Some(event) = shared.members.opening(session, sender, request)
+        {
+            inbox.push(Input::BrokerConnection(session, event));
+            *link = Some(BrokerLink {
+                inbox: inbox.clone(),
+                session,
+                end: ConnectionEvent::ClosedHere,
+            });
+        }
+    }
+
+    pub fn ends_with(&mut self, end: &End) {
+        let is_reset = |kind| matches!(kind, ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
+        if matches!(end, End::Closed) || matches!(end, End::Io(error) if is_reset(error.kind())) {
+            self.end = ConnectionEvent::ClosedByPeer;
+        }
+    }
+}
+
+impl Drop for BrokerLink {
+    fn drop(&mut self) {
+        self.inbox
+            .push(Input::BrokerConnection(self.session, self.end));
+    }
+}

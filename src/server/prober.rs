@@ -1,0 +1,173 @@
+//! Performs the probes of brokers' listeners that the controller asks for (`metadata/brokers/processes.rs`).
+//!
+//! A probe that asks for an answer sends what a broker answers before it authenticates a client: ApiVersions, or the first
+//! message of TLS. It then waits for one byte, and closes. A broker takes that for a client that has gone away, and logs nothing.
+
+use std::{
+    io::{self, ErrorKind},
+    net::{IpAddr, SocketAddr, ToSocketAddrs},
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use rustls::{ClientConfig, ClientConnection, RootCertStore, crypto::aws_lc_rs};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    runtime::Handle,
+    sync::{Semaphore, oneshot},
+    time::timeout,
+};
+
+use super::{
+    inbox::Inbox,
+    input::Input,
+    runtime::{SpawnError, spawn_thread},
+};
+use crate::{
+    metadata::brokers::listeners::{Probe, ProbeKind, ProbeResult},
+    protocol::frame,
+    transport::tls::server_name,
+};
+
+/// The most sockets of probes that are open at once. Greetings and visits have a quarter, so that they never delay a check.
+pub const MAX_OPEN_PROBES: usize = 64;
+/// How long a probe waits for its connection and its answer. A killed process accepts until the kernel has freed its memory,
+/// and the connection then ends at once.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// Further addresses of a host are not tried.
+const MAX_ADDRESSES: usize = 4;
+const CLIENT_ID: &str = "kraftd-probe";
+
+/// A host, a port, and where to send the addresses.
+type Lookup = (String, u16, oneshot::Sender<Vec<SocketAddr>>);
+
+pub struct Prober {
+    network_thread: Handle,
+    inbox: Arc<Inbox>,
+    /// The queue of the thread that looks up names. A name that does not resolve here can take seconds.
+    lookups: mpsc::Sender<Lookup>,
+    greetings: Semaphore,
+    checks: Semaphore,
+    /// Makes the first message of TLS. It trusts no certificate, because no handshake gets that far.
+    tls: Arc<ClientConfig>,
+}
+
+impl Prober {
+    pub fn new(network_thread: Handle, inbox: Arc<Inbox>) -> Result<Arc<Prober>, SpawnError> {
+        let (lookups, wanted) = mpsc::channel::<Lookup>();
+        spawn_thread("broker-names", move || {
+            for (host, port, reply) in wanted {
+                let addresses = (host, port).to_socket_addrs().unwrap_or_default();
+                let _gone = reply.send(addresses.take(MAX_ADDRESSES).collect());
+            }
+        })?;
+        let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+            .with_safe_default_protocol_versions()
+            .expect("the default provider has the default versions")
+            .with_root_certificates(RootCertStore::empty())
+            .with_no_client_auth();
+        Ok(Arc::new(Prober {
+            network_thread,
+            inbox,
+            lookups,
+            greetings: Semaphore::new(MAX_OPEN_PROBES / 4),
+            checks: Semaphore::new(MAX_OPEN_PROBES - MAX_OPEN_PROBES / 4),
+            tls: Arc::new(tls),
+        }))
+    }
+
+    /// Starts a probe. Its result arrives in the inbox.
+    pub fn start(self: &Arc<Prober>, probe: Probe) {
+        let prober = self.clone();
+        self.network_thread.spawn(async move {
+            let result = match probe.kind {
+                ProbeKind::Greeting => prober.greet(&probe).await,
+                ProbeKind::Visit(address) | ProbeKind::Check(address) => {
+                    prober.probe_address(&probe, address).await
+                }
+            };
+            tracing::debug!(
+                "probe of broker {} at {}:{}: {result:?}",
+                probe.session.0,
+                probe.host,
+                probe.port
+            );
+            prober.inbox.push(Input::Probed(probe, result));
+        });
+    }
+
+    /// Asks each address of the host, until one answers.
+    async fn greet(&self, probe: &Probe) -> ProbeResult {
+        let addresses = self.look_up(&probe.host, probe.port).await;
+        for address in addresses.into_iter().filter(|it| may_be_broker(it.ip())) {
+            if let answered @ ProbeResult::Answered(_) = self.probe_address(probe, address).await {
+                return answered;
+            }
+        }
+        ProbeResult::Nothing
+    }
+
+    async fn look_up(&self, host: &str, port: u16) -> Vec<SocketAddr> {
+        if let Ok(address) = host.parse::<IpAddr>() {
+            return vec![(address, port).into()];
+        }
+        let (reply, addresses) = oneshot::channel();
+        let _gone = self.lookups.send((host.to_owned(), port, reply));
+        addresses.await.unwrap_or_default()
+    }
+
+    async fn probe_address(&self, probe: &Probe, address: SocketAddr) -> ProbeResult {
+        let _permit = match probe.kind {
+            ProbeKind::Greeting | ProbeKind::Visit(_) => self.greetings.acquire().await,
+            ProbeKind::Check(_) => self.checks.acquire().await,
+        };
+        let exchange = async {
+            let mut socket = TcpStream::connect(address).await?;
+            if let ProbeKind::Visit(_) = probe.kind {
+                return Ok(());
+            }
+            socket
+                .write_all(&self.request_bytes(probe, address)?)
+                .await?;
+            socket.read_u8().await.map(drop)
+        };
+        match timeout(TIMEOUT, exchange)
+            .await
+            .map(|it| it.map_err(|error| error.kind()))
+        {
+            Ok(Ok(())) => ProbeResult::Answered(address),
+            Ok(Err(ErrorKind::ConnectionRefused)) => ProbeResult::Refused,
+            Ok(Err(
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe,
+            )) => ProbeResult::Closed,
+            Ok(Err(_)) | Err(_) => ProbeResult::Nothing,
+        }
+    }
+
+    fn request_bytes(&self, probe: &Probe, address: SocketAddr) -> io::Result<Bytes> {
+        if !probe.uses_tls {
+            return frame::api_versions(0, CLIENT_ID).map_err(io::Error::other);
+        }
+        // Java refuses a server name with an underscore, and logs a failed authentication.
+        let name = match probe.host.contains('_') {
+            true => address.ip().into(),
+            false => server_name(&probe.host, || Ok(address))?,
+        };
+        let mut session =
+            ClientConnection::new(self.tls.clone(), name).map_err(io::Error::other)?;
+        let mut hello = Vec::new();
+        session.write_tls(&mut hello)?;
+        Ok(hello.into())
+    }
+}
+
+/// Whether a broker can have this address. A link-local one is more likely the metadata service of a cloud.
+fn may_be_broker(address: IpAddr) -> bool {
+    let is_link_local = match address.to_canonical() {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local(),
+    };
+    !is_link_local && !address.is_unspecified() && !address.is_multicast()
+}

@@ -1,0 +1,98 @@
+//! Three real brokers with a producer, and the means to see what their failures do.
+
+use std::{thread, time::Duration};
+
+use kraftd::{
+    metadata::State,
+    protocol::{NodeId, api::Response},
+};
+
+use crate::{cluster::Cluster, pulse::Pulse, requests, watcher::Watcher};
+
+pub const TOPIC: &str = "pulse";
+const PARTITIONS: usize = 30;
+const PREFERRED: i8 = 0;
+
+pub struct BusyCluster {
+    pub pulse: Pulse,
+    pub watcher: Watcher,
+    pub cluster: Cluster,
+}
+
+impl BusyCluster {
+    /// Creates a topic with a replica on each of the three brokers, and starts the producer with these settings.
+    pub fn of(cluster: Cluster, producer: &[&str]) -> BusyCluster {
+        let watcher = Watcher::start(&cluster);
+        let [a, b, c] = [0, 1, 2].map(|index| cluster.brokers[index].id);
+        let orders = [
+            [a, b, c],
+            [b, c, a],
+            [c, a, b],
+            [a, c, b],
+            [b, a, c],
+            [c, b, a],
+        ];
+        let replicas: Vec<&[i32]> = orders
+            .iter()
+            .map(|it| &it[..])
+            .cycle()
+            .take(PARTITIONS)
+            .collect();
+        let topic = requests::assigned(TOPIC, &replicas);
+        let topic = requests::configured(topic, &[("min.insync.replicas", Some("2"))]);
+        cluster.ask_leader(7, &requests::create(vec![topic], false), |answer| {
+            matches!(answer, Response::CreateTopics(it) if it.topics[0].error_code.is_ok())
+        });
+        // The brokers create the logs.
+        thread::sleep(Duration::from_secs(2));
+        let pulse = Pulse::start(&cluster, TOPIC, PARTITIONS, producer);
+        BusyCluster {
+            pulse,
+            watcher,
+            cluster,
+        }
+    }
+
+    pub fn broker_id(&self, index: usize) -> NodeId {
+        NodeId(self.cluster.brokers[index].id)
+    }
+
+    /// Returns how often the controllers have logged a text.
+    pub fn count_in_controller_logs(&self, text: &str) -> usize {
+        let controllers = self.cluster.controllers.iter();
+        controllers
+            .map(|it| it.log_text().matches(text).count())
+            .sum()
+    }
+
+    /// Waits until all brokers are in all ISRs, gives them their preferred partitions, and forgets the producer's gaps.
+    pub fn heal(&mut self) {
+        self.watcher.until("full ISRs", is_in_sync);
+        self.cluster
+            .ask_leader(2, &requests::elect(PREFERRED, None), |_| {
+                is_balanced(&self.watcher.newest())
+            });
+        self.gap();
+    }
+
+    /// Returns the producer's longest gap since the last call. It waits until the partitions have been served for a moment,
+    /// because a gap may begin after the first messages of a new leader.
+    pub fn gap(&mut self) -> Duration {
+        let first = self.pulse.gap();
+        thread::sleep(Duration::from_millis(300));
+        first.max(self.pulse.gap())
+    }
+}
+
+pub fn is_in_sync(state: &State) -> bool {
+    let mut ids = state.brokers.iter().map(|(id, _)| id);
+    ids.all(|id| state.brokers.is_active(id) && state.topics.out_of_sync(id).next().is_none())
+}
+
+pub fn is_balanced(state: &State) -> bool {
+    state.topics.counts().imbalanced == 0
+}
+
+pub fn is_fenced(state: &State, id: NodeId) -> bool {
+    state.brokers.get(id).is_some_and(|it| it.fenced)
+}
