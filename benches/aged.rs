@@ -1,4 +1,4 @@
-//! Three voters whose log ages: `cargo bench --bench aged` (two minutes). Clients write as many small batches as an
+//! Three voters whose log ages: `scripts/bench.sh aged` (two minutes). Clients write as many small batches as an
 //! idle cluster does in a week. After every half MB, all voters write a snapshot at the same time and drop the oldest
 //! part of their log. No commit may have to wait for that, and no leader may be deposed because of it.
 

@@ -1,6 +1,6 @@
 //! Compares commits of kraftd, etcd and Java's controllers, in one run and with clients that are all written in Go.
 //!
-//! Run it with `cargo bench --bench etcd`, which needs a JDK, Maven and Go (see scripts/setup.sh). Each contender has three
+//! Run it with `scripts/bench.sh etcd`, which needs a JDK, Maven and Go (see scripts/setup.sh). Each contender has three
 //! nodes. The rounds of the contenders alternate. `benches/etcd` has the clients, and runs etcd itself.
 
 use std::{

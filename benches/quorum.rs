@@ -1,7 +1,7 @@
 //! Compares kraftd's quorum with Java's, in one run and with the same client: how long a commit takes, how long the
 //! cluster has no controller after `kill -9`, how long a start takes, and how much memory it needs.
 //!
-//! Run it with `cargo bench --bench quorum`, which needs a JDK and Maven (see scripts/setup.sh). Each contender has
+//! Run it with `scripts/bench.sh quorum`, which needs a JDK and Maven (see scripts/setup.sh). Each contender has
 //! three voters, with their logs in the system's folder for temporary files. The rounds of the contenders alternate,
 //! so that a slow minute of the machine affects all of them.
 //!
@@ -12,12 +12,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd::protocol::api::Response;
 use rustix::process::Signal;
 use support::{
     DEFAULT_JVM, Kind, Settings,
     client::Client,
     cluster::{Cluster, ELECTION_TIMEOUT, Node},
-    first_commit, is_committed, kafka, machine, quantile, resident_kib, write_many,
+    first_commit, is_committed, kafka, machine, quantile, requests, resident_kib, write_many,
 };
 
 mod support;
@@ -34,6 +35,13 @@ const SIZES: [usize; 4] = [1, 10, 100, 1_000];
 const CROWDS: [usize; 3] = [1, 8, 32];
 const WRITES_OF_A_CROWD: usize = 320;
 
+/// Makes a write with a number, and checks that it is committed.
+type Write = fn(&mut Client, usize);
+
+/// Writes that wait in the queue of the controller thread, which a small change of settings does not.
+const OTHER_WRITES: [(&str, Write); 2] =
+    [("CreateTopics", create_topic), ("forwarded write", forward)];
+
 /// Number of commits before the first measured round, in which Java compiles its hot code.
 const WARM_UP: usize = 600;
 
@@ -42,6 +50,8 @@ struct Contender {
     cluster: Cluster,
     /// One list for each of [`SIZES`].
     commits: [Vec<Duration>; SIZES.len()],
+    /// One list for each of [`OTHER_WRITES`].
+    other_writes: [Vec<Duration>; OTHER_WRITES.len()],
     /// How long all of [`WRITES_OF_A_CROWD`] took, one list for each of [`CROWDS`].
     crowds: [Vec<Duration>; CROWDS.len()],
     failovers: Vec<Duration>,
@@ -79,9 +89,7 @@ fn main() {
     for _ in 0..STARTS {
         contenders.iter_mut().for_each(Contender::start);
     }
-    contenders
-        .iter()
-        .for_each(|contender| drop(commit(&mut contender.client(), WARM_UP, 1)));
+    contenders.iter().for_each(Contender::warm_up);
     contenders.iter_mut().for_each(Contender::weigh);
     eprintln!("commits");
     for _ in 0..COMMIT_ROUNDS {
@@ -102,8 +110,9 @@ impl Contender {
     fn new(name: &'static str, settings: &Settings) -> Contender {
         Contender {
             name,
-            cluster: Cluster::format(settings),
+            cluster: Cluster::format(&settings.clone().with("broker.session.timeout.ms=3600000")),
             commits: Default::default(),
+            other_writes: Default::default(),
             crowds: Default::default(),
             failovers: Vec::new(),
             hangs: Vec::new(),
@@ -125,11 +134,28 @@ impl Contender {
         self.starts.push(start.elapsed());
     }
 
+    fn warm_up(&self) {
+        self.cluster.fake_broker(100);
+        let mut client = self.client();
+        commit(&mut client, WARM_UP, 1);
+        for (_, write) in OTHER_WRITES {
+            (0..COMMITS).for_each(|number| write(&mut client, number));
+        }
+    }
+
     /// Measures a round of writes of every size and with every number of clients.
     fn commit_all(&mut self) {
         for (index, records) in SIZES.into_iter().enumerate() {
             let mut commits = commit(&mut self.client(), COMMITS, records);
             self.commits[index].append(&mut commits);
+        }
+        for (index, (_, write)) in OTHER_WRITES.into_iter().enumerate() {
+            let (mut client, times) = (self.client(), &mut self.other_writes[index]);
+            for _ in 0..COMMITS {
+                let start = Instant::now();
+                write(&mut client, COMMITS + times.len());
+                times.push(start.elapsed());
+            }
         }
         for (index, crowd) in CROWDS.into_iter().enumerate() {
             let clients: Vec<_> = (0..crowd).map(|_| self.client()).collect();
@@ -211,6 +237,22 @@ fn commit(client: &mut Client, count: usize, records: usize) -> Vec<Duration> {
     (0..count).map(commit).collect()
 }
 
+/// Creates a topic with one partition.
+fn create_topic(client: &mut Client, number: usize) {
+    let topic = requests::topic(&format!("topic-{number}"), 1, 1);
+    let answer = client.exchange(7, &requests::create(vec![topic], false));
+    let is_created =
+        matches!(&answer, Ok(Response::CreateTopics(it)) if it.topics[0].error_code.is_ok());
+    assert!(is_created, "{answer:?}");
+}
+
+/// Changes a setting in an Envelope, as a broker does for its clients.
+fn forward(client: &mut Client, number: usize) {
+    let answer = client.exchange(0, &requests::envelope(1, &write_many(number, 1)).into());
+    let is_handled = matches!(&answer, Ok(Response::Envelope(it)) if it.error_code.is_ok());
+    assert!(is_handled, "{answer:?}");
+}
+
 fn report(contenders: &mut [Contender]) {
     println!("{}\n", machine());
     let rows: Vec<_> = contenders.iter_mut().map(figures).collect();
@@ -235,10 +277,18 @@ fn report(contenders: &mut [Contender]) {
 /// Returns the results of a contender: names, whether higher values are better, and values.
 fn figures(contender: &mut Contender) -> Vec<(String, bool, f64)> {
     let mut figures = Vec::new();
-    for (times, records) in contender.commits.iter_mut().zip(SIZES) {
+    let writes = SIZES
+        .map(|records| format!("write of {records}"))
+        .into_iter();
+    let writes = writes.chain(OTHER_WRITES.map(|(name, _)| name.to_owned()));
+    let times = contender
+        .commits
+        .iter_mut()
+        .chain(&mut contender.other_writes);
+    for (times, write) in times.zip(writes) {
         times.sort();
         for (name, share) in [("p50", 0.5), ("p99", 0.99)] {
-            let name = format!("write of {records}, {name} (ms)");
+            let name = format!("{write}, {name} (ms)");
             figures.push((name, false, quantile(times, share)));
         }
     }

@@ -2,8 +2,8 @@
 //! created and what is delayed meanwhile, how long it takes to shut down or fence a broker, how long a failover and a
 //! start take, and how much memory is needed.
 //!
-//! `cargo bench --bench scale` needs a JDK and Maven (see scripts/setup.sh). It runs both with 100,000 partitions,
-//! and kraftd alone with 10,000 to 10 million, to show what depends on their number. `cargo bench --bench scale --
+//! `scripts/bench.sh scale` needs a JDK and Maven (see scripts/setup.sh). It runs both with 100,000 partitions,
+//! and kraftd alone with 10,000 to 10 million, to show what depends on their number. `scripts/bench.sh scale
 //! 50000` measures only kraftd, with this many partitions.
 
 use std::{

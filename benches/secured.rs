@@ -1,6 +1,6 @@
 //! Compares commits over TLS with those in plain text, of kraftd and of Java, in one run and with the same client.
 //!
-//! Run it with `cargo bench --bench secured`, which needs a JDK and Maven (see scripts/setup.sh). The nodes and the client
+//! Run it with `scripts/bench.sh secured`, which needs a JDK and Maven (see scripts/setup.sh). The nodes and the client
 //! authenticate each other with certificates (`tests/certificates`).
 //!
 //! `KRAFTD_OTHER_BUILD=PROGRAM` compares with another build of kraftd instead of Java.

@@ -3,12 +3,16 @@
 #![allow(dead_code, unused_imports, reason = "each bench uses a part")]
 
 use std::{
-    fs, thread,
+    fs,
+    ops::Range,
+    thread,
     time::{Duration, Instant},
 };
 
 use kraftd::protocol::api::{Request, Response};
 
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 use testing::client::Client;
 pub use testing::{
     certificates, client,
@@ -64,6 +68,10 @@ pub fn first_commit(ports: &[u16]) {
         );
         thread::sleep(Duration::from_millis(1));
     }
+}
+
+pub fn pause_at_random(range: Range<Duration>) {
+    thread::sleep(ChaCha8Rng::from_os_rng().random_range(range));
 }
 
 pub fn resident_kib(pid: u32) -> u64 {

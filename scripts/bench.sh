@@ -1,0 +1,14 @@
+#!/bin/sh
+# Runs a benchmark with the binary that users get: scripts/bench.sh NAME [ARGUMENT...]. docs/PERFORMANCE.md lists the names.
+# Nothing else should run on the machine meanwhile.
+set -eu
+cd "$(dirname "$0")/.."
+if [ $# = 0 ]; then
+    echo "usage: $0 NAME [ARGUMENT...]" >&2
+    exit 2
+fi
+name=$1
+shift
+scripts/setup.sh --java
+scripts/package.sh tarball
+KRAFTD_BINARY=$(realpath "target/$(uname -m)-unknown-linux-musl/dist/kraftd") cargo bench --locked --bench "$name" -- "$@"
