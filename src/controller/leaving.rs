@@ -6,12 +6,12 @@
 use std::mem;
 
 use super::{
-    Controller,
+    Controller, Effect,
     apis::Write,
     caller::{Caller, ReplyTo},
 };
 use crate::{
-    protocol::api::Request,
+    protocol::{ErrorCode, api::Request},
     time::{Now, Time},
 };
 
@@ -42,8 +42,13 @@ impl HeldHeartbeats {
         self.held.iter().map(|held| held.until).min()
     }
 
-    pub(super) fn take(&mut self) -> Vec<Held> {
-        mem::take(&mut self.held)
+    /// Answers all heartbeats with an error, because this controller is no longer active.
+    pub(super) fn fail(self, message: &str) -> impl Iterator<Item = Effect> {
+        let refuse = |it: Held| {
+            it.reply_to
+                .fail(&it.request, ErrorCode::NOT_CONTROLLER, message)
+        };
+        self.held.into_iter().map(refuse)
     }
 }
 
@@ -86,7 +91,10 @@ impl Controller {
 
     /// Handles the waiting heartbeats again. Those that have to wait longer are held again.
     pub(super) fn release_leaving(&mut self, now: Now) {
-        let held = self.active.as_mut().map(|active| active.leaving.take());
+        let held = self
+            .active
+            .as_mut()
+            .map(|active| mem::take(&mut active.leaving.held));
         for held in held.unwrap_or_default() {
             self.write(now, &held.caller, held.reply_to, held.request, held.write);
         }

@@ -52,7 +52,6 @@ use self::{
     apis::{Api, Handler, Timeout},
     caller::ReplyTo,
     envelope::{Forwarded, Forwarding},
-    leaving::Held,
     measurements::Recorder,
     postponed::PostponedReplay,
     reads::View,
@@ -615,18 +614,12 @@ impl Controller {
 
     fn on_leader_change(&mut self, now: Now, leader: Option<NodeId>, epoch: Epoch) {
         let was_active = self.active.take();
-        if let Some(mut active) = was_active {
+        if let Some(active) = was_active {
             let message = wrong_controller(leader);
             self.effects
                 .extend(active.deferred.fail(ErrorCode::NOT_CONTROLLER, &message));
             self.effects.extend(active.steps.fail(&message));
-            for Held {
-                reply_to, request, ..
-            } in active.leaving.take()
-            {
-                let refusal = reply_to.fail(&request, ErrorCode::NOT_CONTROLLER, &message);
-                self.effects.push_back(refusal);
-            }
+            self.effects.extend(active.leaving.fail(&message));
         }
         self.leader = leader;
         if leader.is_some() {

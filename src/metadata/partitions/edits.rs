@@ -12,7 +12,7 @@ use crate::{
     protocol::{NodeId, Uuid, records::MetadataRecord},
 };
 
-/// A change to the replicas of one broker. It skips the partitions in which the broker has none.
+/// What an event of one broker changes in a partition.
 #[derive(Clone, Debug)]
 pub(super) enum Edit {
     /// The replica may lead from now on.

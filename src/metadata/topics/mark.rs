@@ -9,7 +9,7 @@ use crate::{
 
 /// A property by which partitions are looked up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::metadata) enum Mark {
+pub enum Mark {
     InIsr(NodeId),
     /// The broker has a replica that is not in the ISR.
     OutOfSync(NodeId),

@@ -20,7 +20,7 @@ use std::{collections::BTreeSet, iter, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
 
-pub(super) use self::mark::Mark;
+pub use self::mark::Mark;
 use self::{
     counts::Counts,
     topic::{Index, Topic},
@@ -129,16 +129,6 @@ impl Topics {
             .filter(|topic| ***topic != *name)
     }
 
-    /// Returns the partitions with the broker in their ISR.
-    pub fn with_isr_member(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
-        self.with(Mark::InIsr(broker))
-    }
-
-    /// Returns the partitions with the broker among their eligible leader replicas.
-    pub fn with_elr_member(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
-        self.with(Mark::InElr(broker))
-    }
-
     /// Returns the partitions with at least one eligible leader replica.
     pub fn with_eligible_replicas(&self) -> impl Iterator<Item = TopicIdPartition> {
         let first = (Mark::InElr(NodeId(i32::MIN)), Uuid::ZERO);
@@ -163,24 +153,9 @@ impl Topics {
         self.with(Mark::Leaderless)
     }
 
-    /// Returns the partitions whose preferred leader is the broker, and that it does not lead.
-    pub fn imbalanced(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
-        self.with(Mark::Imbalanced(broker))
-    }
-
-    /// Returns the partitions in which the broker has a replica that is not in the ISR.
-    pub fn out_of_sync(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
-        self.with(Mark::OutOfSync(broker))
-    }
-
     /// Returns the partitions that are being reassigned.
     pub fn reassigning(&self) -> impl Iterator<Item = TopicIdPartition> {
         self.with(Mark::Reassigning)
-    }
-
-    /// Returns the partitions with a replica whose directory the broker has not reported.
-    pub fn unreported_by(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
-        self.with(Mark::Unreported(broker))
     }
 
     pub fn has_replica_on(&self, broker: NodeId) -> bool {
@@ -193,7 +168,7 @@ impl Topics {
         next.is_some_and(|(other, _)| *other == mark)
     }
 
-    fn with(&self, mark: Mark) -> impl Iterator<Item = TopicIdPartition> {
+    pub fn with(&self, mark: Mark) -> impl Iterator<Item = TopicIdPartition> {
         self.marked(mark).map(|(key, _)| key)
     }
 

@@ -1,6 +1,7 @@
 //! Changes of a broker's state that take several steps.
 
 use kraftd::{
+    metadata::topics::Mark,
     protocol::{
         ErrorCode, NodeId,
         api::{Request, Response},
@@ -54,7 +55,7 @@ fn heartbeat_response(quorum: &mut Quorum, token: Token) -> BrokerHeartbeatRespo
 /// Returns the number of ISRs that the broker is in, according to the committed records of a controller.
 fn isr_count(quorum: &Quorum, controller: NodeId, broker: &Broker) -> usize {
     let topics = &quorum.node(controller).stable_state().topics;
-    topics.with_isr_member(broker.id).count()
+    topics.with(Mark::InIsr(broker.id)).count()
 }
 
 #[test]

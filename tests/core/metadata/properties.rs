@@ -8,7 +8,7 @@ use kraftd::{
     metadata::{
         State,
         partitions::{LeaderRecoveryState, Partition},
-        topics::TopicIdPartition,
+        topics::{Mark, TopicIdPartition},
     },
     protocol::{BrokerEpoch, NodeId, Offset, Uuid, records::MetadataRecord},
 };
@@ -370,19 +370,19 @@ fn check_indexes(state: &State, script: &str) {
     for id in (0..6).map(NodeId) {
         let indexes = [
             (
-                topics.with_isr_member(id).collect(),
+                topics.with(Mark::InIsr(id)).collect(),
                 with(&|partition| partition.isr.contains(&id)),
             ),
             (
-                topics.with_elr_member(id).collect(),
+                topics.with(Mark::InElr(id)).collect(),
                 with(&|partition| partition.elr.contains(&id)),
             ),
             (
-                topics.out_of_sync(id).collect(),
+                topics.with(Mark::OutOfSync(id)).collect(),
                 with(&|it| it.replicas.contains(&id) && !it.isr.contains(&id)),
             ),
             (
-                topics.imbalanced(id).collect(),
+                topics.with(Mark::Imbalanced(id)).collect(),
                 with(&|it| it.replicas[0] == id && it.leader != Some(id)),
             ),
             (
@@ -390,7 +390,7 @@ fn check_indexes(state: &State, script: &str) {
                 with(&|partition| partition.leader == Some(id)),
             ),
             (
-                topics.unreported_by(id).collect(),
+                topics.with(Mark::Unreported(id)).collect(),
                 with(&|partition| partition.is_directory_unreported(id)),
             ),
         ];

@@ -8,7 +8,7 @@ use std::{
 };
 
 use kraftd::{
-    metadata::{State, partitions::Partition, topics::TopicIdPartition},
+    metadata::{State, partitions::Partition, topics::Mark, topics::TopicIdPartition},
     protocol::{
         BrokerEpoch, Epoch, ErrorCode, NodeId, Offset, Uuid,
         messages::{
@@ -437,8 +437,8 @@ fn check_after_crash(state: &State, broker: NodeId) {
     if !state.features.is_elr_enabled() {
         return;
     }
-    let mut trusted = state.topics.with_isr_member(broker);
-    let mut eligible = state.topics.with_elr_member(broker);
+    let mut trusted = state.topics.with(Mark::InIsr(broker));
+    let mut eligible = state.topics.with(Mark::InElr(broker));
     let either = trusted.next().or(eligible.next());
     assert_eq!(
         either, None,

@@ -3,7 +3,7 @@
 use std::{thread, time::Duration};
 
 use kraftd::{
-    metadata::State,
+    metadata::{State, topics::Mark},
     protocol::{NodeId, api::Response},
 };
 
@@ -86,7 +86,9 @@ impl BusyCluster {
 
 pub fn is_in_sync(state: &State) -> bool {
     let mut ids = state.brokers.iter().map(|(id, _)| id);
-    ids.all(|id| state.brokers.is_active(id) && state.topics.out_of_sync(id).next().is_none())
+    ids.all(|id| {
+        state.brokers.is_active(id) && state.topics.with(Mark::OutOfSync(id)).next().is_none()
+    })
 }
 
 pub fn is_balanced(state: &State) -> bool {
