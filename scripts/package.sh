@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds all packages around one static binary (musl), which needs no libraries of the machine:
-#   tarball  target/kraftd-VERSION.tgz, with bin/, config/, docs/, the licence, and in share/ man pages, shell completions
+#   tarball  target/kraftd-VERSION.tgz, with bin/, config/, docs/, examples/, the licence, and in share/ man pages, shell completions
 #            and a systemd unit
 #   image    target/kraftd-VERSION-image.tar, a container image
 #   deb      target/kraftd_VERSION-1_ARCHITECTURE.deb, a Debian package
@@ -58,7 +58,7 @@ name=kraftd-$version
 stage=target/package/$name
 rm -rf "$stage"
 mkdir -p "$stage/libexec" "$stage/share/systemd"
-cp -R bin config docs LICENSE README.md "$stage"
+cp -R bin config docs examples LICENSE README.md "$stage"
 strip --remove-section=.comment -o "$stage/libexec/kraftd" "$binary"
 "$stage/libexec/kraftd" manual "$stage/share"
 sed 's|/usr/bin/kraftd|/opt/kraftd/bin/kraftd|; s|/usr/share/doc/kraftd|/opt/kraftd/docs|; s|man:[^ ]* ||' \

@@ -52,6 +52,7 @@ java() {
 
 faults() {
     KRAFTD_SEED=$seed cargo test --locked --test faults survive
+    cargo test --locked --test faults documented_ -- --ignored
     KRAFTD_SEED=$seed cargo test --locked --test it random_signals
     KRAFTD_SEED=$seed cargo test --locked --test faults silence:: -- --ignored --skip in_the_sandbox --show-output
 }

@@ -29,3 +29,5 @@ pub mod status;
 pub mod server;
 
 pub mod supervisor;
+
+pub mod chaos;

@@ -6,7 +6,7 @@ use kraftd::{
     console::say,
     supervisor::{as_owner, child_process},
 };
-use rustix::process::Pid;
+use rustix::process::{Pid, Signal};
 
 use super::{fail, running_servers};
 
@@ -15,16 +15,21 @@ pub struct Tethered {
     /// Replace this process with the command instead of waiting for it.
     #[arg(long)]
     exec: bool,
+    /// Kill the command instead of asking it to stop.
+    #[arg(long)]
+    kill: bool,
     parent: i32,
     #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
     command: Vec<OsString>,
 }
 
 pub fn tethered(arguments: &Tethered) -> ExitCode {
-    let code = if arguments.exec {
-        child_process::exec(arguments.parent, &arguments.command)
-    } else {
-        child_process::run(arguments.parent, &arguments.command)
+    let (parent, command) = (arguments.parent, &arguments.command);
+    let code = match (arguments.exec, arguments.kill) {
+        (true, false) => child_process::exec(parent, command, Signal::TERM),
+        (true, true) => child_process::exec(parent, command, Signal::KILL),
+        (false, false) => child_process::run(parent, command),
+        (false, true) => child_process::run_contained(parent, command),
     };
     code.unwrap_or_else(fail)
 }

@@ -1,6 +1,7 @@
 //! The command line. Each command has a module, and further modules hold what several commands share.
 
 mod adopt;
+mod chaos;
 mod check;
 mod cluster;
 mod config;
@@ -8,6 +9,7 @@ mod dump;
 mod install_scripts;
 mod internal;
 mod manual;
+mod maven;
 mod node_file;
 mod quickstart;
 mod recover;
@@ -18,6 +20,7 @@ mod split;
 mod status;
 mod stop;
 mod storage;
+mod tool;
 mod usage;
 
 use std::{
@@ -72,6 +75,8 @@ enum Command {
     Cluster(cluster::Arguments),
     /// Run three controllers on this machine to try kraftd.
     Quickstart(quickstart::Arguments),
+    /// Test a cluster, or your own program, under faults.
+    Chaos(chaos::Arguments),
     /// Write man pages and shell completions.
     Manual(manual::Arguments),
     /// Make the scripts of a Kafka installation run controllers with kraftd. Brokers still run on Kafka.
@@ -109,6 +114,9 @@ pub fn explain(error: &clap::Error) -> ExitCode {
     let words: Vec<String> = std::env::args_os()
         .map(|word| word.to_string_lossy().into_owned())
         .collect();
+    if words.get(1).is_some_and(|word| word == "chaos") {
+        return ExitCode::from(chaos::COULD_NOT_RUN);
+    }
     if usage::lacks_cluster_id(&words) {
         complain!("{}", usage::NO_CLUSTER_ID);
         return ExitCode::FAILURE;
@@ -145,6 +153,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::Adopt(arguments) => adopt::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Quickstart(arguments) => quickstart::run(arguments),
+        Command::Chaos(arguments) => chaos::run(arguments),
         Command::Manual(arguments) => manual::run(&arguments),
         Command::InstallScripts(arguments) => install_scripts::run(&arguments),
         Command::Serves(arguments) => serves::run(&arguments),

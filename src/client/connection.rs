@@ -164,9 +164,7 @@ impl Connector {
         request: &Request,
         version: i16,
     ) -> Result<Response, RequestError> {
-        let mut client = self.connect(address)?;
-        client.send(request, version)?;
-        client.receive(request.api_key(), version)
+        self.connect(address)?.exchange(request, version)
     }
 }
 
@@ -186,6 +184,12 @@ impl Client {
             response = Some(self.receive(request.api_key(), version)?);
         }
         Ok(())
+    }
+
+    /// Sends a request, and waits for its response.
+    pub fn exchange(&mut self, request: &Request, version: i16) -> Result<Response, RequestError> {
+        self.send(request, version)?;
+        self.receive(request.api_key(), version)
     }
 
     pub fn send(&mut self, request: &Request, version: i16) -> Result<(), RequestError> {

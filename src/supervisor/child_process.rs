@@ -5,6 +5,7 @@
 //!   first, so `kraftd tethered` ends only after every process below it.
 //! - The controller must run until the broker has stopped. It reads from a pipe whose other end is held by both
 //!   the supervisor and `kraftd tethered`, and stops when that end is closed.
+//! - The processes of a fault test are killed instead, because they may be suspended.
 
 use std::{
     collections::HashSet,
@@ -14,7 +15,7 @@ use std::{
     os::unix::process::CommandExt,
     process::{self, Command, ExitCode, Stdio},
     thread,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use rustix::{
@@ -80,6 +81,62 @@ pub fn tethered(command: &Command) -> Command {
     tethered
 }
 
+/// Returns a command that the kernel kills when this process exits. Start it from the main thread ([`tethered`]).
+pub fn killed_with_parent(command: &Command) -> Command {
+    with_wrapper(command, &["--exec", "--kill"])
+}
+
+/// Like [`tethered`], but the command and everything below it are killed at once: when this process or the command exits, and at
+/// SIGTERM.
+pub fn contained(command: &Command) -> Command {
+    let mut contained = with_wrapper(command, &["--kill"]);
+    contained.process_group(0);
+    contained
+}
+
+/// Runs a command until it exits or a signal asks this process to stop. Then kills every process below this one. Returns the exit
+/// code, or `None` after a signal. Call this from the main thread ([`tethered`]).
+pub fn contain(command: &Command) -> io::Result<Option<u8>> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let _context = runtime.enter();
+    let (mut signals, mut child_ended) = (StopSignals::listen()?, signal(SignalKind::child())?);
+    set_child_subreaper(Some(getpid()))?;
+    let child = Pid::from_child(&killed_with_parent(command).process_group(0).spawn()?);
+    let code = runtime.block_on(async {
+        loop {
+            match wait(WaitOptions::NOHANG) {
+                Ok(Some((ended, status))) if ended == child => return Some(exit_code(status)),
+                Ok(Some(_)) => continue,
+                Ok(None) | Err(_) => {}
+            }
+            tokio::select! {
+                _ = signals.first() => return None,
+                _ = child_ended.recv() => {}
+            }
+        }
+    });
+    // A process may start another one before it is killed.
+    loop {
+        for process in running_descendants(getpid()) {
+            let _ended = kill_process(process, Signal::KILL);
+        }
+        match wait(WaitOptions::NOHANG) {
+            Err(Errno::CHILD) => return Ok(code),
+            Ok(Some(_)) => {}
+            Ok(None) | Err(_) => thread::sleep(Duration::from_millis(10)),
+        }
+    }
+}
+
+/// Implements `kraftd tethered --kill`. `command` must not be empty.
+pub fn run_contained(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
+    end_with_parent(parent, Signal::TERM)?;
+    let code = contain(Command::new(&command[0]).args(&command[1..]))?;
+    Ok(code.map_or(ExitCode::FAILURE, ExitCode::from))
+}
+
 /// Returns the command `kraftd tethered OPTIONS PARENT -- COMMAND`.
 fn with_wrapper(command: &Command, options: &[&str]) -> Command {
     let mut tethered = Command::new(OWN_EXECUTABLE);
@@ -107,19 +164,19 @@ pub fn run(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
     runtime.block_on(watch(parent, command))
 }
 
-/// Implements `kraftd tethered --exec`: replaces this process with the command, which gets SIGTERM when `parent` exits.
+/// Implements `kraftd tethered --exec`: replaces this process with the command, which gets `signal` when `parent` exits.
 /// Returns only if the command cannot be run. `command` must not be empty.
-pub fn exec(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
-    end_with_parent(parent)?;
+pub fn exec(parent: i32, command: &[OsString], signal: Signal) -> io::Result<ExitCode> {
+    end_with_parent(parent, signal)?;
     let (program, words) = command.split_first().expect("a program");
     let error = Command::new(program).args(words).exec();
     complain!("cannot run {}: {error}", program.display());
     Ok(ExitCode::from(CANNOT_RUN))
 }
 
-/// Makes the kernel send SIGTERM to this process when its parent ends.
-fn end_with_parent(parent: i32) -> io::Result<()> {
-    set_parent_process_death_signal(Some(Signal::TERM))?;
+/// Makes the kernel send a signal to this process when its parent ends.
+fn end_with_parent(parent: i32, signal: Signal) -> io::Result<()> {
+    set_parent_process_death_signal(Some(signal))?;
     // The parent may have ended before this call.
     if getppid().map(|parent| parent.as_raw_nonzero().get()) == Some(parent) {
         Ok(())
@@ -137,7 +194,7 @@ async fn watch(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
     let mut child_ended = signal(SignalKind::child())?;
     // SIGQUIT asks Java for its threads, and must not end this process. The handler stays after its stream is dropped.
     drop(signal(SignalKind::quit())?);
-    end_with_parent(parent)?;
+    end_with_parent(parent, Signal::TERM)?;
     // Orphaned descendants become children of this process.
     set_child_subreaper(Some(getpid()))?;
     // `--exec` makes the kernel stop the command even if this process is killed.

@@ -11,10 +11,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kraftd::protocol::api::Response;
+use kraftd::{chaos::finder::Finder, protocol::api::Response};
 use rustix::process::Signal;
 
-use super::finder::Finder;
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, turn},
     requests,
@@ -86,7 +85,7 @@ fn stop_leader(
 ) -> Duration {
     let nodes = cluster.controllers.iter().enumerate();
     let asked = nodes.filter(|(index, _)| Some(*index) != suspended);
-    let finder = Finder::new(asked.map(|(_, node)| node));
+    let finder = Finder::new(asked.map(|(_, node)| node.address()));
     let (served, over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
     let around = thread::scope(|scope| {
         for client in 0..CLIENTS {
@@ -118,7 +117,7 @@ pub fn work(client: usize, finder: &Finder, served: &Mutex<Vec<Instant>>, over: 
     let (mut link, mut value) = (None, 0);
     while !over.load(Ordering::Relaxed) {
         thread::sleep(PAUSE);
-        let Some((_, connection)) = &mut link else {
+        let Some(active) = &mut link else {
             link = finder.find();
             continue;
         };
@@ -126,7 +125,7 @@ pub fn work(client: usize, finder: &Finder, served: &Mutex<Vec<Instant>>, over: 
         let text = value.to_string();
         let change = [("metrics", requests::SET, Some(text.as_str()))];
         let request = requests::alter((CLIENT_METRICS, &name), &change, false);
-        match connection.exchange(1, &request) {
+        match active.client.exchange(&request, 1) {
             Ok(Response::IncrementalAlterConfigs(answer))
                 if answer.responses[0].error_code.is_ok() =>
             {

@@ -7,7 +7,7 @@ use std::{
     process::Stdio,
 };
 
-use super::history::{Action, Operation, Outcome, to_json};
+use kraftd::chaos::history::{Action, Call, Operation, Outcome};
 use testing::{
     kafka::{lock, target_dir},
     limit::{RunInTime, in_time},
@@ -45,8 +45,11 @@ pub fn check(program: &Path, operations: &[Operation], folder: &Path) -> Result<
         .spawn()
         .expect("the checker");
     let mut input = child.stdin.take().expect("a pipe");
+    let lines = operations
+        .iter()
+        .map(|it| serde_json::to_string(it).expect("plain data") + "\n");
     input
-        .write_all(to_json(operations).as_bytes())
+        .write_all(lines.collect::<String>().as_bytes())
         .expect("it reads all before it says anything");
     drop(input);
     let output = in_time(|| child.wait_with_output()).expect("its end");
@@ -69,11 +72,14 @@ fn judge(lines: &[Line]) -> Result<String, String> {
             object: object.to_owned(),
             era: 0,
             action,
-            outcome,
             value,
             topic_id: None,
-            start_us,
-            end_us,
+            call: Call {
+                start_us,
+                end_us,
+                outcome,
+                error: None,
+            },
         }
     };
     let operations: Vec<Operation> = lines.iter().map(operation).collect();

@@ -6,10 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{
-    network::{self, Trouble},
-    sandbox,
+use kraftd::{
+    chaos::network::{Network, Trouble},
+    protocol::NodeId,
 };
+
+use super::sandbox;
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings, turn},
     process::wait_for,
@@ -28,13 +30,12 @@ fn a_voter_is_not_ready_while_it_is_cut_off() {
 #[test]
 #[ignore = "the other test runs it"]
 fn cut_voters_off_in_the_sandbox() {
-    if !sandbox::enter() {
+    let Some(network) = sandbox::enter(&IDS) else {
         return;
-    }
-    network::create_links(&IDS);
+    };
     let listener = format!("kraftd.http.listener=:{HTTP_PORT}");
     let mut settings = Settings::new(Kind::Kraftd, 3, 0).with(&listener);
-    settings.place = network::place;
+    settings.place = sandbox::place;
     // In memory, a slow disk cannot make a voter unready.
     settings.parent = "/dev/shm".into();
     let cluster = Cluster::start(&settings);
@@ -43,14 +44,19 @@ fn cut_voters_off_in_the_sandbox() {
             wait_for_status(node, "/readyz", 200);
         }
         let leader = cluster.wait_for_leader(ELECTION_TIMEOUT).index;
-        cut_off(&cluster, &cluster.controllers[(leader + step) % 3], role);
+        cut_off(
+            &network,
+            &cluster,
+            &cluster.controllers[(leader + step) % 3],
+            role,
+        );
     }
 }
 
-fn cut_off(cluster: &Cluster, node: &Node, role: &str) {
+fn cut_off(network: &Network, cluster: &Cluster, node: &Node, role: &str) {
     let others = IDS.into_iter().filter(|id| *id != node.id);
-    let trouble = Trouble::CutOff(others.collect());
-    network::begin(node.id, &trouble);
+    let trouble = Trouble::CutOff(others.map(NodeId).collect());
+    network.begin(NodeId(node.id), &trouble).expect("a rule");
     let began = Instant::now();
     let reason = wait_for_status(node, "/readyz", 503);
     let took = began.elapsed();
@@ -68,7 +74,7 @@ fn cut_off(cluster: &Cluster, node: &Node, role: &str) {
     let committed = cluster.wait_for_leader(ELECTION_TIMEOUT).high_watermark;
     assert_eq!(get(node, "/readyz").expect("an answer").0, 503);
 
-    network::end(node.id, &trouble);
+    network.end(NodeId(node.id), &trouble).expect("a rule");
     let began = Instant::now();
     wait_for_status(node, "/readyz", 200);
     println!("{role} connected again: 200 after {:.2?}", began.elapsed());

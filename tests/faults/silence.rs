@@ -12,13 +12,15 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
 
-use super::{
-    finder::Finder,
-    hand_over::work,
-    network::{self, Trouble},
-    run::End,
-    sandbox, variable,
+use kraftd::{
+    chaos::{
+        finder::{Ending, Finder},
+        network::Trouble,
+    },
+    protocol::NodeId,
 };
+
+use super::{hand_over::work, sandbox, variable};
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings},
     process::{Process, new_command, wait_for},
@@ -43,15 +45,20 @@ fn a_silent_leader_is_replaced_within_a_median_of_700_ms() {
 #[test]
 #[ignore = "the other test runs it"]
 fn silence_leaders_in_the_sandbox() {
-    if !sandbox::enter() {
+    let Some(network) = sandbox::enter(&IDS) else {
         return;
-    }
-    network::create_links(&IDS);
+    };
     let mut settings = Settings::new(Kind::Kraftd, IDS.len(), 0);
-    settings.place = network::place;
+    settings.place = sandbox::place;
     let mut cluster = Cluster::start(&settings);
-    let others =
-        |node: &Node| Trouble::CutOff(IDS.into_iter().filter(|id| *id != node.id).collect());
+    let others = |node: &Node| {
+        Trouble::CutOff(
+            IDS.into_iter()
+                .filter(|id| *id != node.id)
+                .map(NodeId)
+                .collect(),
+        )
+    };
     check_outages(
         "paused",
         &mut cluster,
@@ -61,8 +68,16 @@ fn silence_leaders_in_the_sandbox() {
     check_outages(
         "cut off",
         &mut cluster,
-        |leader| network::begin(leader.id, &others(leader)),
-        |leader| network::end(leader.id, &others(leader)),
+        |leader| {
+            network
+                .begin(NodeId(leader.id), &others(leader))
+                .expect("a rule")
+        },
+        |leader| {
+            network
+                .end(NodeId(leader.id), &others(leader))
+                .expect("a rule")
+        },
     );
 }
 
@@ -98,7 +113,7 @@ fn check_outages(
 fn first_write_without(cluster: &Cluster, silent: usize) -> Instant {
     let nodes = cluster.controllers.iter().enumerate();
     let others = nodes.filter(|(index, _)| *index != silent);
-    let finder = Finder::new(others.map(|(_, node)| node));
+    let finder = Finder::new(others.map(|(_, node)| node.address()));
     with_client(&finder, |served| {
         wait_for("a write", ELECTION_TIMEOUT, || {
             let first = served.lock().expect("sound").first().copied();
@@ -111,7 +126,7 @@ fn first_write_without(cluster: &Cluster, silent: usize) -> Instant {
 fn with_client<T>(finder: &Finder, beside: impl FnOnce(&Mutex<Vec<Instant>>) -> T) -> T {
     let (served, over) = (Mutex::default(), AtomicBool::new(false));
     thread::scope(|scope| {
-        let _end = End(&over);
+        let _ending = Ending(&over);
         scope.spawn(|| work(0, finder, &served, &over));
         beside(&served)
     })
@@ -125,24 +140,27 @@ fn load_slow_disks_and_short_pauses_cause_no_election() {
     let mut cluster = Cluster::start(&Settings::new(Kind::Kraftd, IDS.len(), 0));
     let first = cluster.wait_for_leader(ELECTION_TIMEOUT).epoch;
     let (start, mut pauses, mut slow_disks) = (Instant::now(), 0, 0);
-    let writes = with_client(&Finder::new(&cluster.controllers), |served| {
-        while start.elapsed() < duration {
-            let node = &mut cluster.controllers[rng.random_range(0..IDS.len())];
-            if rng.random_bool(0.75) {
-                node.process().signal(Signal::STOP);
-                thread::sleep(SHORT_PAUSE);
-                node.process().signal(Signal::CONT);
-                pauses += 1;
-            } else {
-                slow_down_disk(node);
-                slow_disks += 1;
+    let writes = with_client(
+        &Finder::new(cluster.controllers.iter().map(Node::address)),
+        |served| {
+            while start.elapsed() < duration {
+                let node = &mut cluster.controllers[rng.random_range(0..IDS.len())];
+                if rng.random_bool(0.75) {
+                    node.process().signal(Signal::STOP);
+                    thread::sleep(SHORT_PAUSE);
+                    node.process().signal(Signal::CONT);
+                    pauses += 1;
+                } else {
+                    slow_down_disk(node);
+                    slow_disks += 1;
+                }
+                thread::sleep(SETTLING.mul_f64(rng.random_range(0.5..2.0)));
+                let epoch = cluster.wait_for_leader(ELECTION_TIMEOUT).epoch;
+                assert_eq!(epoch, first, "{}", cluster.controller_tails());
             }
-            thread::sleep(SETTLING.mul_f64(rng.random_range(0.5..2.0)));
-            let epoch = cluster.wait_for_leader(ELECTION_TIMEOUT).epoch;
-            assert_eq!(epoch, first, "{}", cluster.controller_tails());
-        }
-        served.lock().expect("sound").len()
-    });
+            served.lock().expect("sound").len()
+        },
+    );
     println!(
         "{duration:?}: {writes} writes, {pauses} pauses, {slow_disks} slow disks, no election"
     );

@@ -1,27 +1,16 @@
 //! `kraftd quickstart --with-kafka`: runs a real Kafka broker with our controllers, and sends a message through
 //! it.
 
-use std::{
-    error::Error,
-    fs::{self, File},
-    io,
-    path::{Path, PathBuf},
-    process::Command,
-    time::Duration,
-};
+use std::{error::Error, path::Path, process::Command, time::Duration};
 
 use kraftd::{
     console::{complain, say},
-    supervisor::{
-        child_process::CANNOT_RUN,
-        nodes::{Nodes, Role},
-    },
+    supervisor::nodes::{Nodes, Role},
 };
-use rustix::fs::syncfs;
 use tokio::net::TcpStream;
 
-use super::{Site, check_is_free, tool};
-use crate::cli::KAFKA_RELEASE;
+use super::{Site, check_is_free};
+use crate::cli::{KAFKA_RELEASE, maven, tool};
 
 const MESSAGE: &str = "hello from a Kafka broker on kraftd controllers";
 const TOPIC: &str = "quickstart";
@@ -29,7 +18,7 @@ const TOPIC: &str = "quickstart";
 const BROKER_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) async fn run(site: &Site, nodes: &mut Nodes) -> Result<(), Box<dyn Error>> {
-    let jars = fetch(&site.dir).await?;
+    let jars = maven::fetch(&site.dir).await?;
     let properties = site.dir.join("broker.properties");
     site.format(&properties)?;
     // The download may have taken minutes.
@@ -50,66 +39,6 @@ pub(super) async fn run(site: &Site, nodes: &mut Nodes) -> Result<(), Box<dyn Er
         Err(format!("the consumer read a different message: `{received}`").into())
     }
 }
-
-/// Downloads Kafka's jars, unless an earlier run has done so.
-async fn fetch(dir: &Path) -> Result<PathBuf, String> {
-    let jars = dir.join("kafka").join(KAFKA_RELEASE);
-    if jars.join("complete").exists() {
-        return Ok(jars);
-    }
-    complain!("downloading Kafka with Maven");
-    // An interrupted run may have left a part of a file, which Maven would keep.
-    let _nothing_there = fs::remove_dir_all(&jars);
-    fs::create_dir_all(&jars).map_err(|error| error.to_string())?;
-    let pom = jars.join("pom.xml");
-    fs::write(&pom, POM.replace("VERSION", KAFKA_RELEASE)).map_err(|error| error.to_string())?;
-    let mut maven = Command::new("mvn");
-    maven.args([
-        "-q",
-        "-B",
-        "dependency:copy-dependencies",
-        "-DincludeScope=runtime",
-    ]);
-    maven.arg(format!("-DoutputDirectory={}", jars.display()));
-    maven.arg("-f").arg(&pom);
-    let output = tool::output(&maven, "").await;
-    let output = output.map_err(|error| format!("cannot run mvn: {error}"))?;
-    if output.status.code() == Some(i32::from(CANNOT_RUN)) {
-        return Err(format!(
-            "{}. Install Maven and JDK 17 or later.",
-            String::from_utf8_lossy(&output.stderr).trim_end()
-        ));
-    }
-    if !output.status.success() {
-        return Err(format!(
-            "mvn failed:\n{}",
-            String::from_utf8_lossy(&output.stdout)
-        ));
-    }
-    let folder = jars.clone();
-    // Signals are handled meanwhile.
-    let marked = tokio::task::spawn_blocking(move || mark_complete(&folder)).await;
-    let marked = marked.map_err(io::Error::from).flatten();
-    marked.map_err(|error| format!("cannot store Kafka in {}: {error}", jars.display()))?;
-    Ok(jars)
-}
-
-/// Syncs the jars before it writes the marker, so that a power failure never leaves the marker alone.
-fn mark_complete(jars: &Path) -> io::Result<()> {
-    syncfs(File::open(jars)?)?;
-    fs::write(jars.join("complete"), "")
-}
-
-const POM: &str = "<project xmlns=\"http://maven.apache.org/POM/4.0.0\">
-<modelVersion>4.0.0</modelVersion>
-<groupId>kraftd</groupId><artifactId>quickstart</artifactId><version>1</version>
-<dependencies>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>VERSION</version></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>VERSION</version></dependency>
-<dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
-</dependencies>
-</project>
-";
 
 fn java(jars: &Path) -> Command {
     let mut command = Command::new("java");

@@ -2,7 +2,6 @@
 //! a single directory. A second run continues where the first one stopped.
 
 mod kafka;
-mod tool;
 
 use std::{
     error::Error,

@@ -34,6 +34,7 @@ const QUIET: &str = "raft_engine=error";
 /// The modules of kraftd for which a level can be set (`cli`, and those of `core.rs` and `lib.rs`). The names of their
 /// submodules are not checked.
 const MODULES: &[&str] = &[
+    "chaos",
     "cli",
     "client",
     "config",

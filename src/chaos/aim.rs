@@ -1,0 +1,181 @@
+//! Finds the nodes that the target of a fault stands for.
+
+use std::collections::BTreeSet;
+
+use super::{
+    cluster::Cluster,
+    error::{ChaosError, Result},
+    fault::{Fault, Target},
+    messages,
+    observer::Seen,
+};
+use crate::{metadata::topics::TopicIdPartition, protocol::NodeId, words::listed};
+
+/// Out of ten faults of any controller, this many hit the active one.
+const AT_ACTIVE_OF_TEN: u64 = 6;
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+pub struct Aim {
+    /// Never empty.
+    pub nodes: Vec<NodeId>,
+    pub description: String,
+}
+
+/// The nodes in `taken` have another fault, and are not chosen.
+pub fn choose(cluster: &mut Cluster, fault: &Fault, taken: &BTreeSet<NodeId>) -> Result<Aim> {
+    let shared = cluster.shared;
+    let mut active = shared.finder.find();
+    // The user's program may have created the partition a moment ago.
+    active.take_if(|it| !shared.observer.catch_up(it, &shared.history));
+    let aim = aim(
+        cluster,
+        fault,
+        taken,
+        active.map(|it| it.id()),
+        &shared.observer.seen(),
+    )
+    .map_err(ChaosError::Impossible)?;
+    if let Some(id) = aim.nodes.iter().find(|id| taken.contains(id)) {
+        return Err(ChaosError::Impossible(format!(
+            "node {id} has another fault that has not ended yet"
+        )));
+    }
+    let state = &shared.observer.seen().state;
+    if fault.kind.action.damages() && fault.kind.target.is_broker() {
+        let mut all = state
+            .topics
+            .iter()
+            .flat_map(|(name, id)| state.topics.partitions(id).map(move |(_, it)| (name, it)));
+        if let Some((name, _)) = all.find(|(_, it)| it.isr == aim.nodes) {
+            return Err(ChaosError::Impossible(format!(
+                "{} has the only copy of a partition of {name}",
+                aim.description
+            )));
+        }
+    }
+    Ok(aim)
+}
+
+fn aim(
+    cluster: &Cluster,
+    fault: &Fault,
+    taken: &BTreeSet<NodeId>,
+    active: Option<NodeId>,
+    seen: &Seen,
+) -> std::result::Result<Aim, String> {
+    let (target, dice) = (fault.kind.target, fault.dice);
+    let (role, all) = match target.is_broker() {
+        true => ("broker", cluster.brokers()),
+        false => ("controller", cluster.controllers()),
+    };
+    let free: Vec<NodeId> = all
+        .iter()
+        .copied()
+        .filter(|id| !taken.contains(id))
+        .collect();
+    let none_left = || format!("every {role} has another fault");
+    let (id, remark) = match (target, fault.subject.as_deref()) {
+        (Target::Controllers | Target::Brokers, None) if free.is_empty() => return Err(none_left()),
+        (Target::Controllers | Target::Brokers, None) => {
+            return Ok(Aim {
+                description: format!("{role}s {}", listed(&free)),
+                nodes: free,
+            });
+        }
+        (Target::Controllers | Target::Brokers | Target::ActiveController, Some(_)) => {
+            return Err("this target takes no argument".to_owned());
+        }
+        (Target::ActiveController, None) => {
+            (active.ok_or("no controller is active")?, String::new())
+        }
+        (Target::Controller | Target::Broker, Some(id)) => {
+            let named = all.iter().find(|it| it.to_string() == id);
+            (
+                *named.ok_or_else(|| {
+                    format!("there is no {role} {id}. The ids are {}", listed(&all))
+                })?,
+                String::new(),
+            )
+        }
+        (Target::Controller | Target::Broker, None) => {
+            let preferred =
+                active.filter(|id| free.contains(id) && (dice >> 16) % 10 < AT_ACTIVE_OF_TEN);
+            (
+                preferred
+                    .or(pick(&free, dice).copied())
+                    .ok_or_else(none_left)?,
+                String::new(),
+            )
+        }
+        (Target::Leader, name) => {
+            let (name, leader) = partition(seen, name, dice)?;
+            (
+                leader.ok_or_else(|| format!("{name} has no leader"))?,
+                format!(", the leader of {name}"),
+            )
+        }
+        (Target::Coordinator, group) => {
+            let id = coordinator(seen, group.unwrap_or(messages::NAME))
+                .ok_or("the group has no coordinator")?;
+            (
+                id,
+                group.map_or(", the group coordinator".to_owned(), |it| {
+                    format!(", the coordinator of {it}")
+                }),
+            )
+        }
+    };
+    let remark = if Some(id) == active {
+        ", the active one"
+    } else {
+        &remark
+    };
+    Ok(Aim {
+        nodes: vec![id],
+        description: format!("{role} {id}{remark}"),
+    })
+}
+
+/// Returns the named partition with its leader. Without a name it chooses one: of the user's topics, if there are any.
+fn partition(
+    seen: &Seen,
+    name: Option<&str>,
+    dice: u64,
+) -> std::result::Result<(String, Option<NodeId>), String> {
+    if let Some(name) = name {
+        let found = seen.partitions().find(|(other, _)| other == name);
+        return found.ok_or_else(|| {
+            format!("there is no partition {name}. Name one as TOPIC-NUMBER, such as orders-0")
+        });
+    }
+    let public = seen
+        .partitions()
+        .filter(|(name, leader)| !name.starts_with("__") && leader.is_some());
+    let (ours, users): (Vec<_>, Vec<_>) =
+        public.partition(|(name, _)| name.starts_with(messages::NAME));
+    let chosen = pick(&users, dice).or(pick(&ours, dice)).cloned();
+    chosen.ok_or_else(|| "no partition has a leader".to_owned())
+}
+
+/// `GroupCoordinatorService.partitionFor`
+fn coordinator(seen: &Seen, group: &str) -> Option<NodeId> {
+    let topics = &seen.state.topics;
+    let topic_id = topics.id(OFFSETS_TOPIC)?;
+    let hash = group.encode_utf16().fold(0_i32, |hash, unit| {
+        hash.wrapping_mul(31).wrapping_add(unit.into())
+    });
+    let partition_id = hash
+        .checked_abs()
+        .unwrap_or(0)
+        .checked_rem(topics.partition_count(topic_id))?;
+    topics
+        .partition(TopicIdPartition {
+            topic_id,
+            partition_id,
+        })?
+        .leader
+}
+
+pub fn pick<T>(items: &[T], dice: u64) -> Option<&T> {
+    items.get(dice.checked_rem(items.len() as u64)? as usize)
+}

@@ -1,0 +1,104 @@
+//! What can happen to the `log.dirs` of a node.
+
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use super::{
+    error::{Result, cannot},
+    sandbox::tool,
+};
+
+/// The size of a controller's disk. It holds the log's files, and leaves some space for a fault to fill.
+const BYTES: u64 = 192 << 20;
+const FILLER: &str = "filler";
+
+/// Puts a small disk in memory at this folder. It vanishes with the sandbox.
+pub fn mount(disk: &Path) -> Result<()> {
+    let size = format!("size={BYTES}");
+    tool(
+        Command::new("mount")
+            .args(["-t", "tmpfs", "-o", &size, "none"])
+            .arg(disk),
+    )
+}
+
+/// Copies a mounted disk to the folder below it, where it outlasts the sandbox.
+pub fn keep(disk: &Path) -> Result<()> {
+    let copy = disk.with_extension("copy");
+    tool(Command::new("cp").arg("-a").arg(disk).arg(&copy))?;
+    unmount(disk)?;
+    fs::rename(&copy, disk).map_err(cannot("rename", &copy))
+}
+
+pub fn unmount(disk: &Path) -> Result<()> {
+    tool(Command::new("umount").arg(disk))
+}
+
+/// Fills a mounted disk.
+pub fn fill(disk: &Path) -> Result<()> {
+    let path = disk.join(FILLER);
+    let mut file = File::create(&path).map_err(cannot("create", &path))?;
+    let page = [1; 4096];
+    let _full = (0..BYTES / page.len() as u64).try_for_each(|_| file.write_all(&page));
+    Ok(())
+}
+
+pub fn free(disk: &Path) -> Result<()> {
+    let path = disk.join(FILLER);
+    fs::remove_file(&path).map_err(cannot("delete", &path))
+}
+
+/// Deletes everything in the folder.
+pub fn wipe(disk: &Path) -> Result<()> {
+    let delete = |entry: io::Result<fs::DirEntry>| {
+        let entry = entry?;
+        match entry.file_type()?.is_dir() {
+            true => fs::remove_dir_all(entry.path()),
+            false => fs::remove_file(entry.path()),
+        }
+    };
+    let wiped = fs::read_dir(disk).and_then(|mut entries| entries.try_for_each(delete));
+    wiped.map_err(cannot("empty", disk))
+}
+
+/// Flips a bit in one of the files of the metadata log, but not in the zeros at its end.
+pub fn flip_a_bit(disk: &Path, dice: u64) -> Result<()> {
+    let flip = || {
+        let mut files = Vec::new();
+        read_files(&disk.join("__cluster_metadata-0"), &mut files)?;
+        files.sort();
+        let used = |bytes: &[u8]| {
+            bytes
+                .iter()
+                .rposition(|byte| *byte != 0)
+                .map_or(0, |at| at + 1)
+        };
+        let all: usize = files.iter().map(|(_, bytes)| used(bytes)).sum();
+        let mut at = dice as usize % all.max(1);
+        for (path, mut bytes) in files {
+            if at < used(&bytes) {
+                bytes[at] ^= 1 << (dice % 8);
+                return fs::write(path, bytes);
+            }
+            at -= used(&bytes);
+        }
+        Err(io::Error::other("it has no data"))
+    };
+    flip().map_err(cannot("flip a bit in", disk))
+}
+
+fn read_files(folder: &Path, files: &mut Vec<(PathBuf, Vec<u8>)>) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let (path, kind) = entry.and_then(|it| Ok((it.path(), it.file_type()?)))?;
+        if kind.is_dir() {
+            read_files(&path, files)?;
+        } else if kind.is_file() {
+            files.push((path.clone(), fs::read(path)?));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,120 @@
+//! Every node has its own host: a network namespace with a link to the bridge where the clients are. Network faults
+//! are rules or queues in the node's namespace. Nothing is ever removed, so this may only run in the sandbox.
+
+use std::{
+    fs::{self, File},
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use super::{
+    error::{Result, cannot},
+    sandbox::{RANDOMLY, SLOW_QUEUES, tool},
+};
+use crate::protocol::NodeId;
+
+/// The host of all clients.
+pub const CLIENTS: NodeId = NodeId(254);
+
+/// A fault in a host's network. A host has at most one at a time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// No packet gets to these hosts or comes from them.
+    CutOff(Vec<NodeId>),
+    /// No packet comes from these hosts, but packets to them arrive.
+    Deaf(Vec<NodeId>),
+    /// No packet gets to these hosts, but packets from them arrive.
+    Mute(Vec<NodeId>),
+    /// This percentage of all packets is lost, in both directions.
+    Lossy(u64),
+    Slow,
+}
+
+pub struct Network {
+    /// Has a file for each namespace.
+    folder: PathBuf,
+}
+
+impl Network {
+    /// Creates the bridge, and a host for each node.
+    pub fn create(folder: &Path, ids: &[NodeId]) -> Result<Network> {
+        fs::create_dir_all(folder).map_err(cannot("create", folder))?;
+        let network = Network {
+            folder: folder.to_owned(),
+        };
+        let ip = |words: &str| tool(Command::new("ip").args(words.split(' ')));
+        ip("link set lo up")?;
+        ip("link add hub type bridge")?;
+        ip(&format!("addr add {}/24 dev hub", address(CLIENTS)))?;
+        ip("link set hub up")?;
+        for id in ids {
+            let file = network.file(*id);
+            File::create(&file).map_err(cannot("create", &file))?;
+            tool(
+                Command::new("unshare")
+                    .arg(format!("--net={}", file.display()))
+                    .arg("true"),
+            )?;
+            let link = format!("link add node-{id} type veth peer name eth0 netns");
+            tool(Command::new("ip").args(link.split(' ')).arg(&file))?;
+            ip(&format!("link set node-{id} master hub up"))?;
+            network.run(*id, &format!("ip addr add {}/24 dev eth0", address(*id)))?;
+            network.run(*id, "ip link set eth0 up")?;
+            network.run(*id, "ip link set lo up")?;
+        }
+        Ok(network)
+    }
+
+    /// Returns a command that runs the program in its arguments on a node's host.
+    pub fn enter(&self, id: NodeId) -> Command {
+        let mut command = Command::new("nsenter");
+        command.arg(format!("--net={}", self.file(id).display()));
+        command
+    }
+
+    pub fn begin(&self, id: NodeId, trouble: &Trouble) -> Result<()> {
+        let rule = |side: &str, peers: &[NodeId]| {
+            let peers: Vec<String> = peers.iter().map(|id| address(*id).to_string()).collect();
+            format!("ip {side} {{ {} }} drop;", peers.join(", "))
+        };
+        let (input, output) = match trouble {
+            Trouble::CutOff(peers) => (rule("saddr", peers), rule("daddr", peers)),
+            Trouble::Deaf(peers) => (rule("saddr", peers), String::new()),
+            Trouble::Mute(peers) => (String::new(), rule("daddr", peers)),
+            Trouble::Lossy(percent) => {
+                let rule = format!("{RANDOMLY} {percent} drop;");
+                (rule.clone(), rule)
+            }
+            Trouble::Slow => {
+                let add = |queue| self.run(id, &format!("tc qdisc add dev eth0 root {queue}"));
+                return add(SLOW_QUEUES[0]).or_else(|_| add(SLOW_QUEUES[1]));
+            }
+        };
+        let chain = |hook: &str, rule: &str| {
+            format!("chain on_{hook} {{ type filter hook {hook} priority 0; {rule} }};")
+        };
+        let (input, output) = (chain("input", &input), chain("output", &output));
+        self.run(id, &format!("nft table ip faults {{ {input} {output} }}"))
+    }
+
+    pub fn end(&self, id: NodeId, trouble: &Trouble) -> Result<()> {
+        match trouble {
+            Trouble::Slow => self.run(id, "tc qdisc del dev eth0 root"),
+            _ => self.run(id, "nft delete table ip faults"),
+        }
+    }
+
+    fn run(&self, id: NodeId, line: &str) -> Result<()> {
+        tool(self.enter(id).args(line.split_whitespace()))
+    }
+
+    fn file(&self, id: NodeId) -> PathBuf {
+        self.folder.join(id.to_string())
+    }
+}
+
+/// Returns the address of a host. Ids are below 255.
+pub fn address(id: NodeId) -> Ipv4Addr {
+    Ipv4Addr::new(10, 0, 0, id.0 as u8)
+}

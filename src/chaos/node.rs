@@ -1,0 +1,149 @@
+//! One controller or broker: its files and its process.
+
+use std::{
+    fmt,
+    fs::{self, File},
+    io::{Read, Seek, SeekFrom},
+    net::SocketAddr,
+    path::PathBuf,
+    process::{Child, Command, ExitStatus, Stdio},
+    time::Duration,
+};
+
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::signal::unix::SignalKind;
+
+use super::error::{ChaosError, Result, cannot, wait_for};
+use crate::{protocol::NodeId, server::signals, supervisor::child_process::killed_with_parent};
+
+/// kraftd must stop within this time. A JVM is killed after it: a broker cannot stop without a quorum.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Its process is killed when this is dropped.
+pub struct Node {
+    pub id: NodeId,
+    pub is_broker: bool,
+    pub is_java: bool,
+    pub address: SocketAddr,
+    pub folder: PathBuf,
+    pub command: Command,
+    pub child: Option<Child>,
+    /// Where the lines of the newest process begin in the log.
+    pub log_start: u64,
+}
+
+impl Node {
+    pub fn properties(&self) -> PathBuf {
+        self.folder.join("server.properties")
+    }
+
+    /// Returns `log.dirs`.
+    pub fn disk(&self) -> PathBuf {
+        self.folder.join("data")
+    }
+
+    fn log(&self) -> PathBuf {
+        self.folder.with_extension("log")
+    }
+
+    /// Returns what the newest process has logged.
+    pub fn logged(&self) -> String {
+        self.logged_from(self.log_start)
+    }
+
+    pub fn logged_from(&self, position: u64) -> String {
+        let mut bytes = Vec::new();
+        let _nothing_yet = File::open(self.log()).and_then(|mut log| {
+            log.seek(SeekFrom::Start(position))?;
+            log.read_to_end(&mut bytes)
+        });
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    pub fn has_started(&self) -> bool {
+        self.logged().contains("Kafka Server started")
+    }
+
+    /// Starts the node unless it runs. Must be called from the main thread ([`killed_with_parent`]).
+    pub fn start(&mut self) -> Result<()> {
+        if self.child.is_none() {
+            self.log_start = fs::metadata(self.log()).map_or(0, |it| it.len());
+            let spawn = || {
+                let log = File::options().create(true).append(true).open(self.log())?;
+                let mut command = killed_with_parent(&self.command);
+                command.current_dir(&self.folder).stdin(Stdio::null());
+                command.stdout(log.try_clone()?).stderr(log).spawn()
+            };
+            self.child = Some(spawn().map_err(cannot("start the node in", &self.folder))?);
+        }
+        Ok(())
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        if let Some(child) = &self.child {
+            let _ended = kill_process(Pid::from_child(child), signal);
+        }
+    }
+
+    pub fn kill(&mut self) {
+        if let Some(mut child) = self.child.take() {
+            let _ended = child.kill();
+            let _ended = child.wait();
+        }
+    }
+
+    /// Sends SIGTERM, and waits until the process has exited.
+    pub fn stop(&mut self) -> Result<()> {
+        let Some(pid) = self.child.as_ref().map(Pid::from_child) else {
+            return Ok(());
+        };
+        let mut is_asked = false;
+        let exited = wait_for(&format!("{self} to stop"), STOP_TIMEOUT, || {
+            if !is_asked && signals::handles(pid, SignalKind::terminate()) {
+                self.signal(Signal::TERM);
+                is_asked = true;
+            }
+            Ok(self.exited())
+        });
+        self.kill();
+        match exited {
+            _ if self.is_java => Ok(()),
+            Ok(status) if !status.success() => {
+                Err(self.misbehaved(format!("failed to stop ({status})")))
+            }
+            other => other.map(drop),
+        }
+    }
+
+    /// Returns the exit status if the process has exited since the last call.
+    pub fn exited(&mut self) -> Option<ExitStatus> {
+        let status = self.child.as_mut()?.try_wait().ok()??;
+        self.child = None;
+        Some(status)
+    }
+
+    /// Returns the error that this node has done something.
+    pub fn misbehaved(&self, what: impl fmt::Display) -> ChaosError {
+        ChaosError::Misbehaved {
+            what: format!("The process of {self} {what}"),
+            log: self.log(),
+        }
+    }
+}
+
+impl fmt::Display for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let role = if self.is_broker {
+            "broker"
+        } else {
+            "controller"
+        };
+        write!(f, "{role} {}", self.id)
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}

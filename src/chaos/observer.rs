@@ -1,0 +1,206 @@
+//! Follows the committed log, as a broker does. It tells the nemesis who leads, and the checker what was committed.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use bytes::Bytes;
+
+use super::{
+    finder::Active,
+    history::{Event, History, LeaderChange, QUORUM},
+};
+use crate::{
+    client::quorum::{FETCH_VERSION, fetch_request},
+    controller::replay,
+    metadata::State,
+    protocol::{NodeId, Offset, OffsetAndEpoch, api::Response, record_batch::RecordBatch},
+};
+
+/// The history has the leaders of at most this many partitions.
+const MAX_WATCHED: usize = 24;
+
+/// A copy of the committed log, without a gap.
+#[derive(Default)]
+pub struct LogCopy {
+    pub batches: Vec<RecordBatch>,
+    end: OffsetAndEpoch,
+}
+
+/// Why a copy could not be brought up to date.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Interruption {
+    /// The node does not answer, or no longer leads.
+    NoLeader,
+    /// The leader lacks the records from this offset on. They were removed from the copy.
+    Diverged(Offset),
+    /// The leader has deleted the next records.
+    Deleted,
+}
+
+impl LogCopy {
+    /// Fetches everything that this leader knows to be committed. An empty copy begins after the leader's snapshot.
+    pub fn catch_up(&mut self, active: &mut Active) -> Result<(), Interruption> {
+        let epoch = active.quorum.leader_epoch;
+        if epoch < self.end.epoch {
+            return Err(Interruption::NoLeader);
+        }
+        loop {
+            let response = active
+                .client
+                .exchange(&fetch_request(epoch, self.end, None), FETCH_VERSION);
+            let Ok(Response::Fetch(response)) = response else {
+                return Err(Interruption::NoLeader);
+            };
+            let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
+            let answer =
+                partitions.find(|it| it.error_code.is_ok() && it.high_watermark.known().is_some());
+            let answer = answer.ok_or(Interruption::NoLeader)?;
+            if let Some(end) = answer.diverging_epoch.end_offset.known() {
+                let epoch = answer.diverging_epoch.epoch;
+                self.batches
+                    .retain(|it| it.end_offset() <= end && it.epoch() <= epoch);
+                self.end = self.batches.last().map(end_of).unwrap_or_default();
+                return Err(Interruption::Diverged(self.end.offset));
+            }
+            if let Some(offset) = answer.snapshot_id.end_offset.known() {
+                if !self.batches.is_empty() {
+                    return Err(Interruption::Deleted);
+                }
+                self.end = OffsetAndEpoch {
+                    offset,
+                    epoch: answer.snapshot_id.epoch,
+                };
+                continue;
+            }
+            // Otherwise each small batch would keep the whole buffer of its connection.
+            let mut records = Bytes::copy_from_slice(&answer.records.unwrap_or_default());
+            let before = self.end;
+            while let Ok(Some(batch)) = RecordBatch::split_off(&mut records) {
+                let follows =
+                    batch.base_offset() == self.end.offset && batch.epoch() >= self.end.epoch;
+                if follows && batch.end_offset() <= answer.high_watermark {
+                    self.end = end_of(&batch);
+                    self.batches.push(batch);
+                }
+            }
+            if self.end.offset >= answer.high_watermark {
+                return Ok(());
+            } else if self.end == before {
+                return Err(Interruption::NoLeader);
+            }
+        }
+    }
+
+    /// Returns the offset of the first batch that differs, in the part of the log that both copies have.
+    pub fn difference(&self, other: &LogCopy) -> Option<Offset> {
+        let from = self
+            .batches
+            .first()?
+            .base_offset()
+            .max(other.batches.first()?.base_offset());
+        let [ours, theirs] = [self, other].map(|it| {
+            it.batches
+                .iter()
+                .skip_while(move |it| it.base_offset() < from)
+        });
+        let differing = ours
+            .zip(theirs)
+            .find(|(one, two)| one.bytes() != two.bytes());
+        differing.map(|(batch, _)| batch.base_offset())
+    }
+}
+
+fn end_of(batch: &RecordBatch) -> OffsetAndEpoch {
+    OffsetAndEpoch {
+        offset: batch.end_offset(),
+        epoch: batch.epoch(),
+    }
+}
+
+/// The copy that is kept up to date during the whole run.
+#[derive(Default)]
+pub struct Observer {
+    /// Locked during a Fetch.
+    log: Mutex<LogCopy>,
+    seen: Mutex<Seen>,
+}
+
+#[derive(Default)]
+pub struct Seen {
+    pub state: State,
+    /// How leaders have contradicted the committed log.
+    pub divergences: Vec<String>,
+    /// The number of batches in `state`.
+    replayed: usize,
+    leaders: BTreeMap<String, Option<NodeId>>,
+}
+
+impl Observer {
+    pub fn log(&self) -> MutexGuard<'_, LogCopy> {
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn seen(&self) -> MutexGuard<'_, Seen> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the observer has everything that this leader has committed.
+    pub fn catch_up(&self, active: &mut Active, history: &History) -> bool {
+        let mut log = self.log();
+        let (before, fetched) = (log.end.offset, log.catch_up(active));
+        let (mut seen, id) = (self.seen(), active.id());
+        if let Err(Interruption::Diverged(end)) = fetched {
+            let case = format!(
+                "Controller {id} leads without the committed records from offset {end} to {before}."
+            );
+            history.tell(&case);
+            seen.divergences.push(case);
+            (seen.state, seen.replayed) = (State::default(), 0);
+        }
+        for batch in &log.batches[seen.replayed..] {
+            if let Err(reason) = replay(&mut seen.state, batch) {
+                seen.divergences.push(format!(
+                    "The log of controller {id} cannot be replayed: {reason}."
+                ));
+            }
+        }
+        seen.replayed = log.batches.len();
+        if fetched.is_ok() {
+            seen.note_leaders(id, history);
+        }
+        fetched.is_ok()
+    }
+}
+
+impl Seen {
+    /// Returns the name and the leader of each partition that is on real brokers.
+    pub fn partitions(&self) -> impl Iterator<Item = (String, Option<NodeId>)> {
+        let topics = &self.state.topics;
+        let real = topics
+            .iter()
+            .filter(|(name, _)| !name.starts_with(PHANTOM_TOPICS));
+        real.flat_map(|(name, id)| {
+            topics
+                .partitions(id)
+                .map(move |(index, it)| (format!("{name}-{index}"), it.leader))
+        })
+    }
+
+    fn note_leaders(&mut self, active: NodeId, history: &History) {
+        let mut leaders = vec![(QUORUM.to_owned(), Some(active))];
+        // Partitions that were seen earlier keep their place if the user's program creates many.
+        leaders.extend(self.partitions().take(10 * MAX_WATCHED));
+        for (of, leader) in leaders {
+            let is_watched = self.leaders.len() <= MAX_WATCHED || self.leaders.contains_key(&of);
+            if is_watched && self.leaders.insert(of.clone(), leader) != Some(leader) {
+                let at_us = history.now_us();
+                history.push(Event::Leader(LeaderChange { of, leader, at_us }));
+            }
+        }
+    }
+}
+
+/// The beginning of the names of the topics that the metadata workload creates.
+pub const PHANTOM_TOPICS: &str = "kraftd-chaos-member";

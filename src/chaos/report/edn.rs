@@ -1,0 +1,182 @@
+//! Writes the history in Jepsen's form: an invocation and a completion for each request, in the order of time. Sends and polls
+//! have the values of `jepsen.tests.kafka`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{self, Write},
+};
+
+use crate::chaos::history::{Call, Event, Message, Outcome};
+
+/// A request of a client, or a fault.
+struct Entry<'a> {
+    /// `None` for the nemesis.
+    client: Option<Client>,
+    function: String,
+    /// The times and values of the invocation and of the completion.
+    ends: [(u64, String); 2],
+    call: Option<&'a Call>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Client {
+    Metadata(usize),
+    Producer,
+    Group,
+    FinalReader,
+    Offsets,
+}
+
+pub fn write(events: &[Event], out: &mut impl Write) -> io::Result<()> {
+    let entries: Vec<Entry> = events.iter().filter_map(entry).collect();
+    let ends = |(index, entry): (usize, &Entry)| [0, 1].map(|end| (entry.ends[end].0, index, end));
+    let mut moments: Vec<(u64, usize, usize)> = entries.iter().enumerate().flat_map(ends).collect();
+    moments.sort_unstable();
+    // A process of Jepsen has one request in flight, and ends with a request of unknown outcome. So a client uses several.
+    let mut idle: BTreeMap<Option<Client>, BTreeSet<usize>> = BTreeMap::new();
+    let (mut processes, mut new_processes) = (vec![0; entries.len()], 0..);
+    for (line, (time_us, index, end)) in moments.into_iter().enumerate() {
+        let entry = &entries[index];
+        let idle = idle.entry(entry.client).or_default();
+        let kind = match (end, entry.call.map(|it| it.outcome)) {
+            _ if entry.client.is_none() => "info",
+            (0, _) => {
+                processes[index] = idle
+                    .pop_first()
+                    .or_else(|| new_processes.next())
+                    .unwrap_or_default();
+                "invoke"
+            }
+            (_, Some(Outcome::Unknown)) => "info",
+            (_, outcome) => {
+                idle.insert(processes[index]);
+                if matches!(outcome, Some(Outcome::Failed | Outcome::Refused)) {
+                    "fail"
+                } else {
+                    "ok"
+                }
+            }
+        };
+        let process = entry
+            .client
+            .map_or(":nemesis".to_owned(), |_| processes[index].to_string());
+        let error = entry
+            .call
+            .and_then(|it| it.error.as_ref())
+            .filter(|_| end == 1);
+        let error = error.map_or(String::new(), |it| format!(", :error {it:?}"));
+        let (time, function, value) = (time_us * 1000, &entry.function, &entry.ends[end].1);
+        writeln!(
+            out,
+            "{{:index {line}, :time {time}, :type :{kind}, :process {process}, :f :{function}, :value {value}{error}}}"
+        )?;
+    }
+    Ok(())
+}
+
+fn entry(event: &Event) -> Option<Entry<'_>> {
+    let or_nil = |value: Option<i64>| value.map_or("nil".to_owned(), |it| it.to_string());
+    let poll = |client, it: &Message| {
+        let polled = format!(
+            "[[:poll {{{} [[{} {}]]}}]]",
+            it.partition, it.offset, it.value
+        );
+        let ends = [(it.at_us, "[[:poll]]".to_owned()), (it.at_us, polled)];
+        Some(Entry {
+            client: Some(client),
+            function: "poll".to_owned(),
+            ends,
+            call: None,
+        })
+    };
+    let (client, function, call, values) = match event {
+        Event::Leader(_) => return None,
+        Event::Read(it) => return poll(Client::Group, it),
+        Event::Kept(it) => return poll(Client::FinalReader, it),
+        Event::Fault(it) => {
+            let nodes: Vec<String> = it.nodes.iter().map(ToString::to_string).collect();
+            let value = |phase| format!("[:{phase} [{}]]", nodes.join(" "));
+            let ends = [(it.start_us, value("start")), (it.end_us, value("stop"))];
+            return Some(Entry {
+                client: None,
+                function: it.fault.to_string(),
+                ends,
+                call: None,
+            });
+        }
+        Event::Send(it) => {
+            let send = |value: String| format!("[[:send {} {value}]]", it.partition);
+            let placed = it.offset.map_or(it.value.to_string(), |offset| {
+                format!("[{offset} {}]", it.value)
+            });
+            (
+                Client::Producer,
+                "send".to_owned(),
+                &it.call,
+                [it.value.to_string(), placed].map(send),
+            )
+        }
+        Event::Commit(it) => {
+            let value = format!("[{} {}]", it.partition, it.offset);
+            (
+                Client::Offsets,
+                "commit".to_owned(),
+                &it.call,
+                [value.clone(), value],
+            )
+        }
+        Event::Lookup(it) => {
+            let values = [None, Some(it.offset)]
+                .map(|offset| format!("[{} {}]", it.partition, or_nil(offset)));
+            (Client::Offsets, "lookup".to_owned(), &it.call, values)
+        }
+        Event::Metadata(it) => {
+            let function = format!("{:?}", it.action).to_lowercase();
+            let values = [it.value.filter(|_| function == "write"), it.value];
+            (
+                Client::Metadata(it.client),
+                function,
+                &it.call,
+                values.map(|value| format!("[{:?} {}]", it.object, or_nil(value))),
+            )
+        }
+    };
+    let [invoked, completed] = values;
+    Some(Entry {
+        client: Some(client),
+        function,
+        ends: [(call.start_us, invoked), (call.end_us, completed)],
+        call: Some(call),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_has_one_request_in_flight_and_ends_with_an_unknown_one() {
+        let send = |(value, offset, outcome, start, end)| {
+            let line = format!(
+                r#"{{"type":"send","partition":4,"value":{value},"offset":{offset},"outcome":"{outcome}","start_us":{start},"end_us":{end}}}"#
+            );
+            serde_json::from_str(&line).expect("an event")
+        };
+        let events = [
+            (7, "null", "unknown", 1, 3),
+            (8, "0", "done", 2, 4),
+            (9, "null", "failed", 5, 6),
+        ]
+        .map(send);
+        let mut text = Vec::new();
+        write(&events, &mut text).expect("memory");
+        let expected = "\
+            {:index 0, :time 1000, :type :invoke, :process 0, :f :send, :value [[:send 4 7]]}\n\
+            {:index 1, :time 2000, :type :invoke, :process 1, :f :send, :value [[:send 4 8]]}\n\
+            {:index 2, :time 3000, :type :info, :process 0, :f :send, :value [[:send 4 7]]}\n\
+            {:index 3, :time 4000, :type :ok, :process 1, :f :send, :value [[:send 4 [0 8]]]}\n\
+            {:index 4, :time 5000, :type :invoke, :process 1, :f :send, :value [[:send 4 9]]}\n\
+            {:index 5, :time 6000, :type :fail, :process 1, :f :send, :value [[:send 4 9]]}\n";
+        assert_eq!(String::from_utf8_lossy(&text), expected);
+    }
+}

@@ -1,0 +1,152 @@
+//! Puts a run into namespaces of its own for network, mounts and process ids. However it ends, even by kill -9, the
+//! kernel then removes everything in them: processes, links, rules and disks in memory.
+
+use std::{
+    env,
+    ffi::{OsStr, OsString},
+    process::Command,
+};
+
+use rustix::process::{getegid, geteuid};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    error::{Result, cannot},
+    fault::{Action, Kind},
+};
+use crate::supervisor::SupervisorError;
+
+/// Queues that make a link slow, best first. Not every kernel has all of them.
+pub(super) const SLOW_QUEUES: [&str; 2] = [
+    "netem delay 40ms 20ms",
+    "tbf rate 400kbit burst 4kb latency 400ms",
+];
+pub(super) const RANDOMLY: &str = "numgen random mod 100 lt";
+
+/// What this machine allows. Each field says why something does not work, or is `None` if it does.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Sandbox {
+    no_namespaces: Option<String>,
+    no_filter: Option<String>,
+    no_queue: Option<String>,
+    /// The ids of the user and the group outside.
+    owner: (u32, u32),
+}
+
+impl Sandbox {
+    /// Tries out what the faults need, in namespaces that vanish at once.
+    pub fn probe() -> Sandbox {
+        let mut sandbox = Sandbox::without("");
+        let link = "ip link add one type veth peer name two";
+        let as_owner = sandbox.as_owner_words().join(" ");
+        let script = format!(
+            "ip link add hub type bridge; {link}; mount -t tmpfs none /tmp; nsenter -V; {as_owner} true"
+        );
+        sandbox.no_namespaces = failure(&script)
+            .map(|why| format!("they need user namespaces, util-linux 2.35 and iproute2 ({why})"));
+        let script = format!(
+            "nft 'add table ip t; add chain ip t c {{ type filter hook input priority 0; }}; add rule ip t c {RANDOMLY} 5 drop'"
+        );
+        sandbox.no_filter = failure(&script).map(|why| format!("they need nftables ({why})"));
+        let queues = SLOW_QUEUES.map(|queue| format!("tc qdisc add dev one root {queue}"));
+        sandbox.no_queue = failure(&format!("{link}; {}", queues.join(" || ")))
+            .map(|why| format!("they need tc and the kernel's netem or tbf ({why})"));
+        sandbox
+    }
+
+    /// Returns a sandbox that uses no namespaces, for this reason.
+    pub fn without(reason: &str) -> Sandbox {
+        Sandbox {
+            no_namespaces: Some(reason.to_owned()),
+            no_filter: None,
+            no_queue: None,
+            owner: (geteuid().as_raw(), getegid().as_raw()),
+        }
+    }
+
+    pub fn has_namespaces(&self) -> bool {
+        self.no_namespaces.is_none()
+    }
+
+    /// Returns why this machine cannot inject a fault, or `None` if it can.
+    pub fn obstacle(&self, kind: Kind) -> Option<&String> {
+        let further = match kind.action {
+            Action::FillDisk => &None,
+            Action::Slow => &self.no_queue,
+            action if action.is_of_network() => &self.no_filter,
+            _ => return None,
+        };
+        self.no_namespaces.as_ref().or(further.as_ref())
+    }
+
+    /// Returns a command that runs `program` in the sandbox. If the command is killed, everything in there ends.
+    pub fn enclose(&self, program: impl AsRef<OsStr>) -> Command {
+        match self.has_namespaces() {
+            true => in_namespaces(program),
+            false => Command::new(program),
+        }
+    }
+
+    /// Inside the sandbox, returns a command that runs `words` with the user's own ids instead of root's.
+    pub(super) fn as_owner(&self, words: &[OsString]) -> Command {
+        let prefix = self.has_namespaces().then(|| self.as_owner_words());
+        let prefix = prefix.into_iter().flatten().map(OsString::from);
+        let words: Vec<OsString> = prefix.chain(words.iter().cloned()).collect();
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]);
+        command
+    }
+
+    fn as_owner_words(&self) -> Vec<String> {
+        match self.owner {
+            (0, _) => Vec::new(),
+            (user, group) => format!("unshare --map-user={user} --map-group={group} --")
+                .split(' ')
+                .map(str::to_owned)
+                .collect(),
+        }
+    }
+}
+
+/// Returns a command that runs `program` in new namespaces, with the rights of root in them.
+pub fn in_namespaces(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new("unshare");
+    command.args([
+        "--net",
+        "--mount",
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "--mount-proc",
+    ]);
+    if !geteuid().is_root() {
+        command.arg("--map-root-user");
+    }
+    command.arg(program);
+    command
+}
+
+/// Runs a script in new namespaces. Returns the first line of its error, if it fails.
+fn failure(script: &str) -> Option<String> {
+    let mut command = in_namespaces("sh");
+    let error = tool(command.args(["-ec", script])).err()?.to_string();
+    Some(error.lines().next().unwrap_or_default().to_owned())
+}
+
+/// Runs a system tool, which may be in the folders that only root has in its `PATH`.
+pub(super) fn tool(command: &mut Command) -> Result<()> {
+    let mut path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
+    path.push(":/usr/sbin:/sbin");
+    let (program, command) = (command.get_program().to_owned(), command.env("PATH", path));
+    let output = command.output().map_err(cannot("run", program.as_ref()))?;
+    let said = format!(
+        "{}: {}",
+        program.display(),
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
+    output
+        .status
+        .success()
+        .then_some(())
+        .ok_or_else(|| SupervisorError::CommandFailed(said).into())
+}

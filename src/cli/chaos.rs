@@ -1,0 +1,411 @@
+//! `kraftd chaos`: prepares a run, starts it in its sandbox, and kills whatever is left when it ends.
+
+use std::{
+    collections::BTreeMap,
+    env,
+    error::Error,
+    ffi::OsString,
+    fs::{self, DirBuilder},
+    io,
+    os::unix::fs::{DirBuilderExt, PermissionsExt},
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::Duration,
+};
+
+use clap::{Subcommand, ValueEnum, value_parser};
+use kraftd::{
+    chaos::{
+        self, PLACING_KEYS,
+        fault::{self, Fault, Kind},
+        inject::{self, RUN_VARIABLE, Request},
+        options::{self, Options, Property},
+        sandbox::Sandbox,
+    },
+    console::{complain, say},
+    protocol::features::MetadataVersion,
+    supervisor::{child_process, directory_lock, java_kafka::JavaKafka},
+    words::{listed, shell_word},
+};
+
+use super::{KAFKA_RELEASE, maven, now_ms};
+
+const VIOLATED: u8 = 1;
+pub const COULD_NOT_RUN: u8 = 2;
+/// The exit code of the process in the sandbox after a violation. The tools around it exit with 1 if they fail.
+const VIOLATED_INSIDE: u8 = 3;
+
+const DEFAULT_DURATION: Duration = Duration::from_secs(120);
+/// The history is kept in memory, and grows by about half a gigabyte in an hour.
+const MAX_DURATION: Duration = Duration::from_secs(6 * 3600);
+/// How long to wait for another run that downloads Kafka.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
+/// Older controllers lack the versions of DescribeQuorum and Fetch that a run uses.
+const OLDEST_RELEASE: &str = "3.9";
+const OPTIONS_FILE: &str = "run/options.json";
+
+#[derive(clap::Args)]
+#[command(args_conflicts_with_subcommands = true, after_help = fault::help())]
+pub struct Arguments {
+    /// Decides the faults and their order. [default: a new one]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Begin no fault after this time, such as 90s or 2m; at most 6h. [default: 2m, or until the program exits]
+    #[arg(long = "for", value_name = "TIME", value_parser = duration)]
+    duration: Option<Duration>,
+    /// Begin no fault after this many rounds. A round has one or two faults.
+    #[arg(long)]
+    rounds: Option<usize>,
+    /// Names of faults or of actions, separated by commas. `default` is what Kafka promises to survive. `all` adds damaged disks of
+    /// controllers. With `none`, faults come only from `kraftd chaos inject`.
+    #[arg(long, value_delimiter = ',', default_value = "default", value_parser = |word: &str| Kind::named(word.trim()))]
+    faults: Vec<Vec<Kind>>,
+    /// What the controllers run.
+    #[arg(long, value_enum, default_value_t = Controllers::Kraftd)]
+    controllers: Controllers,
+    /// The number of controllers.
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..=9))]
+    voters: u8,
+    /// The number of brokers.
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..=20))]
+    brokers: u8,
+    /// A setting of all controllers. May be repeated.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
+    controller_property: Vec<Property>,
+    /// A setting of all brokers. May be repeated.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
+    broker_property: Vec<Property>,
+    /// A setting of the workload's producer, such as acks=1. May be repeated.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
+    producer_property: Vec<Property>,
+    /// Use this machine's network, for a program that needs other services. This leaves out network faults and full disks.
+    #[arg(long)]
+    no_namespaces: bool,
+    /// Each run gets a new folder in this one. Kafka is downloaded there, unless KAFKA_HOME is set.
+    #[arg(long, default_value = "chaos-data")]
+    dir: PathBuf,
+    /// A program to run under the faults. It finds the brokers in KAFKA_BOOTSTRAP_SERVERS.
+    #[arg(last = true)]
+    program: Vec<OsString>,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum Controllers {
+    Kraftd,
+    Java,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Begin a fault in a run with --faults none.
+    #[command(after_help = fault::help())]
+    Inject {
+        fault: Kind,
+        /// The id of the node, the partition as TOPIC-NUMBER, or the group. [default: the seed chooses one]
+        subject: Option<String>,
+        /// End the fault after this time.
+        #[arg(long = "for", value_name = "TIME", default_value = "10s", value_parser = duration)]
+        duration: Duration,
+        #[command(flatten)]
+        run: RunDir,
+    },
+    /// End all faults, and wait until all nodes have caught up.
+    Heal(RunDir),
+    /// Perform a run that is prepared in this folder.
+    #[command(hide = true)]
+    Inside { dir: PathBuf },
+}
+
+#[derive(clap::Args)]
+struct RunDir {
+    /// The folder of the run. The program that the run has started does not need this.
+    #[arg(long)]
+    dir: Option<PathBuf>,
+}
+
+type Outcome = Result<u8, Box<dyn Error>>;
+
+pub fn run(mut arguments: Arguments) -> ExitCode {
+    let outcome = match arguments.command.take() {
+        None => prepare(arguments).and_then(|options| supervise(&options)),
+        Some(Command::Inside { dir }) => inside(&dir),
+        Some(Command::Heal(run)) => ask(run, &Request::Heal),
+        Some(Command::Inject {
+            fault,
+            subject,
+            duration,
+            run,
+        }) => ask(
+            run,
+            &Request::Inject(Fault {
+                kind: fault,
+                subject,
+                dice: 0,
+                lasts: duration,
+            }),
+        ),
+    };
+    ExitCode::from(outcome.unwrap_or_else(|error| {
+        complain!("{error}");
+        COULD_NOT_RUN
+    }))
+}
+
+fn prepare(arguments: Arguments) -> Result<Options, Box<dyn Error>> {
+    check_program(&arguments.program)?;
+    check_jdk()?;
+    let dir = &arguments.dir;
+    let created = fs::create_dir_all(dir).and_then(|()| dir.canonicalize());
+    let dir = created.map_err(|error| {
+        format!(
+            "cannot create {}: {error}. Choose another folder with --dir.",
+            dir.display()
+        )
+    })?;
+    if dir.to_str().is_none_or(|it| it.contains([',', ':'])) {
+        return Err(format!("Kafka cannot use {}: the path must be UTF-8, without commas and colons. Choose another folder with --dir.", dir.display()).into());
+    }
+    let (jars, metadata_version) = kafka(&dir)?;
+    let seed = arguments.seed.unwrap_or(now_ms() as u64 % 1_000_000);
+    let mut faults = arguments.faults.concat();
+    faults.sort();
+    faults.dedup();
+    let is_open_ended = !arguments.program.is_empty() || arguments.rounds.is_some();
+    let mut options = Options {
+        seed,
+        faults,
+        duration: arguments.duration.unwrap_or(if is_open_ended {
+            MAX_DURATION
+        } else {
+            DEFAULT_DURATION
+        }),
+        rounds: arguments.rounds,
+        has_java_controllers: arguments.controllers == Controllers::Java,
+        voters: arguments.voters,
+        brokers: arguments.brokers,
+        controller_properties: arguments.controller_property,
+        broker_properties: arguments.broker_property,
+        producer_properties: arguments.producer_property,
+        program: arguments.program,
+        dir,
+        jars,
+        metadata_version: metadata_version.to_string(),
+        sandbox: match arguments.no_namespaces {
+            true => Sandbox::without("--no-namespaces is set"),
+            false => Sandbox::probe(),
+        },
+        repeat: command_line(arguments.seed.is_none().then_some(seed)),
+    };
+    tell_what_is_left_out(&options)?;
+    options.dir = create_run_dir(&options.dir, seed).map_err(|error| {
+        format!(
+            "cannot create a folder in {}: {error}",
+            options.dir.display()
+        )
+    })?;
+    Ok(options)
+}
+
+fn supervise(options: &Options) -> Outcome {
+    let dir = options.dir.display();
+    fs::write(
+        options.dir.join(OPTIONS_FILE),
+        serde_json::to_string(options)?,
+    )
+    .map_err(|error| format!("cannot write in {dir}: {error}"))?;
+    complain!("Seed {}. The files of this run are in {dir}.", options.seed);
+    let mut command = options.sandbox.enclose(env::current_exe()?);
+    command.args(["chaos", "inside"]).arg(&options.dir);
+    let code = child_process::contain(&command);
+    let _of_no_further_use = fs::remove_dir_all(options.dir.join("run"));
+    match code? {
+        Some(code @ (0 | COULD_NOT_RUN)) => Ok(code),
+        Some(VIOLATED_INSIDE) => Ok(VIOLATED),
+        Some(code) => Err(format!(
+            "The run ended with exit code {code}, without a verdict. The logs are in {dir}."
+        )
+        .into()),
+        None => Err(
+            format!("The run was interrupted, and has no verdict. The logs are in {dir}.").into(),
+        ),
+    }
+}
+
+fn inside(dir: &Path) -> Outcome {
+    let options = serde_json::from_slice(&fs::read(dir.join(OPTIONS_FILE))?)?;
+    let verdict = chaos::run::run(options)
+        .map_err(|error| format!("The run could not be performed. {error}"))?;
+    Ok(
+        match (verdict.violations.is_empty(), verdict.has_passed()) {
+            (false, _) => VIOLATED_INSIDE,
+            (true, false) => COULD_NOT_RUN,
+            (true, true) => 0,
+        },
+    )
+}
+
+fn ask(run: RunDir, request: &Request) -> Outcome {
+    let dir = run
+        .dir
+        .or_else(|| env::var_os(RUN_VARIABLE).map(PathBuf::from));
+    let dir = dir.ok_or("No run has started this program. Use `kraftd chaos --faults none -- PROGRAM`, or name the folder of a run with --dir.")?;
+    let reply = inject::ask(&dir, request).map_err(|error| {
+        format!("No run answers in {}: {error}. Wait until the run prints the addresses of its brokers, and pass its folder with --dir.", dir.display())
+    })?;
+    say!(
+        "{}",
+        reply.map_err(|reason| format!("The run could not do this: {reason}."))?
+    );
+    Ok(0)
+}
+
+/// Returns the folder with Kafka's jars, and the metadata.version of their release.
+fn kafka(dir: &Path) -> Result<(PathBuf, MetadataVersion), Box<dyn Error>> {
+    let Some(kafka) = JavaKafka::find(None)? else {
+        let _lock = directory_lock::lock(dir, DOWNLOAD_TIMEOUT)?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        let jars = runtime
+            .block_on(maven::fetch(dir))
+            .map_err(|error| format!("{error}\nOr unpack Kafka, and set KAFKA_HOME."))?;
+        return Ok((jars, MetadataVersion::LATEST_PRODUCTION));
+    };
+    match kafka.metadata_version().unwrap_or(MetadataVersion::LATEST_PRODUCTION) {
+        version if Some(version) >= MetadataVersion::parse(OLDEST_RELEASE, false) => Ok((kafka.home().join("libs").canonicalize()?, version)),
+        _ => Err(format!("{kafka}, but this command needs {OLDEST_RELEASE} or later. Without KAFKA_HOME, it downloads {KAFKA_RELEASE}.").into()),
+    }
+}
+
+/// The workload's clients are a source file, which only a JDK can run.
+fn check_jdk() -> Result<(), String> {
+    let reason = match options::java().arg("--list-modules").output() {
+        Ok(output) if String::from_utf8_lossy(&output.stdout).contains("jdk.compiler") => {
+            return Ok(());
+        }
+        Ok(_) => "this Java has no compiler".to_owned(),
+        Err(error) => format!("cannot run java: {error}"),
+    };
+    Err(format!(
+        "{reason}. Install JDK 17 or later, or set JAVA_HOME."
+    ))
+}
+
+/// A mistyped name must not show only after the cluster has started, nor count as a violation.
+fn check_program(words: &[OsString]) -> Result<(), String> {
+    let Some(program) = words.first().map(Path::new) else {
+        return Ok(());
+    };
+    let can_run = |path: &Path| {
+        fs::metadata(path).is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
+    };
+    let is_found = match program.to_string_lossy().contains('/') {
+        true => can_run(program),
+        false => {
+            program == "kraftd"
+                || env::split_paths(&env::var_os("PATH").unwrap_or_default())
+                    .any(|dir| can_run(&dir.join(program)))
+        }
+    };
+    is_found.then_some(()).ok_or_else(|| {
+        format!(
+            "cannot run {}: there is no such executable file.",
+            program.display()
+        )
+    })
+}
+
+fn tell_what_is_left_out(options: &Options) -> Result<(), String> {
+    let mut left_out: BTreeMap<String, Vec<Kind>> = BTreeMap::new();
+    for (reason, kind) in options
+        .faults
+        .iter()
+        .filter_map(|kind| Some((options.obstacle(*kind)?, *kind)))
+    {
+        left_out.entry(reason).or_default().push(kind);
+    }
+    for (reason, kinds) in &left_out {
+        complain!(
+            "These faults are left out, because {reason}: {}.",
+            listed(kinds)
+        );
+    }
+    match left_out.values().map(Vec::len).sum::<usize>() {
+        count if count > 0 && count == options.faults.len() => {
+            Err("No fault is left to inject.".to_owned())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Creates `seed-7`, or `seed-7.2` if that exists: the files of an earlier run may be the only evidence of a failure.
+fn create_run_dir(parent: &Path, seed: u64) -> io::Result<PathBuf> {
+    let mut dir = parent.join(format!("seed-{seed}"));
+    for number in 2.. {
+        match fs::create_dir(&dir) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                dir = parent.join(format!("seed-{seed}.{number}"))
+            }
+            created => {
+                created?;
+                break;
+            }
+        }
+    }
+    DirBuilder::new().mode(0o700).create(dir.join("run"))?;
+    Ok(dir)
+}
+
+/// Returns the command line of this process, with the seed that it has chosen.
+fn command_line(chosen_seed: Option<u64>) -> String {
+    let words = env::args_os()
+        .skip(2)
+        .map(|word| shell_word(word.display()));
+    let start = ["kraftd chaos".to_owned()]
+        .into_iter()
+        .chain(chosen_seed.map(|it| format!("--seed {it}")));
+    start.chain(words).collect::<Vec<_>>().join(" ")
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let units = [("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
+    let factor = units
+        .iter()
+        .find(|(name, _)| *name == unit)
+        .map(|(_, factor)| factor);
+    let seconds = number
+        .parse::<f64>()
+        .ok()
+        .zip(factor)
+        .map(|(number, factor)| number * factor);
+    let parsed = seconds
+        .and_then(|it| Duration::try_from_secs_f64(it).ok())
+        .filter(|it| *it <= MAX_DURATION);
+    parsed.ok_or_else(|| {
+        "expected a number with the unit ms, s, m or h, such as 90s, and at most 6h".to_owned()
+    })
+}
+
+fn property(text: &str) -> Result<Property, String> {
+    let is_key = |key: &str| {
+        !key.is_empty()
+            && key
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || "._-".contains(it))
+    };
+    let parts = text
+        .split_once('=')
+        .map(|(key, value)| (key.trim(), value.trim()));
+    match parts
+        .filter(|(key, _)| is_key(key))
+        .ok_or("expected KEY=VALUE")?
+    {
+        (key, _) if PLACING_KEYS.contains(&key) || key == "bootstrap.servers" => {
+            Err(format!("the run sets {key} itself"))
+        }
+        (key, value) => Ok((key.to_owned(), value.to_owned())),
+    }
+}

@@ -1,0 +1,298 @@
+//! `kraftd chaos`, as its users run it.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::{BufRead, BufReader},
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use kraftd::{
+    chaos::{
+        fault::Kind,
+        history::{Event, Operation, Outcome},
+        verdict::{Verdict, Violation},
+    },
+    procfs,
+};
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
+use testing::{
+    cluster::{START_TIMEOUT, kraftd, turn},
+    kafka,
+    limit::{LIMIT, RunInTime, within},
+    process::wait_for,
+    repository,
+};
+
+use crate::{porcupine, variable};
+
+/// If fewer operations succeed on average, the quorum was hardly available.
+const LEAST_PER_SECOND: u64 = 5;
+/// kraftd answers the workload with no other errors.
+const EXPECTED_ERRORS: [&str; 6] = [
+    "TOPIC_ALREADY_EXISTS",
+    "UNKNOWN_TOPIC_OR_PARTITION",
+    "INVALID_REPLICA_ASSIGNMENT",
+    "NOT_CONTROLLER",
+    "REQUEST_TIMED_OUT",
+    "NETWORK_EXCEPTION",
+];
+
+/// The folder of a run. It is kept if the test fails.
+struct Run {
+    folder: Option<TempDir>,
+    dir: PathBuf,
+    command: Command,
+}
+
+impl Run {
+    fn new(seed: u64, arguments: &str) -> Run {
+        let folder = tempfile::Builder::new()
+            .prefix("kraftd-test-")
+            .tempdir()
+            .expect("a folder");
+        let classpath = kafka::classpath(kafka::RELEASE);
+        let jars = Path::new(&classpath).parent().expect("a folder");
+        symlink(jars, folder.path().join("libs")).expect("a link");
+        let mut command = kraftd("chaos");
+        command
+            .env("KAFKA_HOME", folder.path())
+            .arg("--dir")
+            .arg(folder.path());
+        command
+            .args(["--seed", &seed.to_string()])
+            .args(arguments.split_whitespace());
+        Run {
+            dir: folder.path().join(format!("seed-{seed}")),
+            folder: Some(folder),
+            command,
+        }
+    }
+
+    /// Performs the run, and checks its exit code. Returns its output.
+    #[track_caller]
+    fn perform(&mut self, code: i32) -> String {
+        let (_turn, mut said) = (turn(), String::new());
+        let (reader, writer) = std::io::pipe().expect("a pipe");
+        self.command
+            .stdout(writer.try_clone().expect("the pipe twice"))
+            .stderr(writer);
+        let mut child = self.command.spawn().expect("kraftd");
+        self.command.stdout(Stdio::null()).stderr(Stdio::null());
+        let campaign = Duration::from_secs(variable("KRAFTD_CHAOS_SECONDS", 0));
+        within(campaign + 2 * LIMIT, || {
+            for line in BufReader::new(reader).lines().map_while(Result::ok) {
+                println!("{line}");
+                said += &format!("{line}\n");
+            }
+        });
+        assert_eq!(child.wait().expect("its end").code(), Some(code));
+        assert_eq!(self.processes(), []);
+        said
+    }
+
+    fn events(&self) -> Vec<Event> {
+        let lines =
+            BufReader::new(File::open(self.dir.join("history.jsonl")).expect("a history")).lines();
+        lines
+            .map(|line| serde_json::from_str(&line.expect("a line")).expect("an event"))
+            .collect()
+    }
+
+    fn violations(&self) -> Vec<Violation> {
+        let text = fs::read(self.dir.join("verdict.json")).expect("a verdict");
+        let verdict: Verdict = serde_json::from_slice(&text).expect("a verdict");
+        verdict.violations.into_keys().collect()
+    }
+
+    /// Returns the processes that name the folder of the run.
+    fn processes(&self) -> Vec<Pid> {
+        let dir = self.dir.to_string_lossy();
+        procfs::pids()
+            .filter(|pid| {
+                procfs::command_line(*pid)
+                    .iter()
+                    .any(|word| word.contains(&*dir))
+            })
+            .collect()
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        if let Some(folder) = self.folder.take().filter(|_| std::thread::panicking()) {
+            eprintln!("the run's folder is kept: {}", folder.keep().display());
+        }
+    }
+}
+
+#[test]
+fn real_processes_survive_the_faults_of_a_seed() {
+    let (checker, kinds) = (
+        porcupine::build(),
+        Kind::named("all").expect("a known word"),
+    );
+    let length = match variable("KRAFTD_CHAOS_SECONDS", 0) {
+        0 => format!("--rounds {}", kinds.len()),
+        seconds => format!("--for {seconds}s"),
+    };
+    let mut run = Run::new(
+        variable("KRAFTD_SEED", 1),
+        &format!("--faults all {length}"),
+    );
+    let said = run.perform(0);
+    assert!(
+        !said.contains("left out"),
+        "this machine cannot inject all faults"
+    );
+
+    let (mut operations, mut injected) = (Vec::<Operation>::new(), BTreeSet::new());
+    for event in run.events() {
+        match event {
+            Event::Metadata(operation) => operations.push(operation),
+            Event::Fault(it) => drop(injected.insert(it.fault)),
+            Event::Send(it) => assert_eq!(it.call.outcome, Outcome::Done, "{it:?}"),
+            _ => {}
+        }
+    }
+    let judged = porcupine::check(&checker, &operations, &run.dir);
+    println!(
+        "Porcupine passes {}",
+        judged.unwrap_or_else(|wrong| panic!("Porcupine objects:\n{wrong}"))
+    );
+    let errors: BTreeSet<&str> = operations
+        .iter()
+        .filter_map(|it| it.call.error.as_deref())
+        .collect();
+    assert!(errors.is_subset(&EXPECTED_ERRORS.into()), "{errors:?}");
+    let missing: Vec<&Kind> = kinds.iter().filter(|it| !injected.contains(it)).collect();
+    assert!(missing.is_empty(), "faults that never came: {missing:?}");
+    let done = operations
+        .iter()
+        .filter(|it| it.call.outcome == Outcome::Done);
+    let seconds = operations.last().map_or(0, |it| it.call.end_us / 1_000_000);
+    assert!(
+        done.count() as u64 >= seconds * LEAST_PER_SECOND,
+        "there was hardly any service"
+    );
+}
+
+#[test]
+fn a_producer_with_acks_1_loses_messages() {
+    let mut run = Run::new(
+        7,
+        "--faults isolate-leader --rounds 1 --producer-property acks=1",
+    );
+    run.perform(1);
+    assert!(run.violations().contains(&Violation::LostMessage));
+    assert!(
+        run.dir.join("controller-1/data/meta.properties").exists(),
+        "the disks are kept"
+    );
+}
+
+#[test]
+fn a_program_asks_for_faults_and_its_exit_code_counts() {
+    let script = "kraftd chaos inject kill-leader kraftd-chaos-0 --for 1h; kraftd chaos inject kill-leader orders-0; \
+                  kraftd chaos inject kill-coordinator '<i>' --for 0s; kraftd chaos heal; echo at $KAFKA_BOOTSTRAP_SERVERS; exit 5";
+    let mut run = Run::new(7, "--faults none --no-namespaces -- sh -c");
+    run.command.arg(script);
+    let said = run.perform(1);
+    for text in [
+        ", the leader of kraftd-chaos-0",
+        "there is no partition orders-0",
+        "all nodes have caught up",
+        "\nat 127.",
+    ] {
+        assert!(said.contains(text), "{text}");
+    }
+    assert_eq!(run.violations(), [Violation::ProgramFailed]);
+    let page = fs::read_to_string(run.dir.join("report.html")).expect("a report");
+    assert!(page.contains("&lt;i&gt;") && !page.contains("<i>"));
+}
+
+/// The program and a broker are suspended, and ignore SIGTERM.
+#[test]
+fn kill_9_leaves_nothing_running() {
+    let script = "kraftd chaos inject pause-broker --for 1h; setsid sh -c 'trap : TERM; touch $0/ready; kill -STOP $$' $CHAOS_RUN_DIR";
+    for sandbox in ["", "--no-namespaces"] {
+        let _turn = turn();
+        let mut run = Run::new(
+            7,
+            &format!("--voters 1 --brokers 1 --faults none {sandbox} -- sh -c"),
+        );
+        let mut child = run.command.arg(script).spawn().expect("kraftd");
+        wait_for("the program", START_TIMEOUT, || {
+            run.dir
+                .join("ready")
+                .exists()
+                .then_some(())
+                .ok_or_else(String::new)
+        });
+        let below = procfs::running_descendants(Pid::from_child(&child));
+        assert!(below.len() >= 6, "{below:?}");
+        kill_process(Pid::from_child(&child), Signal::KILL).expect("it runs");
+        child.wait().expect("its end");
+        wait_for(
+            "all processes to end",
+            Duration::from_secs(10),
+            || match below.iter().find(|it| !procfs::has_exited(**it)) {
+                Some(pid) => Err(procfs::command_line(*pid).join(" ")),
+                None => Ok(()),
+            },
+        );
+    }
+}
+
+#[test]
+fn mistakes_have_the_exit_code_2_and_a_remedy() {
+    let cases = [
+        ("--faults kill-everything", "kill-leader"),
+        ("--for 90", "such as 90s"),
+        ("--broker-property log.dirs=/var", "sets log.dirs itself"),
+        ("-- ./no-such-program", "no such executable file"),
+        (
+            "--faults isolate --no-namespaces",
+            "left out, because --no-namespaces is set",
+        ),
+    ];
+    for (arguments, text) in cases {
+        let output = Run::new(7, arguments)
+            .command
+            .output_in_time()
+            .expect("kraftd");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(2) && said.contains(text),
+            "{arguments}: {said}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn documented_comparison_loses_a_write_only_with_java() {
+    Run::new(7, "--faults outvote --rounds 1").perform(0);
+    let mut run = Run::new(7, "--faults outvote --rounds 1 --controllers java");
+    run.perform(1);
+    assert!(run.violations().contains(&Violation::LostChange));
+}
+
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn documented_example_fails_until_it_is_fixed() {
+    let source = fs::read_to_string(repository("examples/Orders.java")).expect("the example");
+    for (acks, code) in [(r#""acks", "1""#, 1), (r#""acks", "all""#, 0)] {
+        let mut run = Run::new(7, "--faults isolate-leader -- sh -c");
+        let file = run.dir.with_file_name("Orders.java");
+        fs::write(&file, source.replace(r#""acks", "1""#, acks)).expect("a copy");
+        run.command
+            .arg(r#"java -cp "$KAFKA_LIBS/*" "$0""#)
+            .arg(file);
+        assert_eq!(run.perform(code).contains("Your program failed"), code == 1);
+    }
+}
