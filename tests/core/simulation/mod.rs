@@ -212,6 +212,24 @@ fn no_live_broker_is_taken_for_dead() {
     );
 }
 
+/// In this seed, both followers take longer to sync and fetch than their fetch timeout, so they rightly replace a healthy leader.
+/// With a quick disk and network, they must not.
+#[test]
+fn only_a_slow_quorum_replaces_a_healthy_leader() {
+    let slow = Plan::with_processes(19_705);
+    let quick = Plan {
+        max_sync_us: 100,
+        max_delay_us: 500,
+        ..slow.clone()
+    };
+    assert!(
+        slow.outlasts_fetch_timeout() && quick.only_resets(),
+        "{slow:?}"
+    );
+    run(slow);
+    run(quick);
+}
+
 #[test]
 fn the_same_seed_gives_the_same_run() {
     for seed in seeds(TWICE_SEEDS) {

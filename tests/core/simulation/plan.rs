@@ -261,7 +261,14 @@ impl Plan {
     pub fn only_resets(&self) -> bool {
         let is_calm = self.lose_one_in.is_none() && self.crash_one_in.is_none();
         let resets = self.faults.keys().all(|fault| *fault == Fault::Reset);
-        resets && is_calm && self.delay_one_in.is_none() && self.cpu_us == 0
+        let is_quick =
+            self.delay_one_in.is_none() && self.cpu_us == 0 && !self.outlasts_fetch_timeout();
+        resets && is_calm && is_quick
+    }
+
+    /// Whether a follower's sync and its next Fetch can together take longer than the fetch timeout.
+    pub fn outlasts_fetch_timeout(&self) -> bool {
+        self.max_sync_us + 2 * self.max_delay_us > 1_000 * self.fetch_timeout_ms
     }
 
     /// Whether this bug is built in.
