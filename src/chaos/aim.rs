@@ -22,19 +22,15 @@ pub struct Aim {
 }
 
 /// The nodes in `taken` have another fault, and are not chosen.
-pub fn choose(cluster: &mut Cluster, fault: &Fault, taken: &BTreeSet<NodeId>) -> Result<Aim> {
+pub fn choose(
+    cluster: &Cluster,
+    fault: &Fault,
+    taken: &BTreeSet<NodeId>,
+    active: Option<NodeId>,
+) -> Result<Aim> {
     let shared = cluster.shared;
-    let mut active = shared.finder.find();
-    // The user's program may have created the partition a moment ago.
-    active.take_if(|it| !shared.observer.catch_up(it, &shared.history));
-    let aim = aim(
-        cluster,
-        fault,
-        taken,
-        active.map(|it| it.id()),
-        &shared.observer.seen(),
-    )
-    .map_err(ChaosError::Impossible)?;
+    let aim = aim(cluster, fault, taken, active, &shared.observer.seen())
+        .map_err(ChaosError::Impossible)?;
     if let Some(id) = aim.nodes.iter().find(|id| taken.contains(id)) {
         return Err(ChaosError::Impossible(format!(
             "node {id} has another fault that has not ended yet"

@@ -23,6 +23,8 @@ use crate::{protocol::NodeId, words::listed};
 
 /// How long kraftd may take to serve again after the faults have ended.
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long kraftd may take to start with a corrupt disk, or to refuse it.
+const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What kraftd logs when it starts with a damaged disk, and when it has recovered.
 const LOSS: &str = "takes no part in elections";
@@ -90,10 +92,11 @@ impl<'a> Nemesis<'a> {
                 "too few controllers run to write anything".to_owned(),
             ));
         }
+        let active = self.find_active()?;
         let Aim {
             nodes,
             mut description,
-        } = aim::choose(&mut self.cluster, fault, &taken)?;
+        } = aim::choose(&self.cluster, fault, &taken, active)?;
         let trouble = self.trouble(fault, nodes[0]);
         match (&trouble, kind.action) {
             (Some(Trouble::Lossy(percent)), _) => description += &format!(", {percent} %"),
@@ -128,6 +131,22 @@ impl<'a> Nemesis<'a> {
                 },
         });
         begun.map(|()| told)
+    }
+
+    /// Returns the active controller, after the observer has read its log: the user's program may just have created a partition.
+    /// During another fault, there may be none.
+    fn find_active(&mut self) -> Result<Option<NodeId>> {
+        if self.is_idle() {
+            return Ok(Some(self.cluster.wait_for_active()?.id()));
+        }
+        let shared = self.cluster.shared;
+        let found = shared.finder.find();
+        Ok(found.and_then(|mut it| {
+            shared
+                .observer
+                .catch_up(&mut it, &shared.history)
+                .then_some(it.id())
+        }))
     }
 
     /// Refuses a fault that would wait for the end of another one, or destroy a second copy.
@@ -321,7 +340,7 @@ impl<'a> Nemesis<'a> {
         if is_blank {
             return Ok(());
         }
-        let refusal = wait_for(&format!("{node} to start"), SERVICE_TIMEOUT, || {
+        let refusal = wait_for(&format!("{node} to start"), START_TIMEOUT, || {
             Ok(node
                 .exited()
                 .map(Some)

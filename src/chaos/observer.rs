@@ -1,7 +1,7 @@
 //! Follows the committed log, as a broker does. It tells the nemesis who leads, and the checker what was committed.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
@@ -15,9 +15,13 @@ use crate::{
     client::quorum::{FETCH_VERSION, fetch_request},
     controller::replay,
     metadata::State,
-    protocol::{NodeId, Offset, OffsetAndEpoch, api::Response, record_batch::RecordBatch},
+    protocol::{
+        ErrorCode, NodeId, Offset, OffsetAndEpoch, api::Response, record_batch::RecordBatch,
+    },
 };
 
+/// The beginning of the names of the topics that the metadata workload creates.
+pub const PHANTOM_TOPICS: &str = "kraftd-chaos-member";
 /// The history has the leaders of at most this many partitions.
 const MAX_WATCHED: usize = 24;
 
@@ -37,6 +41,8 @@ pub enum Interruption {
     Diverged(Offset),
     /// The leader has deleted the next records.
     Deleted,
+    /// The response is one that no leader may give. The text says what the node has done.
+    Malformed(String),
 }
 
 impl LogCopy {
@@ -54,9 +60,19 @@ impl LogCopy {
                 return Err(Interruption::NoLeader);
             };
             let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
-            let answer =
-                partitions.find(|it| it.error_code.is_ok() && it.high_watermark.known().is_some());
-            let answer = answer.ok_or(Interruption::NoLeader)?;
+            let answer = partitions.next().ok_or(Interruption::NoLeader)?;
+            match answer.error_code {
+                ErrorCode::NONE if answer.high_watermark.known().is_some() => {}
+                ErrorCode::NONE
+                | ErrorCode::FENCED_LEADER_EPOCH
+                | ErrorCode::UNKNOWN_LEADER_EPOCH
+                | ErrorCode::NOT_LEADER_OR_FOLLOWER => return Err(Interruption::NoLeader),
+                code => {
+                    return Err(Interruption::Malformed(format!(
+                        "answered a Fetch with {code}"
+                    )));
+                }
+            }
             if let Some(end) = answer.diverging_epoch.end_offset.known() {
                 let epoch = answer.diverging_epoch.epoch;
                 self.batches
@@ -77,13 +93,19 @@ impl LogCopy {
             // Otherwise each small batch would keep the whole buffer of its connection.
             let mut records = Bytes::copy_from_slice(&answer.records.unwrap_or_default());
             let before = self.end;
-            while let Ok(Some(batch)) = RecordBatch::split_off(&mut records) {
-                let follows =
-                    batch.base_offset() == self.end.offset && batch.epoch() >= self.end.epoch;
-                if follows && batch.end_offset() <= answer.high_watermark {
-                    self.end = end_of(&batch);
-                    self.batches.push(batch);
+            let corrupt = |error| Interruption::Malformed(format!("sent a corrupt batch: {error}"));
+            while let Some(batch) = RecordBatch::split_off(&mut records).map_err(corrupt)? {
+                if batch.end_offset() > answer.high_watermark {
+                    break;
                 }
+                if batch.base_offset() != self.end.offset || batch.epoch() < self.end.epoch {
+                    return Err(Interruption::Malformed(format!(
+                        "sent a batch that does not follow offset {}",
+                        self.end.offset
+                    )));
+                }
+                self.end = end_of(&batch);
+                self.batches.push(batch);
             }
             if self.end.offset >= answer.high_watermark {
                 return Ok(());
@@ -131,7 +153,9 @@ pub struct Observer {
 pub struct Seen {
     pub state: State,
     /// How leaders have contradicted the committed log.
-    pub divergences: Vec<String>,
+    pub divergences: BTreeSet<String>,
+    /// Whether the leader has deleted records that the observer lacks.
+    pub has_fallen_behind: bool,
     /// The number of batches in `state`.
     replayed: usize,
     leaders: BTreeMap<String, Option<NodeId>>,
@@ -151,17 +175,24 @@ impl Observer {
         let mut log = self.log();
         let (before, fetched) = (log.end.offset, log.catch_up(active));
         let (mut seen, id) = (self.seen(), active.id());
-        if let Err(Interruption::Diverged(end)) = fetched {
-            let case = format!(
-                "Controller {id} leads without the committed records from offset {end} to {before}."
-            );
-            history.tell(&case);
-            seen.divergences.push(case);
-            (seen.state, seen.replayed) = (State::default(), 0);
+        match &fetched {
+            Ok(()) | Err(Interruption::NoLeader) => {}
+            Err(Interruption::Deleted) => seen.has_fallen_behind = true,
+            Err(Interruption::Malformed(what)) => {
+                seen.divergences.insert(format!("Controller {id} {what}."));
+            }
+            Err(Interruption::Diverged(end)) => {
+                let case = format!(
+                    "Controller {id} leads without the committed records from offset {end} to {before}."
+                );
+                history.tell(&case);
+                seen.divergences.insert(case);
+                (seen.state, seen.replayed) = (State::default(), 0);
+            }
         }
         for batch in &log.batches[seen.replayed..] {
             if let Err(reason) = replay(&mut seen.state, batch) {
-                seen.divergences.push(format!(
+                seen.divergences.insert(format!(
                     "The log of controller {id} cannot be replayed: {reason}."
                 ));
             }
@@ -201,6 +232,3 @@ impl Seen {
         }
     }
 }
-
-/// The beginning of the names of the topics that the metadata workload creates.
-pub const PHANTOM_TOPICS: &str = "kraftd-chaos-member";

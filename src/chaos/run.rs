@@ -14,11 +14,11 @@ use super::{
     cluster::{Cluster, Shared, TIMEOUT},
     error::{ChaosError, Result, wait_for},
     finder::Ending,
-    history::Event,
+    history::{Action, Event},
     inject::{Inbox, Request},
     messages, metadata,
     nemesis::Nemesis,
-    observer::LogCopy,
+    observer::{Interruption, LogCopy},
     options::Options,
     plan::{Plan, Round},
     program::Program,
@@ -211,7 +211,7 @@ impl<'a> Run<'a> {
         for (pause, fault) in round.faults {
             self.pause(pause)?;
             if self.has_program_exited() {
-                return Ok(());
+                break;
             }
             match self.nemesis.begin(&fault) {
                 Err(ChaosError::Impossible(reason)) => self
@@ -274,15 +274,19 @@ impl<'a> Run<'a> {
 
     /// Waits until the cluster has recovered from faults that have ended.
     fn heal(&mut self) -> Result<()> {
+        self.nemesis.wait_until_served()?;
         self.nemesis.wait_until_recovered()?;
-        self.nemesis.settle()?;
-        self.nemesis.wait_until_served()
+        self.nemesis.settle()
     }
 
     /// Returns why the run has failed. If the workload is broken, the cluster is not to blame for a timeout.
     fn cause(&mut self, error: ChaosError) -> ChaosError {
         let topic = self.shared.observer.seen().state.topics.id(messages::NAME);
         match error {
+            _ if self.shared.observer.seen().has_fallen_behind => ChaosError::Workload(
+                "The controllers deleted a part of their log before the run had read it."
+                    .to_owned(),
+            ),
             _ if topic != self.topic => ChaosError::Workload(format!(
                 "The topic {} was deleted. The checks need it.",
                 messages::NAME
@@ -332,6 +336,9 @@ fn check<'a>(mut cluster: Cluster<'a>, has_read_all: bool, verdict: &mut Verdict
                     None
                 }
             });
+            // Java's controllers answer reads from a cache that may lag behind their commits.
+            let has_cache = cluster.shared.options.has_java_controllers;
+            let operations = operations.filter(|it| !(has_cache && it.action == Action::Read));
             metadata::checker::check(&operations.collect::<Vec<_>>(), &marks, verdict);
         }
         Err(error) => verdict
@@ -358,8 +365,12 @@ fn compare_logs(cluster: &mut Cluster, verdict: &mut Verdict) -> Result<()> {
     for _ in 0..MAX_ELECTIONS {
         let (mut active, mut own) = (cluster.wait_for_active()?, LogCopy::default());
         let id = active.id();
-        if own.catch_up(&mut active).is_err() {
-            continue;
+        match own.catch_up(&mut active) {
+            Ok(()) => {}
+            Err(Interruption::Malformed(what)) => {
+                verdict.add(Violation::DivergedLog, format!("Controller {id} {what}."))
+            }
+            Err(_) => continue,
         }
         if let Some(offset) = own.difference(&shared.observer.log()) {
             verdict.add(

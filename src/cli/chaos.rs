@@ -50,10 +50,10 @@ pub struct Arguments {
     /// Decides the faults and their order. [default: a new one]
     #[arg(long)]
     seed: Option<u64>,
-    /// Begin no fault after this time, such as 90s or 2m; at most 6h. [default: 2m, or until the program exits]
+    /// Begin no round of faults after this time, such as 90s or 2m; at most 6h. [default: 2m, or until the program exits]
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     duration: Option<Duration>,
-    /// Begin no fault after this many rounds. A round has one or two faults.
+    /// Play at most this many rounds. A round has one or two faults.
     #[arg(long)]
     rounds: Option<usize>,
     /// Names of faults or of actions, separated by commas. `default` is what Kafka promises to survive. `all` adds damaged disks of

@@ -32,6 +32,8 @@ use crate::{porcupine, variable};
 
 /// If fewer operations succeed on average, the quorum was hardly available.
 const LEAST_PER_SECOND: u64 = 5;
+/// About this long it takes until every kind of fault has happened once.
+const SECONDS_FOR_ALL_KINDS: u64 = 300;
 /// kraftd answers the workload with no other errors.
 const EXPECTED_ERRORS: [&str; 6] = [
     "TOPIC_ALREADY_EXISTS",
@@ -136,10 +138,10 @@ fn real_processes_survive_the_faults_of_a_seed() {
         porcupine::build(),
         Kind::named("all").expect("a known word"),
     );
-    let length = match variable("KRAFTD_CHAOS_SECONDS", 0) {
-        0 => format!("--rounds {}", kinds.len()),
-        seconds => format!("--for {seconds}s"),
-    };
+    let decks = variable("KRAFTD_CHAOS_SECONDS", 0)
+        .div_ceil(SECONDS_FOR_ALL_KINDS)
+        .max(1);
+    let length = format!("--rounds {}", decks * kinds.len() as u64);
     let mut run = Run::new(
         variable("KRAFTD_SEED", 1),
         &format!("--faults all {length}"),
