@@ -310,6 +310,7 @@ fn check<'a>(mut cluster: Cluster<'a>, has_read_all: bool, verdict: &mut Verdict
     let Shared {
         history, observer, ..
     } = cluster.shared;
+    let count = history.events().len();
     while let Err(error) = cluster.check() {
         note(cluster.shared, error, verdict);
     }
@@ -346,12 +347,11 @@ fn check<'a>(mut cluster: Cluster<'a>, has_read_all: bool, verdict: &mut Verdict
             .push(format!("The metadata was not checked. {error}")),
     }
     if has_read_all {
-        // These elections are no part of the test.
-        let count = history.events().len();
         compare_logs(&mut cluster, verdict)
             .unwrap_or_else(|error| note(cluster.shared, error, verdict));
-        history.events().truncate(count);
     }
+    // The changes of leaders that these checks have caused are no part of the test.
+    history.events().truncate(count);
     for case in &observer.seen().divergences {
         verdict.add(Violation::DivergedLog, case.clone());
     }

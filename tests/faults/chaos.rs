@@ -23,7 +23,7 @@ use tempfile::TempDir;
 use testing::{
     cluster::{START_TIMEOUT, kraftd, turn},
     kafka,
-    limit::{LIMIT, RunInTime, within},
+    limit::{LIMIT, RunInTime, WaitInTime, within},
     process::wait_for,
     repository,
 };
@@ -92,7 +92,7 @@ impl Run {
                 said += &format!("{line}\n");
             }
         });
-        assert_eq!(child.wait().expect("its end").code(), Some(code));
+        assert_eq!(child.wait_in_time().expect("its end").code(), Some(code));
         assert_eq!(self.processes(), []);
         said
     }
@@ -238,11 +238,14 @@ fn kill_9_leaves_nothing_running() {
         let below = procfs::running_descendants(Pid::from_child(&child));
         assert!(below.len() >= 6, "{below:?}");
         kill_process(Pid::from_child(&child), Signal::KILL).expect("it runs");
-        child.wait().expect("its end");
+        child.wait_in_time().expect("its end");
         wait_for(
             "all processes to end",
             Duration::from_secs(10),
-            || match below.iter().find(|it| !procfs::has_exited(**it)) {
+            || match below
+                .iter()
+                .find(|it| procfs::stat(**it).is_some_and(|it| it.runs()))
+            {
                 Some(pid) => Err(procfs::command_line(*pid).join(" ")),
                 None => Ok(()),
             },
