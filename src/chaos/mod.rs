@@ -1,6 +1,6 @@
 //! Runs a cluster of its own under faults, and checks what its clients were told (`kraftd chaos`, docs/CHAOS.md).
 //!
-//! [`run::run`] is the entry point. It must run in the process that [`sandbox::enclose`] starts. A [plan](plan) or the
+//! [`run::run`] is the entry point. It must run in the process that [`sandbox::Sandbox::enclose`] starts. A [plan] or the
 //! [user's program](inject) chooses the faults, and the [nemesis] injects them. Meanwhile two workloads write a [history].
 //! At the end, a checker for each compares it with what the cluster has kept.
 //!
@@ -43,6 +43,8 @@ mod nemesis;
 pub mod inject;
 
 mod program;
+
+mod checks;
 
 mod report;
 

@@ -1,7 +1,6 @@
 //! One run: a cluster, clients and faults, and then the checks.
 
 use std::{
-    collections::BTreeSet,
     sync::atomic::{AtomicBool, Ordering},
     thread::{self, Scope},
     time::{Duration, Instant},
@@ -11,31 +10,26 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::{
+    checks::{check, note},
     cluster::{Cluster, Shared, TIMEOUT},
     error::{ChaosError, Result, wait_for},
-    finder::Ending,
-    history::{Action, Event},
+    finder::{Active, Ending},
+    history::Event,
     inject::{Inbox, Request},
     messages, metadata,
     nemesis::Nemesis,
-    observer::{Interruption, LogCopy},
     options::Options,
     plan::{Plan, Round},
     program::Program,
     report,
     verdict::{Verdict, Violation},
 };
-use crate::{
-    protocol::{NodeId, Uuid},
-    words::{counted, listed},
-};
+use crate::protocol::Uuid;
 
 /// The pause between two reads of the log, and between two looks at the processes.
 const POLL: Duration = Duration::from_millis(20);
 /// The user's program gets this long to start before the first fault.
 const HEAD_START: Duration = Duration::from_secs(3);
-/// Each controller should have led long before that many elections.
-const MAX_ELECTIONS: usize = 20;
 
 struct Run<'a> {
     shared: &'a Shared,
@@ -56,19 +50,15 @@ struct Run<'a> {
 pub fn run(options: Options) -> Result<Verdict> {
     let (shared, mut verdict) = (&Shared::new(options), Verdict::default());
     let (is_over, is_workload_over) = (&AtomicBool::new(false), &AtomicBool::new(false));
-    let (cluster, has_read_all) = thread::scope(|scope| -> Result<_> {
+    let (mut cluster, has_read_all) = thread::scope(|scope| -> Result<_> {
         let _endings = (Ending(is_over), Ending(is_workload_over));
-        scope.spawn(|| {
-            let Shared {
-                finder,
-                observer,
-                history,
-                ..
-            } = shared;
-            finder.repeat(is_over, |active| {
-                observer.catch_up(active, history).then_some(POLL)
-            });
-        });
+        let follow = |active: &mut Active| {
+            shared
+                .observer
+                .catch_up(active, &shared.history)
+                .then_some(POLL)
+        };
+        scope.spawn(move || shared.finder.repeat(is_over, follow));
         let mut run = Run::start(shared, scope)?;
         let workload = metadata::workload::Workload::prepare(&mut run.nemesis.cluster)?;
         let changes = scope.spawn(move || workload.run(is_workload_over));
@@ -88,19 +78,10 @@ pub fn run(options: Options) -> Result<Verdict> {
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         Ok((run.nemesis.cluster, has_read_all))
     })?;
-    let cluster = check(cluster, has_read_all, &mut verdict);
+    check(&mut cluster, has_read_all, &mut verdict);
     let closed = cluster.close(!verdict.has_passed());
     report::write(&shared.options, &shared.history.events(), &verdict)?;
     closed.map(|()| verdict)
-}
-
-/// Notes why the run has ended early.
-fn note(shared: &Shared, error: ChaosError, verdict: &mut Verdict) {
-    match error {
-        _ if !shared.observer.seen().divergences.is_empty() => {}
-        error if error.is_violation() => verdict.add(Violation::NoRecovery, error.to_string()),
-        error => verdict.unchecked.push(error.to_string()),
-    }
 }
 
 impl<'a> Run<'a> {
@@ -303,95 +284,4 @@ impl<'a> Run<'a> {
     fn has_program_exited(&mut self) -> bool {
         self.program.as_mut().and_then(Program::status).is_some()
     }
-}
-
-/// Runs the checkers, after all clients have ended.
-fn check<'a>(mut cluster: Cluster<'a>, has_read_all: bool, verdict: &mut Verdict) -> Cluster<'a> {
-    let Shared {
-        history, observer, ..
-    } = cluster.shared;
-    let count = history.events().len();
-    while let Err(error) = cluster.check() {
-        note(cluster.shared, error, verdict);
-    }
-    cluster
-        .brokers()
-        .into_iter()
-        .for_each(|id| cluster.node(id).kill());
-    match has_read_all {
-        true => messages::checker::check(&history.events(), verdict),
-        false => verdict
-            .unchecked
-            .push("The messages were not checked, because the run ended early.".to_owned()),
-    }
-    match cluster.wait_for_active() {
-        Ok(_) => {
-            let (marks, events) = (
-                metadata::checker::marks(&observer.log().batches),
-                history.events(),
-            );
-            let operations = events.iter().filter_map(|it| {
-                if let Event::Metadata(it) = it {
-                    Some(it)
-                } else {
-                    None
-                }
-            });
-            // Java's controllers answer reads from a cache that may lag behind their commits.
-            let has_cache = cluster.shared.options.has_java_controllers;
-            let operations = operations.filter(|it| !(has_cache && it.action == Action::Read));
-            metadata::checker::check(&operations.collect::<Vec<_>>(), &marks, verdict);
-        }
-        Err(error) => verdict
-            .unchecked
-            .push(format!("The metadata was not checked. {error}")),
-    }
-    if has_read_all {
-        compare_logs(&mut cluster, verdict)
-            .unwrap_or_else(|error| note(cluster.shared, error, verdict));
-    }
-    // The changes of leaders that these checks have caused are no part of the test.
-    history.events().truncate(count);
-    for case in &observer.seen().divergences {
-        verdict.add(Violation::DivergedLog, case.clone());
-    }
-    cluster
-}
-
-/// Makes every controller lead once, and compares its log with what was read before.
-fn compare_logs(cluster: &mut Cluster, verdict: &mut Verdict) -> Result<()> {
-    let (shared, all) = (cluster.shared, cluster.controllers());
-    let mut waiting: BTreeSet<NodeId> = all.iter().copied().collect();
-    for _ in 0..MAX_ELECTIONS {
-        let (mut active, mut own) = (cluster.wait_for_active()?, LogCopy::default());
-        let id = active.id();
-        match own.catch_up(&mut active) {
-            Ok(()) => {}
-            Err(Interruption::Malformed(what)) => {
-                verdict.add(Violation::DivergedLog, format!("Controller {id} {what}."))
-            }
-            Err(_) => continue,
-        }
-        if let Some(offset) = own.difference(&shared.observer.log()) {
-            verdict.add(
-                Violation::DivergedLog,
-                format!("Controller {id} has another batch at offset {offset} than was committed."),
-            );
-        }
-        waiting.remove(&id);
-        let Some(next) = waiting.first().copied() else {
-            return Ok(());
-        };
-        // With the others stopped, the leadership can only go to this one.
-        let others = all.iter().copied().filter(|it| ![id, next].contains(it));
-        let stopped: Vec<NodeId> = others.chain([id]).collect();
-        stopped.iter().try_for_each(|id| cluster.node(*id).stop())?;
-        stopped
-            .iter()
-            .try_for_each(|id| cluster.node(*id).start())?;
-        cluster.wait_for_controllers()?;
-    }
-    let (elections, ids) = (counted(MAX_ELECTIONS, "election"), listed(waiting));
-    verdict.unchecked.push(format!("The logs of these controllers were not compared, because they won none of {elections}: {ids}."));
-    Ok(())
 }

@@ -1,0 +1,117 @@
+//! The checks at the end of a run.
+
+use std::collections::BTreeSet;
+
+use super::{
+    cluster::{Cluster, Shared},
+    error::{ChaosError, Result},
+    history::{Action, Event},
+    messages, metadata,
+    observer::{Interruption, LogCopy},
+    verdict::{Verdict, Violation},
+};
+use crate::{
+    protocol::NodeId,
+    words::{counted, listed},
+};
+
+/// Each controller should have led long before that many elections.
+const MAX_ELECTIONS: usize = 20;
+
+/// Runs the checkers, after all clients have ended.
+pub fn check(cluster: &mut Cluster, has_read_all: bool, verdict: &mut Verdict) {
+    let Shared {
+        history, observer, ..
+    } = cluster.shared;
+    let count = history.events().len();
+    while let Err(error) = cluster.check() {
+        note(cluster.shared, error, verdict);
+    }
+    cluster
+        .brokers()
+        .into_iter()
+        .for_each(|id| cluster.node(id).kill());
+    match has_read_all {
+        true => messages::checker::check(&history.events(), verdict),
+        false => verdict
+            .unchecked
+            .push("The messages were not checked, because the run ended early.".to_owned()),
+    }
+    match cluster.wait_for_active() {
+        Ok(_) => {
+            let (marks, events) = (
+                metadata::checker::marks(&observer.log().batches),
+                history.events(),
+            );
+            let operations = events.iter().filter_map(|it| {
+                if let Event::Metadata(it) = it {
+                    Some(it)
+                } else {
+                    None
+                }
+            });
+            // Java's controllers answer reads from a cache that may lag behind their commits.
+            let has_cache = cluster.shared.options.has_java_controllers;
+            let operations = operations.filter(|it| !(has_cache && it.action == Action::Read));
+            metadata::checker::check(&operations.collect::<Vec<_>>(), &marks, verdict);
+        }
+        Err(error) => verdict
+            .unchecked
+            .push(format!("The metadata was not checked. {error}")),
+    }
+    if has_read_all {
+        compare_logs(cluster, verdict).unwrap_or_else(|error| note(cluster.shared, error, verdict));
+    }
+    // The changes of leaders that these checks have caused are no part of the test.
+    history.events().truncate(count);
+    for case in &observer.seen().divergences {
+        verdict.add(Violation::DivergedLog, case.clone());
+    }
+}
+
+/// Makes every controller lead once, and compares its log with what was read before.
+fn compare_logs(cluster: &mut Cluster, verdict: &mut Verdict) -> Result<()> {
+    let (shared, all) = (cluster.shared, cluster.controllers());
+    let mut waiting: BTreeSet<NodeId> = all.iter().copied().collect();
+    for _ in 0..MAX_ELECTIONS {
+        let (mut active, mut own) = (cluster.wait_for_active()?, LogCopy::default());
+        let id = active.id();
+        match own.catch_up(&mut active) {
+            Ok(()) => {}
+            Err(Interruption::Malformed(what)) => {
+                verdict.add(Violation::DivergedLog, format!("Controller {id} {what}."))
+            }
+            Err(_) => continue,
+        }
+        if let Some(offset) = own.difference(&shared.observer.log()) {
+            verdict.add(
+                Violation::DivergedLog,
+                format!("Controller {id} has another batch at offset {offset} than was committed."),
+            );
+        }
+        waiting.remove(&id);
+        let Some(next) = waiting.first().copied() else {
+            return Ok(());
+        };
+        // With the others stopped, the leadership can only go to this one.
+        let others = all.iter().copied().filter(|it| ![id, next].contains(it));
+        let stopped: Vec<NodeId> = others.chain([id]).collect();
+        stopped.iter().try_for_each(|id| cluster.node(*id).stop())?;
+        stopped
+            .iter()
+            .try_for_each(|id| cluster.node(*id).start())?;
+        cluster.wait_for_controllers()?;
+    }
+    let (elections, ids) = (counted(MAX_ELECTIONS, "election"), listed(waiting));
+    verdict.unchecked.push(format!("The logs of these controllers were not compared, because they won none of {elections}: {ids}."));
+    Ok(())
+}
+
+/// Notes why the run has ended early.
+pub fn note(shared: &Shared, error: ChaosError, verdict: &mut Verdict) {
+    match error {
+        _ if !shared.observer.seen().divergences.is_empty() => {}
+        error if error.is_violation() => verdict.add(Violation::NoRecovery, error.to_string()),
+        error => verdict.unchecked.push(error.to_string()),
+    }
+}
