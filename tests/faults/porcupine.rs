@@ -122,6 +122,27 @@ fn linearizable_histories_pass() {
     );
 }
 
+/// A leader that is not active yet answers dozens of requests with NOT_CONTROLLER. The read and the refusal show that none
+/// of these had an effect.
+#[test]
+fn many_unknown_outcomes_are_checked_quickly() {
+    use Action::*;
+    use Outcome::*;
+    let mut lines = vec![
+        (0, R, Write, Some(0), Done, 0, 1),
+        (0, T, Create, None, Done, 0, 1),
+    ];
+    for number in 2..42 {
+        lines.push((0, R, Write, Some(number as i64), Unknown, number, number));
+        lines.push((0, T, Delete, None, Unknown, number, number));
+    }
+    lines.extend([
+        (0, R, Read, Some(0), Done, 50, 51),
+        (0, T, Create, None, Refused, 50, 51),
+    ]);
+    judge(&lines).expect("linearizable");
+}
+
 #[test]
 fn non_linearizable_histories_are_reported() {
     use Action::*;

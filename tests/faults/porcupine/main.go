@@ -29,6 +29,14 @@ type operation struct {
 	Value   *int64 `json:"value"`
 	Start   int64  `json:"start_us"`
 	End     int64  `json:"end_us"`
+	// Among the creations, or the deletions, of unknown outcome: how many began earlier.
+	rank int
+}
+
+// The state of an object, and how many creations and deletions of unknown outcome have taken effect.
+type progress struct {
+	state            int64
+	created, deleted int
 }
 
 // The operations on one kind of object: whether each is possible in a state, and the state that it leads to. Models
@@ -140,9 +148,48 @@ func read() (map[string][]operation, error) {
 	return objects, lines.Err()
 }
 
+// The search would try every subset of the operations of unknown outcome. Two rules prevent that, and change no result.
+// A write that no read has seen can come after all others, so it is dropped. Creations differ only in their start, so
+// they take effect in that order; the same holds for deletions.
+func reduce(operations []operation) []operation {
+	seen := map[int64]bool{}
+	for _, op := range operations {
+		if op.Action == "read" && op.Value != nil {
+			seen[*op.Value] = true
+		}
+	}
+	sort.SliceStable(operations, func(i, j int) bool { return operations[i].Start < operations[j].Start })
+	var kept []operation
+	ranks := map[string]int{}
+	for _, op := range operations {
+		if op.Outcome == "unknown" {
+			if op.Action == "write" && !seen[*op.Value] {
+				continue
+			}
+			op.rank = ranks[op.Action]
+			ranks[op.Action]++
+		}
+		kept = append(kept, op)
+	}
+	return kept
+}
+
+// Counts an operation. Returns false if another one has to take effect first.
+func (at *progress) admit(op operation) bool {
+	switch {
+	case op.Outcome == "unknown" && op.Action == "create":
+		at.created++
+		return at.created == op.rank+1
+	case op.Outcome == "unknown" && op.Action == "delete":
+		at.deleted++
+		return at.deleted == op.rank+1
+	}
+	return true
+}
+
 func check(name string, operations []operation) int {
 	var history []porcupine.Operation
-	for _, op := range operations {
+	for _, op := range reduce(operations) {
 		end := op.End
 		if op.Outcome == "unknown" {
 			end = math.MaxInt64
@@ -153,11 +200,13 @@ func check(name string, operations []operation) int {
 	}
 	of := models[operations[0].Action]
 	checked := porcupine.Model{
-		Init: func() interface{} { return of.initial },
+		Init: func() interface{} { return progress{state: of.initial} },
 		Step: func(state, input, _ interface{}) (bool, interface{}) {
-			op := input.(operation)
-			allowed, next := of.actions[op.Action](state.(int64), op)
-			return allowed, next
+			op, at := input.(operation), state.(progress)
+			allowed, next := of.actions[op.Action](at.state, op)
+			allowed = at.admit(op) && allowed
+			at.state = next
+			return allowed, at
 		},
 		DescribeOperation: func(input, _ interface{}) string {
 			op := input.(operation)
@@ -166,7 +215,7 @@ func check(name string, operations []operation) int {
 			}
 			return fmt.Sprintf("%s %d: %s", op.Action, *op.Value, op.Outcome)
 		},
-		DescribeState: func(state interface{}) string { return fmt.Sprint(state) },
+		DescribeState: func(state interface{}) string { return fmt.Sprint(state.(progress).state) },
 	}
 	result, info := porcupine.CheckOperationsVerbose(checked, history, patience)
 	switch result {
