@@ -39,20 +39,14 @@ pub fn check(cluster: &mut Cluster, has_read_all: bool, verdict: &mut Verdict) {
     }
     match cluster.wait_for_active() {
         Ok(_) => {
-            let (marks, events) = (
-                metadata::checker::marks(&observer.log().batches),
-                history.events(),
-            );
-            let operations = events.iter().filter_map(|it| {
-                if let Event::Metadata(it) = it {
-                    Some(it)
-                } else {
-                    None
-                }
-            });
+            let marks = metadata::checker::marks(&observer.log().batches);
             // Java's controllers answer reads from a cache that may lag behind their commits.
             let has_cache = cluster.shared.options.has_java_controllers;
-            let operations = operations.filter(|it| !(has_cache && it.action == Action::Read));
+            let events = history.events();
+            let operations = events.iter().filter_map(|event| match event {
+                Event::Metadata(it) if !(has_cache && it.action == Action::Read) => Some(it),
+                _ => None,
+            });
             metadata::checker::check(&operations.collect::<Vec<_>>(), &marks, verdict);
         }
         Err(error) => verdict

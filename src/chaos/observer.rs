@@ -1,4 +1,4 @@
-//! Follows the committed log, as a broker does. It tells the nemesis who leads, and the checker what was committed.
+//! Follows the committed log, as a broker does. The nemesis finds the leaders here, and the checker the committed records.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -180,8 +180,7 @@ impl Client {
         let mut exchange = LogIn::new(login, random_text());
         let mut response = None;
         while let Some((request, version)) = exchange.next(response).map_err(refused)? {
-            self.send(&request, version)?;
-            response = Some(self.receive(request.api_key(), version)?);
+            response = Some(self.exchange(&request, version)?);
         }
         Ok(())
     }

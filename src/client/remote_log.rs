@@ -12,7 +12,7 @@ use super::{
 use crate::{
     protocol::{
         Epoch, ErrorCode, METADATA_TOPIC, Offset, OffsetAndEpoch,
-        api::{Request, Response},
+        api::Response,
         messages::{
             fetch::{FetchResponse, PartitionData, SnapshotId},
             fetch_snapshot::{
@@ -219,11 +219,9 @@ impl RemoteLog {
             }],
             ..Default::default()
         };
-        let request = Request::from(request);
-        self.client.send(&request, FETCH_SNAPSHOT_VERSION)?;
         let response = self
             .client
-            .receive(request.api_key(), FETCH_SNAPSHOT_VERSION)?;
+            .exchange(&request.into(), FETCH_SNAPSHOT_VERSION)?;
         let Response::FetchSnapshot(response) = response else {
             unreachable!("a response is decoded with the API key of its request");
         };
@@ -249,8 +247,7 @@ fn fetch(
     from: OffsetAndEpoch,
 ) -> Result<FetchResponse, RequestError> {
     let request = quorum::fetch_request(epoch, from, None);
-    client.send(&request, FETCH_VERSION)?;
-    match client.receive(request.api_key(), FETCH_VERSION)? {
+    match client.exchange(&request, FETCH_VERSION)? {
         Response::Fetch(response) => Ok(response),
         _ => unreachable!("a response is decoded with the API key of its request"),
     }

@@ -9,7 +9,7 @@ use crate::chaos::{
 /// their gaps.
 pub struct Outage<'a> {
     pub fault: &'a Injected,
-    /// Of the partition with the longest gap.
+    /// The longest time in which one partition acknowledged no message.
     pub messages_us: u64,
     pub metadata_us: u64,
 }
