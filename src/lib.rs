@@ -24,6 +24,10 @@ pub mod transport;
 
 pub mod client;
 
+pub mod inspect;
+
+pub mod history;
+
 pub mod status;
 
 pub mod server;

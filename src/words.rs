@@ -1,6 +1,6 @@
 //! Puts numbers, lists and the arguments of commands into messages.
 
-use std::fmt::Display;
+use std::fmt::{Display, Write};
 
 /// Returns the number with its noun: `1 partition`, `2 partitions`. The plural of the noun must end in `s`.
 pub fn counted(number: impl Display, noun: &str) -> String {
@@ -16,6 +16,28 @@ pub fn listed(items: impl IntoIterator<Item = impl Display>) -> String {
         [] => "none".to_owned(),
         [only] => only.clone(),
         [others @ .., last] => format!("{} and {last}", others.join(", ")),
+    }
+}
+
+/// Returns the items as Kafka's tools list brokers: `1,2,3`.
+pub fn joined(items: impl IntoIterator<Item = impl Display>) -> String {
+    let mut text = String::new();
+    for item in items {
+        let comma = if text.is_empty() { "" } else { "," };
+        let _infallible = write!(text, "{comma}{item}");
+    }
+    text
+}
+
+/// Returns the text of a user for a line of a log or a table. Unless it is one plain word, it gets quotes and escapes, so that
+/// it cannot pass for another line or control a terminal. A long text is cut.
+pub fn escaped(text: &str) -> String {
+    const MAX_CHARS: usize = 256;
+    let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+=:,@%*[]".contains(letter);
+    match text.char_indices().nth(MAX_CHARS) {
+        Some((end, _)) => format!("{:?}... ({} bytes)", &text[..end], text.len()),
+        None if !text.is_empty() && text.chars().all(is_plain) => text.to_owned(),
+        None => format!("{text:?}"),
     }
 }
 
@@ -52,6 +74,20 @@ mod tests {
                 "''"
             ]
         );
+    }
+
+    #[test]
+    fn the_text_of_a_user_stays_on_its_line() {
+        let texts = ["User:CN=bü", "", "a b", "a\n[INFO] b", "\u{1b}[2J\u{202e}"].map(escaped);
+        let expected = [
+            "User:CN=bü",
+            r#""""#,
+            r#""a b""#,
+            r#""a\n[INFO] b""#,
+            r#""\u{1b}[2J\u{202e}""#,
+        ];
+        assert_eq!(texts, expected);
+        assert!(escaped(&"ü".repeat(999)).ends_with("ü\"... (1998 bytes)"));
     }
 
     #[test]

@@ -370,19 +370,8 @@ fn command_line(chosen_seed: Option<u64>) -> String {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let units = [("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
-    let factor = units
-        .iter()
-        .find(|(name, _)| *name == unit)
-        .map(|(_, factor)| factor);
-    let seconds = number
-        .parse::<f64>()
+    let parsed = super::output::duration(text)
         .ok()
-        .zip(factor)
-        .map(|(number, factor)| number * factor);
-    let parsed = seconds
-        .and_then(|it| Duration::try_from_secs_f64(it).ok())
         .filter(|it| *it <= MAX_DURATION);
     parsed.ok_or_else(|| {
         "expected a number with the unit ms, s, m or h, such as 90s, and at most 6h".to_owned()

@@ -19,8 +19,11 @@ use super::{
 pub struct Arguments {
     /// The configuration file of a node. Default: the file of the `kraftd server` that runs on this machine, or else
     /// config/controller.properties.
-    #[arg(value_name = "FILE")]
+    #[arg(value_name = "FILE", conflicts_with = "config")]
     file: Option<PathBuf>,
+    /// The same file, as an option like that of the other commands.
+    #[arg(short = 'c', long = "config", value_name = "FILE")]
+    config: Option<PathBuf>,
     /// Override a property of the file, as `kraftd server` does. May be repeated.
     #[arg(long = "override", value_name = "PROPERTY=VALUE")]
     overrides: Vec<String>,
@@ -36,7 +39,8 @@ const DECIDED_ELSEWHERE: [&str; 4] = [
 ];
 
 pub fn run(arguments: &Arguments) -> ExitCode {
-    let file = match node_file::named_or_found(arguments.file.as_deref(), "config") {
+    let named = arguments.file.as_deref().or(arguments.config.as_deref());
+    let file = match node_file::named_or_found(named, "config") {
         Ok(file) => file,
         Err(ended) => return ended,
     };

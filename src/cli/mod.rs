@@ -1,16 +1,22 @@
 //! The command line. Each command has a module, and further modules hold what several commands share.
 
 mod adopt;
+mod backup;
+mod broker;
 mod chaos;
 mod check;
 mod cluster;
 mod config;
 mod dump;
+mod history;
 mod install_scripts;
 mod internal;
 mod manual;
 mod maven;
 mod node_file;
+mod output;
+mod partition;
+mod progress;
 mod quickstart;
 mod recover;
 mod running_servers;
@@ -20,6 +26,7 @@ mod split;
 mod status;
 mod stop;
 mod storage;
+mod target;
 mod tool;
 mod usage;
 
@@ -36,6 +43,8 @@ use std::{
 use clap::{CommandFactory, Parser, Subcommand};
 use kraftd::{console::complain, server::signals, supervisor::as_owner};
 use rustix::process::geteuid;
+
+use self::output::exit_code;
 
 /// The release of Kafka whose commands kraftd replaces.
 const KAFKA_RELEASE: &str = "4.4.0";
@@ -62,6 +71,16 @@ enum Command {
     Dump(dump::Arguments),
     /// Show the state of the quorum and diagnose its problems.
     Status(status::Arguments),
+    /// List the brokers, or ask whether one can stop.
+    #[command(subcommand)]
+    Broker(broker::Command),
+    /// List partitions, such as those that are offline or under-replicated.
+    #[command(subcommand)]
+    Partition(partition::Command),
+    /// Show what has changed in the cluster, and when.
+    History(history::Arguments),
+    /// Write the metadata of a running cluster to a file.
+    Backup(backup::Arguments),
     /// Stop the controllers on this machine (`kafka-server-stop.sh`).
     Stop(stop::Arguments),
     /// Format and inspect log directories (`kafka-storage.sh`).
@@ -146,7 +165,11 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::Config(arguments) => config::run(&arguments),
         Command::Split(arguments) => split::run(&arguments),
         Command::Dump(arguments) => dump::run(&arguments),
-        Command::Status(arguments) => status::run(&arguments),
+        Command::Status(arguments) => exit_code(status::run(arguments)),
+        Command::Broker(command) => exit_code(broker::run(&command)),
+        Command::Partition(command) => exit_code(partition::run(&command)),
+        Command::History(arguments) => exit_code(history::run(&arguments)),
+        Command::Backup(arguments) => exit_code(backup::run(&arguments)),
         Command::Stop(arguments) => stop::run(&arguments),
         Command::Storage(command) => storage::run(command),
         Command::Recover(arguments) => recover::run(&arguments),

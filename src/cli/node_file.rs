@@ -105,12 +105,14 @@ impl NodeFile {
     fn run_as_owner(&self, command: &str) -> Option<ExitCode> {
         let foreign = self.process.filter(Owned::is_foreign);
         let owner = foreign.filter(|_| geteuid().is_root())?.pid;
-        let mut words = vec![command.to_owned(), self.path.display().to_string()];
+        let mut words: Vec<String> = command.split(' ').map(str::to_owned).collect();
+        let typed = env::args().skip(1 + words.len());
+        words.extend(["--config".to_owned(), self.path.display().to_string()]);
         for assignment in &self.overrides {
             words.extend(["--override".to_owned(), assignment.clone()]);
         }
         // The options that were typed come last, because the last override of a property wins.
-        words.extend(env::args().skip(2));
+        words.extend(typed);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         Some(as_owner::show(owner, &words).unwrap_or_else(fail))
     }

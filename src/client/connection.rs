@@ -14,8 +14,9 @@ use thiserror::Error;
 
 use super::stream::Stream;
 use crate::{
-    config::{ConfigError, Identity, login_of, tls::Tls},
+    config::{ClientSecurity, ConfigError, Identity, login_of, tls::Tls},
     protocol::{
+        ErrorCode,
         api::{ApiKey, Request, Response},
         frame,
         header::ResponseHeader,
@@ -41,6 +42,8 @@ pub struct RequestError {
     pub reason: String,
     /// Whether the request was not sent because the host name was still being looked up.
     pub slow_lookup: bool,
+    /// The error in the response, if there was one.
+    pub code: ErrorCode,
 }
 
 impl RequestError {
@@ -49,6 +52,15 @@ impl RequestError {
             kind,
             reason: reason.to_string(),
             slow_lookup: false,
+            code: ErrorCode::NONE,
+        }
+    }
+
+    /// Returns the error for a response with this code.
+    pub fn refused(code: ErrorCode, reason: impl ToString) -> RequestError {
+        RequestError {
+            code,
+            ..RequestError::new(PeerError::Other, reason)
         }
     }
 }
@@ -98,13 +110,24 @@ impl Connector {
 
     /// Returns a connector with the TLS and SASL settings of a node.
     pub fn of(identity: &Identity, timeout: Duration) -> Connector {
-        let login = login_of(identity).transpose();
-        let login = login.map(|login| login.map(Arc::new).map_err(|problem| problem.message));
-        let tls = Tls::to_controllers(identity).transpose();
-        let tls = tls.map(|settings| match settings {
-            Ok(settings) => client_config(&settings).map_err(|problem| problem.on_one_line()),
-            Err(error) => Err(error.to_string()),
-        });
+        let login = login_of(identity).map_err(|problem| problem.message);
+        let tls = Tls::to_controllers(identity).map_err(|error| error.to_string());
+        Connector::with(tls.transpose(), login.transpose(), timeout)
+    }
+
+    /// Returns a connector with the settings of `--command-config`.
+    pub fn secured(security: ClientSecurity, timeout: Duration) -> Connector {
+        Connector::with(security.tls.map(Ok), security.login.map(Ok), timeout)
+    }
+
+    fn with(
+        tls: Option<Result<Tls, String>>,
+        login: Option<Result<Login, String>>,
+        timeout: Duration,
+    ) -> Connector {
+        let login = login.map(|login| login.map(Arc::new));
+        let tls =
+            tls.map(|settings| client_config(&settings?).map_err(|problem| problem.on_one_line()));
         let allowance = match (&login, &tls) {
             (None, None) => Duration::ZERO,
             _ => HANDSHAKE_ALLOWANCE,
@@ -204,7 +227,7 @@ impl Client {
                 ResponseHeader::decode(&mut reader, key.response_header_version(version))?;
                 return Ok(Response::decode(key, version, &mut reader)?);
             }
-            let mut chunk = [0; 8192];
+            let mut chunk = [0; 32 << 10];
             match self.stream.read(&mut chunk) {
                 Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
                 Ok(count) => self.received.extend_from_slice(&chunk[..count]),

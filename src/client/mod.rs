@@ -5,3 +5,4 @@ pub mod probe;
 pub mod quorum;
 pub mod remote_log;
 pub mod stream;
+pub mod target;

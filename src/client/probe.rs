@@ -13,7 +13,7 @@ use crate::{
         Epoch, ErrorCode, NodeId, OffsetAndEpoch,
         api::{ApiKey, Request, Response},
         messages::{
-            describe_cluster::DescribeClusterRequest,
+            describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
             describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
             describe_quorum::ResponsePartitionData,
             fetch::FetchResponse,
@@ -116,14 +116,7 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
     let requests: [(Request, i16); 3] = [
         (find_leader, FETCH_VERSION),
         (quorum::describe_request(), quorum::VERSION),
-        (
-            DescribeClusterRequest {
-                endpoint_type: CONTROLLERS,
-                ..Default::default()
-            }
-            .into(),
-            DESCRIBE_CLUSTER_VERSION,
-        ),
+        (describe_cluster_request(), DESCRIBE_CLUSTER_VERSION),
     ];
     for (request, version) in &requests {
         client.send(request, *version)?;
@@ -160,6 +153,39 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
         probe.other_node = refusal.and_then(own_id_in);
     }
     Ok(probe)
+}
+
+fn describe_cluster_request() -> Request {
+    let request = DescribeClusterRequest {
+        endpoint_type: CONTROLLERS,
+        ..Default::default()
+    };
+    request.into()
+}
+
+/// Asks for the id of the cluster and for its controllers. This needs the right ALTER.
+pub(super) fn describe_cluster(
+    client: &mut Client,
+) -> Result<DescribeClusterResponse, RequestError> {
+    match client.exchange(&describe_cluster_request(), DESCRIBE_CLUSTER_VERSION)? {
+        Response::DescribeCluster(it) if it.error_code.is_ok() => Ok(it),
+        Response::DescribeCluster(it) => Err(RequestError::refused(it.error_code, it.error_code)),
+        _ => unreachable!("a response is decoded with the API key of its request"),
+    }
+}
+
+/// Returns the controllers that are registered in the metadata of this one. It needs no leader.
+pub(super) fn registered_controllers(
+    address: (&str, u16),
+    connector: &Connector,
+) -> Result<Vec<Voter>, RequestError> {
+    let nodes = describe_cluster(&mut connector.connect(address)?)?.brokers;
+    let voters = nodes.into_iter().map(|node| Voter {
+        id: node.broker_id,
+        host: node.host,
+        port: u16::try_from(node.port).unwrap_or_default(),
+    });
+    Ok(voters.collect())
 }
 
 /// Returns a request for these settings of a node, or for all. Only the node with this id serves it.

@@ -64,21 +64,26 @@ pub fn fetch_request(epoch: Epoch, from: OffsetAndEpoch, cluster_id: Option<Stri
 pub fn voters_in_log(servers: &[(String, u16)], connector: &Connector) -> Vec<Voter> {
     let of_leader = |(host, port): &(String, u16)| {
         let response = ask((host, *port), connector).ok()?;
-        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-        let voters = partitions.flat_map(|partition| &partition.current_voters);
-        let voters = voters.filter_map(|voter| {
-            let id = voter.replica_id;
-            let node = response.nodes.iter().find(|node| node.node_id == id)?;
-            let listener = node.listeners.first()?;
-            Some(Voter {
-                id,
-                host: listener.host.clone(),
-                port: listener.port,
-            })
-        });
-        Some(voters.collect()).filter(|voters: &Vec<Voter>| !voters.is_empty())
+        Some(voters_of(&response)).filter(|voters| !voters.is_empty())
     };
     servers.iter().find_map(of_leader).unwrap_or_default()
+}
+
+/// Returns the voters in a response. There are none unless it comes from the leader.
+pub fn voters_of(response: &DescribeQuorumResponse) -> Vec<Voter> {
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    let voters = partitions.flat_map(|partition| &partition.current_voters);
+    let voters = voters.filter_map(|voter| {
+        let id = voter.replica_id;
+        let node = response.nodes.iter().find(|node| node.node_id == id)?;
+        let listener = node.listeners.first()?;
+        Some(Voter {
+            id,
+            host: listener.host.clone(),
+            port: listener.port,
+        })
+    });
+    voters.collect()
 }
 
 /// Sends DescribeQuorum to one controller.
@@ -100,7 +105,13 @@ pub fn describe(
     address: (&str, u16),
     connector: &Connector,
 ) -> Result<ResponsePartitionData, RequestError> {
-    let response = ask(address, connector)?;
+    partition_of(ask(address, connector)?)
+}
+
+/// Returns the state of the quorum in a response.
+pub fn partition_of(
+    response: DescribeQuorumResponse,
+) -> Result<ResponsePartitionData, RequestError> {
     let mut partitions = response
         .topics
         .into_iter()

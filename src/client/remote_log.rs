@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::{
     connection::{Client, Connector, RequestError},
+    probe,
     quorum::{self, FETCH_VERSION},
 };
 use crate::{
@@ -14,6 +15,7 @@ use crate::{
         Epoch, ErrorCode, METADATA_TOPIC, Offset, OffsetAndEpoch,
         api::Response,
         messages::{
+            describe_quorum::DescribeQuorumResponse,
             fetch::{FetchResponse, PartitionData, SnapshotId},
             fetch_snapshot::{
                 FetchSnapshotRequest, RequestPartitionSnapshot, RequestSnapshotId,
@@ -84,10 +86,21 @@ impl RemoteLog {
         }
         let leader = partition.current_leader;
         if leader.leader_id.known().is_none() {
-            let reason = "the controller knows no leader. To read the log without a leader, run `kraftd dump DIRECTORY`";
-            return Err(RequestError::new(PeerError::Other, reason));
+            let reason = "the controller knows no leader. `kraftd status` says why, and `kraftd dump DIRECTORY` reads the \
+                          log without a leader";
+            return Err(RequestError::refused(
+                ErrorCode::LEADER_NOT_AVAILABLE,
+                reason,
+            ));
         }
-        if let Some(endpoint) = endpoints.iter().find(|it| it.node_id == leader.leader_id) {
+        // The address that was typed may be a tunnel, and the only way to the leader.
+        let here = first_partition(fetch(
+            &mut client,
+            leader.leader_epoch,
+            OffsetAndEpoch::default(),
+        )?)?;
+        let endpoint = endpoints.iter().find(|it| it.node_id == leader.leader_id);
+        if let Some(endpoint) = endpoint.filter(|_| !here.error_code.is_ok()) {
             let port = u16::try_from(endpoint.port).unwrap_or_default();
             let (id, host) = (leader.leader_id, &endpoint.host);
             client = connector
@@ -96,6 +109,7 @@ impl RemoteLog {
                     reason: format!(
                         "cannot connect to the leader, controller {id} at {host}:{port}: {error}"
                     ),
+                    code: ErrorCode::LEADER_NOT_AVAILABLE,
                     ..error
                 })?;
         }
@@ -115,6 +129,81 @@ impl RemoteLog {
         self.end = next.high_watermark.max(self.end);
         self.fetched = next.records.unwrap_or_default();
         Ok(snapshot_id(&next.snapshot_id))
+    }
+
+    /// Like [`RemoteLog::extend`], but fails unless all committed records follow. Returns their number.
+    pub fn extend_committed(&mut self) -> Result<i64, RequestError> {
+        let next = self.fetch()?;
+        let is_gone = snapshot_id(&next.snapshot_id).is_some();
+        if is_gone || next.high_watermark < self.end || next.high_watermark.known().is_none() {
+            let reason =
+                "the leader was elected a moment ago, or has just deleted old records. Try again";
+            return Err(RequestError::new(PeerError::Other, reason));
+        }
+        (self.end, self.fetched) = (next.high_watermark, next.records.unwrap_or_default());
+        Ok(self.end.0 - self.at.offset.0)
+    }
+
+    /// Moves to the end of the newest snapshot, and returns it. Without a snapshot, the log is read from its beginning.
+    pub fn seek_newest(&mut self) -> Result<Option<OffsetAndEpoch>, RequestError> {
+        let snapshot = self.newest_snapshot()?;
+        self.at = snapshot.unwrap_or_default();
+        Ok(snapshot)
+    }
+
+    /// Moves to the oldest record of the leader, and returns the snapshot before it.
+    ///
+    /// A leader names only its newest snapshot. But it tells where its log begins, and answers a Fetch beyond the end of an
+    /// epoch with the latest epoch up to that one. So the first epoch is found by stepping back.
+    pub fn seek_oldest(&mut self) -> Result<Option<OffsetAndEpoch>, RequestError> {
+        let Some(newest) = self.seek_newest()? else {
+            return Ok(None);
+        };
+        let mut first = newest.epoch;
+        let start = loop {
+            let beyond = OffsetAndEpoch {
+                offset: Offset(i64::MAX),
+                epoch: Epoch((first.0 - 1).max(0)),
+            };
+            let answer = first_partition(fetch(&mut self.client, self.epoch, beyond)?)?;
+            check_error(answer.error_code)?;
+            let earlier = answer.diverging_epoch;
+            if earlier.end_offset <= Offset(0) || earlier.epoch >= first {
+                break answer.log_start_offset;
+            }
+            first = earlier.epoch;
+        };
+        // A Fetch at offset 0 gets the newest snapshot. The record there is a LeaderChange, which the state does not need.
+        self.at = OffsetAndEpoch {
+            offset: start.max(Offset(1)),
+            epoch: first,
+        };
+        let oldest = (start > Offset(0)).then_some(self.at);
+        match oldest.map_or(Ok(0), |id| self.snapshot_size(id)) {
+            Ok(_) => Ok(oldest),
+            Err(_deleted) => self.seek_newest(),
+        }
+    }
+
+    pub fn snapshot_size(&mut self, id: OffsetAndEpoch) -> Result<i64, RequestError> {
+        Ok(self.snapshot_chunk(id, 0)?.size)
+    }
+
+    /// Asks the leader for the state of its quorum.
+    pub fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, RequestError> {
+        let request = quorum::describe_request();
+        let Response::DescribeQuorum(response) = self.client.exchange(&request, quorum::VERSION)?
+        else {
+            unreachable!("a response is decoded with the API key of its request");
+        };
+        check_error(response.error_code)?;
+        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.try_for_each(|partition| check_error(partition.error_code))?;
+        Ok(response)
+    }
+
+    pub fn cluster_id(&mut self) -> Result<String, RequestError> {
+        Ok(probe::describe_cluster(&mut self.client)?.cluster_id)
     }
 
     /// Returns the newest snapshot of the leader. The position in the log does not change.
@@ -280,11 +369,11 @@ fn check_error(error: ErrorCode) -> Result<(), RequestError> {
         ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH => {
             let reason = "the controller is no longer the leader. Try again. If kraftd status shows no \
                           leader, pass the directory of a node instead of an address";
-            Err(RequestError::new(PeerError::Other, reason))
+            Err(RequestError::refused(error, reason))
         }
         error => {
             let reason = format!("the request failed with {error}: {}", error.message());
-            Err(RequestError::new(PeerError::Other, reason))
+            Err(RequestError::refused(error, reason))
         }
     }
 }

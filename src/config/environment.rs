@@ -72,6 +72,12 @@ impl Environment {
         Environment(variables.collect())
     }
 
+    /// Returns this environment without container mode, for a file that does not configure the node.
+    pub fn without_keys(mut self) -> Environment {
+        self.0.remove(CONTAINER_SWITCH);
+        self
+    }
+
     /// Returns the keys that variables set in container mode. Outside that mode there are none.
     pub fn keys(&self) -> Result<BTreeMap<String, String>, Problem> {
         let mut keys = BTreeMap::new();

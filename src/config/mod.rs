@@ -13,6 +13,7 @@
 //! are returned as data, both for the start of a server and for `kraftd check`.
 
 mod access;
+mod client;
 mod connections;
 mod controller_listener;
 mod encoding;
@@ -47,6 +48,7 @@ use crate::{
     protocol::NodeId,
     security::{Authorizer, Principal, TokenOptions},
 };
+pub use client::ClientSecurity;
 pub use connections::ConnectionLimits;
 pub use controller_listener::ControllerListener;
 pub use encoding::visible;

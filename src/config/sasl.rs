@@ -162,6 +162,54 @@ pub fn login_of(identity: &Identity) -> Result<Option<Login>, Problem> {
     login.transpose()
 }
 
+/// Returns the credentials in the settings of an admin client.
+pub(super) fn login_of_client(values: &Values) -> Result<Login, Problem> {
+    const KEY: &str = "sasl.mechanism";
+    let name = values.text(KEY).unwrap_or("GSSAPI");
+    let mechanism = Mechanism::named(name).filter(|it| *it != Mechanism::OAuthBearer);
+    let mechanism = mechanism.ok_or_else(|| {
+        Problem::new(format!(
+            "{KEY} is {name}, which the commands of kraftd do not support"
+        ))
+        .hint("use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, or a client certificate")
+    })?;
+    let modules = match values.set_text(JAAS) {
+        Some(text) => vec![jaas::parse(text).map_err(|problem| problem.within(JAAS))?],
+        None => jaas_file(values)?.remove("KafkaClient").unwrap_or_default(),
+    };
+    credentials(mechanism, &modules).ok_or_else(|| {
+        let class = class_of(mechanism);
+        Problem::new(format!("{mechanism} has no username and password")).hint(format!(
+            "set {JAAS}={class} required username=\"NAME\" password=\"PASSWORD\";"
+        ))
+    })
+}
+
+/// Java takes the credentials from the first module that has some, whatever its mechanism.
+fn credentials(mechanism: Mechanism, modules: &[LoginModule]) -> Option<Login> {
+    let option = |name: &str| modules.iter().find_map(|module| module.options.get(name));
+    let is_token = option("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    Some(Login {
+        mechanism,
+        name: option("username")?.clone(),
+        password: Password::new(option("password")?),
+        is_token: is_token && mechanism != Mechanism::Plain,
+    })
+}
+
+/// Returns the sections of the JAAS file, if Java's options name one.
+fn jaas_file(values: &Values) -> Result<BTreeMap<String, Vec<LoginModule>>, Problem> {
+    let java = &values.java;
+    let Some(file) = java.get(JAAS_FILE) else {
+        return Ok(BTreeMap::new());
+    };
+    let path = java_options::path(file).as_ref();
+    let text = files::read_text(path).map_err(|error| {
+        Problem::unreadable(path, error).hint(format!("{} names this file", java.place(JAAS_FILE)))
+    })?;
+    jaas::parse_file(&text, &java.properties).map_err(|problem| problem.within(file))
+}
+
 const AVAILABLE: &str = "kraftd supports PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 
 /// Returns the mechanism that a key names.
@@ -271,23 +319,11 @@ impl<'a> Source<'a> {
         let modules = self
             .login_modules(mechanism)?
             .ok_or_else(|| self.no_section(mechanism))?;
-        // Java takes the credentials from the first module that has some, whatever its mechanism.
-        let option = |name: &str| modules.iter().find_map(|module| module.options.get(name));
-        let (Some(name), Some(password)) = (option("username"), option("password")) else {
-            let message = format!(
-                "{mechanism} has no username and password in {}",
-                self.place(mechanism)
-            );
-            return Err(Problem::new(message).hint(
+        credentials(mechanism, &modules).ok_or_else(|| {
+            let message = format!("{mechanism} has no username and password in {}", self.place(mechanism));
+            Problem::new(message).hint(
                 "add username=\"NAME\" password=\"PASSWORD\": controllers use them to authenticate to each other",
-            ));
-        };
-        let is_token = option("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        Ok(Login {
-            mechanism,
-            name: name.clone(),
-            password: Password::new(password),
-            is_token: is_token && mechanism != Mechanism::Plain,
+            )
         })
     }
 
@@ -322,17 +358,7 @@ impl<'a> Source<'a> {
 
     /// Returns the login modules in the section for this listener.
     fn modules_in_file(&self) -> Result<Option<Vec<LoginModule>>, Problem> {
-        let java = &self.values.java;
-        let Some(file) = java.get(JAAS_FILE) else {
-            return Ok(None);
-        };
-        let path = java_options::path(file).as_ref();
-        let text = files::read_text(path).map_err(|error| {
-            Problem::unreadable(path, error)
-                .hint(format!("{} names this file", java.place(JAAS_FILE)))
-        })?;
-        let mut sections =
-            jaas::parse_file(&text, &java.properties).map_err(|problem| problem.within(file))?;
+        let mut sections = jaas_file(self.values)?;
         Ok(sections
             .remove(&self.own_section())
             .or_else(|| sections.remove(SECTION)))

@@ -3,7 +3,7 @@
 use super::{
     Controller,
     accumulator::{Accumulator, Draft},
-    apis::{Write, error_response},
+    apis::{self, Write, error_response},
     caller::{Caller, ReplyTo},
     decisions::Decisions,
     deferred::Deferred,
@@ -20,6 +20,7 @@ use crate::{
         access::{Access, delegation_tokens, mutation_quota::MutationCounts},
         activation,
         brokers::{fencing, sessions::Sessions},
+        changes::Author,
         features,
         partitions::{balance, periodic, transition::Transition},
     },
@@ -312,11 +313,16 @@ impl Controller {
         }
         let end_offset = active.add(now, draft, log_end)?;
         active.sessions.on_records(&newest, next_offset, &records);
+        let administrator = client.filter(|(api_key, _)| apis::is_administrative(*api_key));
+        let author = administrator.map(|(_, sender)| Author::of(sender, next_offset));
+        self.replayed
+            .note_author(self.raft.epoch(), next_offset..end_offset, author.as_ref());
         match transition {
             Some(transition) if !transition.is_finished() => {
                 active.steps.unfinished = Some(Unfinished {
                     transition,
                     decisions,
+                    author,
                     cause: None,
                 });
             }

@@ -355,6 +355,11 @@ pub fn served_versions(key: ApiKey) -> Option<RangeInclusive<i16>> {
     find(key).map(|api| api.versions.clone())
 }
 
+/// Returns whether administrators use an API. Brokers forward their requests.
+pub(super) fn is_administrative(key: ApiKey) -> bool {
+    key != ApiKey::ALLOCATE_PRODUCER_IDS && find(key).is_some_and(|api| api.forwardable)
+}
+
 /// Returns the row of a request's API. The connection has already refused requests for APIs without one.
 pub(super) fn row_of(request: &Request) -> &'static Api {
     find(request.api_key()).expect("connections refuse APIs that are not served")

@@ -7,6 +7,7 @@
 use crate::{
     metadata::{
         State,
+        changes::Author,
         partitions::{
             LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition,
             broker_events::UNFENCE,
@@ -15,9 +16,11 @@ use crate::{
         topics::TopicIdPartition,
     },
     protocol::{
-        NodeId,
+        NodeId, Offset,
+        api::Request,
         records::{MetadataRecord, PartitionChangeRecord},
     },
+    security::Sender,
     words::counted,
 };
 
@@ -110,6 +113,17 @@ impl Decisions {
         self.without_leader.retain(is_offline);
         log_offline(state, &self.without_leader);
     }
+}
+
+/// Logs the client that asks for a change of the voters. Raft logs what comes of it.
+pub(super) fn log_voter_change(sender: &Sender, request: &Request) {
+    let (verb, id) = match request {
+        Request::AddRaftVoter(request) => ("add", request.voter_id),
+        Request::RemoveRaftVoter(request) => ("remove", request.voter_id),
+        _ => return,
+    };
+    let author = Author::of(sender, Offset::NONE);
+    tracing::info!("{author}: asks to {verb} voter {id}");
 }
 
 /// Logs why partitions have no leader. Partitions with the same reason share a line.

@@ -9,6 +9,7 @@ use super::{Controller, replayed::Replayed};
 use crate::{
     metadata::{
         brokers::{Broker, fencing::FencingCause},
+        overview,
         topics::counts::Elections,
     },
     meters::{Histogram, Point, Recent, Totals},
@@ -86,9 +87,7 @@ pub struct Fencing {
 /// What the metadata consists of, in numbers.
 #[derive(Clone, Debug, Default)]
 pub struct MetadataNumbers {
-    pub topics: usize,
-    pub partitions: u64,
-    pub offline_partitions: u64,
+    pub totals: overview::Totals,
     pub imbalanced_partitions: u64,
     pub brokers: Vec<BrokerNumbers>,
     /// The finalized features and their levels.
@@ -435,9 +434,7 @@ impl Controller {
         };
         let features = state.features.finalized().into_iter();
         MetadataNumbers {
-            topics: state.topics.count(),
-            partitions: counts.partitions,
-            offline_partitions: counts.offline,
+            totals: state.totals(&self.options.metadata),
             imbalanced_partitions: counts.imbalanced,
             brokers: state.brokers.iter().map(broker).collect(),
             features: features

@@ -22,6 +22,7 @@ mod effect;
 mod envelope;
 mod error_response;
 pub mod gate;
+mod journal;
 mod lanes;
 mod leaving;
 mod measurements;
@@ -39,18 +40,20 @@ use rand_chacha::{ChaCha8Rng, rand_core::SeedableRng};
 
 pub use caller::Caller;
 pub use effect::{Effect, LogEvent, RequestId};
+pub use journal::{Journal, Stretch};
 pub use lanes::{Lane, Lanes};
 pub use measurements::{
     BrokerNumbers, CommitTimes, Fencing, LeaderChange, Measurements, MetadataNumbers,
 };
 pub use periodic::PeriodicOptions;
-pub use replayed::{LoadedSnapshot, replay};
+pub use replayed::{LoadedSnapshot, replay, replay_with};
 pub use snapshots::{SnapshotBatches, SnapshotError, SnapshotLoader, SnapshotOptions};
 
 use self::{
     active::Active,
     apis::{Api, Handler, Timeout},
     caller::ReplyTo,
+    decisions::log_voter_change,
     envelope::{Forwarded, Forwarding},
     measurements::Recorder,
     postponed::PostponedReplay,
@@ -341,7 +344,14 @@ impl Controller {
 
     /// Returns the problems of that state that an operator should know of.
     pub fn health(&self, now: Now) -> Health {
-        self.replayed.health(now.wall_clock_ms)
+        self.replayed
+            .health(&self.options.metadata, now.wall_clock_ms)
+    }
+
+    /// Returns what was committed since the last call. The controller keeps no journal before the first call.
+    pub fn take_journal(&mut self) -> Journal {
+        let journal = self.replayed.journal.replace(Journal::default());
+        journal.unwrap_or_default()
     }
 
     /// Returns the end offset of that state, exclusive.
@@ -411,6 +421,7 @@ impl Controller {
                     self.forwardings.insert(reply_to.token, forwarding);
                 }
                 let version = reply_to.api_version;
+                log_voter_change(&caller.sender, &request);
                 if let ApiKey::ADD_RAFT_VOTER
                 | ApiKey::REMOVE_RAFT_VOTER
                 | ApiKey::UPDATE_RAFT_VOTER = request.api_key()

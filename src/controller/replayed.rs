@@ -1,11 +1,20 @@
 //! The state that results from the log, on every node. Committed batches are replayed; later ones wait.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+};
 
+use super::journal::Journal;
 use crate::{
-    metadata::{State, features::Features, health::Health},
+    metadata::{
+        Options, ReplayHook, State,
+        changes::{Author, Authorship},
+        features::Features,
+        health::Health,
+    },
     protocol::{
-        BrokerEpoch, Offset, OffsetAndEpoch, control_records::ControlRecord,
+        BrokerEpoch, Epoch, Offset, OffsetAndEpoch, control_records::ControlRecord,
         record_batch::RecordBatch,
     },
 };
@@ -40,6 +49,7 @@ pub(super) struct Replayed {
     /// The batches from `end` to the end of the log.
     unreplayed: VecDeque<RecordBatch>,
     unreplayed_bytes: usize,
+    pub(super) journal: Option<Journal>,
 }
 
 impl Replayed {
@@ -54,6 +64,7 @@ impl Replayed {
             replaced_leaders: BTreeMap::new(),
             unreplayed_bytes: batches.iter().map(size).sum(),
             unreplayed: batches.into(),
+            journal: None,
         };
         replayed.note_features();
         replayed.check();
@@ -112,8 +123,8 @@ impl Replayed {
     }
 
     /// Returns the problems of the last stable state. `now_ms` is in milliseconds since 1970.
-    pub(super) fn health(&self, now_ms: i64) -> Health {
-        let mut health = self.state.stable().health();
+    pub(super) fn health(&self, options: &Options, now_ms: i64) -> Health {
+        let mut health = self.state.stable().health(options);
         health.replaced_leaders.retain(|leader| {
             let noted = self.replaced_leaders.get(&leader.broker_epoch);
             noted.is_some_and(|(_, at_ms)| now_ms.saturating_sub(*at_ms) < WARNING_MS)
@@ -148,7 +159,28 @@ impl Replayed {
             snapshot.id.offset >= self.end.offset,
             "a snapshot never undoes committed records"
         );
-        *self = Replayed::new(Some(snapshot), Vec::new());
+        *self = Replayed {
+            journal: self.journal.take(),
+            ..Replayed::new(Some(snapshot), Vec::new())
+        };
+    }
+
+    /// Notes for which client the active controller has written these records.
+    pub(super) fn note_author(
+        &mut self,
+        epoch: Epoch,
+        offsets: Range<Offset>,
+        author: Option<&Author>,
+    ) {
+        if let (Some(journal), Some(author), false) =
+            (&mut self.journal, author, offsets.is_empty())
+        {
+            journal.authorships.push(Authorship {
+                epoch,
+                offsets,
+                author: author.clone(),
+            });
+        }
     }
 
     /// Replays all batches that are now committed. The active controller has `predicted` the
@@ -163,6 +195,9 @@ impl Replayed {
         while let Some(batch) = self.unreplayed.front() {
             if batch.end_offset() > high_watermark {
                 break;
+            }
+            if let Some(journal) = &mut self.journal {
+                journal.add(&self.state, self.end, batch);
             }
             match predicted(batch.end_offset()) {
                 Some(state) => self.state = state,
@@ -207,10 +242,17 @@ fn size(batch: &RecordBatch) -> usize {
 /// Applies the records of a batch. Control records belong to raft and are ignored. After an error, the state must
 /// not be used, because it contains the records before the bad one.
 pub fn replay(state: &mut State, batch: &RecordBatch) -> Result<(), String> {
-    if batch.is_control() {
-        return Ok(());
-    }
-    for record in batch.each_metadata_record() {
+    replay_with(state, batch, &mut ())
+}
+
+/// Like [`replay`], and lets `hook` follow.
+pub fn replay_with(
+    state: &mut State,
+    batch: &RecordBatch,
+    hook: &mut impl ReplayHook,
+) -> Result<(), String> {
+    let records = (!batch.is_control()).then(|| batch.each_metadata_record());
+    for record in records.into_iter().flatten() {
         let (offset, record) = record.map_err(|error| {
             let (first, last) = (batch.base_offset(), batch.last_offset());
             format!(
@@ -218,9 +260,11 @@ pub fn replay(state: &mut State, batch: &RecordBatch) -> Result<(), String> {
                  the same release on all controllers"
             )
         })?;
+        hook.before(state, batch, offset, &record);
         state
             .replay(offset, &record)
             .map_err(|error| error.to_string())?;
     }
+    hook.after(state, batch);
     Ok(())
 }

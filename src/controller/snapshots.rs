@@ -19,6 +19,7 @@ use crate::{
         control_records::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord},
         record_batch::{MAX_SNAPSHOT_BATCH_BYTES, RecordBatch},
         records::MetadataRecord,
+        schema::UnknownTaggedFields,
     },
     stored::KeptSnapshot,
     time::{Now, Time},
@@ -144,7 +145,13 @@ impl Snapshots {
         self.retry_at = None;
         self.bytes_since = 0;
         self.since = now.time;
-        Some((id, SnapshotBatches::new(id, replayed, voters(id.offset))))
+        let content = LoadedSnapshot {
+            id,
+            state: replayed.state().clone(),
+            last_contained_log_timestamp: replayed.last_timestamp_ms(),
+            voters: voters(id.offset),
+        };
+        Some((id, SnapshotBatches::new(content, Default::default())))
     }
 
     fn is_due(&self, now: Now) -> bool {
@@ -279,8 +286,8 @@ pub struct SnapshotBatches {
     /// Determines the versions of the records.
     state: Box<State>,
     records: Box<dyn Iterator<Item = MetadataRecord> + Send>,
-    /// The records about the voters. There are none if they are static.
-    voters: Vec<ControlRecord>,
+    /// The header, and the records about the voters unless these are static.
+    first_records: Vec<ControlRecord>,
     next_offset: Offset,
     part: Part,
     /// Encoded batches that have not been taken yet.
@@ -302,13 +309,19 @@ impl std::fmt::Debug for SnapshotBatches {
 }
 
 impl SnapshotBatches {
-    fn new(id: OffsetAndEpoch, replayed: &Replayed, voters: Vec<ControlRecord>) -> SnapshotBatches {
+    /// Encodes `content`, which must not be in a metadata transaction. `header_fields` are added to the header record.
+    pub fn new(content: LoadedSnapshot, header_fields: UnknownTaggedFields) -> SnapshotBatches {
+        let header = ControlRecord::SnapshotHeader(SnapshotHeaderRecord {
+            last_contained_log_timestamp: content.last_contained_log_timestamp,
+            unknown_tagged_fields: header_fields,
+            ..Default::default()
+        });
         SnapshotBatches {
-            id,
-            timestamp_ms: replayed.last_timestamp_ms(),
-            state: Box::new(replayed.state().clone()),
-            records: Box::new(replayed.state().snapshot_records()),
-            voters,
+            id: content.id,
+            timestamp_ms: content.last_contained_log_timestamp,
+            records: Box::new(content.state.snapshot_records()),
+            state: Box::new(content.state),
+            first_records: [vec![header], content.voters].concat(),
             next_offset: Offset(0),
             part: Part::Header,
             ready: VecDeque::new(),
@@ -358,12 +371,7 @@ impl Iterator for SnapshotBatches {
             match self.part {
                 Part::Header => {
                     self.part = Part::Data;
-                    let header = ControlRecord::SnapshotHeader(SnapshotHeaderRecord {
-                        last_contained_log_timestamp: self.timestamp_ms,
-                        ..Default::default()
-                    });
-                    let mut records = vec![header];
-                    records.append(&mut self.voters);
+                    let records = std::mem::take(&mut self.first_records);
                     self.control(&records);
                 }
                 Part::Data => self.data(),

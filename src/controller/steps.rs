@@ -18,7 +18,7 @@ use super::{
     deferred::MAX_DEFERRED_REPLIES,
 };
 use crate::{
-    metadata::partitions::transition::Transition,
+    metadata::{changes::Author, partitions::transition::Transition},
     protocol::{
         ErrorCode, Offset,
         api::{Request, Response},
@@ -42,6 +42,7 @@ pub(super) struct Unfinished {
     pub(super) transition: Transition,
     /// What to log about the steps so far.
     pub(super) decisions: Decisions,
+    pub(super) author: Option<Author>,
     /// The request that has caused the transition, with its response. `None` if the controller acts by itself.
     pub(super) cause: Option<(ReplyTo, Request, Response)>,
 }
@@ -132,7 +133,11 @@ impl Controller {
             unfinished.decisions.look_at(draft.state(), record);
             draft.push(record)
         });
+        let start = active.accumulator.next_offset(log_end);
         let written = drafted.and_then(|()| active.add(now, draft, log_end));
+        let offsets = start..active.accumulator.next_offset(log_end);
+        self.replayed
+            .note_author(self.raft.epoch(), offsets, unfinished.author.as_ref());
         match &written {
             Ok(_) if !unfinished.transition.is_finished() => {
                 active.steps.unfinished = Some(unfinished);

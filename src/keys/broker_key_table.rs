@@ -343,7 +343,7 @@ broker_keys! {
     "metadata.max.retention.bytes" Long Some("104857600"), Anything, ReadOnly, Controller,
         "How many bytes of log and snapshots are kept. Negative: no limit.";
     "metadata.max.retention.ms" Long Some("604800000"), Anything, ReadOnly, Controller,
-        "How long log and snapshots are kept. Negative: no limit.";
+        "How long log, snapshots and the history of changes are kept. Negative: no limit.";
     "metric.reporters" List Some("org.apache.kafka.common.metrics.JmxReporter"), Parts, ClusterWide, JavaController;
     "metrics.num.samples" Int Some("2"), AtLeast(1), ReadOnly, JavaController;
     "metrics.recording.level" String Some("INFO"), Anything, ReadOnly, JavaController;

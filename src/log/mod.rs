@@ -16,6 +16,7 @@ macro_rules! replace_directory {
 const REPLACE_DIRECTORY: &str = replace_directory!();
 
 pub mod adopted;
+pub mod backup;
 pub mod bootstrap;
 pub mod directory;
 mod durable;

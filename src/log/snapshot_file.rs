@@ -200,7 +200,7 @@ pub fn write_as(
     durable::write(&part, &path, OWNER_ONLY, |file| fill(file, batches))
 }
 
-fn fill(file: &mut File, batches: impl IntoIterator<Item = Bytes>) -> io::Result<()> {
+pub(super) fn fill(file: &mut File, batches: impl IntoIterator<Item = Bytes>) -> io::Result<()> {
     let mut writer = BufWriter::with_capacity(1 << 20, SyncingWriter { file, position: 0 });
     let mut batches = batches.into_iter();
     batches.try_for_each(|batch| writer.write_all(&batch))?;

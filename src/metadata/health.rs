@@ -6,8 +6,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    State, partitions::offline::OfflinePartitions, replaced_leaders::ReplacedLeader,
-    topics::TopicIdPartition,
+    Options, State, overview::Overview, partitions::offline::OfflinePartitions,
+    replaced_leaders::ReplacedLeader, topics::TopicIdPartition,
 };
 use crate::protocol::{NodeId, Uuid};
 
@@ -23,15 +23,18 @@ pub struct Health {
     /// Absent in reports of older releases.
     #[serde(default)]
     pub replaced_leaders: Vec<ReplacedLeader>,
+    #[serde(flatten)]
+    pub overview: Overview,
 }
 
 impl State {
-    pub fn health(&self) -> Health {
+    pub fn health(&self, options: &Options) -> Health {
         let fenced = self.brokers.iter().filter(|(_, broker)| broker.fenced);
         Health {
             fenced_brokers: fenced.map(|(id, _)| id).collect(),
             offline_partitions: self.explain_offline(self.topics.without_leader()),
             replaced_leaders: self.replaced_leaders.iter().cloned().collect(),
+            overview: self.overview(options),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{
     access::{acls::Acls, quotas::Quotas, scram::Scram, tokens::Tokens},
     brokers::Brokers,
-    configs::Configs,
+    configs::{ConfigResource, Configs, MIN_INSYNC_REPLICAS, ResourceType},
     controllers::Controllers,
     features::Features,
     producer_ids::ProducerIds,
@@ -15,6 +15,7 @@ use super::{
 use crate::protocol::{
     Offset,
     features::MetadataVersion,
+    record_batch::RecordBatch,
     records::{BrokerRegistrationChangeRecord, MetadataRecord},
 };
 
@@ -40,6 +41,17 @@ pub struct Transaction {
     /// The state before the transaction, which an abort restores.
     before: Arc<State>,
 }
+
+/// Follows a replay. The type `()` ignores it.
+pub trait ReplayHook {
+    /// Is called for each metadata record, before it changes `state`.
+    fn before(&mut self, _state: &State, _: &RecordBatch, _at: Offset, _: &MetadataRecord) {}
+
+    /// Is called after each batch, also after a control batch.
+    fn after(&mut self, _state: &State, _: &RecordBatch) {}
+}
+
+impl ReplayHook for () {}
 
 /// The metadata of a cluster at one offset of the log. Its containers are persistent, so a clone takes constant time.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -98,7 +110,11 @@ impl State {
             UnfenceBroker(record) => self.brokers.replay_unfence(record),
             RegisterController(record) => self.controllers.replay_register(record),
             UnregisterController(record) => self.controllers.replay_unregister(record),
-            Topic(record) => self.topics.replay_topic(record),
+            Topic(record) => {
+                self.topics.replay_topic(record)?;
+                self.copy_min_isr(&record.name);
+                Ok(())
+            }
             Partition(record) => self.topics.replay_partition(record),
             PartitionChange(record) => {
                 let replaced_leaders = self.replaced_leaders.with(self, record);
@@ -114,7 +130,13 @@ impl State {
                 self.configs.remove_topic(&name);
                 Ok(())
             }
-            Config(record) => self.configs.replay(record),
+            Config(record) => {
+                self.configs.replay(record)?;
+                if record.name == MIN_INSYNC_REPLICAS {
+                    self.copy_min_isr(&record.resource_name);
+                }
+                Ok(())
+            }
             FeatureLevel(record) => self.features.replay(record),
             ClientQuota(record) => self.quotas.replay(record),
             ProducerIds(record) => self.producer_ids.replay(record),
@@ -130,6 +152,14 @@ impl State {
             // A NoOp record only advances the offset. ZooKeeper migration (KIP-866) ended with Kafka 4.0.
             NoOp(_) | ZkMigrationState(_) => Ok(()),
         }
+    }
+
+    /// Tells a topic its own `min.insync.replicas`, which it needs to count the partitions below it.
+    fn copy_min_isr(&mut self, topic: &str) {
+        let resource = ConfigResource::new(ResourceType::TOPIC, topic);
+        let value = self.configs.get(&resource, MIN_INSYNC_REPLICAS);
+        let min_isr = value.map(|text| text.trim().parse().unwrap_or(1).max(1));
+        self.topics.set_min_isr(topic, min_isr);
     }
 
     /// Returns the state after records that were made of this one.

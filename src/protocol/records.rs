@@ -133,6 +133,16 @@ metadata_records! {
     29 UnregisterController UnregisterControllerRecord;
 }
 
+impl BrokerEndpoint {
+    /// Returns `HOST:PORT`.
+    pub fn address(&self) -> String {
+        match self.host.contains(':') {
+            true => format!("[{}]:{}", self.host, self.port),
+            false => format!("{}:{}", self.host, self.port),
+        }
+    }
+}
+
 message! {
     RegisterBrokerRecord: 0..=4, flexible 0 {
         broker_id: NodeId,

@@ -212,6 +212,16 @@ pub struct Struct {
 pub struct UnknownTaggedFields(Vec<(u32, Bytes)>);
 
 impl UnknownTaggedFields {
+    /// Returns one field, which readers that do not know its tag skip.
+    pub fn of(tag: u32, bytes: Bytes) -> UnknownTaggedFields {
+        UnknownTaggedFields(vec![(tag, bytes)])
+    }
+
+    pub fn get(&self, tag: u32) -> Option<&Bytes> {
+        let mut fields = self.0.iter();
+        fields.find(|(it, _)| *it == tag).map(|(_, bytes)| bytes)
+    }
+
     /// Reads the tagged fields at the end of a flexible struct. `known` reads a field if it
     /// knows the tag, and returns whether it does.
     pub fn read(

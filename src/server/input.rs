@@ -51,6 +51,8 @@ pub enum Input {
     Status(oneshot::Sender<(raft::Status, Health, Option<u64>)>),
     /// A request for everything that the controller measures.
     Measure(oneshot::Sender<Measurements>),
+    /// The history thread is ready for the journal.
+    Journal,
     /// Shut down gracefully: hand over leadership, then end.
     Shutdown,
 }
@@ -92,7 +94,7 @@ impl Input {
             Input::Measure(reply) => !reply.is_closed(),
             Input::Response { .. } | Input::Disconnected { .. } | Input::Silent { .. } => true,
             Input::BrokerConnection(..) | Input::Probed(..) => true,
-            Input::Log(_) | Input::Resume | Input::Shutdown => true,
+            Input::Log(_) | Input::Resume | Input::Journal | Input::Shutdown => true,
         }
     }
 }

@@ -9,6 +9,7 @@ mod clock;
 mod connection;
 mod disk;
 mod error;
+mod history;
 pub mod http;
 mod inbox;
 mod input;

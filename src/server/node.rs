@@ -14,6 +14,7 @@ use super::{
     clock::Clock,
     die,
     disk::DiskThread,
+    history::HistoryThread,
     inbox::{Idle, Inbox},
     input::Input,
     peers::{PeerAddress, Peers},
@@ -39,6 +40,7 @@ pub struct Node {
     pub clock: Clock,
     pub inbox: Arc<Inbox>,
     pub disk: DiskThread,
+    pub history: HistoryThread,
     pub peers: Peers,
     pub prober: Arc<Prober>,
     pub disk_wait: Arc<DiskWait>,
@@ -69,7 +71,12 @@ impl Node {
                 // The disk may stall. Clients need not wait for it: they try another node when their connections end.
                 inbox.close();
                 node.replies.clear();
-                return node.disk.stop();
+                let has_written = node.disk.stop();
+                let journal = node.driver.controller.take_journal();
+                if has_written {
+                    node.history.stop(journal);
+                }
+                return has_written;
             }
             let idle = node.become_idle();
             drop(node);
@@ -196,6 +203,7 @@ impl Node {
             Input::Measure(reply) => {
                 let _gone = reply.send(controller.measurements(now));
             }
+            Input::Journal => self.history.send(controller.take_journal()),
             Input::Shutdown => {
                 info!("shutting down");
                 self.driver.stop(now);

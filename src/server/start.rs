@@ -16,6 +16,7 @@ use super::{
     StartError,
     clock::Clock,
     disk::DiskThread,
+    history::HistoryThread,
     http,
     inbox::Inbox,
     metrics,
@@ -31,8 +32,11 @@ use crate::{
     controller::{Controller, Restored},
     driver::{Driver, RestoredAccounts, Tail, shared::SharedState},
     log::{
-        directory::MetadataDirectory, engine::EngineLog, ensemble::Ensemble,
-        lost_majority::recover_if_restored, meta_properties,
+        directory::{self, MetadataDirectory},
+        engine::EngineLog,
+        ensemble::Ensemble,
+        lost_majority::recover_if_restored,
+        meta_properties,
     },
     protocol::Uuid,
     raft::VoterSet,
@@ -58,6 +62,8 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
     let (clock, inbox) = (Clock::start(), Arc::new(Inbox::default()));
     let replies = Arc::new(Replies::default());
     let (directory_id, disk, restored) = start_disk(config, ensemble, clock, &inbox, &replies)?;
+    let directory = config.identity.metadata_log_dir.join(directory::NAME);
+    let history = HistoryThread::start(directory, config.max_retention_ms, inbox.clone())?;
     let tail = Tail::of(&restored.batches);
     let has_sasl = config.listeners().any(|listener| listener.sasl.is_some());
     let accounts = has_sasl.then(|| RestoredAccounts::of(&restored, &bootstrap));
@@ -77,7 +83,8 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
         shared: &shared,
     })?;
     let seed = OsRng.try_next_u64().map_err(StartError::Random)?;
-    let controller = Controller::new(options, restored, seed, clock.now());
+    let mut controller = Controller::new(options, restored, seed, clock.now());
+    history.send(controller.take_journal());
     let Network {
         peers,
         prober,
@@ -103,6 +110,7 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
         clock,
         inbox,
         disk,
+        history,
         peers,
         prober,
         disk_wait,

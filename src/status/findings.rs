@@ -15,6 +15,7 @@ use super::{
 use crate::{
     metadata::{
         health::Health,
+        overview::Totals,
         partitions::offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
         replaced_leaders::ReplacedLeader,
     },
@@ -42,9 +43,10 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
         found.extend(standing(node, report));
         found.extend(slow_disk(node, dir));
     }
-    if let Some(health) = report.node.as_ref().and_then(|node| node.metadata.as_ref()) {
+    if let Some(health) = &report.metadata {
         found.extend(health.offline_partitions.iter().map(offline));
         found.extend(more_offline(health));
+        found.extend(out_of_sync(&health.overview.counts));
         found.extend(health.replaced_leaders.iter().map(replaced_leader));
         found.extend(fenced_brokers(health));
     }
@@ -294,8 +296,34 @@ fn more_offline(health: &Health) -> Option<Finding> {
             "More partitions may have no leader. This report covers at most {MAX_PARTITIONS} partitions and the {MAX_REASONS} \
              most frequent causes."
         ),
-        "To list all of them, run: kafka-topics.sh --bootstrap-server HOST:PORT --describe --unavailable-partitions",
+        "To list all of them, run: kraftd partition list --offline",
     ))
+}
+
+/// Reports the partitions that have a leader, but lack replicas.
+fn out_of_sync(totals: &Totals) -> impl Iterator<Item = Finding> {
+    const REMEDY: &str = "Start the brokers that are down, and wait until they have caught up. To list the partitions, run: \
+                          kraftd partition list";
+    let kinds = [
+        (
+            FindingKind::UnderMinIsr,
+            totals.under_min_isr - totals.offline,
+            "below min.insync.replicas, so producers with acks=all cannot write",
+            "--under-min-isr",
+        ),
+        (
+            FindingKind::UnderReplicated,
+            totals.under_replicated - totals.under_min_isr,
+            "under-replicated",
+            "--under-replicated",
+        ),
+    ];
+    let present = kinds.into_iter().filter(|(_, count, ..)| *count > 0);
+    present.map(|(kind, count, state, option)| {
+        let verb = if count == 1 { "is" } else { "are" };
+        let what = format!("{} {verb} {state}.", counted(count, "partition"));
+        Finding::new(kind, what, format!("{REMEDY} {option}"))
+    })
 }
 
 fn replaced_leader(leader: &ReplacedLeader) -> Finding {
@@ -520,7 +548,7 @@ mod tests {
             };
             replay(partition.into());
         }
-        state.health()
+        state.health(&Default::default())
     }
 
     #[test]

@@ -16,12 +16,14 @@ use super::{
 };
 use crate::{
     client::{
-        connection::Connector,
+        connection::{Connector, RequestError},
         probe::{self, Probe, Probed},
         quorum,
+        target::Target,
     },
     config::{Identity, Voter},
     log::directory,
+    metadata::health::Health,
     protocol::{ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState},
     raft::{self, ReplicaProgress},
     transport::PeerError,
@@ -103,9 +105,59 @@ impl Reporter {
             Some(Err(error)) => (None, Some(node_error(&error, dir))),
             None => (None, None),
         };
+        let has_voters_in_log = match node.as_ref().map(|node| &node.quorum) {
+            Some(quorum) if !quorum.voters_in_log.is_empty() => true,
+            Some(quorum) if quorum.log_end_offset > Offset(0) => false,
+            Some(_) | None => identity.voters.is_empty(),
+        };
+        let mut report = Report {
+            file: self.file.display().to_string(),
+            has_voters_in_log,
+            node_id: identity.is_controller.then_some(identity.node_id),
+            node_error,
+            ..Report::merge(voters, probes, node, self.cluster_id.clone())
+        };
+        report.findings = findings(&report, dir);
+        report
+    }
+}
+
+impl Report {
+    /// Creates a report without a local node. `metadata` is called if there is a leader, from which it may copy the metadata.
+    pub fn remote(
+        target: &Target,
+        metadata: impl FnOnce() -> Option<Health>,
+    ) -> Result<Report, RequestError> {
+        let voters = target.voters()?;
+        let probes = probe::all(&voters, None, &target.connector);
+        let mut answers = probes
+            .iter()
+            .flatten()
+            .filter(|probe| probe.leader.is_some());
+        let of_leader = answers.clone().find(|probe| probe.quorum.is_some());
+        let cluster_id = of_leader
+            .or_else(|| answers.next())
+            .and_then(|probe| probe.cluster_id.clone());
+        let mut report = Report::merge(&voters, probes, None, cluster_id);
+        let mut keys = report.leader.iter().flat_map(|leader| &leader.voters);
+        report.has_voters_in_log = keys.any(|(_, directory_id)| directory_id.is_some());
+        report.metadata = report.is_committing().then(metadata).flatten();
+        report.findings = findings(&report, Path::new(""));
+        Ok(report)
+    }
+
+    /// Merges the responses of the voters and of the local node.
+    fn merge(
+        voters: &[Voter],
+        probes: Vec<Probed>,
+        node: Option<NodeStatus>,
+        cluster_id: Option<String>,
+    ) -> Report {
         let view = remote_leader(voters, &probes).or(node.as_ref().and_then(local_leader));
-        let cluster_id = node.as_ref().map(|node| node.cluster_id.clone());
-        let cluster_id = cluster_id.or_else(|| self.cluster_id.clone());
+        let cluster_id = node
+            .as_ref()
+            .map(|node| node.cluster_id.clone())
+            .or(cluster_id);
         let is_foreign = |probe: &Probe| {
             let theirs = probe.cluster_id.as_ref();
             probe.is_foreign || theirs.zip(cluster_id.as_ref()).is_some_and(|(a, b)| a != b)
@@ -135,29 +187,24 @@ impl Reporter {
             report
         });
         let reports = reports.collect();
-        let has_voters_in_log = match node.as_ref().map(|node| &node.quorum) {
-            Some(quorum) if !quorum.voters_in_log.is_empty() => true,
-            Some(quorum) if quorum.log_end_offset > Offset(0) => false,
-            Some(_) | None => identity.voters.is_empty(),
-        };
         let (leader, observers) = view.map(|view| (view.leader, view.observers)).unzip();
         let mut report = Report {
             now_ms: now_ms(),
-            file: self.file.display().to_string(),
+            file: "the configuration of the controllers".to_owned(),
             leader,
             majority: raft::majority(voters.len()),
             usable: 0,
             voters: reports,
-            has_voters_in_log,
+            has_voters_in_log: false,
             observers: observers.unwrap_or_default(),
             cluster_id,
-            node_id: identity.is_controller.then_some(identity.node_id),
+            node_id: None,
+            metadata: node.as_ref().and_then(|node| node.metadata.clone()),
             node,
-            node_error,
+            node_error: None,
             findings: Vec::new(),
         };
         report.usable = report.usable_voters().count();
-        report.findings = findings(&report, dir);
         report
     }
 }
@@ -418,7 +465,6 @@ mod tests {
 
     use super::*;
     use crate::{
-        client::connection::RequestError,
         protocol::Epoch,
         status::{FindingKind, PeerAnswer},
     };
@@ -480,6 +526,7 @@ mod tests {
             has_voters_in_log: false,
             observers: Vec::new(),
             node_id: Some(NodeId(1)),
+            metadata: None,
             node: None,
             node_error: Some(NodeError::NotRunning),
             findings: Vec::new(),

@@ -7,6 +7,7 @@ use serde::{Serialize, Serializer};
 use super::node::{NodeStatus, PeerStatus};
 use crate::{
     config::listeners::host_port,
+    metadata::health::Health,
     protocol::{Epoch, NodeId, Offset},
     transport::PeerError,
 };
@@ -29,6 +30,8 @@ pub struct Report {
     pub has_voters_in_log: bool,
     /// The observers (brokers), according to the leader.
     pub observers: Vec<ReplicaReport>,
+    /// The brokers and partitions, according to the local node or to the log of the leader.
+    pub metadata: Option<Health>,
     /// The id of the voter in the configuration file.
     pub node_id: Option<NodeId>,
     /// The status of the local node, if it runs.
@@ -163,6 +166,8 @@ pub enum FindingKind {
     LostRecords,
     SlowDisk,
     OfflinePartitions,
+    UnderMinIsr,
+    UnderReplicated,
     ReplacedLeader,
     FencedBrokers,
     Unreachable(PeerError),

@@ -1,15 +1,17 @@
 //! Formats the text of `kraftd status`: the leader, a line for each voter and observer, what the local node
 //! reports about itself, and the problems found.
 
-use std::fmt::Write;
+use std::{collections::BTreeMap, fmt::Write};
 
 use super::{
     node::{NodeStatus, PeerAnswer, PeerStatus},
     report::{ReplicaReport, Report, VoterReport},
 };
 use crate::{
+    metadata::overview::{BrokerView, Overview},
+    protocol::NodeId,
     raft::StandingStatus,
-    words::{counted, listed},
+    words::{counted, escaped, listed},
 };
 
 /// A node retries a failed request for as long as it needs the other voter. If the last attempt is older than this, the
@@ -20,6 +22,9 @@ const CURRENT_FAILURE_MS: i64 = 3000;
 pub fn format(report: &Report) -> String {
     let mut text = headline(report) + "\n\n";
     text += &table(report);
+    if let Some(health) = &report.metadata {
+        let _ = writeln!(text, "\n{}", totals(&health.overview));
+    }
     if let Some(node) = &report.node {
         let _ = write!(text, "\n{}", local_node(node));
     }
@@ -103,9 +108,37 @@ fn table(report: &Report) -> String {
     let mut rows = vec![titles.map(str::to_owned)];
     let voters = report.voters.iter();
     rows.extend(voters.map(|voter| voter_row(voter, report)));
-    let observers = report.observers.iter();
-    rows.extend(observers.map(|observer| observer_row(observer, report.now_ms)));
+    let brokers = report.metadata.iter().flat_map(|it| &it.overview.brokers);
+    let brokers: BTreeMap<NodeId, &BrokerView> = brokers.map(|it| (it.id, it)).collect();
+    // A Java node with both roles fetches as a voter.
+    let fetches = |id: &NodeId| {
+        report.observers.iter().any(|it| it.id == *id)
+            || report.voters.iter().any(|it| it.id == *id)
+    };
+    let silent = brokers.keys().filter(|id| !fetches(id));
+    let silent = silent.map(|id| ReplicaReport {
+        id: *id,
+        ..Default::default()
+    });
+    let mut others: Vec<ReplicaReport> = report.observers.iter().cloned().chain(silent).collect();
+    others.sort_by_key(|it| it.id);
+    let row = |it: &ReplicaReport| observer_row(it, brokers.get(&it.id).copied(), report.now_ms);
+    rows.extend(others.iter().map(row));
     columns(&rows)
+}
+
+fn totals(overview: &Overview) -> String {
+    let counts = &overview.counts;
+    format!(
+        "{}, {}, {}: {} offline, {} under min.insync.replicas, {} under-replicated, {} reassigning.",
+        counted(overview.brokers.len(), "broker"),
+        counted(counts.topics, "topic"),
+        counted(counts.partitions, "partition"),
+        counts.offline,
+        counts.under_min_isr,
+        counts.under_replicated,
+        counts.reassigning
+    )
 }
 
 /// Aligns the columns of a table: each is as wide as its longest cell.
@@ -162,12 +195,12 @@ fn fetched_since(voter: &VoterReport, peer: &PeerStatus, report: &Report) -> Opt
     fetched.filter(|_| fetched >= answered.max(failed))
 }
 
-fn observer_row(observer: &ReplicaReport, now_ms: i64) -> [String; 8] {
+fn observer_row(observer: &ReplicaReport, broker: Option<&BrokerView>, now_ms: i64) -> [String; 8] {
     let fetched = observer.last_fetch_ms.map(|at| ago(now_ms, at));
     [
         observer.id.to_string(),
-        "-".to_owned(),
-        "observer".to_owned(),
+        or_dash(broker.and_then(|it| it.address.as_deref()).map(escaped)),
+        broker.map_or("observer".to_owned(), |it| format!("{} broker", it.state)),
         "-".to_owned(),
         "-".to_owned(),
         or_dash(observer.log_end_offset),
@@ -266,7 +299,7 @@ pub fn ago(now_ms: i64, then_ms: i64) -> String {
 }
 
 /// Formats a duration with a suitable unit.
-pub(super) fn span(ms: i64) -> String {
+pub fn span(ms: i64) -> String {
     let seconds = ms.max(0) / 1000;
     match seconds {
         0 => format!("{} ms", ms.max(0)),
@@ -280,7 +313,7 @@ pub(super) fn span(ms: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{protocol::NodeId, status::node::PeerFailure, transport::PeerError};
+    use crate::{status::node::PeerFailure, transport::PeerError};
 
     #[test]
     fn long_lines_are_wrapped_to_the_width_of_the_terminal() {

@@ -8,6 +8,7 @@ mod cli {
     pub mod config_commands;
     mod dump;
     pub mod home;
+    mod inspect;
     mod install_scripts;
     mod manual;
     mod quickstart;

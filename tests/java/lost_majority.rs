@@ -65,7 +65,7 @@ fn partition(cluster: &Cluster) -> PathBuf {
 }
 
 /// Gives the best of the logs to a controller. `copies` are those of other nodes.
-fn recover(cluster: &Cluster, index: usize, copies: &[PathBuf]) {
+pub fn recover(cluster: &Cluster, index: usize, copies: &[PathBuf]) {
     let command = |decision: Option<&str>| {
         let mut command = kraftd("recover");
         command.arg(cluster.controllers[index].properties());
@@ -81,7 +81,7 @@ fn recover(cluster: &Cluster, index: usize, copies: &[PathBuf]) {
 }
 
 /// Returns a copy of the metadata log of a node, which may run.
-fn copy_log(cluster: &Cluster, log: PathBuf, name: &str) -> PathBuf {
+pub fn copy_log(cluster: &Cluster, log: PathBuf, name: &str) -> PathBuf {
     let copy = cluster.folder().join(name);
     let mut command = new_command("cp");
     command.arg("-r").arg(log).arg(&copy);

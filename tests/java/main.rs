@@ -4,6 +4,7 @@
 
 mod admin_load;
 mod adoption;
+mod bad_night;
 mod broker_quirks;
 mod clients;
 mod committed_log;

@@ -35,8 +35,8 @@ pub struct Arguments {
     /// The configuration file of the controller to recover. The controller must be stopped.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Copies of the metadata logs of other nodes, including brokers. Specify __cluster_metadata-0 or its parent
-    /// directory.
+    /// Copies of the metadata logs of other nodes, including brokers. Specify __cluster_metadata-0, its parent
+    /// directory, or a file of `kraftd backup`.
     #[arg(value_name = "DIR")]
     copies: Vec<PathBuf>,
     /// Recover from the best of these logs, which must end at OFFSET. Everything that was committed from that offset on

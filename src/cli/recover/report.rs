@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use chrono::DateTime;
 use kraftd::{
     log::{LogError, directory, lost_majority::Survivor},
     protocol::{Offset, Uuid},
@@ -11,6 +10,7 @@ use kraftd::{
 };
 
 use super::situation::Situation;
+use crate::cli::output::time;
 
 /// Describes what was found in a directory.
 pub fn directory(dir: &Path, found: &Result<Survivor, LogError>, now_ms: i64) -> String {
@@ -31,6 +31,10 @@ fn log_lines(log: &Survivor, now_ms: i64) -> Vec<String> {
             format!("node {}, directory id {}", owner.id, owner.directory_id)
         }
         Some(owner) => format!("node {}", owner.id),
+        None if log.is_backup => match &log.cluster_id {
+            Some(id) => format!("backup of cluster {id}"),
+            None => "backup without a cluster id: make sure that it is of this cluster".to_owned(),
+        },
         None => "node id unknown".to_owned(),
     };
     if !log.has_records() {
@@ -63,16 +67,11 @@ fn log_lines(log: &Survivor, now_ms: i64) -> Vec<String> {
         format!("committed: {committed}"),
         format!("voters: {voters}"),
         match &log.loss {
+            None if log.is_backup => "intact".to_owned(),
             None => "intact: the log has every record that this node acknowledged".to_owned(),
             Some(loss) => format!("DAMAGED: {loss}"),
         },
     ]
-}
-
-/// Formats milliseconds since 1970.
-fn time(ms: i64) -> Option<String> {
-    let time = DateTime::from_timestamp_millis(ms)?;
-    Some(time.format("%Y-%m-%d %H:%M:%S UTC").to_string())
 }
 
 /// Describes logs of which each has committed records that the others lack.

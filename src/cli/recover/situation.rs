@@ -106,7 +106,8 @@ impl<'a> Situation<'a> {
     /// Returns whether one of the logs is that of a node that is no voter. A copy of a broker's log does not name the node.
     pub fn has_log_of_broker(&self) -> bool {
         let is_voter = |owner: ReplicaKey| self.voters.iter().any(|(key, _)| key.id == owner.id);
-        let mut owners = self.logs.iter().map(|log| log.owner);
+        let logs = self.logs.iter().filter(|log| !log.is_backup);
+        let mut owners = logs.map(|log| log.owner);
         owners.any(|owner| !owner.is_some_and(is_voter))
     }
 

@@ -42,6 +42,8 @@ const MODULES: &[&str] = &[
     "controller",
     "driver",
     "files",
+    "history",
+    "inspect",
     "keys",
     "log",
     "metadata",

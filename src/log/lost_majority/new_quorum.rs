@@ -13,7 +13,7 @@ use crate::{
         LogError,
         directory::MetadataDirectory,
         engine,
-        switch::{Replaced, Switch, finish_interrupted, share_snapshots},
+        switch::{Replaced, Switch, finish_interrupted},
         voter_state::VoterState,
     },
     protocol::{
@@ -137,7 +137,7 @@ fn write_log(new: &Path, survivor: &Survivor, added: Vec<RecordBatch>) -> Result
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })?;
-    share_snapshots(&survivor.dir, new, &survivor.snapshots)
+    survivor.share_snapshots(new)
 }
 
 fn write_voter_state(

@@ -1,7 +1,8 @@
-//! What is left of a log: the directory of a controller or of a broker, or a copy of one. Nothing in it is changed.
+//! What is left of a log: the directory of a controller or of a broker, a copy of one, or a backup. Nothing in it is changed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs,
     path::{Path, PathBuf},
     thread,
 };
@@ -9,6 +10,7 @@ use std::{
 use crate::{
     log::{
         LogError,
+        backup::Label,
         kafka::{
             is_java_log,
             java_log::{self, JavaLog},
@@ -17,6 +19,7 @@ use crate::{
         meta_properties,
         reader::{self, LogReader},
         snapshot_file,
+        switch::share_snapshots,
         voter_state::VoterState,
     },
     protocol::{
@@ -35,8 +38,9 @@ const MIGRATING: [i8; 2] = [1, 2];
 /// The part of a log that can be read.
 #[derive(Clone, Debug, Default)]
 pub struct Survivor {
-    /// The directory with the log and its snapshots.
+    /// The directory with the log and its snapshots, or the file of a backup.
     pub dir: PathBuf,
+    pub is_backup: bool,
     /// The replica that has written the directory, if a file there names it.
     pub owner: Option<ReplicaKey>,
     pub cluster_id: Option<String>,
@@ -77,8 +81,11 @@ pub struct Survivor {
 }
 
 impl Survivor {
-    /// Reads a log. `dir` is `__cluster_metadata-0` or its parent directory. Fails if there is no log that can be read.
+    /// Reads a log. `dir` is `__cluster_metadata-0`, its parent directory, or a backup. Fails if there is no log that can be read.
     pub fn read(dir: &Path) -> Result<Survivor, LogError> {
+        if dir.is_file() {
+            return Survivor::read_backup(dir);
+        }
         // raft-engine caches what a thread has read, so each log gets a thread of its own.
         let read = || read(&reader::metadata_directory(dir));
         let read = thread::scope(|scope| scope.spawn(read).join());
@@ -91,6 +98,9 @@ impl Survivor {
 
     /// Passes the batches from `start` to `end` to a function. To be called in a thread that reads no other log.
     pub(super) fn for_each_batch(&self, each: impl FnMut(RecordBatch)) -> Result<(), LogError> {
+        if self.is_backup {
+            return Ok(());
+        }
         match is_java_log(&self.dir)? {
             true => self.pass_on(java_log::read(&self.dir)?.batches(), each),
             false => self.pass_on(reader::open(&self.dir)?.into_iter().flatten(), each),
@@ -251,6 +261,48 @@ fn read(dir: &Path) -> Result<Survivor, LogError> {
 }
 
 impl Survivor {
+    fn read_backup(path: &Path) -> Result<Survivor, LogError> {
+        let refuse = |reason: &str| LogError::Refused(format!("{} {reason}", path.display()));
+        let label = Label::read(path)?.ok_or_else(|| {
+            refuse("is not a file of `kraftd backup`. Specify a backup, or the directory of a node")
+        })?;
+        let mut survivor = Survivor {
+            dir: path.to_owned(),
+            is_backup: true,
+            cluster_id: label.cluster_id,
+            epoch: label.id.epoch,
+            start: label.id,
+            end: label.id,
+            ..Default::default()
+        };
+        let mut has_footer = false;
+        let damaged = || refuse("is damaged or incomplete. Use another backup");
+        for batch in snapshot_file::batches_of(path)? {
+            let batch = batch.map_err(|_| damaged())?;
+            let control = batch.is_control().then(|| batch.control_records());
+            let control = control
+                .transpose()
+                .map_err(|_| damaged())?
+                .unwrap_or_default();
+            has_footer = matches!(control.last(), Some(ControlRecord::SnapshotFooter(_)));
+            survivor.take_voters(control);
+            survivor.take_metadata(&batch);
+            survivor.last_record_ms = Some(batch.timestamp_ms());
+        }
+        survivor.take_snapshots(vec![label.id]);
+        has_footer.then_some(survivor).ok_or_else(damaged)
+    }
+
+    /// Gives the directory `new` the snapshots of this log.
+    pub(super) fn share_snapshots(&self, new: &Path) -> Result<(), LogError> {
+        if !self.is_backup {
+            return share_snapshots(&self.dir, new, &self.snapshots);
+        }
+        let copied = fs::copy(&self.dir, snapshot_file::path(new, self.start));
+        copied.map_err(LogError::io("cannot copy", &self.dir))?;
+        snapshot_file::check(new, self.start)
+    }
+
     fn read_java(&mut self, java: JavaLog) -> Result<(), LogError> {
         self.begin_at(java.start)?;
         let damage = self.take_batches(java.batches())?;

@@ -24,15 +24,7 @@ pub struct Acls {
 
 impl Acls {
     pub(crate) fn replay(&mut self, record: &AccessControlEntryRecord) -> Result<(), String> {
-        let acl = Arc::new(Acl {
-            resource_type: ResourceType(record.resource_type),
-            pattern_type: PatternType(record.pattern_type),
-            resource_name: record.resource_name.clone(),
-            principal: record.principal.clone(),
-            host: record.host.clone(),
-            operation: Operation(record.operation),
-            permission: Permission(record.permission_type),
-        });
+        let acl = Arc::new(entry(record));
         if let Some(replaced) = self.by_id.insert(record.id, acl.clone()) {
             self.by_pattern.remove(&(replaced, record.id));
         }
@@ -49,6 +41,10 @@ impl Acls {
             removed.ok_or_else(|| format!("there is no access control entry {}", record.id))?;
         self.by_pattern.remove(&(removed, record.id));
         Ok(())
+    }
+
+    pub fn get(&self, id: Uuid) -> Option<&Acl> {
+        self.by_id.get(&id).map(|acl| &**acl)
     }
 
     pub fn len(&self) -> usize {
@@ -184,6 +180,19 @@ impl Acls {
         };
         let entries = patterns.iter().flat_map(|pattern| self.of_pattern(pattern));
         entries.filter(fits).map(keep).collect()
+    }
+}
+
+/// Returns the entry that a record creates.
+pub(crate) fn entry(record: &AccessControlEntryRecord) -> Acl {
+    Acl {
+        resource_type: ResourceType(record.resource_type),
+        pattern_type: PatternType(record.pattern_type),
+        resource_name: record.resource_name.clone(),
+        principal: record.principal.clone(),
+        host: record.host.clone(),
+        operation: Operation(record.operation),
+        permission: Permission(record.permission_type),
     }
 }
 

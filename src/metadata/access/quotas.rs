@@ -124,7 +124,7 @@ pub(super) fn record(entity: &Entity, key: &str, value: Option<f64>) -> ClientQu
 }
 
 /// Returns the entity of a record. The parts are sorted, because records may list them in any order.
-fn entity_of(record: &ClientQuotaRecord) -> Entity {
+pub(crate) fn entity_of(record: &ClientQuotaRecord) -> Entity {
     let mut parts: Vec<_> = record
         .entity
         .iter()

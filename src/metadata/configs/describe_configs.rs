@@ -144,6 +144,17 @@ fn broker_type(name: &str) -> Option<ConfigType> {
     key.map(|key| key.key.config_type)
 }
 
+/// Returns whether the value of a key is a secret. As in DescribeConfigs, that of an unknown key may be one.
+pub fn is_sensitive(resource_type: ResourceType, name: &str) -> bool {
+    match resource_type {
+        ResourceType::TOPIC => find(TOPIC_KEYS, name).is_none(),
+        ResourceType::GROUP => find(GROUP_KEYS, name).is_none(),
+        ResourceType::BROKER => broker_type(name).is_none_or(ConfigType::is_sensitive),
+        ResourceType::CLIENT_METRICS => false,
+        ResourceType(_) => true,
+    }
+}
+
 /// Returns the keys that can provide the value of this key, including itself
 /// (`DynamicBrokerConfig.brokerConfigSynonyms`).
 fn broker_synonyms(name: &str) -> Vec<&str> {

@@ -156,7 +156,7 @@ impl Configs {
     }
 
     /// Returns the individual brokers that have a value for this key.
-    fn brokers_with<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a ConfigResource> {
+    pub fn brokers_with<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a ConfigResource> {
         self.by_resource
             .range(ConfigResource::all_brokers()..)
             .take_while(|(resource, _)| resource.resource_type == ResourceType::BROKER)

@@ -252,6 +252,20 @@ impl<'a> Partition<'a> {
         !self.removing_replicas.is_empty() || !self.adding_replicas.is_empty()
     }
 
+    /// Returns the number of replicas in sync if the partition is under-replicated. Without a leader, none is in sync. As in
+    /// Kafka, replicas that a reassignment adds are not missed.
+    #[inline]
+    pub fn short_isr_size(&self) -> Option<usize> {
+        let expected = self
+            .replicas
+            .len()
+            .saturating_sub(self.adding_replicas.len());
+        match self.leader {
+            Some(_) => Some(self.isr.len()).filter(|size| *size < expected),
+            None => Some(0),
+        }
+    }
+
     /// Returns the intended number of replicas. During a reassignment the partition temporarily has more (KIP-860).
     pub fn replication_factor(&self) -> usize {
         let leaving = self.removing_replicas;

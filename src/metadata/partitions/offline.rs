@@ -55,6 +55,20 @@ impl Holders {
             () => Wait::Choice,
         })
     }
+
+    /// Returns the reason in a few words.
+    pub fn summary(&self) -> String {
+        match self.waits_for() {
+            Wait::Broker => format!("waits for {}", any_of(&self.awaited)),
+            Wait::Directory | Wait::Choice => {
+                format!(
+                    "its messages were in a missing directory of {}",
+                    any_of(&self.without_directory)
+                )
+            }
+            Wait::UncleanElection => "no replica is known to have all messages".to_owned(),
+        }
+    }
 }
 
 /// Partitions that have no leader for the same reason.

@@ -1,7 +1,7 @@
 //! Numbers over all partitions, for metrics. They are updated with each partition that changes, so reading them takes
 //! no time however many partitions there are (`ControllerMetricsChanges`).
 
-use super::mark::Mark;
+use super::{isr_sizes::IsrSizes, mark::Mark};
 use crate::metadata::partitions::Partition;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -11,7 +11,22 @@ pub struct Counts {
     pub offline: u64,
     /// Partitions whose leader is not the preferred one, those without a leader included.
     pub imbalanced: u64,
+    /// See [`Partition::short_isr_size`].
+    pub under_replicated: u64,
+    pub reassigning: u64,
     pub elections: Elections,
+    /// Partitions below the `min.insync.replicas` that their topic sets.
+    under_own_minimum: u64,
+    /// The under-replicated partitions of the other topics.
+    of_other_topics: IsrSizes,
+}
+
+/// The under-replicated partitions of one topic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct ShortIsrs {
+    sizes: IsrSizes,
+    /// The `min.insync.replicas` that the topic sets.
+    pub min_isr: Option<usize>,
 }
 
 /// How often partitions have got a leader from outside their ISR.
@@ -33,10 +48,52 @@ impl PartialEq for Elections {
 impl Eq for Elections {}
 
 impl Counts {
-    /// Updates the numbers after a partition was created or changed. `before` is the partition before that.
+    /// Returns the number of partitions with fewer replicas in sync than `min.insync.replicas`, which has this default.
+    pub fn under_min_isr(&self, default: usize) -> u64 {
+        self.under_own_minimum + self.of_other_topics.below(default)
+    }
+
     #[inline]
-    pub(super) fn replace(&mut self, before: Option<&Partition>, after: &Partition) {
+    pub(super) fn add_short(&mut self, ShortIsrs { sizes, min_isr }: ShortIsrs) {
+        self.under_replicated += sizes.total();
+        match min_isr {
+            Some(min_isr) => self.under_own_minimum += sizes.below(min_isr),
+            None => self.of_other_topics.add(sizes),
+        }
+    }
+
+    #[inline]
+    pub(super) fn subtract_short(&mut self, ShortIsrs { sizes, min_isr }: ShortIsrs) {
+        self.under_replicated -= sizes.total();
+        match min_isr {
+            Some(min_isr) => self.under_own_minimum -= sizes.below(min_isr),
+            None => self.of_other_topics.subtract(sizes),
+        }
+    }
+
+    /// Updates the numbers after a partition was created or changed. `before` is the partition before that, and `short`
+    /// belongs to its topic.
+    #[inline]
+    pub(super) fn replace(
+        &mut self,
+        short: &mut ShortIsrs,
+        before: Option<&Partition>,
+        after: &Partition,
+    ) {
+        let (old, new) = (
+            before.and_then(Partition::short_isr_size),
+            after.short_isr_size(),
+        );
+        if old != new {
+            self.subtract_short(*short);
+            short
+                .sizes
+                .subtract(old.map(IsrSizes::one).unwrap_or_default());
+            short.sizes.add(new.map(IsrSizes::one).unwrap_or_default());
+            self.add_short(*short);
+        }
         if let Some(before) = before {
+            self.reassigning -= u64::from(before.is_reassigning());
             self.offline -= u64::from(before.leader.is_none());
             self.imbalanced -= u64::from(!before.has_preferred_leader());
             if let Some(leader) = after.leader {
@@ -48,6 +105,7 @@ impl Counts {
         } else {
             self.partitions += 1;
         }
+        self.reassigning += u64::from(after.is_reassigning());
         self.offline += u64::from(after.leader.is_none());
         self.imbalanced += u64::from(!after.has_preferred_leader());
     }
@@ -64,11 +122,8 @@ impl Counts {
                     self.offline -= count;
                 }
                 Mark::Imbalanced(_) => self.imbalanced -= count,
-                Mark::InIsr(_)
-                | Mark::OutOfSync(_)
-                | Mark::InElr(_)
-                | Mark::Reassigning
-                | Mark::Unreported(_) => {}
+                Mark::Reassigning => self.reassigning -= count,
+                Mark::InIsr(_) | Mark::OutOfSync(_) | Mark::InElr(_) | Mark::Unreported(_) => {}
             }
         }
     }

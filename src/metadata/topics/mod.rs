@@ -11,6 +11,7 @@ pub mod counts;
 pub mod create_partitions;
 pub mod create_topics;
 pub mod delete_topics;
+mod isr_sizes;
 mod mark;
 pub mod placement;
 pub mod topic;
@@ -111,6 +112,23 @@ impl Topics {
         topic.flat_map(|topic| topic.partitions())
     }
 
+    /// Returns all partitions with the names of their topics, ordered by name and number.
+    pub fn by_name(&self) -> impl Iterator<Item = (&str, TopicIdPartition, Partition<'_>)> {
+        self.iter().flat_map(move |(name, topic_id)| {
+            self.partitions(topic_id)
+                .map(move |(partition_id, partition)| {
+                    (
+                        &**name,
+                        TopicIdPartition {
+                            topic_id,
+                            partition_id,
+                        },
+                        partition,
+                    )
+                })
+        })
+    }
+
     /// Returns the number of partitions of a topic. They are numbered from 0 without gaps.
     pub fn partition_count(&self, topic_id: Uuid) -> i32 {
         let topic = self.topics.get(&topic_id);
@@ -143,6 +161,33 @@ impl Topics {
                 partition_id,
             })
         })
+    }
+
+    /// Returns the partitions with a replica outside the ISR, once for each such replica.
+    pub fn out_of_sync(&self) -> impl Iterator<Item = TopicIdPartition> {
+        let next = |after: Option<NodeId>| {
+            let first = after.map_or(Some(i32::MIN), |id| id.0.checked_add(1))?;
+            let from = (Mark::OutOfSync(NodeId(first)), Uuid::ZERO);
+            match self.marked.range(from..).next()? {
+                (Mark::OutOfSync(id), _) => Some(*id),
+                _ => None,
+            }
+        };
+        let brokers = iter::successors(next(None), move |id| next(Some(*id)));
+        brokers.flat_map(|id| self.with(Mark::OutOfSync(id)))
+    }
+
+    /// Returns the `min.insync.replicas` that a topic sets itself.
+    pub fn min_isr(&self, topic_id: Uuid) -> Option<usize> {
+        self.topics.get(&topic_id)?.min_isr()
+    }
+
+    pub(super) fn set_min_isr(&mut self, name: &str, min_isr: Option<usize>) {
+        if let Some(id) = self.id(name).filter(|id| self.min_isr(*id) != min_isr)
+            && let Ok((topic, index)) = self.topic_mut(id)
+        {
+            topic.set_min_isr(min_isr, index.counts);
+        }
     }
 
     pub fn led_by(&self, broker: NodeId) -> impl Iterator<Item = TopicIdPartition> {
@@ -285,7 +330,7 @@ impl Topics {
         for (mark, _) in topic.marks() {
             self.marked.remove(&(mark, id));
         }
-        self.counts.remove(topic.marks());
+        topic.uncount(&mut self.counts);
         Ok(name.to_string())
     }
 

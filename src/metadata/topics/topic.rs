@@ -7,7 +7,7 @@ use imbl::OrdSet;
 
 use super::{
     chunk::{CHUNK, Chunk, Leader},
-    counts::Counts,
+    counts::{Counts, ShortIsrs},
     mark::Mark,
 };
 use crate::{
@@ -27,6 +27,7 @@ pub(super) struct Topic {
     chunks: BTreeMap<i32, Chunk>,
     /// The number of partitions with each mark, sorted by mark. Marks without partitions are left out.
     marks: Vec<(Mark, u32)>,
+    short: ShortIsrs,
 }
 
 impl Topic {
@@ -35,6 +36,7 @@ impl Topic {
             name,
             chunks: BTreeMap::new(),
             marks: Vec::new(),
+            short: ShortIsrs::default(),
         }
     }
 
@@ -96,6 +98,22 @@ impl Topic {
         self.marks.iter().copied()
     }
 
+    pub fn min_isr(&self) -> Option<usize> {
+        self.short.min_isr
+    }
+
+    pub fn set_min_isr(&mut self, min_isr: Option<usize>, counts: &mut Counts) {
+        counts.subtract_short(self.short);
+        self.short.min_isr = min_isr;
+        counts.add_short(self.short);
+    }
+
+    /// Subtracts its partitions from the numbers of all topics.
+    pub fn uncount(&self, counts: &mut Counts) {
+        counts.remove(self.marks());
+        counts.subtract_short(self.short);
+    }
+
     /// Stores a whole partition.
     pub fn set(&mut self, id: i32, after: &Partition, index: &mut Index) {
         let (first, place) = locate(id);
@@ -104,7 +122,8 @@ impl Topic {
             0 => Chunk::default(),
             _ => Chunk::with_room_for(after),
         });
-        index.replace(&mut self.marks, chunk.get(place).as_ref(), after);
+        let before = chunk.get(place);
+        index.replace((&mut self.marks, &mut self.short), before.as_ref(), after);
         chunk.set(place, after);
     }
 
@@ -120,7 +139,7 @@ impl Topic {
         let chunk = self.chunks.get_mut(&first).ok_or_else(unknown)?;
         let before = chunk.get(place).ok_or_else(unknown)?;
         let after = before.merge(record)?;
-        index.replace(&mut self.marks, Some(&before), &after);
+        index.replace((&mut self.marks, &mut self.short), Some(&before), &after);
         chunk.change(place, record, Leader::of(&after));
         Ok(())
     }
@@ -134,15 +153,15 @@ pub(super) struct Index<'a> {
 }
 
 impl Index<'_> {
-    /// Counts the partition `after` instead of `before`. `marks` are those of its topic.
+    /// Counts the partition `after` instead of `before`. `marks` and `short` are those of its topic.
     #[inline]
     fn replace(
         &mut self,
-        marks: &mut Vec<(Mark, u32)>,
+        (marks, short): (&mut Vec<(Mark, u32)>, &mut ShortIsrs),
         before: Option<&Partition>,
         after: &Partition,
     ) {
-        self.counts.replace(before, after);
+        self.counts.replace(short, before, after);
         Mark::changes(before, after, |mark, is_on| {
             if is_on && add(marks, mark) {
                 self.marked.insert((mark, self.topic_id));

@@ -108,6 +108,7 @@ fn text(dialect: Dialect, measured: Option<&Measurements>, node: &NodeNumbers) -
         add_controller(&mut families, measured);
         add_metadata(&mut families, measured);
         add_quorum(&mut families, measured);
+        add_partitions(&mut families, measured);
         add_fencings(&mut families, measured);
         add_commits(&mut families, measured);
     }
@@ -173,9 +174,9 @@ fn add_metadata(families: &mut Families, measured: &Measurements) {
             (metadata.brokers.len() - fenced) as u64,
         ),
         ("ControlledShutdownBrokerCount", leaving.count() as u64),
-        ("GlobalTopicCount", metadata.topics as u64),
-        ("GlobalPartitionCount", metadata.partitions),
-        ("OfflinePartitionsCount", metadata.offline_partitions),
+        ("GlobalTopicCount", metadata.totals.topics),
+        ("GlobalPartitionCount", metadata.totals.partitions),
+        ("OfflinePartitionsCount", metadata.totals.offline),
         (
             "PreferredReplicaImbalanceCount",
             metadata.imbalanced_partitions,
@@ -258,6 +259,30 @@ fn add_quorum(families: &mut Families, measured: &Measurements) {
     let (start, end) = (quorum.log_start_offset, quorum.log_end_offset);
     families.labelled_gauge(LOG, "LogStartOffset", &labels, start.0 as f64);
     families.labelled_gauge(LOG, "LogEndOffset", &labels, end.0 as f64);
+}
+
+/// Adds the partitions in trouble. With Java, only running brokers count them, and only those that they lead.
+fn add_partitions(families: &mut Families, measured: &Measurements) {
+    let totals = measured.metadata.totals;
+    for (name, help, count) in [
+        (
+            "kraftd_partitions_under_replicated",
+            "Partitions that have a replica out of sync, or no leader.",
+            totals.under_replicated,
+        ),
+        (
+            "kraftd_partitions_under_min_isr",
+            "Partitions that have fewer replicas in sync than min.insync.replicas, or no leader.",
+            totals.under_min_isr,
+        ),
+        (
+            "kraftd_partitions_reassigning",
+            "Partitions that move to other brokers.",
+            totals.reassigning,
+        ),
+    ] {
+        families.own_gauge(name, help, &[], count as f64);
+    }
 }
 
 /// Adds why brokers were fenced, which Java does not count.

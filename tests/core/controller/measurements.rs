@@ -29,9 +29,9 @@ fn every_controller_counts_topics_partitions_and_brokers() {
         let metadata = &measured.metadata;
         assert_eq!(
             (
-                metadata.topics,
-                metadata.partitions,
-                metadata.offline_partitions
+                metadata.totals.topics,
+                metadata.totals.partitions,
+                metadata.totals.offline
             ),
             (1, 5, 0)
         );
@@ -84,7 +84,7 @@ fn elections_replayed_at_a_restart_are_not_counted() {
     quorum.active();
     quorum.run_for(1_000);
     let measured = measure(&quorum, id);
-    assert_eq!(measured.metadata.partitions, 1);
+    assert_eq!(measured.metadata.totals.partitions, 1);
     let elections = measured.partition_elections;
     assert_eq!((elections.unclean, elections.eligible), (0, 0));
 }

@@ -60,6 +60,36 @@ const FORMAT_2: Archive = Archive {
     last_change: (546, 19),
 };
 
+const FORMAT_4: Archive = Archive {
+    name: "format-4",
+    end: 395,
+    topic_prefix: "topic-",
+    partitions: 120,
+    last_change: (394, 19),
+};
+
+#[test]
+fn a_quorum_starts_from_format_4() {
+    let quorum = Quorum::unpack(&FORMAT_4, VOTERS.map(|_| free_port()));
+    let history = |id: usize| {
+        let mut command = kraftd("history");
+        command
+            .args(["--topic", &quorum.topic(19), "-c"])
+            .arg(quorum.path(id, ".properties"));
+        run_to_end("kraftd history", command)
+    };
+    let stored = VOTERS.map(history);
+    for lines in &stored {
+        assert_eq!(lines.matches("retention.ms").count(), 4, "{lines}");
+    }
+    assert!(
+        stored
+            .concat()
+            .contains("from 100139 to 100199  (by User:ANONYMOUS")
+    );
+    quorum.start_twice(|_| assert_eq!(VOTERS.map(history), stored));
+}
+
 #[test]
 fn a_quorum_starts_from_format_1() {
     let quorum = Quorum::unpack(&FORMAT_1, VOTERS.map(|_| free_port()));

@@ -8,11 +8,14 @@ use std::{
 };
 
 use kraftd::{
+    controller::replay_with,
     keys::own_keys::{ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS},
     log::Log,
     metadata::{
         State,
         brokers::heartbeats::{self, KnownBrokers},
+        changes::{Change, Narrator},
+        configs::{ConfigResource, MIN_INSYNC_REPLICAS, ResourceType},
     },
     protocol::{
         BrokerEpoch, ErrorCode, NodeId, Offset, Uuid,
@@ -159,10 +162,12 @@ impl World {
             "allocate-producer-ids" => self.allocate_producer_ids(command)?,
             "show" => self.show(command)?,
             "status" => self.status(),
+            "history" => self.history(),
             "count-leaderless" => self.count_leaderless(command)?,
             other => return Err(format!("there is no command {other}")),
         };
         self.quorum.settle();
+        check_counts(self.state());
         Ok(format!("{answer}{}", self.news()))
     }
 
@@ -427,6 +432,23 @@ impl World {
             .collect()
     }
 
+    /// Returns what `kraftd history` says about the changes since the last call. The first call returns nothing.
+    fn history(&mut self) -> String {
+        let journal = self.quorum.take_journal(NodeId(CONTROLLER));
+        let mut narrator = Narrator::default();
+        narrator.expect(journal.authorships);
+        for mut stretch in journal.stretches {
+            for batch in &stretch.batches {
+                replay_with(&mut stretch.state, batch, &mut narrator).expect("our own records");
+            }
+        }
+        let line = |Change { origin, what }| match origin.author {
+            Some(author) => format!("{author}: {}\n", what.text),
+            None => format!("{}\n", what.text),
+        };
+        narrator.take().into_iter().map(line).collect()
+    }
+
     /// Kills the controller, and starts it again from its disk.
     fn restart_controller(&mut self) -> String {
         self.quorum.kill(NodeId(CONTROLLER));
@@ -455,6 +477,32 @@ impl World {
         self.quorum.settle();
         Ok(format!("{} records are gone\n", end.0 - start.0))
     }
+}
+
+/// Compares the numbers that are updated with each record with a count of all partitions.
+pub fn check_counts(state: &State) {
+    let (mut under_replicated, mut reassigning, mut under_min_isr) = (0, 0, [0; 4]);
+    for (name, _, partition) in state.topics.by_name() {
+        let resource = ConfigResource::new(ResourceType::TOPIC, name);
+        let own = state.configs.get(&resource, MIN_INSYNC_REPLICAS);
+        let own: Option<usize> = own.and_then(|text| text.trim().parse().ok());
+        let expected = partition.replicas.len() - partition.adding_replicas.len();
+        let in_sync = partition.leader.map_or(0, |_| partition.isr.len());
+        under_replicated += u64::from(in_sync < expected.max(1));
+        reassigning += u64::from(partition.is_reassigning());
+        for (default, count) in (1..).zip(&mut under_min_isr) {
+            *count += u64::from(in_sync < own.unwrap_or(default).min(expected.max(1)));
+        }
+    }
+    let counts = state.topics.counts();
+    assert_eq!(
+        (counts.under_replicated, counts.reassigning),
+        (under_replicated, reassigning)
+    );
+    assert_eq!(
+        [1, 2, 3, 4].map(|default| counts.under_min_isr(default)),
+        under_min_isr
+    );
 }
 
 fn directories(named: Option<Vec<Directory>>) -> Option<Vec<Uuid>> {

@@ -248,6 +248,14 @@ impl Quorum {
         self.perform(id);
     }
 
+    pub fn take_journal(&mut self, id: NodeId) -> kraftd::controller::Journal {
+        let driver = self
+            .nodes
+            .get_mut(&id)
+            .and_then(|node| node.driver.as_mut());
+        driver.expect("the node runs").controller.take_journal()
+    }
+
     /// Stops a process like kill -9. Its disk remains, and the other nodes see their connections close.
     pub fn kill(&mut self, id: NodeId) {
         self.node_mut(id).driver = None;

@@ -8,7 +8,8 @@ use std::{
     env,
     net::Ipv4Addr,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    thread,
     time::Duration,
 };
 
@@ -396,6 +397,28 @@ impl Cluster {
             _ => false,
         });
         epoch
+    }
+
+    /// Fetches from the leader in the name of brokers that do not exist, until the result is dropped.
+    #[must_use]
+    pub fn keep_fetching(&self, ids: &[i32]) -> mpsc::Sender<()> {
+        let leader = self.wait_for_leader(ELECTION_TIMEOUT);
+        let mut client = self.controllers[leader.index].connect().expect("connects");
+        let fetch = |id: &i32| {
+            let mut request =
+                requests::fetch_request(&self.cluster_id, leader.epoch, Offset(1), leader.epoch);
+            request.replica_state.replica_id = NodeId(*id);
+            Request::from(request)
+        };
+        let fetches: Vec<Request> = ids.iter().map(fetch).collect();
+        let mut fetch_all = move || fetches.iter().all(|it| client.exchange(17, it).is_ok());
+        assert!(fetch_all());
+        let (sender, dropped) = mpsc::channel();
+        let pause = move || dropped.recv_timeout(Duration::from_millis(200));
+        thread::spawn(
+            move || while pause() == Err(mpsc::RecvTimeoutError::Timeout) && fetch_all() {},
+        );
+        sender
     }
 
     /// Commits a small write: a dynamic config of all brokers.

@@ -1,0 +1,78 @@
+//! `kraftd backup`: writes the committed metadata of a running quorum to a file.
+
+use std::{env, path::PathBuf};
+
+use kraftd::{
+    config::ENVIRONMENT_OF,
+    console::{complain, say},
+    inspect::{self, Start},
+    protocol::ErrorCode,
+    words::counted,
+};
+use serde_json::json;
+
+use super::{fail, output::Done, progress::Bar, target};
+
+#[derive(clap::Args)]
+pub struct Arguments {
+    /// The file to write. An older backup of this cluster is replaced, but no other file.
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// Print one JSON object instead of text.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: target::Arguments,
+}
+
+pub fn run(arguments: &Arguments) -> Done {
+    let (cluster, file) = (arguments.target.cluster("backup")?, &arguments.file);
+    if file.is_relative() && env::var_os(ENVIRONMENT_OF).is_some() {
+        return Err(fail(
+            "The backup is written by the user that runs the node. Specify an absolute path that this user can write to.",
+        ));
+    }
+    let mut replica = cluster.read::<()>(Start::Newest)?;
+    let cluster_id = match replica.leader.cluster_id() {
+        Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => None,
+        answer => Some(answer.map_err(fail)?),
+    };
+    let bar = Bar::new("Writing and verifying");
+    let written = inspect::backup::write(file, &replica.content, cluster_id.clone(), &|part| {
+        bar.set(part)
+    });
+    drop(bar);
+    let (bytes, id) = (written.map_err(fail)?, replica.content.id);
+    let totals = replica.state().totals(&cluster.options());
+    if arguments.json {
+        let written = json!({
+            "file": file.display().to_string(),
+            "bytes": bytes,
+            "clusterId": cluster_id,
+            "endOffset": id.offset,
+            "epoch": id.epoch,
+            "topics": totals.topics,
+            "partitions": totals.partitions,
+        });
+        say!("{written}");
+        return Ok(());
+    }
+    say!(
+        "Wrote and verified {} ({}): the metadata{} up to offset {}, with {} and {}.\n\
+         It has no messages and no offsets of consumer groups. `kraftd recover` restores it.",
+        file.display(),
+        counted(bytes, "byte"),
+        cluster_id
+            .as_ref()
+            .map_or(String::new(), |id| format!(" of cluster {id}")),
+        id.offset,
+        counted(totals.topics, "topic"),
+        counted(totals.partitions, "partition"),
+    );
+    if cluster_id.is_none() {
+        complain!(
+            "The backup lacks the cluster id, which controllers tell only users with the right ALTER. Keep a meta.properties with it."
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,224 @@
+//! `kraftd broker can-stop`
+
+use std::{
+    io::{self, Write},
+    process::ExitCode,
+    thread,
+    time::{Duration, Instant},
+};
+
+use kraftd::{
+    client::quorum,
+    console::complain,
+    inspect::{
+        Replica, Start,
+        can_stop::{Harm, MAX_SILENCE_MS, Obstacle, Question, silent_brokers},
+    },
+    metadata::{
+        self, State,
+        configs::{ConfigResource, MIN_INSYNC_REPLICAS},
+    },
+    protocol::{ErrorCode, NodeId},
+    status::text::columns,
+    words::{counted, joined},
+};
+use serde_json::json;
+
+use super::{check_known, named};
+use crate::cli::{
+    fail,
+    output::{self, Done},
+    progress::Bar,
+    target,
+};
+
+/// Maximum number of partitions in the table.
+const MAX_ROWS: usize = 20;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(clap::Args)]
+pub struct Arguments {
+    /// The brokers that would be down at the same time.
+    #[arg(value_name = "ID", required = true, value_delimiter = ',', value_parser = super::id)]
+    brokers: Vec<NodeId>,
+    /// Wait until they can stop. Fails at once if the other brokers have too few replicas.
+    #[arg(long)]
+    wait: bool,
+    /// With --wait: give up after this time, such as 90s or 10m.
+    #[arg(long, value_name = "TIME", requires = "wait", value_parser = output::duration)]
+    timeout: Option<Duration>,
+    /// The min.insync.replicas in the files of the brokers. Used only if the metadata sets no default. Defaults to that of
+    /// the node's file, or else to 2 for topics with three or more replicas.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    min_insync_replicas: Option<u16>,
+    /// Print one JSON object instead of text.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: target::Arguments,
+}
+
+pub fn run(arguments: &Arguments) -> Done {
+    let began = Instant::now();
+    let cluster = arguments.target.cluster("broker can-stop")?;
+    let mut replica = cluster.read::<()>(Start::Newest)?;
+    check_known(replica.state(), &arguments.brokers)?;
+    let (mut most, bar) = (0, Bar::new("Waiting for replicas"));
+    let question = loop {
+        let question = arguments.question(&mut replica, &cluster.options())?;
+        let found = || question.obstacles(replica.state());
+        let count = found().count();
+        let has_time = arguments.wait && arguments.timeout.is_none_or(|it| began.elapsed() < it);
+        if !has_time || count == 0 || found().any(|it| it.is_permanent) {
+            break question;
+        }
+        if most == 0 {
+            complain!(
+                "Waiting until more replicas of {} are in sync.",
+                counted(count, "partition")
+            );
+        }
+        most = most.max(count);
+        bar.set(1.0 - count as f64 / most as f64);
+        thread::sleep(POLL_INTERVAL);
+        replica.refresh(&cluster.target).map_err(fail)?;
+    };
+    drop(bar);
+    let state = replica.state();
+    let can_stop = question.obstacles(state).next().is_none();
+    if arguments.json {
+        let mut head = json!(question);
+        head["canStop"] = can_stop.into();
+        output::print_json(head, "obstacles", question.obstacles(state))?;
+    } else {
+        output::print(|out| {
+            write_verdict(out, state, &question)?;
+            write_assumptions(out, &question)
+        })?;
+    }
+    can_stop.then_some(()).ok_or(ExitCode::FAILURE)
+}
+
+impl Arguments {
+    fn question(
+        &self,
+        replica: &mut Replica<()>,
+        options: &metadata::Options,
+    ) -> Result<Question<'_>, ExitCode> {
+        let quorum = replica.leader.describe_quorum();
+        let (state, stopping) = (replica.state(), &self.brokers[..]);
+        let mut silent_brokers = match quorum.and_then(quorum::partition_of) {
+            Ok(quorum) => silent_brokers(state, &quorum),
+            Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
+                return Err(fail(
+                    "This command needs the right DESCRIBE on the cluster, to see which brokers run.",
+                ));
+            }
+            // The leader has changed a moment ago.
+            Err(_) => state.brokers.iter().map(|(id, _)| id).collect(),
+        };
+        silent_brokers.retain(|id| !stopping.contains(id));
+        Ok(Question {
+            stopping,
+            silent_brokers,
+            default_min_isr: self.default_min_isr(state, options),
+        })
+    }
+
+    /// Returns the minimum of topics that do not set one, if it is known. As on brokers, the metadata comes before the files.
+    fn default_min_isr(&self, state: &State, options: &metadata::Options) -> Option<usize> {
+        let of = |resource: &ConfigResource| state.configs.get(resource, MIN_INSYNC_REPLICAS);
+        let known = || state.default_min_isr(options);
+        let in_file = || options.static_config(MIN_INSYNC_REPLICAS).map(|_| known());
+        let typed = self.min_insync_replicas.map(usize::from);
+        let in_metadata = of(&ConfigResource::all_brokers()).map(|_| known());
+        // Any broker can become the leader, so the strictest one counts.
+        let brokers = state.configs.brokers_with(MIN_INSYNC_REPLICAS);
+        let strictest = brokers.filter_map(|it| of(it)?.trim().parse().ok()).max();
+        let default = in_metadata.or(typed).or_else(in_file);
+        default.max(strictest.filter(|min_isr| *min_isr > 1))
+    }
+}
+
+fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io::Result<()> {
+    let found = || question.obstacles(state);
+    let (count, brokers) = (found().count(), named(question.stopping));
+    if count == 0 {
+        return writeln!(
+            out,
+            "Yes: {brokers} can stop. No partition would go offline or fall below {MIN_INSYNC_REPLICAS}."
+        );
+    }
+    let offline = found().filter(|it| it.harm == Harm::Offline).count();
+    let harms = [
+        (offline, "go offline"),
+        (count - offline, "fall below min.insync.replicas"),
+    ];
+    let harms = harms.iter().filter(|(count, _)| *count > 0);
+    let harms = harms.map(|(count, harm)| format!("{} would {harm}", counted(count, "partition")));
+    writeln!(
+        out,
+        "No: if you stop {brokers} now, {}.\n",
+        harms.collect::<Vec<_>>().join(", and ")
+    )?;
+    let mut table = vec![["TOPIC", "PARTITION", "REPLICAS", "ISR", "REASON"].map(str::to_owned)];
+    let permanent_first = found()
+        .filter(|it| it.is_permanent)
+        .chain(found().filter(|it| !it.is_permanent));
+    table.extend(permanent_first.take(MAX_ROWS).map(cells));
+    write!(out, "{}", columns(&table))?;
+    if count > MAX_ROWS {
+        writeln!(
+            out,
+            "... and {} more. --json lists all of them.",
+            count - MAX_ROWS
+        )?;
+    }
+    match found().filter(|it| it.is_permanent).count() {
+        0 => writeln!(
+            out,
+            "\nThis changes when the other replicas are in sync. `kraftd broker list` shows whether their brokers run."
+        ),
+        count => writeln!(
+            out,
+            "\nWaiting will not help: the other brokers have too few replicas of {}. Add replicas, or accept the outage.",
+            counted(count, "partition")
+        ),
+    }
+}
+
+fn write_assumptions(out: &mut dyn Write, question: &Question) -> io::Result<()> {
+    if !question.silent_brokers.is_empty() {
+        writeln!(
+            out,
+            "The leader has not heard from {} for {} s, so the answer does not count on those replicas.",
+            named(&question.silent_brokers),
+            MAX_SILENCE_MS / 1000
+        )?;
+    }
+    if question.default_min_isr.is_none() {
+        writeln!(
+            out,
+            "The metadata sets no default for {MIN_INSYNC_REPLICAS}, so the answer assumes 2 for topics with three or more \
+             replicas. If the brokers have another default, use --min-insync-replicas."
+        )?;
+    }
+    Ok(())
+}
+
+fn cells(obstacle: Obstacle) -> [String; 5] {
+    let reason = match obstacle.harm {
+        Harm::Offline => "no other replica is in sync".to_owned(),
+        Harm::UnderMinIsr => format!(
+            "{} would be in sync, {} needed",
+            obstacle.remaining, obstacle.min_isr
+        ),
+    };
+    [
+        obstacle.topic.to_owned(),
+        obstacle.partition.to_string(),
+        joined(obstacle.replicas),
+        joined(obstacle.isr),
+        reason,
+    ]
+}

@@ -1,0 +1,92 @@
+//! `kraftd broker list`
+
+use kraftd::{
+    client::quorum,
+    console::complain,
+    inspect::{
+        Since, Start,
+        brokers::{self, BrokerRow},
+    },
+    protocol::ErrorCode,
+    status::text::columns,
+    words::{counted, escaped},
+};
+use serde_json::json;
+
+use crate::cli::{
+    now_ms,
+    output::{self, Done},
+    target,
+};
+
+#[derive(clap::Args)]
+pub struct Arguments {
+    /// Print one JSON object instead of a table.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: target::Arguments,
+}
+
+pub fn run(arguments: &Arguments) -> Done {
+    let cluster = arguments.target.cluster("broker list")?;
+    let mut replica = cluster.read::<Since>(Start::Oldest)?;
+    let quorum = replica
+        .leader
+        .describe_quorum()
+        .and_then(quorum::partition_of);
+    match &quorum {
+        Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
+            complain!("The lag is unknown, because it needs the right DESCRIBE on the cluster.");
+        }
+        Err(error) => complain!("The lag is unknown: {error}"),
+        Ok(_) => {}
+    }
+    let rows = brokers::list(replica.state(), &replica.hook, quorum.as_ref().ok());
+    let (now_ms, snapshot_ms) = (now_ms(), replica.snapshot_ms);
+    if arguments.json {
+        let head = json!({"nowMs": now_ms, "knownSinceMs": snapshot_ms});
+        return output::print_json(head, "brokers", rows.iter());
+    }
+    let titles = [
+        "ID",
+        "ADDRESS",
+        "RACK",
+        "STATE",
+        "SINCE",
+        "LAG",
+        "REPLICAS",
+        "OUT OF SYNC",
+        "LEADERS",
+        "FAILED DISKS",
+    ];
+    let mut table = vec![titles.map(str::to_owned)];
+    table.extend(
+        rows.iter()
+            .map(|row| cells(row, output::age(now_ms, row.since_ms, snapshot_ms))),
+    );
+    output::print(|out| out.write_all(columns(&table).as_bytes()))
+}
+
+fn cells(row: &BrokerRow, since: String) -> [String; 10] {
+    let text = |text: &Option<String>| text.as_deref().map_or("-".to_owned(), escaped);
+    let failed = match row.failed_directories.len() {
+        0 => "0".to_owned(),
+        count => format!(
+            "{count} ({})",
+            counted(row.replicas_in_failed_directories, "replica")
+        ),
+    };
+    [
+        row.view.id.to_string(),
+        text(&row.view.address),
+        text(&row.view.rack),
+        row.view.state.to_string(),
+        since,
+        row.lag.map_or("-".to_owned(), |lag| lag.to_string()),
+        row.replicas.to_string(),
+        row.replicas_out_of_sync.to_string(),
+        row.leaders.to_string(),
+        failed,
+    ]
+}

@@ -1,0 +1,177 @@
+//! `kraftd history`: prints the changes that the local controller has stored, or else those in the leader's log.
+
+use std::{io::ErrorKind, process::ExitCode};
+
+use chrono::{DateTime, NaiveDateTime};
+use kraftd::{
+    console::complain,
+    history,
+    inspect::Start,
+    log::reader::metadata_directory,
+    metadata::changes::{Change, Kind, Narrator},
+    protocol::NodeId,
+    supervisor::layout::Layout,
+};
+use serde_json::json;
+
+use super::{
+    broker, fail, now_ms,
+    output::{self, Done},
+    target::{self, Cluster},
+};
+
+#[derive(clap::Args)]
+pub struct Arguments {
+    /// Only changes of these topics, which may have been deleted.
+    #[arg(long = "topic", value_name = "NAME", value_delimiter = ',')]
+    topics: Vec<String>,
+    /// Only changes that concern these brokers.
+    #[arg(long = "broker", value_name = "ID", value_delimiter = ',', value_parser = broker::id)]
+    brokers: Vec<NodeId>,
+    /// Only changes of the last 90m, 12h or 2d, or since a time in UTC: 2026-03-01 or "2026-03-01 14:30".
+    #[arg(long, value_name = "TIME", value_parser = since_ms)]
+    since: Option<i64>,
+    /// Print one JSON object instead of text.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: target::Arguments,
+}
+
+/// The changes that are known.
+struct Known {
+    changes: Vec<Change>,
+    /// `controller` or `log`.
+    source: &'static str,
+    /// Older changes are unknown.
+    since_ms: Option<i64>,
+}
+
+pub fn run(arguments: &Arguments) -> Done {
+    let cluster = arguments.target.cluster("history")?;
+    let known = match stored(&cluster)? {
+        Some(known) => known,
+        None => in_log(&cluster)?,
+    };
+    let mut selected = known
+        .changes
+        .iter()
+        .filter(|it| arguments.selects(it))
+        .peekable();
+    if arguments.json {
+        let head = json!({"source": known.source, "knownSinceMs": known.since_ms});
+        return output::print_json(head, "changes", selected);
+    }
+    if selected.peek().is_none() {
+        complain!("No change matches.");
+    }
+    output::print(|out| {
+        selected.try_for_each(|Change { origin, what }| {
+            let time = output::time(origin.time_ms).unwrap_or_default();
+            match &origin.author {
+                Some(author) => writeln!(out, "{time}  {}  (by {author})", what.text),
+                None => writeln!(out, "{time}  {}", what.text),
+            }
+        })
+    })?;
+    let since = known.since_ms.and_then(output::time).unwrap_or_default();
+    match known.source {
+        _ if since.is_empty() => {}
+        LOG => complain!(
+            "The leader's log goes back to {since}, and does not name users. On the host of a kraftd controller, \
+             `kraftd history` also shows older changes and users."
+        ),
+        _ => complain!(
+            "The history of this controller goes back to {since}. It ends where the controller has stopped, if it is down. \
+             Users are shown only for changes that were made while it was active."
+        ),
+    }
+    Ok(())
+}
+
+const LOG: &str = "log";
+
+impl Arguments {
+    fn selects(&self, Change { origin, what }: &Change) -> bool {
+        let is_of_topic = what
+            .topic
+            .as_ref()
+            .is_some_and(|it| self.topics.contains(it));
+        let is_of_broker = what.brokers.iter().any(|id| self.brokers.contains(id));
+        let matches =
+            (self.topics.is_empty() || is_of_topic) && (self.brokers.is_empty() || is_of_broker);
+        (matches || what.kind == Kind::Gap) && self.since.is_none_or(|ms| origin.time_ms >= ms)
+    }
+}
+
+/// Returns the history in the directory of the node, if there is one. The node need not be running.
+fn stored(cluster: &Cluster) -> Result<Option<Known>, ExitCode> {
+    let Some((_, identity)) = cluster.node.as_ref().filter(|it| it.1.is_controller) else {
+        return Ok(None);
+    };
+    let controller = Layout::read(identity).map_err(fail)?.controller(identity);
+    let dir = metadata_directory(&controller.metadata_log_dir).join(history::DIRECTORY);
+    match history::read(&dir) {
+        Ok(changes) => Ok(Some(Known {
+            since_ms: changes.first().map(|change| change.origin.time_ms),
+            source: "controller",
+            changes,
+        })),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(fail(format!(
+            "cannot read {}: {error}. Run the command as the user that runs the node, or use --bootstrap-controller.",
+            dir.display()
+        ))),
+    }
+}
+
+fn in_log(cluster: &Cluster) -> Result<Known, ExitCode> {
+    let mut replica = cluster.read::<Narrator>(Start::Oldest)?;
+    let changes = replica.hook.take();
+    let first_ms = changes.first().map(|change| change.origin.time_ms);
+    Ok(Known {
+        since_ms: replica.snapshot_ms.or(first_ms),
+        source: LOG,
+        changes,
+    })
+}
+
+/// Parses the value of `--since` into milliseconds since 1970.
+fn since_ms(text: &str) -> Result<i64, &'static str> {
+    if let Ok(ago) = output::duration(text) {
+        return Ok(now_ms().saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)));
+    }
+    if let Ok(time) = DateTime::parse_from_rfc3339(text) {
+        return Ok(time.timestamp_millis());
+    }
+    let text = text.trim_end_matches(" UTC").replace('T', " ");
+    let parse =
+        |rest| NaiveDateTime::parse_from_str(&format!("{text}{rest}"), "%Y-%m-%d %H:%M:%S").ok();
+    let time = ["", ":00", " 00:00:00"].into_iter().find_map(parse);
+    let time = time.ok_or(
+        "expected a duration such as 90m, 12h or 2d, or a time such as \"2026-03-01 14:30\"",
+    )?;
+    Ok(time.and_utc().timestamp_millis())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn since_takes_durations_and_the_times_that_people_type() {
+        const NOON_MS: i64 = 1_772_366_400_000;
+        for text in [
+            "2026-03-01 12:00",
+            "2026-03-01T12:00:00",
+            "2026-03-01 12:00:00 UTC",
+            "2026-03-01T13:00:00+01:00",
+        ] {
+            assert_eq!(since_ms(text), Ok(NOON_MS), "{text}");
+        }
+        assert_eq!(since_ms("2026-03-01"), Ok(NOON_MS - 12 * 3_600_000));
+        let ago_ms = now_ms() - since_ms("2d").expect("a duration");
+        assert!((ago_ms - 2 * 86_400_000).abs() < 60_000);
+        assert!(since_ms("yesterday").is_err());
+    }
+}

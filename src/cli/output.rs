@@ -1,0 +1,86 @@
+//! What the commands that print lists have in common.
+
+use std::{
+    io::{self, BufWriter, ErrorKind, Write},
+    process::ExitCode,
+    time::Duration,
+};
+
+use chrono::DateTime;
+use kraftd::{console, status::text::span};
+use serde::Serialize;
+
+use super::fail;
+
+/// The result of a command. `Err` holds the exit code, after the reason was printed.
+pub type Done = Result<(), ExitCode>;
+
+pub fn exit_code(done: Done) -> ExitCode {
+    done.err().unwrap_or(ExitCode::SUCCESS)
+}
+
+/// Runs a function that writes to standard output. It is no error if the reader closes the output, as `| head` does.
+pub fn print(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Done {
+    let mut out = BufWriter::with_capacity(1 << 16, console::Output);
+    match write(&mut out).and_then(|()| out.flush()) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            Err(fail(format!("cannot write: {error}")))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// Prints one JSON object: the fields of `head`, and a list with one item on each line. The list is never in memory.
+pub fn print_json<T: Serialize>(
+    head: serde_json::Value,
+    name: &str,
+    items: impl Iterator<Item = T>,
+) -> Done {
+    print(|out| {
+        write!(out, "{{")?;
+        for (key, value) in head.as_object().into_iter().flatten() {
+            write!(out, "\"{key}\":{value},")?;
+        }
+        write!(out, "\"{name}\":[")?;
+        let mut line = Vec::new();
+        for (index, item) in items.enumerate() {
+            line.clear();
+            line.extend_from_slice(if index == 0 { b"\n" } else { b",\n" });
+            serde_json::to_writer(&mut line, &item)?;
+            out.write_all(&line)?;
+        }
+        writeln!(out, "\n]}}")
+    })
+}
+
+/// Formats how long something has lasted: `3 min`, or `>5 h` if it began before the snapshot of that time.
+pub fn age(now_ms: i64, since_ms: Option<i64>, snapshot_ms: Option<i64>) -> String {
+    match (since_ms, snapshot_ms) {
+        (Some(ms), _) => span(now_ms - ms),
+        (None, Some(ms)) => format!(">{}", span(now_ms - ms)),
+        (None, None) => "-".to_owned(),
+    }
+}
+
+/// Formats milliseconds since 1970.
+pub fn time(ms: i64) -> Option<String> {
+    let time = DateTime::from_timestamp_millis(ms)?;
+    Some(time.format("%Y-%m-%d %H:%M:%S UTC").to_string())
+}
+
+/// Parses a duration such as `90s`.
+pub fn duration(text: &str) -> Result<Duration, String> {
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let units = [
+        ("ms", 1e-3),
+        ("s", 1.0),
+        ("m", 60.0),
+        ("h", 3600.0),
+        ("d", 86_400.0),
+    ];
+    let factor = units.iter().find(|(name, _)| *name == unit);
+    let seconds = number.parse::<f64>().ok().zip(factor);
+    let seconds = seconds.map(|(number, (_, factor))| number * factor);
+    let parsed = seconds.and_then(|it| Duration::try_from_secs_f64(it).ok());
+    parsed.ok_or_else(|| "expected a number with the unit ms, s, m, h or d, such as 90s".to_owned())
+}

@@ -1,0 +1,167 @@
+//! `kraftd partition list`
+
+use std::io::{self, Write};
+
+use kraftd::{
+    console::complain,
+    inspect::{
+        Replica, Since, Start,
+        partitions::{Filter, PartitionRow},
+    },
+    metadata::overview::Condition,
+    protocol::NodeId,
+    words::{escaped, joined},
+};
+use serde_json::json;
+
+use super::{
+    broker, fail, now_ms,
+    output::{self, Done},
+    target,
+};
+
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// List partitions with their leaders, replicas and problems. Several conditions select the partitions that meet any.
+    List(Arguments),
+}
+
+#[derive(clap::Args)]
+pub struct Arguments {
+    /// Partitions without a leader.
+    #[arg(long)]
+    offline: bool,
+    /// Partitions that have fewer replicas in sync than min.insync.replicas, or are offline.
+    #[arg(long)]
+    under_min_isr: bool,
+    /// Partitions that have a replica out of sync, or are offline.
+    #[arg(long)]
+    under_replicated: bool,
+    /// Partitions that move to other brokers.
+    #[arg(long)]
+    reassigning: bool,
+    /// Only partitions of these topics.
+    #[arg(long = "topic", value_name = "NAME", value_delimiter = ',')]
+    topics: Vec<String>,
+    /// Only partitions with a replica on one of these brokers.
+    #[arg(long = "broker", value_name = "ID", value_delimiter = ',', value_parser = broker::id)]
+    brokers: Vec<NodeId>,
+    /// Print one JSON object instead of a table.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: target::Arguments,
+}
+
+pub fn run(Command::List(arguments): &Command) -> Done {
+    let cluster = arguments.target.cluster("partition list")?;
+    let replica = cluster.read::<Since>(Start::Oldest)?;
+    let state = replica.state();
+    broker::check_known(state, &arguments.brokers)?;
+    if let Some(topic) = arguments
+        .topics
+        .iter()
+        .find(|it| !state.topics.contains(it))
+    {
+        let topic = escaped(topic);
+        return Err(fail(format!(
+            "There is no topic {topic}. `kraftd history --topic {topic}` shows whether it was deleted."
+        )));
+    }
+    let conditions = [
+        arguments.offline.then_some(Condition::Offline),
+        arguments.under_min_isr.then_some(Condition::UnderMinIsr),
+        arguments
+            .under_replicated
+            .then_some(Condition::UnderReplicated),
+        arguments.reassigning.then_some(Condition::Reassigning),
+    ];
+    let filter = Filter {
+        conditions: conditions.into_iter().flatten().collect(),
+        topics: &arguments.topics,
+        brokers: &arguments.brokers,
+        default_min_isr: state.default_min_isr(&cluster.options()),
+    };
+    if arguments.json {
+        let head = json!({"nowMs": now_ms(), "knownSinceMs": replica.snapshot_ms});
+        return output::print_json(head, "partitions", filter.rows(state, &replica.hook));
+    }
+    output::print(|out| write_table(out, &filter, &replica))?;
+    if filter.select(state).next().is_none() {
+        complain!("No partition matches.");
+    } else if filter.select(state).any(|(_, _, it)| it.leader.is_none()) {
+        complain!("`kraftd status` says how offline partitions get a leader.");
+    }
+    Ok(())
+}
+
+/// Measures the columns first, so that a million rows need not be in memory.
+fn write_table(out: &mut dyn Write, filter: &Filter, replica: &Replica<Since>) -> io::Result<()> {
+    let (state, now_ms) = (replica.state(), now_ms());
+    let titles = [
+        "TOPIC",
+        "PARTITION",
+        "STATE",
+        "SINCE",
+        "LEADER",
+        "REPLICAS",
+        "ISR",
+        "NOTE",
+    ];
+    let mut widths = [5, 9, "under-replicated".len(), ">119 min".len(), 6, 8, 3, 0];
+    let digits = |id: &NodeId| id.0.max(1).ilog10() as usize + 1;
+    let width =
+        |ids: &[NodeId]| ids.iter().map(digits).sum::<usize>() + ids.len().saturating_sub(1);
+    for (topic, _, partition) in filter.select(state) {
+        widths[0] = widths[0].max(topic.len());
+        widths[4] = widths[4].max(width(partition.leader.as_slice()));
+        widths[5] = widths[5].max(width(partition.replicas));
+        widths[6] = widths[6].max(width(partition.isr));
+    }
+    let rows = filter.rows(state, &replica.hook).map(|row| {
+        let since = output::age(now_ms, row.since_ms, replica.snapshot_ms);
+        cells(row, since)
+    });
+    let mut line = String::new();
+    for cells in [titles.map(str::to_owned)].into_iter().chain(rows) {
+        line.clear();
+        for (cell, width) in cells.iter().zip(widths) {
+            line.push_str(cell);
+            line.extend(std::iter::repeat_n(
+                ' ',
+                width.saturating_sub(cell.len()) + 2,
+            ));
+        }
+        writeln!(out, "{}", line.trim_end())?;
+    }
+    Ok(())
+}
+
+fn cells(PartitionRow { view, reason, .. }: PartitionRow, since: String) -> [String; 8] {
+    let moves = [
+        ("adds", &view.adding_replicas),
+        ("removes", &view.removing_replicas),
+    ];
+    let moves = moves.into_iter().filter(|(_, ids)| !ids.is_empty());
+    let moves = moves.map(|(verb, ids)| format!("{verb} {}", joined(ids)));
+    let minimum =
+        (view.state == Condition::UnderMinIsr).then(|| format!("needs {} in sync", view.min_isr));
+    let notes: Vec<String> = reason.into_iter().chain(minimum).chain(moves).collect();
+    let or_dash = |ids: &[NodeId]| {
+        if ids.is_empty() {
+            "-".to_owned()
+        } else {
+            joined(ids)
+        }
+    };
+    [
+        view.topic,
+        view.partition.to_string(),
+        view.state.to_string(),
+        since,
+        or_dash(view.leader.as_slice()),
+        joined(&view.replicas),
+        or_dash(&view.isr),
+        notes.join("; "),
+    ]
+}

@@ -1,0 +1,41 @@
+//! A progress bar on standard error, for work that may take long.
+
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+/// Quicker work shows no bar.
+const DELAY: Duration = Duration::from_millis(500);
+const STEPS: u64 = 1000;
+
+/// Appears only on a terminal, and disappears when it is dropped.
+pub struct Bar {
+    bar: ProgressBar,
+    began: Instant,
+}
+
+impl Bar {
+    pub fn new(what: &'static str) -> Bar {
+        let style = ProgressStyle::with_template(
+            "{prefix} {bar:30} {percent:>3}% {elapsed:>3}  {wide_msg}",
+        );
+        let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
+        Bar {
+            bar: ProgressBar::new(STEPS).with_style(style).with_prefix(what),
+            began: Instant::now(),
+        }
+    }
+
+    /// Shows which part of the work is done, from 0 to 1.
+    pub fn set(&self, part: f64) {
+        if self.began.elapsed() > DELAY {
+            self.bar.set_position((part * STEPS as f64) as u64);
+        }
+    }
+}
+
+impl Drop for Bar {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}

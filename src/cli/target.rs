@@ -1,0 +1,105 @@
+//! The options with which a command names a running quorum, and the copy of its metadata.
+
+use std::{collections::BTreeMap, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+
+use kraftd::{
+    client::{connection::Connector, remote_log, target::Target},
+    config::{ClientSecurity, Identity, WarningKind},
+    console::complain,
+    inspect::{Replica, Start},
+    metadata::{self, ReplayHook, configs::MIN_INSYNC_REPLICAS},
+    protocol::NodeId,
+};
+
+use super::{fail, node_file, progress::Bar};
+
+#[derive(clap::Args)]
+#[group(skip)]
+#[command(next_help_heading = "Which cluster")]
+pub struct Arguments {
+    /// The addresses of one or more controllers, separated by commas.
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', value_parser = address, conflicts_with_all = ["config", "overrides"])]
+    bootstrap_controller: Vec<(String, u16)>,
+    /// A file with the security settings of Kafka's admin client: security.protocol, ssl.* and sasl.*.
+    #[arg(long, value_name = "FILE", requires = "bootstrap_controller")]
+    command_config: Option<PathBuf>,
+    /// The configuration file of a node, instead of addresses. Defaults to the file of the `kraftd server` that is running
+    /// on this machine, or else config/controller.properties.
+    #[arg(short = 'c', long = "config", value_name = "FILE")]
+    pub config: Option<PathBuf>,
+    /// Override a property of that file, as `kraftd server` does.
+    #[arg(long = "override", value_name = "PROPERTY=VALUE")]
+    overrides: Vec<String>,
+}
+
+/// The cluster that a command is about.
+pub struct Cluster {
+    pub target: Target,
+    /// The file that names it, and the node of that file.
+    pub node: Option<(PathBuf, Identity)>,
+}
+
+impl Arguments {
+    /// `command` has the words of the command, such as `broker list`. `Err` holds the exit code if there is nothing left to
+    /// do, see [`node_file::named_or_found`].
+    pub fn cluster(&self, command: &str) -> Result<Cluster, ExitCode> {
+        self.cluster_with(command, remote_log::TIMEOUT)
+    }
+
+    pub fn cluster_with(&self, command: &str, timeout: Duration) -> Result<Cluster, ExitCode> {
+        if !self.bootstrap_controller.is_empty() {
+            let connector = match &self.command_config {
+                Some(file) => {
+                    Connector::secured(ClientSecurity::load(file).map_err(fail)?, timeout)
+                }
+                None => Connector::new(timeout),
+            };
+            let servers = self.bootstrap_controller.clone();
+            let target = Target { servers, connector };
+            return Ok(Cluster { target, node: None });
+        }
+        let mut file = node_file::named_or_found(self.config.as_deref(), command)?;
+        file.overrides.extend_from_slice(&self.overrides);
+        let identity = file.values().and_then(Identity::of);
+        let identity = identity.map_err(|error| fail(error.in_file(&file.path)))?;
+        for warning in &identity.values.warnings {
+            if warning.kind == WarningKind::UnresolvedVariable {
+                complain!("{}: {warning}", file.path.display());
+            }
+        }
+        Ok(Cluster {
+            target: Target::of(&identity, Connector::of(&identity, timeout)),
+            node: Some((file.path, identity)),
+        })
+    }
+}
+
+impl Cluster {
+    /// Copies the metadata, with a progress bar if that takes long.
+    pub fn read<H: ReplayHook + Default>(&self, start: Start) -> Result<Replica<H>, ExitCode> {
+        let bar = Bar::new("Reading the metadata");
+        let replica = Replica::read(&self.target, start, &|part| bar.set(part));
+        drop(bar);
+        replica.map_err(fail)
+    }
+
+    /// Returns options with the `min.insync.replicas` in the node's file.
+    pub fn options(&self) -> metadata::Options {
+        let values = self.node.as_ref().map(|(_, identity)| &identity.values);
+        let min_isr = values.and_then(|values| values.set_text(MIN_INSYNC_REPLICAS));
+        let min_isr = min_isr.map(|value| (MIN_INSYNC_REPLICAS.to_owned(), value.to_owned()));
+        metadata::Options {
+            node_id: NodeId::NONE,
+            static_configs: Arc::new(BTreeMap::from_iter(min_isr)),
+            ..Default::default()
+        }
+    }
+}
+
+/// Kafka's tools also accept the name of a listener before the address.
+fn address(text: &str) -> Result<(String, u16), String> {
+    let text = text.trim();
+    let address = text.split_once("://").map_or(text, |(_, rest)| rest);
+    let (host, port) = remote_log::address(address).ok_or("expected HOST:PORT")?;
+    Ok((host.to_owned(), port))
+}

@@ -1,0 +1,71 @@
+//! The rows of `kraftd broker list`. Scripts read their JSON, so the serialized names must not change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use super::Since;
+use crate::{
+    metadata::{State, overview::BrokerView},
+    protocol::{NodeId, messages::describe_quorum::ResponsePartitionData},
+};
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BrokerRow {
+    #[serde(flatten)]
+    pub view: BrokerView,
+    /// `None` if it has had its state for longer than the log goes back.
+    pub since_ms: Option<i64>,
+    /// The number of committed metadata records that it has yet to fetch. `None` if it has not fetched lately.
+    pub lag: Option<i64>,
+    pub replicas: usize,
+    pub replicas_out_of_sync: usize,
+    pub leaders: usize,
+    /// The ids of directories that have replicas, and that the broker no longer reports.
+    pub failed_directories: BTreeSet<String>,
+    pub replicas_in_failed_directories: usize,
+}
+
+/// Returns the registered brokers. `quorum` is what the leader knows about its replicas.
+pub fn list(
+    state: &State,
+    since: &Since,
+    quorum: Option<&ResponsePartitionData>,
+) -> Vec<BrokerRow> {
+    let row = |(id, broker): (NodeId, &std::sync::Arc<_>)| BrokerRow {
+        view: BrokerView::of(id, broker),
+        since_ms: since.broker(id),
+        lag: quorum.and_then(|quorum| lag(quorum, id)),
+        replicas: 0,
+        replicas_out_of_sync: 0,
+        leaders: 0,
+        failed_directories: BTreeSet::new(),
+        replicas_in_failed_directories: 0,
+    };
+    let rows = state.brokers.iter().map(|it| (it.0, (row(it), it.1)));
+    let mut rows: BTreeMap<NodeId, _> = rows.collect();
+    for (_, _, partition) in state.topics.by_name() {
+        for (id, directory) in partition.replicas.iter().zip(partition.directories()) {
+            let Some((row, broker)) = rows.get_mut(id) else {
+                continue;
+            };
+            row.replicas += 1;
+            row.replicas_out_of_sync += usize::from(!partition.isr.contains(id));
+            row.leaders += usize::from(partition.leader == Some(*id));
+            if !broker.has_online(directory) {
+                row.failed_directories.insert(directory.to_string());
+                row.replicas_in_failed_directories += 1;
+            }
+        }
+    }
+    rows.into_values().map(|(row, _)| row).collect()
+}
+
+/// A Java node with both roles is a voter. The leader keeps a former directory of a broker for some minutes.
+fn lag(quorum: &ResponsePartitionData, id: NodeId) -> Option<i64> {
+    let replicas = quorum.observers.iter().chain(&quorum.current_voters);
+    let own = replicas.filter(|replica| replica.replica_id == id);
+    let newest = own.max_by_key(|replica| replica.last_fetch_timestamp)?;
+    Some((quorum.high_watermark.0 - newest.log_end_offset.known()?.0).max(0))
+}

@@ -1,0 +1,105 @@
+//! Changes of configurations and features.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Kind, What, difference};
+use crate::{
+    metadata::{
+        State,
+        configs::{ConfigResource, ResourceType, describe_configs::is_sensitive},
+    },
+    protocol::{
+        NodeId,
+        features::{METADATA_VERSION, MetadataVersion},
+        records::{ConfigRecord, FeatureLevelRecord},
+    },
+    words::escaped,
+};
+
+/// Stands for a secret, as in Kafka.
+const HIDDEN: &str = "[hidden]";
+
+/// A key, with its values before and after a change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Setting {
+    pub key: String,
+    pub old: Option<String>,
+    pub new: Option<String>,
+}
+
+pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
+    let (resource_type, name) = (ResourceType(record.resource_type), &record.resource_name);
+    let (resource, key) = (ConfigResource::new(resource_type, name), &record.name);
+    let shown = |value: &str| shown(resource_type, key, value).to_owned();
+    let old = state.configs.get(&resource, key).map(shown);
+    let new = record.value.as_deref().map(shown);
+    let in_text = |value: &Option<String>| value.as_deref().map(escaped);
+    let difference = match (is_sensitive(resource_type, key), &old, &new) {
+        (true, None, Some(_)) => "was set".to_owned(),
+        (true, Some(_), Some(_)) => "was changed".to_owned(),
+        (true, Some(_), None) => "was removed".to_owned(),
+        _ => difference(in_text(&old), in_text(&new))?,
+    };
+    let owner = match resource_type {
+        ResourceType::TOPIC => format!("topic {}", escaped(name)),
+        ResourceType::BROKER if name.is_empty() => "all brokers".to_owned(),
+        ResourceType::BROKER => format!("broker {}", escaped(name)),
+        ResourceType::GROUP => format!("group {}", escaped(name)),
+        ResourceType::CLIENT_METRICS => format!("metrics subscription {}", escaped(name)),
+        ResourceType(_) => escaped(name),
+    };
+    let brokers = match (resource_type, name.parse()) {
+        (ResourceType::BROKER, Ok(id)) => vec![NodeId(id)],
+        (ResourceType::BROKER, Err(_)) => state.brokers.iter().map(|(id, _)| id).collect(),
+        (ResourceType(_), _) => Vec::new(),
+    };
+    Some(What {
+        kind: Kind::Setting,
+        topic: (resource_type == ResourceType::TOPIC).then(|| name.clone()),
+        brokers,
+        text: format!("{} of {owner} {difference}", escaped(key)),
+        setting: Some(Setting {
+            key: key.clone(),
+            old,
+            new,
+        }),
+    })
+}
+
+/// Returns the settings of a topic as `; key=value; key=value`.
+pub(super) fn of_topic(state: &State, topic: &str) -> String {
+    let resource = ConfigResource::new(ResourceType::TOPIC, topic);
+    let assignment = |(key, value): (String, String)| {
+        let value = shown(ResourceType::TOPIC, &key, &value);
+        format!("; {}={}", escaped(&key), escaped(value))
+    };
+    let values = state.configs.of(&resource);
+    values.into_iter().map(assignment).collect()
+}
+
+fn shown<'a>(resource_type: ResourceType, key: &str, value: &'a str) -> &'a str {
+    match is_sensitive(resource_type, key) {
+        true => HIDDEN,
+        false => value,
+    }
+}
+
+pub(super) fn feature(state: &State, record: &FeatureLevelRecord) -> What {
+    let named = |level: i16| {
+        let version = (record.name == METADATA_VERSION).then_some(MetadataVersion(level));
+        let name = version.and_then(MetadataVersion::name);
+        name.map_or(level.to_string(), str::to_owned)
+    };
+    let old = Some(state.features.level(&record.name)).filter(|level| *level > 0);
+    let setting = Setting {
+        key: record.name.clone(),
+        old: old.map(named),
+        new: Some(named(record.feature_level)),
+    };
+    let difference = difference(setting.old.clone(), setting.new.clone()).unwrap_or_default();
+    let text = format!("feature {} {difference}", escaped(&record.name));
+    What {
+        setting: Some(setting),
+        ..What::new(Kind::Feature, text)
+    }
+}

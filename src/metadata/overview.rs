@@ -1,0 +1,198 @@
+//! Brokers and partitions as `kraftd status`, the lists and the web page show them. Scripts read their JSON, so the
+//! serialized names must not change.
+
+use std::{collections::BTreeSet, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Options, State,
+    brokers::Broker,
+    partitions::{Partition, offline::MAX_PARTITIONS},
+    topics::TopicIdPartition,
+};
+use crate::protocol::NodeId;
+
+/// Maximum number of partitions in an overview.
+const MAX_TROUBLED: usize = 20;
+
+/// A cluster at a glance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Overview {
+    pub brokers: Vec<BrokerView>,
+    pub counts: Totals,
+    /// Some partitions that are not healthy, the worst first.
+    pub troubled_partitions: Vec<PartitionView>,
+}
+
+/// The numbers of topics and partitions. Offline partitions are also under the minimum, and those are also under-replicated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Totals {
+    pub topics: u64,
+    pub partitions: u64,
+    pub offline: u64,
+    pub under_min_isr: u64,
+    pub under_replicated: u64,
+    pub reassigning: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BrokerView {
+    pub id: NodeId,
+    /// The address of its first listener.
+    pub address: Option<String>,
+    pub rack: Option<String>,
+    pub state: BrokerState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum BrokerState {
+    Active,
+    /// It is in a controlled shutdown.
+    Stopping,
+    /// It has completed a controlled shutdown.
+    Stopped,
+    /// It is down, is starting, or cannot reach the active controller.
+    Fenced,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PartitionView {
+    pub topic: String,
+    pub partition: i32,
+    pub state: Condition,
+    pub leader: Option<NodeId>,
+    pub replicas: Vec<NodeId>,
+    pub isr: Vec<NodeId>,
+    pub adding_replicas: Vec<NodeId>,
+    pub removing_replicas: Vec<NodeId>,
+    pub min_isr: usize,
+}
+
+/// The worst that can be said of a partition. The worst condition comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Condition {
+    Offline,
+    /// Producers with `acks=all` cannot write.
+    UnderMinIsr,
+    UnderReplicated,
+    Reassigning,
+    Healthy,
+}
+
+impl State {
+    /// Returns the overview. It examines at most [`MAX_PARTITIONS`] partitions of each kind.
+    pub fn overview(&self, options: &Options) -> Overview {
+        let (topics, default_min_isr) = (&self.topics, self.default_min_isr(options));
+        let offline = topics.without_leader().take(MAX_TROUBLED);
+        let out_of_sync = topics.out_of_sync().take(MAX_PARTITIONS);
+        let reassigning = topics.reassigning().take(MAX_TROUBLED);
+        let keys: BTreeSet<_> = offline.chain(out_of_sync).chain(reassigning).collect();
+        let view = |(key, it)| self.partition_view(key, &it, default_min_isr);
+        let mut troubled: Vec<PartitionView> = topics.each(keys.into_iter()).map(view).collect();
+        troubled.sort_by(|a, b| (a.state, &a.topic).cmp(&(b.state, &b.topic)));
+        troubled.truncate(MAX_TROUBLED);
+        let brokers = self.brokers.iter();
+        Overview {
+            brokers: brokers.map(|(id, it)| BrokerView::of(id, it)).collect(),
+            counts: self.totals(options),
+            troubled_partitions: troubled,
+        }
+    }
+
+    /// Returns the totals, in constant time.
+    pub fn totals(&self, options: &Options) -> Totals {
+        let counts = self.topics.counts();
+        Totals {
+            topics: self.topics.count() as u64,
+            partitions: counts.partitions,
+            offline: counts.offline,
+            under_min_isr: counts.under_min_isr(self.default_min_isr(options)),
+            under_replicated: counts.under_replicated,
+            reassigning: counts.reassigning,
+        }
+    }
+
+    /// Returns the `min.insync.replicas` of topics that do not set it.
+    pub fn default_min_isr(&self, options: &Options) -> usize {
+        self.min_insync_replicas(options, "").max(1) as usize
+    }
+
+    pub fn partition_view(
+        &self,
+        key: TopicIdPartition,
+        partition: &Partition,
+        default_min_isr: usize,
+    ) -> PartitionView {
+        let topic = self.topics.name(key.topic_id).map_or("", |name| name);
+        let min_isr = self.topics.min_isr(key.topic_id).unwrap_or(default_min_isr);
+        PartitionView {
+            topic: topic.to_owned(),
+            partition: key.partition_id,
+            state: Condition::of(partition, min_isr),
+            leader: partition.leader,
+            replicas: partition.replicas.to_vec(),
+            isr: partition.isr.to_vec(),
+            adding_replicas: partition.adding_replicas.to_vec(),
+            removing_replicas: partition.removing_replicas.to_vec(),
+            min_isr,
+        }
+    }
+}
+
+impl BrokerView {
+    pub fn of(id: NodeId, broker: &Broker) -> BrokerView {
+        BrokerView {
+            id,
+            address: broker.endpoints.first().map(|it| it.address()),
+            rack: broker.rack.clone().filter(|rack| !rack.is_empty()),
+            state: match (broker.fenced, broker.in_controlled_shutdown) {
+                (false, false) => BrokerState::Active,
+                (false, true) => BrokerState::Stopping,
+                (true, true) => BrokerState::Stopped,
+                (true, false) => BrokerState::Fenced,
+            },
+        }
+    }
+}
+
+impl Condition {
+    pub fn of(partition: &Partition, min_isr: usize) -> Condition {
+        match partition.short_isr_size() {
+            _ if partition.leader.is_none() => Condition::Offline,
+            Some(size) if size < min_isr => Condition::UnderMinIsr,
+            Some(_) => Condition::UnderReplicated,
+            None if partition.is_reassigning() => Condition::Reassigning,
+            None => Condition::Healthy,
+        }
+    }
+}
+
+impl fmt::Display for BrokerState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            BrokerState::Active => "active",
+            BrokerState::Stopping => "stopping",
+            BrokerState::Stopped => "stopped",
+            BrokerState::Fenced => "fenced",
+        })
+    }
+}
+
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Condition::Offline => "offline",
+            Condition::UnderMinIsr => "under-min-isr",
+            Condition::UnderReplicated => "under-replicated",
+            Condition::Reassigning => "reassigning",
+            Condition::Healthy => "healthy",
+        })
+    }
+}

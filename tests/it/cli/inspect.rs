@@ -1,0 +1,377 @@
+//! The commands that ask a running quorum about its brokers, partitions and history, and `kraftd backup`.
+
+use std::{fs, os::unix::fs::PermissionsExt, process::Output, time::Duration};
+
+use kraftd::protocol::{
+    BrokerEpoch,
+    api::{Request, Response},
+};
+use serde_json::{Value, json};
+use testing::{
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings},
+    limit::RunInTime,
+    requests::{self, SET, TOPIC},
+};
+
+use crate::{
+    cli::home::{self, text, wait_until},
+    server::controllers::kraftd,
+};
+
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Starts controllers with these settings, and three brokers that send no heartbeats.
+fn start(voters: usize, properties: &[&str]) -> (Cluster, [BrokerEpoch; 3]) {
+    let mut settings =
+        Settings::new(Kind::Kraftd, voters, 0).with("broker.session.timeout.ms=3600000");
+    for property in properties {
+        settings = settings.with(property);
+    }
+    let cluster = Cluster::start(&settings);
+    let epochs = [101, 102, 103].map(|id| cluster.fake_broker(id));
+    (cluster, epochs)
+}
+
+fn send(cluster: &Cluster, version: i16, request: &Request) -> Response {
+    let is_active = |answer: &Response| !format!("{answer:?}").contains("NOT_CONTROLLER");
+    cluster.ask_leader(version, request, is_active)
+}
+
+fn create(cluster: &Cluster, name: &str, replicas: &[&[i32]], min_isr: &str) {
+    let topic = requests::configured(
+        requests::assigned(name, replicas),
+        &[("min.insync.replicas", Some(min_isr))],
+    );
+    send(cluster, 7, &requests::create(vec![topic], false));
+}
+
+fn set_retention(cluster: &Cluster, topic: &str, value: &str) {
+    send(
+        cluster,
+        1,
+        &requests::alter((TOPIC, topic), &[("retention.ms", SET, Some(value))], false),
+    );
+}
+
+fn fence(cluster: &Cluster, broker: (i32, BrokerEpoch)) {
+    send(
+        cluster,
+        1,
+        &requests::heartbeat(broker, i64::MAX, true, false).into(),
+    );
+}
+
+/// Runs a command with the address of the first controller.
+fn remote(cluster: &Cluster, words: &str) -> Output {
+    let mut command = kraftd(&Vec::from_iter(words.split(' ')));
+    let address = cluster.controllers[0].address().to_string();
+    command.args(["--bootstrap-controller", &address]);
+    command
+        .current_dir(cluster.folder())
+        .output_in_time()
+        .expect("runs")
+}
+
+/// Runs a command with the file of the first controller.
+fn local(cluster: &Cluster, words: &str) -> Output {
+    let mut command = kraftd(&Vec::from_iter(words.split(' ')));
+    command.arg("-c").arg(cluster.controllers[0].properties());
+    command.output_in_time().expect("runs")
+}
+
+/// Returns some fields of each item of a list in the output.
+#[track_caller]
+fn fields(output: &Output, list: &str, names: &[&str]) -> Value {
+    let all: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    let items = all[list].as_array().expect("a list").iter();
+    items
+        .map(|item| Value::from_iter(names.iter().map(|name| item[name].clone())))
+        .collect()
+}
+
+#[test]
+fn a_fenced_broker_shows_in_every_list() {
+    let _peace = home::lock_shared();
+    let (cluster, epochs) = start(3, &[]);
+    create(&cluster, "safe", &[&[101, 102, 103]], "2");
+    create(&cluster, "strict", &[&[101, 102]], "2");
+    create(&cluster, "single", &[&[101], &[103]], "1");
+    fence(&cluster, (101, epochs[0]));
+
+    let brokers = remote(&cluster, "broker list --json");
+    let expected = json!([
+        [101, "fenced", 3, 0],
+        [102, "active", 2, 2],
+        [103, "active", 2, 1]
+    ]);
+    assert_eq!(
+        fields(&brokers, "brokers", &["id", "state", "replicas", "leaders"]),
+        expected
+    );
+    let list = |options: &str| {
+        let output = remote(&cluster, &format!("partition list --json {options}"));
+        fields(&output, "partitions", &["topic", "state", "reason"])
+    };
+    let offline = json!(["single", "offline", "waits for broker 101"]);
+    let (strict, safe) = (
+        json!(["strict", "under-min-isr", null]),
+        json!(["safe", "under-replicated", null]),
+    );
+    assert_eq!(list("--offline"), json!([offline]));
+    assert_eq!(list("--under-min-isr"), json!([offline, strict]));
+    assert_eq!(list("--under-replicated"), json!([safe, offline, strict]));
+    assert_eq!(list("--reassigning"), json!([]));
+    assert_eq!(
+        list("--topic single --broker 103"),
+        json!([["single", "healthy", null]])
+    );
+
+    let counts = "3 brokers, 3 topics, 4 partitions: 1 offline, 2 under min.insync.replicas, 3 under-replicated, 0 reassigning.";
+    for run in [remote, local] {
+        wait_until(counts, || {
+            text(&run(&cluster, "status").stdout).contains(counts)
+        });
+        let said = text(&run(&cluster, "status").stdout);
+        assert!(
+            said.contains("fenced broker")
+                && said.contains("1 partition is below min.insync.replicas"),
+            "{said}"
+        );
+    }
+    for (words, reason) in [
+        ("partition list --topic nope", "There is no topic nope"),
+        ("broker can-stop 7", "There is no broker 7"),
+    ] {
+        let refused = remote(&cluster, words);
+        assert!(
+            !refused.status.success() && text(&refused.stderr).contains(reason),
+            "{refused:?}"
+        );
+    }
+}
+
+#[test]
+fn can_stop_names_the_partitions_that_need_a_broker() {
+    let _peace = home::lock_shared();
+    let (cluster, epochs) = start(1, &[]);
+    create(&cluster, "safe", &[&[101, 102, 103]], "2");
+    let ask = |words: &str| {
+        let output = remote(&cluster, &format!("broker can-stop --json {words}"));
+        (
+            output.status.code(),
+            fields(&output, "obstacles", &["topic", "harm", "isPermanent"]),
+        )
+    };
+    // Broker 103 is not fenced, but may be dead.
+    let _first = cluster.keep_fetching(&[101, 102]);
+    assert_eq!(
+        ask("101"),
+        (Some(1), json!([["safe", "under-min-isr", false]]))
+    );
+    let _last = cluster.keep_fetching(&[103]);
+    assert_eq!(ask("101"), (Some(0), json!([])));
+    assert_eq!(
+        ask("101 102 --wait"),
+        (Some(1), json!([["safe", "under-min-isr", true]]))
+    );
+    assert_eq!(
+        ask("101,102,103"),
+        (Some(1), json!([["safe", "offline", true]]))
+    );
+    fence(&cluster, (101, epochs[0]));
+    assert_eq!(ask("101"), (Some(0), json!([])));
+    assert_eq!(
+        ask("102 --wait --timeout 300ms"),
+        (Some(1), json!([["safe", "under-min-isr", false]]))
+    );
+    std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| ask("102 --wait --timeout 30s"));
+        std::thread::sleep(Duration::from_millis(500));
+        assert!(!waiting.is_finished());
+        send(&cluster, 5, &requests::delete_by_name(&["safe"]));
+        assert_eq!(waiting.join().expect("ends"), (Some(0), json!([])));
+    });
+}
+
+#[test]
+fn the_history_of_a_controller_outlasts_its_log_and_its_process() {
+    let _peace = home::lock_shared();
+    let (mut cluster, _) = start(
+        1,
+        &[
+            "metadata.log.max.record.bytes.between.snapshots=200",
+            "metadata.max.retention.bytes=1",
+        ],
+    );
+    create(&cluster, "orders", &[&[101]], "1");
+    set_retention(&cluster, "orders", "1000");
+    let line = "User:ANONYMOUS from 127.0.0.1: retention.ms of topic orders was set to 1000";
+    wait_until(line, || cluster.controllers[0].log_text().contains(line));
+    // The stop must not lose the last change, and the replay after the start must not repeat one.
+    set_retention(&cluster, "orders", "2000");
+    cluster.controllers[0].stop(STOP_TIMEOUT);
+    cluster.controllers[0].start();
+    send(&cluster, 5, &requests::delete_by_name(&["orders"]));
+    let history = |run: fn(&Cluster, &str) -> Output| {
+        let output = run(&cluster, "history --json --topic orders --since 1h");
+        fields(&output, "changes", &["kind", "setting", "author"])
+    };
+    let author = json!({"user": "User:ANONYMOUS", "address": "127.0.0.1"});
+    let setting = |old: Option<&str>, new| json!({"key": "retention.ms", "old": old, "new": new});
+    let expected = json!([
+        ["topicCreated", null, author],
+        ["setting", setting(None, "1000"), author],
+        ["setting", setting(Some("1000"), "2000"), author],
+        ["topicDeleted", null, author],
+    ]);
+    wait_until("the deletion", || {
+        history(local).to_string().contains("topicDeleted")
+    });
+    assert_eq!(history(local), expected);
+    assert!(
+        !history(remote).to_string().contains("topicCreated"),
+        "the log still has it"
+    );
+}
+
+#[test]
+fn the_history_by_address_begins_before_the_newest_snapshot() {
+    let _peace = home::lock_shared();
+    // With this limit, the log begins at 0 at first, and at a snapshot after the large requests.
+    let (mut cluster, _) = start(
+        1,
+        &[
+            "metadata.log.max.record.bytes.between.snapshots=200",
+            "metadata.max.retention.bytes=200000",
+        ],
+    );
+    for name in ["first", "second"] {
+        create(&cluster, name, &[&[101]], "1");
+        for round in 0..3 {
+            cluster.controllers[0].stop(STOP_TIMEOUT);
+            cluster.controllers[0].start();
+            set_retention(&cluster, name, &round.to_string());
+            cluster.write("padding", &"x".repeat(300));
+        }
+        let kinds = fields(
+            &remote(&cluster, &format!("history --json --topic {name}")),
+            "changes",
+            &["kind"],
+        );
+        assert_eq!(
+            kinds,
+            json!([["topicCreated"], ["setting"], ["setting"], ["setting"]])
+        );
+        for letter in "abcdefghij".chars() {
+            cluster.write("padding", &letter.to_string().repeat(30_000));
+        }
+        cluster.write("padding", "");
+    }
+    let said = remote(&cluster, "history --topic first");
+    assert!(said.stdout.is_empty() && said.status.success(), "{said:?}");
+}
+
+#[test]
+fn a_large_request_is_summed_up_and_text_is_escaped() {
+    let _peace = home::lock_shared();
+    let (cluster, _) = start(1, &[]);
+    let topics = (0..50).map(|number| requests::topic(&format!("t{number}"), 1, 1));
+    send(&cluster, 7, &requests::create(topics.collect(), false));
+    send(
+        &cluster,
+        1,
+        &requests::quota(
+            &[("user", Some("a\nERROR b"))],
+            &[("producer_byte_rate", Some(9.0))],
+            false,
+        ),
+    );
+    let line = r#"quota producer_byte_rate of user "a\nERROR b" was set to 9"#;
+    wait_until(line, || cluster.controllers[0].log_text().contains(line));
+    let log = cluster.controllers[0].log_text();
+    assert_eq!(
+        log.matches("was created with 1 partition").count(),
+        20,
+        "{log}"
+    );
+    assert!(
+        log.contains("the same request made 30 more changes"),
+        "{log}"
+    );
+}
+
+#[test]
+fn a_backup_alone_restores_a_quorum() {
+    let _peace = home::lock_shared();
+    let (mut cluster, _) = start(1, &[]);
+    create(&cluster, "orders", &[&[101, 102]], "2");
+    let file = cluster.folder().join("nightly");
+    fs::write(&file, "node.id=1").expect("writes");
+    let refused = remote(&cluster, "backup nightly");
+    assert!(
+        text(&refused.stderr).contains("is not a backup"),
+        "{refused:?}"
+    );
+    fs::remove_file(&file).expect("it is there");
+    for _ in ["new", "replaced"] {
+        let written = remote(&cluster, "backup nightly");
+        assert!(written.status.success(), "{written:?}");
+    }
+    assert_eq!(
+        fs::metadata(&file).expect("a file").permissions().mode() & 0o777,
+        0o600
+    );
+    let (other, _) = start(1, &[]);
+    let refused = remote(&other, &format!("backup {}", file.display()));
+    assert!(
+        text(&refused.stderr).contains("is a backup of another cluster"),
+        "{refused:?}"
+    );
+    let dumped = kraftd(&["dump"]).arg(&file).output_in_time().expect("runs");
+    assert!(text(&dumped.stdout).contains("\"orders\""), "{dumped:?}");
+    let before = fields(
+        &remote(&cluster, "partition list --json"),
+        "partitions",
+        &["topic", "isr", "minIsr"],
+    );
+
+    cluster.controllers[0].kill();
+    cluster.controllers[0].replace_disk(&cluster.cluster_id);
+    let properties = cluster.controllers[0].properties();
+    let recover = |backup: &std::path::Path, options: &[&str]| {
+        let mut command = kraftd(&["recover"]);
+        text(
+            &command
+                .arg(&properties)
+                .arg(backup)
+                .args(options)
+                .output_in_time()
+                .expect("runs")
+                .stdout,
+        )
+    };
+    let (bytes, cut) = (fs::read(&file).expect("reads"), file.with_extension("cut"));
+    fs::write(&cut, &bytes[..bytes.len() - 9]).expect("writes");
+    assert!(recover(&cut, &[]).contains("is damaged or incomplete"));
+    let report = recover(&file, &[]);
+    assert!(
+        report.contains(&format!("backup of cluster {}", cluster.cluster_id)),
+        "{report}"
+    );
+    let (_, offset) = report
+        .rsplit_once("--accept-loss-from ")
+        .expect("a command");
+    recover(&file, &["--accept-loss-from", offset.trim()]);
+    cluster.controllers[0].start();
+    cluster.wait_for_leader(ELECTION_TIMEOUT);
+    let after = fields(
+        &remote(&cluster, "partition list --json"),
+        "partitions",
+        &["topic", "isr", "minIsr"],
+    );
+    assert_eq!(
+        (&before, &after),
+        (&json!([["orders", [101, 102], 2]]), &before)
+    );
+}
