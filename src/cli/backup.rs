@@ -13,6 +13,9 @@ use serde_json::json;
 
 use super::{fail, output::Done, progress::Bar, target};
 
+const DELEGATED: &str = "The user that runs the node writes the backup. Specify an absolute path that this user can write to, or \
+                         name the file of the node with -c.";
+
 #[derive(clap::Args)]
 pub struct Arguments {
     /// The file to write. An older backup of this cluster is replaced, but no other file.
@@ -27,10 +30,10 @@ pub struct Arguments {
 
 pub fn run(arguments: &Arguments) -> Done {
     let (cluster, file) = (arguments.target.cluster("backup")?, &arguments.file);
-    if file.is_relative() && env::var_os(ENVIRONMENT_OF).is_some() {
-        return Err(fail(
-            "The backup is written by the user that runs the node. Specify an absolute path that this user can write to.",
-        ));
+    // Root's command runs as the user of the node, in another directory.
+    let is_delegated = env::var_os(ENVIRONMENT_OF).is_some();
+    if is_delegated && file.is_relative() {
+        return Err(fail(DELEGATED));
     }
     let mut replica = cluster.read::<()>(Start::Newest)?;
     let cluster_id = match replica.leader.cluster_id() {
@@ -42,7 +45,11 @@ pub fn run(arguments: &Arguments) -> Done {
         bar.set(part)
     });
     drop(bar);
-    let (bytes, id) = (written.map_err(fail)?, replica.content.id);
+    let written = written.map_err(|error| match is_delegated {
+        true => fail(format!("{error}\n{DELEGATED}")),
+        false => fail(error),
+    });
+    let (bytes, id) = (written?, replica.content.id);
     let totals = replica.state().totals(&cluster.options());
     if arguments.json {
         let written = json!({

@@ -1,17 +1,21 @@
 //! The options with which a command names a running quorum, and the copy of its metadata.
 
-use std::{collections::BTreeMap, path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap, mem, path::PathBuf, process::ExitCode, sync::Arc, thread, time::Duration,
+};
 
 use kraftd::{
     client::{connection::Connector, remote_log, target::Target},
     config::{ClientSecurity, Identity, WarningKind},
     console::complain,
-    inspect::{Replica, Start},
+    inspect::{ReadError, Replica, Start},
     metadata::{self, ReplayHook, configs::MIN_INSYNC_REPLICAS},
     protocol::NodeId,
 };
 
-use super::{fail, node_file, progress::Bar};
+use super::{fail, node_file, output::Done, progress::Bar};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -77,10 +81,38 @@ impl Arguments {
 impl Cluster {
     /// Copies the metadata, with a progress bar if that takes long.
     pub fn read<H: ReplayHook + Default>(&self, start: Start) -> Result<Replica<H>, ExitCode> {
+        self.try_read(start).map_err(fail)
+    }
+
+    /// Copies the newest metadata. While `has_time`, it waits for a quorum that is down.
+    pub fn read_patiently(&self, has_time: &dyn Fn() -> bool) -> Result<Replica<()>, ExitCode> {
+        let mut has_complained = false;
+        loop {
+            match self.try_read(Start::Newest) {
+                Err(error) if error.is_outage() && has_time() => {
+                    if !mem::replace(&mut has_complained, true) {
+                        complain!("Waiting for the controllers: {error}");
+                    }
+                    thread::sleep(RETRY_INTERVAL);
+                }
+                read => return read.map_err(fail),
+            }
+        }
+    }
+
+    /// Brings a copy up to date, also if the leader has changed.
+    pub fn refresh(&self, replica: &mut Replica<()>, has_time: &dyn Fn() -> bool) -> Done {
+        if replica.refresh().is_err() {
+            // Two copies would need twice the memory.
+            replica.content = Default::default();
+            *replica = self.read_patiently(has_time)?;
+        }
+        Ok(())
+    }
+
+    fn try_read<H: ReplayHook + Default>(&self, start: Start) -> Result<Replica<H>, ReadError> {
         let bar = Bar::new("Reading the metadata");
-        let replica = Replica::read(&self.target, start, &|part| bar.set(part));
-        drop(bar);
-        replica.map_err(fail)
+        Replica::read(&self.target, start, &|part| bar.set(part))
     }
 
     /// Returns options with the `min.insync.replicas` in the node's file.

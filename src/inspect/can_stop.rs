@@ -16,7 +16,7 @@ pub const MAX_SILENCE_MS: i64 = 2_000;
 pub struct Question<'a> {
     #[serde(rename = "brokers")]
     pub stopping: &'a [NodeId],
-    /// Other brokers that may have died, although they are not fenced yet. See [`silent_brokers`].
+    /// Other brokers that may have died, although they are not fenced yet. See [`Silence`].
     pub silent_brokers: Vec<NodeId>,
     /// The minimum of topics that do not set one, if it is known.
     pub default_min_isr: Option<usize>,
@@ -45,17 +45,29 @@ pub enum Harm {
     UnderMinIsr,
 }
 
-/// Returns the active brokers that have not fetched from the leader lately.
-pub fn silent_brokers(state: &State, quorum: &ResponsePartitionData) -> Vec<NodeId> {
-    let replicas = || quorum.observers.iter().chain(&quorum.current_voters);
-    // The leader reports its own clock as the time of its own last fetch.
-    let now_ms = replicas().map(|it| it.last_fetch_timestamp).max();
-    let recent_ms = now_ms.unwrap_or_default() - MAX_SILENCE_MS;
-    let fetches =
-        |id| replicas().any(|it| it.replica_id == id && it.last_fetch_timestamp >= recent_ms);
-    let ids = state.brokers.iter().map(|(id, _)| id);
-    ids.filter(|id| state.brokers.is_active(*id) && !fetches(*id))
-        .collect()
+/// Finds the active brokers that may have died. A broker counts as running only if it has fetched the metadata since the
+/// first call, and lately.
+#[derive(Default)]
+pub struct Silence {
+    /// The time of the first call, on the clock of the leader.
+    first_ms: Option<i64>,
+}
+
+impl Silence {
+    pub fn brokers(&mut self, state: &State, quorum: &ResponsePartitionData) -> Vec<NodeId> {
+        let replicas = || quorum.observers.iter().chain(&quorum.current_voters);
+        // The leader reports its own clock as the time of its own last fetch.
+        let now_ms = replicas()
+            .map(|it| it.last_fetch_timestamp)
+            .max()
+            .unwrap_or_default();
+        let since_ms = (now_ms - MAX_SILENCE_MS).max(*self.first_ms.get_or_insert(now_ms));
+        let fetches =
+            |id| replicas().any(|it| it.replica_id == id && it.last_fetch_timestamp > since_ms);
+        let ids = state.brokers.iter().map(|(id, _)| id);
+        ids.filter(|id| state.brokers.is_active(*id) && !fetches(*id))
+            .collect()
+    }
 }
 
 impl Question<'_> {

@@ -44,6 +44,18 @@ pub enum ReadError {
     Unfinished,
 }
 
+impl ReadError {
+    /// Whether the quorum is down, or has no leader.
+    pub fn is_outage(&self) -> bool {
+        use PeerError::*;
+        let ReadError::Request(error) = self else {
+            return matches!(self, ReadError::Unfinished);
+        };
+        error.code == ErrorCode::LEADER_NOT_AVAILABLE
+            || matches!(error.kind, Refused | Unreachable | UnknownName | TimedOut)
+    }
+}
+
 fn hint(error: &RequestError) -> &'static str {
     match (error.code, error.kind) {
         (ErrorCode::CLUSTER_AUTHORIZATION_FAILED, _) => {
@@ -89,12 +101,9 @@ impl<H: ReplayHook + Default> Replica<H> {
         }
     }
 
-    /// Replays what was committed since. If the leader has changed, it copies everything again.
-    pub fn refresh(&mut self, target: &Target) -> Result<(), ReadError> {
-        if self.catch_up(&|_| ()).is_err() {
-            *self = Replica::read(target, Start::Newest, &|_| ())?;
-        }
-        Ok(())
+    /// Replays what was committed since. After an error, such as a change of leader, the copy must be read again.
+    pub fn refresh(&mut self) -> Result<(), ReadError> {
+        self.catch_up(&|_| ())
     }
 
     fn read_from(

@@ -71,8 +71,11 @@ fn check_destination(path: &Path, new: &Label) -> Result<(), LogError> {
     let what = match old.flatten() {
         None if found.is_file() && found.len() == 0 => return Ok(()),
         None => "exists and is not a backup".to_owned(),
-        Some(old) => match old.cluster_id.zip(new.cluster_id.as_ref()) {
-            Some((old, new)) if old != *new => format!("is a backup of another cluster, {old}"),
+        Some(old) => match (old.cluster_id, &new.cluster_id) {
+            (Some(old), Some(new)) if old != *new => {
+                format!("is a backup of another cluster, {old}")
+            }
+            (Some(old), None) => format!("is a backup of cluster {old}, which may be another one"),
             _ if old.id.offset > new.id.offset => format!(
                 "is a backup up to offset {}, but the log of this quorum ends at {}",
                 old.id.offset, new.id.offset

@@ -11,8 +11,8 @@ use kraftd::{
     client::quorum,
     console::complain,
     inspect::{
-        Replica, Start,
-        can_stop::{Harm, MAX_SILENCE_MS, Obstacle, Question, silent_brokers},
+        Replica,
+        can_stop::{Harm, MAX_SILENCE_MS, Obstacle, Question, Silence},
     },
     metadata::{
         self, State,
@@ -34,7 +34,7 @@ use crate::cli::{
 
 /// Maximum number of partitions in the table.
 const MAX_ROWS: usize = 20;
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -61,27 +61,32 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Done {
     let began = Instant::now();
     let cluster = arguments.target.cluster("broker can-stop")?;
-    let mut replica = cluster.read::<()>(Start::Newest)?;
+    let has_time = || arguments.wait && arguments.timeout.is_none_or(|it| began.elapsed() < it);
+    let mut replica = cluster.read_patiently(&has_time)?;
     check_known(replica.state(), &arguments.brokers)?;
+    let (mut silence, asked) = (Silence::default(), Instant::now());
     let (mut most, bar) = (0, Bar::new("Waiting for replicas"));
     let question = loop {
-        let question = arguments.question(&mut replica, &cluster.options())?;
+        let question = arguments.question(&mut replica, &mut silence, &cluster.options())?;
         let found = || question.obstacles(replica.state());
         let count = found().count();
-        let has_time = arguments.wait && arguments.timeout.is_none_or(|it| began.elapsed() < it);
-        if !has_time || count == 0 || found().any(|it| it.is_permanent) {
+        let may_hear_more = !question.silent_brokers.is_empty()
+            && asked.elapsed().as_millis() < MAX_SILENCE_MS as u128;
+        if count == 0 || !(may_hear_more || has_time() && found().all(|it| !it.is_permanent)) {
             break question;
         }
-        if most == 0 {
-            complain!(
-                "Waiting until more replicas of {} are in sync.",
-                counted(count, "partition")
-            );
+        if !may_hear_more {
+            if most == 0 {
+                complain!(
+                    "Waiting until more replicas of {} are in sync.",
+                    counted(count, "partition")
+                );
+            }
+            most = most.max(count);
+            bar.set(1.0 - count as f64 / most as f64);
         }
-        most = most.max(count);
-        bar.set(1.0 - count as f64 / most as f64);
         thread::sleep(POLL_INTERVAL);
-        replica.refresh(&cluster.target).map_err(fail)?;
+        cluster.refresh(&mut replica, &has_time)?;
     };
     drop(bar);
     let state = replica.state();
@@ -103,12 +108,13 @@ impl Arguments {
     fn question(
         &self,
         replica: &mut Replica<()>,
+        silence: &mut Silence,
         options: &metadata::Options,
     ) -> Result<Question<'_>, ExitCode> {
         let quorum = replica.leader.describe_quorum();
         let (state, stopping) = (replica.state(), &self.brokers[..]);
         let mut silent_brokers = match quorum.and_then(quorum::partition_of) {
-            Ok(quorum) => silent_brokers(state, &quorum),
+            Ok(quorum) => silence.brokers(state, &quorum),
             Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
                 return Err(fail(
                     "This command needs the right DESCRIBE on the cluster, to see which brokers run.",

@@ -155,10 +155,17 @@ impl<'a> Situation<'a> {
         let expected = self.logs.iter().find_map(|log| id(log))?;
         let is_other = |log: &&&'a Survivor| id(log).is_some_and(|id| id != expected);
         let other = self.logs.iter().find(is_other)?;
+        let other_id = other.cluster_id.as_deref().unwrap_or_default();
+        let mut expected_logs = self.logs.iter().filter(|log| id(log) == Some(expected));
+        let remedy = match expected_logs.any(|log| log.has_records()) {
+            true => "Remove it from the command".to_owned(),
+            false => format!(
+                "They have no records. To restore cluster {other_id}, empty them and format them with that id"
+            ),
+        };
+        let dir = other.dir.display();
         Some(format!(
-            "{} belongs to cluster {}, but the other directories belong to {expected}. Remove it from the command",
-            other.dir.display(),
-            other.cluster_id.as_deref().unwrap_or_default()
+            "{dir} belongs to cluster {other_id}, but the other directories belong to {expected}. {remedy}"
         ))
     }
 
