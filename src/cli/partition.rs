@@ -1,6 +1,9 @@
 //! `kraftd partition list`
 
-use std::io::{self, Write};
+use std::{
+    io::{self, Write},
+    iter,
+};
 
 use kraftd::{
     console::complain,
@@ -118,26 +121,77 @@ fn write_table(out: &mut dyn Write, filter: &Filter, replica: &Replica<Since>) -
         widths[5] = widths[5].max(width(partition.replicas));
         widths[6] = widths[6].max(width(partition.isr));
     }
-    let rows = filter.rows(state, &replica.hook).map(|row| {
-        let since = output::age(now_ms, row.since_ms, replica.snapshot_ms);
-        cells(row, since)
-    });
-    let mut line = String::new();
-    for cells in [titles.map(str::to_owned)].into_iter().chain(rows) {
-        line.clear();
-        for (cell, width) in cells.iter().zip(widths) {
-            line.push_str(cell);
-            line.extend(std::iter::repeat_n(
-                ' ',
-                width.saturating_sub(cell.len()) + 2,
-            ));
+    let mut line = Line {
+        text: String::new(),
+        cell: 0,
+        widths,
+    };
+    titles.iter().for_each(|title| line.text(title));
+    line.end(out)?;
+    // Neighbours have usually changed at the same time.
+    let mut since = (None, output::age(now_ms, None, replica.snapshot_ms));
+    for row in filter.rows(state, &replica.hook) {
+        if since.0 != row.since_ms {
+            since = (
+                row.since_ms,
+                output::age(now_ms, row.since_ms, replica.snapshot_ms),
+            );
         }
-        writeln!(out, "{}", line.trim_end())?;
+        let view = &row.view;
+        line.text(&view.topic);
+        line.text(itoa::Buffer::new().format(view.partition));
+        line.text(view.state.name());
+        line.text(&since.1);
+        for ids in [view.leader.as_slice(), &view.replicas, &view.isr] {
+            line.ids(ids);
+        }
+        line.text(&note(row));
+        line.end(out)?;
     }
     Ok(())
 }
 
-fn cells(PartitionRow { view, reason, .. }: PartitionRow, since: String) -> [String; 8] {
+/// A line of the table. It formats its cells without allocations.
+struct Line {
+    text: String,
+    cell: usize,
+    widths: [usize; 8],
+}
+
+impl Line {
+    fn text(&mut self, text: &str) {
+        self.add(|line| line.push_str(text));
+    }
+
+    fn ids(&mut self, ids: &[NodeId]) {
+        self.add(|line| {
+            for (index, id) in ids.iter().enumerate() {
+                line.extend((index > 0).then_some(','));
+                line.push_str(itoa::Buffer::new().format(id.0));
+            }
+            line.extend(ids.is_empty().then_some('-'));
+        });
+    }
+
+    fn add(&mut self, write: impl FnOnce(&mut String)) {
+        let end = self.text.len() + self.widths[self.cell];
+        write(&mut self.text);
+        self.text
+            .extend(iter::repeat_n(' ', end.saturating_sub(self.text.len()) + 2));
+        self.cell += 1;
+    }
+
+    fn end(&mut self, out: &mut dyn Write) -> io::Result<()> {
+        self.text.truncate(self.text.trim_end().len());
+        self.text.push('\n');
+        out.write_all(self.text.as_bytes())?;
+        self.text.clear();
+        self.cell = 0;
+        Ok(())
+    }
+}
+
+fn note(PartitionRow { view, reason, .. }: PartitionRow) -> String {
     let moves = [
         ("adds", &view.adding_replicas),
         ("removes", &view.removing_replicas),
@@ -147,21 +201,5 @@ fn cells(PartitionRow { view, reason, .. }: PartitionRow, since: String) -> [Str
     let minimum =
         (view.state == Condition::UnderMinIsr).then(|| format!("needs {} in sync", view.min_isr));
     let notes: Vec<String> = reason.into_iter().chain(minimum).chain(moves).collect();
-    let or_dash = |ids: &[NodeId]| {
-        if ids.is_empty() {
-            "-".to_owned()
-        } else {
-            joined(ids)
-        }
-    };
-    [
-        view.topic,
-        view.partition.to_string(),
-        view.state.to_string(),
-        since,
-        or_dash(view.leader.as_slice()),
-        joined(&view.replicas),
-        or_dash(&view.isr),
-        notes.join("; "),
-    ]
+    notes.join("; ")
 }

@@ -163,6 +163,16 @@ impl BrokerView {
 }
 
 impl Condition {
+    pub fn name(self) -> &'static str {
+        match self {
+            Condition::Offline => "offline",
+            Condition::UnderMinIsr => "under-min-isr",
+            Condition::UnderReplicated => "under-replicated",
+            Condition::Reassigning => "reassigning",
+            Condition::Healthy => "healthy",
+        }
+    }
+
     pub fn of(partition: &Partition, min_isr: usize) -> Condition {
         match partition.short_isr_size() {
             _ if partition.leader.is_none() => Condition::Offline,
@@ -187,12 +197,6 @@ impl fmt::Display for BrokerState {
 
 impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Condition::Offline => "offline",
-            Condition::UnderMinIsr => "under-min-isr",
-            Condition::UnderReplicated => "under-replicated",
-            Condition::Reassigning => "reassigning",
-            Condition::Healthy => "healthy",
-        })
+        f.pad(self.name())
     }
 }

@@ -90,6 +90,11 @@ impl Fault {
         }
     }
 
+    /// A node needs every file but its history, which a thread of its own writes.
+    fn is_of_history(&self) -> bool {
+        self.files.iter().any(|file| file.starts_with("history"))
+    }
+
     /// Makes the log so long that it needs a second file.
     fn with_a_long_log(mut self) -> Fault {
         self.fillers = FILLERS;
@@ -172,6 +177,7 @@ impl Life {
         let mut calls = calls.lines();
         Life {
             struck: calls
+                .filter(|call| call.contains("/history") == fault.is_of_history())
                 .find(|call| call.contains("(INJECTED)"))
                 .map(str::to_owned),
             acknowledged,
@@ -330,6 +336,18 @@ fn a_file_that_cannot_be_created_stops_the_node() {
         &["voter-state", "voter-state.tmp"],
     ));
     assert_ends(&Fault::of_a_snapshot("rename", BROKEN));
+}
+
+#[test]
+fn a_history_that_cannot_be_written_does_not_stop_the_node() {
+    for (call, file) in [("mkdir", "history"), ("pwrite64", "history/end")] {
+        run_each_failure(&Fault::of(call, BROKEN, &[file]), |what, _, life| {
+            assert!(
+                life.ended.success() && life.acknowledged.len() == WRITES,
+                "{what}"
+            );
+        });
+    }
 }
 
 /// The log is whole without the snapshot.
