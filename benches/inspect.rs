@@ -1,13 +1,16 @@
 //! Measures the commands that copy the metadata of a large cluster: their time, their memory, and how long commits take
-//! meanwhile. `scripts/bench.sh inspect` uses a million partitions, `scripts/bench.sh inspect 50000` this many.
+//! meanwhile. `scripts/bench.sh inspect` uses a million partitions, `scripts/bench.sh inspect 50000 10` that many, in topics of ten.
 
 use std::{
     fs,
+    io::{Read, Seek, SeekFrom},
+    path::Path,
     process::Stdio,
     thread,
     time::{Duration, Instant},
 };
 
+use kraftd::protocol::BrokerEpoch;
 use support::{
     Kind, Settings,
     client::Client,
@@ -18,8 +21,10 @@ use support::{
 mod support;
 
 const BROKERS: i32 = 100;
-const PARTITIONS_OF_A_TOPIC: i32 = 1_000;
-const COMMANDS: [&str; 8] = [
+/// These join when the topics exist.
+const NEW_BROKERS: i32 = 10;
+const RACKS: i32 = 3;
+const COMMANDS: [&str; 11] = [
     "status",
     "broker list",
     "broker can-stop 101",
@@ -28,32 +33,45 @@ const COMMANDS: [&str; 8] = [
     "partition list --json",
     "history",
     "backup backup",
+    "broker drain 100",
+    "rebalance",
+    "rebalance --execute --no-wait",
 ];
 /// The pause between two commits.
 const PAUSE: Duration = Duration::from_millis(2);
 
 fn main() {
     println!("{}\n", machine());
-    let partitions = std::env::args().find_map(|word| word.parse().ok());
-    let partitions: i32 = partitions.unwrap_or(1_000_000);
+    let mut numbers = std::env::args().filter_map(|word| word.parse::<i32>().ok());
+    let (partitions, per_topic) = (
+        numbers.next().unwrap_or(1_000_000),
+        numbers.next().unwrap_or(1_000),
+    );
     let settings = Settings::new(Kind::Kraftd, 3, 0).with("broker.session.timeout.ms=3600000");
     let cluster = Cluster::start(&settings);
-    let epochs = Vec::from_iter((100..100 + BROKERS).map(|id| cluster.fake_broker(id)));
+    let epochs =
+        Vec::from_iter((100..100 + BROKERS - NEW_BROKERS).map(|id| start_broker(&cluster, id)));
     let leader = &cluster.controllers[cluster.wait_for_leader(ELECTION_TIMEOUT).index];
     let mut client = leader.connect().expect("a connection to the leader");
-    for number in 0..partitions / PARTITIONS_OF_A_TOPIC {
-        let topic = requests::topic(&format!("topic-{number}"), PARTITIONS_OF_A_TOPIC, 3);
+    let numbers = Vec::from_iter(0..partitions / per_topic);
+    for numbers in numbers.chunks((1_000 / per_topic).max(1) as usize) {
+        let topics = numbers
+            .iter()
+            .map(|number| requests::topic(&format!("topic-{number}"), per_topic, 3));
         client
-            .exchange(7, &requests::create(vec![topic], false))
+            .exchange(7, &requests::create(topics.collect(), false))
             .expect("an answer");
     }
+    (100 + BROKERS - NEW_BROKERS..100 + BROKERS).for_each(|id| _ = start_broker(&cluster, id));
     let fence = requests::heartbeat((100, epochs[0]), i64::MAX, true, false);
     client.exchange(1, &fence.into()).expect("an answer");
     let _fetching = cluster.keep_fetching(&Vec::from_iter(101..100 + BROKERS));
     // The controllers finish their snapshots.
     thread::sleep(Duration::from_secs(5));
 
-    println!("{partitions} partitions on {BROKERS} brokers, of which one is fenced");
+    println!(
+        "{partitions} partitions in topics of {per_topic}, on {BROKERS} brokers in {RACKS} racks: {NEW_BROKERS} are empty, and one is fenced"
+    );
     println!(
         "{:<36}{:>9}{:>9}{:>20}{:>9}",
         "", "s", "MB", "commit: p50 (ms)", "p99"
@@ -92,6 +110,37 @@ fn main() {
             quantile(&times, 0.99)
         );
     }
+    // The last command has asked the controller to plan.
+    let (began, heartbeat) = (
+        Instant::now(),
+        requests::heartbeat((101, epochs[1]), i64::MAX, false, false).into(),
+    );
+    let (mut broker, mut slowest) = (leader.connect().expect("a connection"), Duration::ZERO);
+    let times = commit_until(&mut client, || {
+        let sent = Instant::now();
+        broker.exchange(1, &heartbeat).expect("an answer");
+        slowest = slowest.max(sent.elapsed());
+        has_logged(&leader.log(), "moves for the rebalance")
+    });
+    let (what, seconds) = ("the controller plans", began.elapsed().as_secs_f64());
+    println!(
+        "{what:<36}{seconds:>9.2}{:>29.2}{:>9.2}",
+        quantile(&times, 0.5),
+        quantile(&times, 0.99)
+    );
+    println!("slowest heartbeat meanwhile: {slowest:.1?}");
+}
+
+fn start_broker(cluster: &Cluster, id: i32) -> BrokerEpoch {
+    cluster.fake_broker_in(id, Some(format!("rack-{}", id % RACKS)))
+}
+
+/// Whether one of the last lines of a log has this text.
+fn has_logged(log: &Path, text: &str) -> bool {
+    let (mut file, mut tail) = (fs::File::open(log).expect("a log"), Vec::new());
+    let _short = file.seek(SeekFrom::End(-(64 << 10)));
+    file.read_to_end(&mut tail).expect("reads");
+    String::from_utf8_lossy(&tail).contains(text)
 }
 
 /// Commits one change after the other, and returns their sorted times.

@@ -19,6 +19,13 @@ pub fn listed(items: impl IntoIterator<Item = impl Display>) -> String {
     }
 }
 
+/// Returns `broker 1`, or `brokers 1 and 2`.
+pub fn brokers(ids: impl IntoIterator<Item = impl Display, IntoIter: ExactSizeIterator>) -> String {
+    let ids = ids.into_iter();
+    let ending = if ids.len() == 1 { "" } else { "s" };
+    format!("broker{ending} {}", listed(ids))
+}
+
 /// Returns the items as Kafka's tools list brokers: `1,2,3`.
 pub fn joined(items: impl IntoIterator<Item = impl Display>) -> String {
     let mut text = String::new();

@@ -13,6 +13,7 @@ mod install_scripts;
 mod internal;
 mod manual;
 mod maven;
+mod moves;
 mod node_file;
 mod output;
 mod partition;
@@ -71,9 +72,11 @@ enum Command {
     Dump(dump::Arguments),
     /// Show the state of the quorum and diagnose its problems.
     Status(status::Arguments),
-    /// List the brokers, or ask whether one can stop.
+    /// List the brokers, ask whether one can stop, or maintain or drain one.
     #[command(subcommand)]
     Broker(broker::Command),
+    /// Even out the replicas and preferred leaders over the brokers.
+    Rebalance(moves::Arguments),
     /// List partitions, such as those that are offline or under-replicated.
     #[command(subcommand)]
     Partition(partition::Command),
@@ -169,6 +172,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::Broker(command) => exit_code(broker::run(&command)),
         Command::Partition(command) => exit_code(partition::run(&command)),
         Command::History(arguments) => exit_code(history::run(&arguments)),
+        Command::Rebalance(arguments) => exit_code(moves::rebalance(&arguments)),
         Command::Backup(arguments) => exit_code(backup::run(&arguments)),
         Command::Stop(arguments) => stop::run(&arguments),
         Command::Storage(command) => storage::run(command),

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
+use kraftd::console::complain;
 
 /// Quicker work shows no bar.
 const DELAY: Duration = Duration::from_millis(500);
@@ -24,6 +25,28 @@ impl Bar {
             bar: ProgressBar::new(STEPS).with_style(style).with_prefix(what),
             began: Instant::now(),
         }
+    }
+
+    /// Returns a bar for work whose progress is unknown.
+    pub fn spinner(what: &'static str) -> Bar {
+        let style = ProgressStyle::with_template("{prefix} {spinner} {elapsed:>3}");
+        let bar = Bar::new(what);
+        bar.bar
+            .set_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
+        bar.bar.enable_steady_tick(Duration::from_millis(100));
+        bar
+    }
+
+    /// Shows a text after the bar.
+    pub fn describe(&self, text: String) {
+        if self.began.elapsed() > DELAY {
+            self.bar.set_message(text);
+        }
+    }
+
+    /// Prints a line above the bar.
+    pub fn complain(&self, text: &str) {
+        self.bar.suspend(|| complain!("{text}"));
     }
 
     /// Shows which part of the work is done, from 0 to 1.

@@ -1,7 +1,13 @@
 //! The options with which a command names a running quorum, and the copy of its metadata.
 
 use std::{
-    collections::BTreeMap, mem, path::PathBuf, process::ExitCode, sync::Arc, thread, time::Duration,
+    collections::BTreeMap,
+    mem,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+    thread,
+    time::Duration,
 };
 
 use kraftd::{
@@ -50,14 +56,17 @@ impl Arguments {
         self.cluster_with(command, remote_log::TIMEOUT)
     }
 
+    /// Returns a connector with the security settings in this file, or else in that of `--command-config`.
+    pub fn connector(&self, file: Option<&Path>, timeout: Duration) -> Result<Connector, ExitCode> {
+        Ok(match file.or(self.command_config.as_deref()) {
+            Some(file) => Connector::secured(ClientSecurity::load(file).map_err(fail)?, timeout),
+            None => Connector::new(timeout),
+        })
+    }
+
     pub fn cluster_with(&self, command: &str, timeout: Duration) -> Result<Cluster, ExitCode> {
         if !self.bootstrap_controller.is_empty() {
-            let connector = match &self.command_config {
-                Some(file) => {
-                    Connector::secured(ClientSecurity::load(file).map_err(fail)?, timeout)
-                }
-                None => Connector::new(timeout),
-            };
+            let connector = self.connector(None, timeout)?;
             let servers = self.bootstrap_controller.clone();
             let target = Target { servers, connector };
             return Ok(Cluster { target, node: None });
@@ -129,7 +138,7 @@ impl Cluster {
 }
 
 /// Kafka's tools also accept the name of a listener before the address.
-fn address(text: &str) -> Result<(String, u16), String> {
+pub fn address(text: &str) -> Result<(String, u16), String> {
     let text = text.trim();
     let address = text.split_once("://").map_or(text, |(_, rest)| rest);
     let (host, port) = remote_log::address(address).ok_or("expected HOST:PORT")?;

@@ -4,5 +4,7 @@ pub mod connection;
 pub mod probe;
 pub mod quorum;
 pub mod remote_log;
+pub mod sizes;
 pub mod stream;
 pub mod target;
+pub mod wishes;

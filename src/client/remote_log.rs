@@ -13,7 +13,7 @@ use super::{
 use crate::{
     protocol::{
         Epoch, ErrorCode, METADATA_TOPIC, Offset, OffsetAndEpoch,
-        api::Response,
+        api::{Request, Response},
         messages::{
             describe_quorum::DescribeQuorumResponse,
             fetch::{FetchResponse, PartitionData, SnapshotId},
@@ -200,6 +200,15 @@ impl RemoteLog {
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.try_for_each(|partition| check_error(partition.error_code))?;
         Ok(response)
+    }
+
+    /// Sends any request to the leader.
+    pub(super) fn exchange(
+        &mut self,
+        request: &Request,
+        version: i16,
+    ) -> Result<Response, RequestError> {
+        self.client.exchange(request, version)
     }
 
     pub fn cluster_id(&mut self) -> Result<String, RequestError> {

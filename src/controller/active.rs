@@ -1,7 +1,7 @@
 //! What only the active controller does: it turns requests and periodic tasks into records.
 
 use super::{
-    Controller,
+    Controller, Effect,
     accumulator::{Accumulator, Draft},
     apis::{self, Write, error_response},
     caller::{Caller, ReplyTo},
@@ -22,7 +22,8 @@ use crate::{
         brokers::{fencing, sessions::Sessions},
         changes::Author,
         features,
-        partitions::{balance, periodic, transition::Transition},
+        moves::mover::{self, Planned},
+        partitions::{balance, maintenance, periodic, transition::Transition},
     },
     protocol::{
         Epoch, ErrorCode, Offset,
@@ -113,6 +114,8 @@ impl Active {
                 recorder.fenced(now, broker, cause);
             }
         }
+        let are_open = self.newest(replayed).has_open_wishes();
+        self.periodic.follow_wishes(now, are_open);
         decisions.log(self.newest(replayed));
     }
 
@@ -361,6 +364,13 @@ impl Controller {
         }
     }
 
+    /// Must be called with the result of each [`Effect::Plan`].
+    pub fn on_planned(&mut self, now: Now, planned: Planned) {
+        if let Some(active) = &mut self.active {
+            active.sessions.mover.on_planned(now.time, planned);
+        }
+    }
+
     pub(super) fn run_periodic_tasks(&mut self, now: Now) {
         let due = self.active.as_ref().map(|active| active.periodic.due(now));
         for task in due.unwrap_or_default() {
@@ -389,6 +399,14 @@ impl Controller {
             Task::ReturnFewLeaders => balance::return_few,
             Task::ElectMissingLeaders => periodic::elect_missing_leaders,
             Task::RemoveExpiredTokens => delegation_tokens::remove_expired,
+            Task::HandOverLeaders => maintenance::hand_over,
+            Task::MoveReplicas => {
+                let (job, _) =
+                    self.operate(now, 0, None, |state, cx| Ok(mover::step(state, cx)))?;
+                self.effects
+                    .extend(job.map(|job| Effect::Plan(Box::new(job))));
+                return Ok(false);
+            }
         };
         let (again_soon, _) = self.operate(now, 0, None, |state, cx| Ok(run(state, cx)))?;
         Ok(again_soon)

@@ -3,7 +3,7 @@
 
 use super::{replayed::LoadedSnapshot, snapshots::SnapshotBatches};
 use crate::{
-    metadata::brokers::listeners::Probe,
+    metadata::{brokers::listeners::Probe, moves::mover::PlanJob},
     protocol::{
         NodeId, Offset, OffsetAndEpoch,
         messages::controller_registration::ControllerRegistrationRequest,
@@ -38,6 +38,9 @@ pub enum Effect {
     },
     /// Probes a listener of a broker. The caller reports the result with [`Controller::on_probe`](super::Controller::on_probe).
     Probe(Probe),
+    /// Plans a drain or a rebalance. Asynchronous, on another thread. The caller reports the result with
+    /// [`Controller::on_planned`](super::Controller::on_planned).
+    Plan(Box<PlanJob>),
     /// The controller has paused a large operation. The caller passes on the waiting inputs of the quorum and of brokers,
     /// and then calls [`Controller::on_resume`](super::Controller::on_resume).
     Resume,

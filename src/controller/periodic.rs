@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    metadata::{brokers::sessions::CHECKS_PER_SESSION, partitions::balance},
+    metadata::{brokers::sessions::CHECKS_PER_SESSION, moves::mover, partitions::balance},
     time::{Now, Time},
 };
 
@@ -54,7 +54,14 @@ pub(super) enum Task {
     ElectMissingLeaders,
     /// Removes delegation tokens that have expired.
     RemoveExpiredTokens,
+    /// Takes the leaders off brokers in maintenance.
+    HandOverLeaders,
+    /// Moves replicas for a drain or a rebalance.
+    MoveReplicas,
 }
+
+/// These tasks run only while an operator has asked for something.
+const OF_WISHES: [Task; 2] = [Task::HandOverLeaders, Task::MoveReplicas];
 
 /// When each task runs next.
 pub(super) struct Periodic {
@@ -95,6 +102,8 @@ impl Periodic {
             | Task::WriteNoOp
             | Task::BalanceLeaders
             | Task::ReturnFewLeaders
+            | Task::HandOverLeaders
+            | Task::MoveReplicas
             | Task::RemoveExpiredTokens => (*task, now.time.plus_ms(*interval_ms)),
         };
         Periodic {
@@ -115,17 +124,34 @@ impl Periodic {
 
     /// Schedules the next run of a task that has run. `again_soon` means that it has not finished its work.
     pub(super) fn done(&mut self, now: Now, task: Task, again_soon: bool) {
-        let interval_ms = match again_soon {
-            true => AGAIN_SOON_MS,
-            false => self.interval_ms[&task],
-        };
-        self.due.insert(task, now.time.plus_ms(interval_ms));
+        if let Some(interval_ms) = self.interval_ms.get(&task) {
+            let pause_ms = if again_soon {
+                AGAIN_SOON_MS
+            } else {
+                *interval_ms
+            };
+            self.due.insert(task, now.time.plus_ms(pause_ms));
+        }
+    }
+
+    /// Starts or stops the tasks that fulfil wishes.
+    pub(super) fn follow_wishes(&mut self, now: Now, are_open: bool) {
+        if are_open == self.interval_ms.contains_key(&Task::MoveReplicas) {
+            return;
+        }
+        for task in OF_WISHES {
+            if are_open {
+                self.interval_ms.insert(task, mover::INTERVAL_MS);
+                self.due.insert(task, now.time.plus_ms(AGAIN_SOON_MS));
+            } else {
+                self.interval_ms.remove(&task);
+                self.due.remove(&task);
+            }
+        }
     }
 
     /// Postpones the next NoOp record, because another record was written.
     pub(super) fn appended(&mut self, now: Now) {
-        if self.interval_ms.contains_key(&Task::WriteNoOp) {
-            self.done(now, Task::WriteNoOp, false);
-        }
+        self.done(now, Task::WriteNoOp, false);
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     controller::{Effect, RequestId, SnapshotBatches},
-    metadata::brokers::listeners::Probe,
+    metadata::{brokers::listeners::Probe, moves::mover::PlanJob},
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
@@ -35,6 +35,11 @@ pub trait Io {
 
     /// See [`Effect::Probe`]. Raft alone never needs this.
     fn probe(&mut self, _probe: Probe) {
+        unreachable!("this node runs no controller");
+    }
+
+    /// See [`Effect::Plan`]. Raft alone never needs this.
+    fn plan(&mut self, _job: Box<PlanJob>) {
         unreachable!("this node runs no controller");
     }
 
@@ -87,6 +92,7 @@ pub fn perform(effect: impl Into<Effect>, io: &mut impl Io) {
         }
         Effect::WriteSnapshot { id, batches } => io.write_snapshot(id, batches),
         Effect::Probe(probe) => io.probe(probe),
+        Effect::Plan(job) => io.plan(job),
         Effect::Resume => io.resume_later(),
     }
 }

@@ -34,7 +34,7 @@ pub fn list(
     quorum: Option<&ResponsePartitionData>,
 ) -> Vec<BrokerRow> {
     let row = |(id, broker): (NodeId, &std::sync::Arc<_>)| BrokerRow {
-        view: BrokerView::of(id, broker),
+        view: BrokerView::of(state, id, broker),
         since_ms: since.broker(id),
         lag: quorum.and_then(|quorum| lag(quorum, id)),
         replicas: 0,

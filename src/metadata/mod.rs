@@ -21,6 +21,7 @@ pub mod describe_cluster;
 pub mod features;
 pub mod health;
 pub mod image;
+pub mod moves;
 pub mod overview;
 pub mod partitions;
 pub mod producer_ids;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Options, State,
     brokers::Broker,
+    moves::{progress::Progress, wishes::Mode},
     partitions::{Partition, offline::MAX_PARTITIONS},
     topics::TopicIdPartition,
 };
@@ -24,6 +25,8 @@ pub struct Overview {
     pub counts: Totals,
     /// Some partitions that are not healthy, the worst first.
     pub troubled_partitions: Vec<PartitionView>,
+    /// The drain or rebalance that is under way.
+    pub moves: Option<Progress>,
 }
 
 /// The numbers of topics and partitions. Offline partitions are also under the minimum, and those are also under-replicated.
@@ -46,6 +49,8 @@ pub struct BrokerView {
     pub address: Option<String>,
     pub rack: Option<String>,
     pub state: BrokerState,
+    #[serde(default)]
+    pub mode: Option<Mode>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,9 +105,12 @@ impl State {
         troubled.truncate(MAX_TROUBLED);
         let brokers = self.brokers.iter();
         Overview {
-            brokers: brokers.map(|(id, it)| BrokerView::of(id, it)).collect(),
+            brokers: brokers
+                .map(|(id, it)| BrokerView::of(self, id, it))
+                .collect(),
             counts: self.totals(options),
             troubled_partitions: troubled,
+            moves: self.progress(),
         }
     }
 
@@ -147,9 +155,15 @@ impl State {
 }
 
 impl BrokerView {
-    pub fn of(id: NodeId, broker: &Broker) -> BrokerView {
+    /// Returns what follows the state of the broker in a table, such as `, draining`.
+    pub fn mode_suffix(&self) -> String {
+        self.mode.map_or(String::new(), |mode| format!(", {mode}"))
+    }
+
+    pub fn of(state: &State, id: NodeId, broker: &Broker) -> BrokerView {
         BrokerView {
             id,
+            mode: state.wishes.mode(id),
             address: broker.endpoints.first().map(|it| it.address()),
             rack: broker.rack.clone().filter(|rack| !rack.is_empty()),
             state: match (broker.fenced, broker.in_controlled_shutdown) {

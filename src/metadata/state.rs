@@ -8,6 +8,7 @@ use super::{
     configs::{ConfigResource, Configs, MIN_INSYNC_REPLICAS, ResourceType},
     controllers::Controllers,
     features::Features,
+    moves::wishes::Wishes,
     producer_ids::ProducerIds,
     replaced_leaders::ReplacedLeaders,
     topics::Topics,
@@ -67,6 +68,7 @@ pub struct State {
     pub scram: Scram,
     pub tokens: Tokens,
     pub replaced_leaders: ReplacedLeaders,
+    pub wishes: Wishes,
     transaction: Option<Transaction>,
 }
 
@@ -132,6 +134,7 @@ impl State {
             }
             Config(record) => {
                 self.configs.replay(record)?;
+                self.wishes.replay(record);
                 if record.name == MIN_INSYNC_REPLICAS {
                     self.copy_min_isr(&record.resource_name);
                 }

@@ -227,6 +227,7 @@ apis! {
     31 DELETE_ACLS delete_acls DeleteAcls DeleteAclsRequest DeleteAclsResponse;
     32 DESCRIBE_CONFIGS describe_configs DescribeConfigs DescribeConfigsRequest DescribeConfigsResponse;
     33 ALTER_CONFIGS alter_configs AlterConfigs AlterConfigsRequest AlterConfigsResponse;
+    35 DESCRIBE_LOG_DIRS describe_log_dirs DescribeLogDirs DescribeLogDirsRequest DescribeLogDirsResponse;
     36 SASL_AUTHENTICATE sasl_authenticate SaslAuthenticate SaslAuthenticateRequest SaslAuthenticateResponse;
     37 CREATE_PARTITIONS create_partitions CreatePartitions CreatePartitionsRequest CreatePartitionsResponse;
     38 CREATE_DELEGATION_TOKEN create_delegation_token CreateDelegationToken CreateDelegationTokenRequest CreateDelegationTokenResponse;

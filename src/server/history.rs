@@ -12,15 +12,13 @@ use std::{
 use super::{
     inbox::Inbox,
     input::Input,
-    runtime::{SpawnError, spawn_thread},
+    runtime::{SpawnError, spawn_thread, yield_to_other_threads},
 };
 use crate::{controller::Journal, history::Recorder};
 
 const INTERVAL: Duration = Duration::from_millis(200);
 /// How long a stopping node waits for the last changes to be stored.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
-/// The thread gets a processor only if no other thread of the node needs it.
-const NICENESS: i32 = 19;
 
 /// The handle of the history thread.
 pub struct HistoryThread {
@@ -40,8 +38,7 @@ impl HistoryThread {
         let (journals, queue) = mpsc::channel();
         let (running, ended) = mpsc::channel();
         spawn_thread("history", move || {
-            // On Linux, this concerns only the calling thread.
-            let _optional = rustix::process::setpriority_process(None, NICENESS);
+            yield_to_other_threads();
             let mut recorder = Recorder::new(&directory, retention_ms);
             while let Some(journal) = next_journal(&queue, &inbox) {
                 recorder.record(journal);

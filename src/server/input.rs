@@ -12,6 +12,7 @@ use crate::{
             processes::ConnectionEvent,
         },
         health::Health,
+        moves::mover::Planned,
     },
     protocol::{
         NodeId,
@@ -44,6 +45,7 @@ pub enum Input {
     BrokerConnection(Session, ConnectionEvent),
     Probed(Probe, ProbeResult),
     Log(LogEvent),
+    Planned(Box<Planned>),
     /// The controller may continue the large operation that it has paused.
     Resume,
     /// A request for the state of the quorum, of its brokers and their partitions, and for how many milliseconds the disk
@@ -93,7 +95,7 @@ impl Input {
             Input::Status(reply) => !reply.is_closed(),
             Input::Measure(reply) => !reply.is_closed(),
             Input::Response { .. } | Input::Disconnected { .. } | Input::Silent { .. } => true,
-            Input::BrokerConnection(..) | Input::Probed(..) => true,
+            Input::BrokerConnection(..) | Input::Probed(..) | Input::Planned(_) => true,
             Input::Log(_) | Input::Resume | Input::Journal | Input::Shutdown => true,
         }
     }

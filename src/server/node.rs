@@ -8,7 +8,7 @@ use std::{
     time::Instant,
 };
 
-use tracing::info;
+use tracing::{info, warn};
 
 use super::{
     clock::Clock,
@@ -20,12 +20,13 @@ use super::{
     peers::{PeerAddress, Peers},
     prober::Prober,
     replies::Replies,
+    runtime::{spawn_thread, yield_to_other_threads},
     status::DiskWait,
 };
 use crate::{
     controller::{RequestId, SnapshotBatches},
     driver::{Driver, Io, Tail, perform},
-    metadata::brokers::listeners::Probe,
+    metadata::{brokers::listeners::Probe, moves::mover::PlanJob},
     protocol::{
         Epoch, NodeId, OffsetAndEpoch,
         api::{Request, Response},
@@ -194,6 +195,7 @@ impl Node {
             }
             Input::Probed(probe, result) => controller.on_probe(now, &probe, result),
             Input::Log(event) => controller.on_log(now, event),
+            Input::Planned(planned) => controller.on_planned(now, *planned),
             Input::Resume => controller.on_resume(now),
             Input::Status(reply) => {
                 let health = controller.health(now);
@@ -261,6 +263,17 @@ impl Io for Node {
 
     fn probe(&mut self, probe: Probe) {
         self.prober.start(probe);
+    }
+
+    fn plan(&mut self, job: Box<PlanJob>) {
+        let inbox = self.inbox.clone();
+        let spawned = spawn_thread("planner", move || {
+            yield_to_other_threads();
+            inbox.push(Input::Planned(Box::new(job.run())));
+        });
+        if let Err(error) = spawned {
+            warn!("cannot plan the moves now, and will try again: {error}");
+        }
     }
 
     fn on_leader_change(&mut self, leader: Option<NodeId>, Epoch(epoch): Epoch) {

@@ -39,3 +39,10 @@ pub fn build() -> io::Result<Runtime> {
     runtime.spawn_blocking(|| ());
     Ok(runtime)
 }
+
+/// Gives the calling thread a processor only if no other thread of the node needs it.
+pub fn yield_to_other_threads() {
+    const NICENESS: i32 = 19;
+    // On Linux, this concerns only the calling thread.
+    let _optional = rustix::process::setpriority_process(None, NICENESS);
+}

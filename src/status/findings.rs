@@ -49,6 +49,7 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
         found.extend(out_of_sync(&health.overview.counts));
         found.extend(health.replaced_leaders.iter().map(replaced_leader));
         found.extend(fenced_brokers(health));
+        found.extend(hindered_moves(health));
     }
     for voter in &report.voters {
         found.extend(unreachable_voter(voter, report));
@@ -324,6 +325,15 @@ fn out_of_sync(totals: &Totals) -> impl Iterator<Item = Finding> {
         let what = format!("{} {verb} {state}.", counted(count, "partition"));
         Finding::new(kind, what, format!("{REMEDY} {option}"))
     })
+}
+
+fn hindered_moves(health: &Health) -> Option<Finding> {
+    let hindrance = health.overview.moves.as_ref()?.hindrance.as_ref()?;
+    Some(Finding::new(
+        FindingKind::HinderedMoves,
+        hindrance.what(),
+        hindrance.remedy(),
+    ))
 }
 
 fn replaced_leader(leader: &ReplacedLeader) -> Finding {

@@ -170,6 +170,7 @@ pub enum FindingKind {
     UnderReplicated,
     ReplacedLeader,
     FencedBrokers,
+    HinderedMoves,
     Unreachable(PeerError),
     WrongCluster,
     WrongNode,

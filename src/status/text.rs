@@ -24,6 +24,7 @@ pub fn format(report: &Report) -> String {
     text += &table(report);
     if let Some(health) = &report.metadata {
         let _ = writeln!(text, "\n{}", totals(&health.overview));
+        text.extend(health.overview.moves.as_ref().map(|it| format!("{it}\n")));
     }
     if let Some(node) = &report.node {
         let _ = write!(text, "\n{}", local_node(node));
@@ -200,7 +201,9 @@ fn observer_row(observer: &ReplicaReport, broker: Option<&BrokerView>, now_ms: i
     [
         observer.id.to_string(),
         or_dash(broker.and_then(|it| it.address.as_deref()).map(escaped)),
-        broker.map_or("observer".to_owned(), |it| format!("{} broker", it.state)),
+        broker.map_or("observer".to_owned(), |it| {
+            format!("{} broker{}", it.state, it.mode_suffix())
+        }),
         "-".to_owned(),
         "-".to_owned(),
         or_dash(observer.log_end_offset),

@@ -20,6 +20,8 @@ mod metadata {
     mod configs;
     mod features;
     mod image;
+    mod least_moves;
+    mod planner;
     mod properties;
     mod reassignments;
     mod scripts;

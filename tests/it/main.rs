@@ -11,6 +11,7 @@ mod cli {
     mod inspect;
     mod install_scripts;
     mod manual;
+    mod moves;
     mod quickstart;
     mod recover;
     mod split;

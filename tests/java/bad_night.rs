@@ -182,6 +182,20 @@ fn each_question_of_a_bad_night_takes_one_command() {
             "{words}: {found:?}"
         );
     }
+    for (granted, code) in [
+        (None, 1),
+        (Some(Operation::ALTER_CONFIGS), 1),
+        (Some(Operation::ALTER), 0),
+    ] {
+        if let Some(operation) = granted {
+            cluster.ask_leader(3, &allow_on_cluster("oncall", operation), |_| true);
+        }
+        let (found, said) = run(&cluster, "broker maintain 103 --command-config oncall");
+        assert_eq!(
+            (found, said.contains("needs the rights")),
+            (Some(code), code == 1)
+        );
+    }
     let (_, said) = run(&cluster, "broker list");
     assert!(said.contains("add --command-config FILE"));
 

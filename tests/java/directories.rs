@@ -159,7 +159,7 @@ fn write_one_of_each(cluster: &Cluster, name: &str) {
 }
 
 /// Restarts a controller as one of the other kind, on its own directory.
-fn change_kind(node: &mut Node, kind: Kind) {
+pub fn change_kind(node: &mut Node, kind: Kind) {
     let export = |node: &Node| {
         let mut command = kraftd("storage");
         command.args(["export", "-c"]).arg(node.properties());

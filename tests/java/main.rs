@@ -17,6 +17,7 @@ mod differential;
 mod directories;
 mod dynamic_quorum;
 mod first_light;
+mod growing;
 mod hosts;
 mod lesson;
 mod live_quorum;

@@ -20,11 +20,11 @@ use kraftd::{
     },
     protocol::{ErrorCode, NodeId},
     status::text::columns,
-    words::{counted, joined},
+    words::{brokers, counted, joined},
 };
 use serde_json::json;
 
-use super::{check_known, named};
+use super::check_known;
 use crate::cli::{
     fail,
     output::{self, Done},
@@ -148,7 +148,7 @@ impl Arguments {
 
 fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io::Result<()> {
     let found = || question.obstacles(state);
-    let (count, brokers) = (found().count(), named(question.stopping));
+    let (count, brokers) = (found().count(), brokers(question.stopping));
     if count == 0 {
         return writeln!(
             out,
@@ -198,7 +198,7 @@ fn write_assumptions(out: &mut dyn Write, question: &Question) -> io::Result<()>
         writeln!(
             out,
             "The leader has not heard from {} for {} s, so the answer does not count on those replicas.",
-            named(&question.silent_brokers),
+            brokers(&question.silent_brokers),
             MAX_SILENCE_MS / 1000
         )?;
     }

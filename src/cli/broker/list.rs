@@ -81,7 +81,7 @@ fn cells(row: &BrokerRow, since: String) -> [String; 10] {
         row.view.id.to_string(),
         text(&row.view.address),
         text(&row.view.rack),
-        row.view.state.to_string(),
+        format!("{}{}", row.view.state, row.view.mode_suffix()),
         since,
         row.lag.map_or("-".to_owned(), |lag| lag.to_string()),
         row.replicas.to_string(),

@@ -5,7 +5,11 @@ mod list;
 
 use kraftd::{metadata::State, protocol::NodeId, words::listed};
 
-use super::{fail, output::Done};
+use super::{
+    fail,
+    moves::{self, maintain},
+    output::Done,
+};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -13,12 +17,21 @@ pub enum Command {
     List(list::Arguments),
     /// Exit with 0 if these brokers can stop now, and no partition goes offline or falls below min.insync.replicas.
     CanStop(can_stop::Arguments),
+    /// Move the leaders off a broker, and keep them off until `resume`. Its replicas stay.
+    Maintain(maintain::Arguments),
+    /// Move all replicas off a broker, and place no new ones there until `resume`.
+    Drain(moves::Drain),
+    /// End the maintenance or the drain of a broker, and return its leaders.
+    Resume(maintain::Arguments),
 }
 
 pub fn run(command: &Command) -> Done {
     match command {
         Command::List(arguments) => list::run(arguments),
         Command::CanStop(arguments) => can_stop::run(arguments),
+        Command::Maintain(arguments) => maintain::maintain(arguments),
+        Command::Drain(arguments) => moves::drain(arguments),
+        Command::Resume(arguments) => maintain::resume(arguments),
     }
 }
 
@@ -38,10 +51,4 @@ pub fn check_known(state: &State, ids: &[NodeId]) -> Done {
     Err(fail(format!(
         "There is no broker {id}. The registered brokers are: {registered}."
     )))
-}
-
-/// Returns `broker 1`, or `brokers 1 and 2`.
-fn named(ids: &[NodeId]) -> String {
-    let ending = if ids.len() == 1 { "" } else { "s" };
-    format!("broker{ending} {}", listed(ids))
 }

@@ -11,6 +11,7 @@ use crate::{
     metadata::{
         State,
         configs::{MIN_INSYNC_REPLICAS, ResourceType},
+        moves::mover::Mover,
         partitions::{balance::Returning, notes::Notes},
         topics::TopicIdPartition,
     },
@@ -46,6 +47,7 @@ pub struct Sessions {
     /// The partitions whose reassignment waited only for their leader at the last check, with its leader epoch.
     pub(crate) leaders_of_reassignments: BTreeSet<(TopicIdPartition, Epoch)>,
     pub(in crate::metadata) returning: Returning,
+    pub(crate) mover: Mover,
 }
 
 /// What the controller has done about a dead process.

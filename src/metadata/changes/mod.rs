@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use self::partitions::PartitionEvents;
 pub use self::settings::Setting;
-use super::{ReplayHook, State};
+use super::{ReplayHook, State, moves::wishes};
 use crate::{
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch, control_records::ControlRecord,
@@ -234,6 +234,7 @@ impl ReplayHook for Narrator {
                 partitions::deleted(state, record)
             }
             Config(record) if self.partitions.creates(state, record) => None,
+            Config(record) if self.author.is_none() && wishes::is_of_mover(state, record) => None,
             Config(record) => settings::changed(state, record),
             FeatureLevel(record) => Some(settings::feature(state, record)),
             RegisterBroker(record) => brokers::registered(state, record),

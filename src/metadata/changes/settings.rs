@@ -7,6 +7,7 @@ use crate::{
     metadata::{
         State,
         configs::{ConfigResource, ResourceType, describe_configs::is_sensitive},
+        moves::wishes,
     },
     protocol::{
         NodeId,
@@ -30,16 +31,18 @@ pub struct Setting {
 pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
     let (resource_type, name) = (ResourceType(record.resource_type), &record.resource_name);
     let (resource, key) = (ConfigResource::new(resource_type, name), &record.name);
-    let shown = |value: &str| shown(resource_type, key, value).to_owned();
+    let is_wish = resource_type == ResourceType::BROKER && wishes::is_wish(key);
+    let shown = |value| {
+        if is_wish {
+            value
+        } else {
+            shown(resource_type, key, value)
+        }
+        .to_owned()
+    };
     let old = state.configs.get(&resource, key).map(shown);
     let new = record.value.as_deref().map(shown);
     let in_text = |value: &Option<String>| value.as_deref().map(escaped);
-    let difference = match (is_sensitive(resource_type, key), &old, &new) {
-        (true, None, Some(_)) => "was set".to_owned(),
-        (true, Some(_), Some(_)) => "was changed".to_owned(),
-        (true, Some(_), None) => "was removed".to_owned(),
-        _ => difference(in_text(&old), in_text(&new))?,
-    };
     let owner = match resource_type {
         ResourceType::TOPIC => format!("topic {}", escaped(name)),
         ResourceType::BROKER if name.is_empty() => "all brokers".to_owned(),
@@ -47,6 +50,14 @@ pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
         ResourceType::GROUP => format!("group {}", escaped(name)),
         ResourceType::CLIENT_METRICS => format!("metrics subscription {}", escaped(name)),
         ResourceType(_) => escaped(name),
+    };
+    let is = |difference: &str| format!("{} of {owner} {difference}", escaped(key));
+    let text = match (is_sensitive(resource_type, key), &old, &new) {
+        _ if is_wish => wishes::describe(key, &owner, old.as_deref(), new.as_deref())?,
+        (true, None, Some(_)) => is("was set"),
+        (true, Some(_), Some(_)) => is("was changed"),
+        (true, Some(_), None) => is("was removed"),
+        _ => is(&difference(in_text(&old), in_text(&new))?),
     };
     let brokers = match (resource_type, name.parse()) {
         (ResourceType::BROKER, Ok(id)) => vec![NodeId(id)],
@@ -57,7 +68,7 @@ pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
         kind: Kind::Setting,
         topic: (resource_type == ResourceType::TOPIC).then(|| name.clone()),
         brokers,
-        text: format!("{} of {owner} {difference}", escaped(key)),
+        text,
         setting: Some(Setting {
             key: key.clone(),
             old,

@@ -12,12 +12,12 @@ use std::{collections::BTreeMap, fmt};
 use imbl::OrdMap;
 
 use super::{
-    ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State, access::Access, nested,
-    partitions::eligibility,
+    ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State, access::Access, moves::wishes,
+    nested, partitions::eligibility,
 };
 use crate::{
     protocol::{
-        ErrorCode,
+        ErrorCode, NodeId,
         messages::{alter_configs as legacy, incremental_alter_configs as incremental},
         records::{ConfigRecord, MetadataRecord},
     },
@@ -342,7 +342,11 @@ fn alter<'a>(
             altered: Vec::new(),
             deleted: Vec::new(),
         };
-        let result = change(at, &mut alteration).and_then(|()| alteration.check());
+        let result = change(at, &mut alteration).and_then(|()| {
+            let mut altered = alteration.altered.iter();
+            altered.try_for_each(|record| wishes::check(cx.access, record))?;
+            alteration.check()
+        });
         if result.is_ok() {
             records.extend(alteration.into_records());
         }
@@ -540,10 +544,12 @@ impl Alteration<'_> {
         for (name, value) in &new {
             self.set(name, (*value).clone());
         }
+        // A client cannot read these keys, so it cannot repeat them.
+        let stays = |name: &str| wishes::is_wish(name) || wishes::is_bookkeeping(name);
         let gone = self
             .existing
             .keys()
-            .filter(|name| !new.contains_key(name.as_str()));
+            .filter(|name| !new.contains_key(name.as_str()) && !stays(name));
         self.deleted = gone.map(|name| self.resource.record(name, None)).collect();
     }
 
@@ -552,10 +558,20 @@ impl Alteration<'_> {
             self.check_record(record)?;
         }
         config_rules::validate(self)?;
-        match self.newly_created {
+        match self.newly_created || self.is_wish_for_unregistered_broker() {
             true => Ok(()),
             false => config_rules::check_existence(self.state, self.options, &self.resource),
         }
+    }
+
+    /// A broker that was unregistered too early still has replicas, and can be drained.
+    fn is_wish_for_unregistered_broker(&self) -> bool {
+        let has_replicas = |id| self.state.topics.has_replica_on(NodeId(id));
+        self.resource.is_one_broker()
+            && self.resource.name.parse().is_ok_and(has_replicas)
+            && !self.altered.is_empty()
+            && self.deleted.is_empty()
+            && self.altered.iter().all(|it| wishes::is_wish(&it.name))
     }
 
     /// Returns all values that the resource will have.
@@ -611,7 +627,7 @@ impl Alteration<'_> {
 }
 
 /// Maximum length of a value in UTF-16 units, which Java counts.
-const MAX_VALUE_LENGTH: usize = 32_767;
+pub(super) const MAX_VALUE_LENGTH: usize = 32_767;
 
 /// Splits like Java's `String.split(",")`: trailing empty parts are dropped, and an empty text is one empty part.
 fn java_split(text: &str) -> impl Iterator<Item = &str> {

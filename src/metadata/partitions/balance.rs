@@ -48,7 +48,11 @@ struct Return {
 /// Returns all partitions that can return. The response is true if there may be more.
 pub fn return_all(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let changes = Changes::new(state, cx);
-    let elected = state.brokers.iter().flat_map(|(id, _)| to(&changes, id));
+    let unspared = state
+        .brokers
+        .iter()
+        .filter(|(id, _)| !state.wishes.spares(*id));
+    let elected = unspared.flat_map(|(id, _)| to(&changes, id));
     let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
     let more = records.len() == MAX_ELECTIONS_PER_RUN;
     Outcome::split(records, more)
@@ -59,7 +63,10 @@ pub fn return_few(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let (now, topics) = (cx.now.time, &state.topics);
     let (mut before, mut after) = (mem::take(&mut cx.sessions.returning), Returning::default());
     let (changes, mut records) = (Changes::new(state, cx), Vec::new());
-    let active = state.brokers.iter().filter(|(_, it)| it.is_active());
+    let active = state
+        .brokers
+        .iter()
+        .filter(|(id, it)| it.is_active() && !state.wishes.spares(*id));
     for (id, broker) in active.filter(|(id, _)| topics.any(Mark::Imbalanced(*id))) {
         let session = (id, broker.epoch);
         let mut waiting = before.0.remove(&session).unwrap_or(Return::new(now));

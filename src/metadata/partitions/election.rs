@@ -2,6 +2,7 @@
 //!
 //! The best replica that serves leads. If it may lack acknowledged messages, the others cut their logs to match it. So unless the
 //! operator accepts that, it leads only if it had all messages when its broker last ran, and no better replica may return.
+//! Among equally good replicas, those on brokers in maintenance come last.
 
 use serde::{Deserialize, Serialize};
 
@@ -41,10 +42,18 @@ impl Standings {
             .next()
             .filter(|_| election == Election::Preferred);
         let is_preferred = |id| preferred.is_some_and(|it| it.id == id);
+        // A spared leader stays until `maintenance` replaces it. A new leader would fail the requests of the old one.
+        let is_avoided =
+            |it: &Standing| it.is_spared && (election == Election::Preferred || !it.led_last);
         let serving = self.iter().filter(|it| it.presence == Presence::Serving);
-        if let Some(best) =
-            serving.min_by_key(|it| (it.order(), !is_preferred(it.id), !it.led_last))
-            && (best.is_complete() || election == Election::Unclean)
+        if let Some(best) = serving.min_by_key(|it| {
+            (
+                it.order(),
+                is_avoided(it),
+                !is_preferred(it.id),
+                !it.led_last,
+            )
+        }) && (best.is_complete() || election == Election::Unclean)
         {
             return Ok(best);
         }

@@ -76,10 +76,18 @@ impl<'a> FastPath<'a> {
         let leader = partition
             .leader
             .filter(|id| partition.replicas.contains(id))?;
-        match can_lead(leader) {
-            true => Some(leader),
-            false => partition.replicas.iter().copied().find(|id| can_lead(*id)),
+        if can_lead(leader) {
+            return Some(leader);
         }
+        let candidates = || {
+            partition
+                .replicas
+                .iter()
+                .copied()
+                .filter(|id| can_lead(*id))
+        };
+        let unspared = candidates().find(|id| !self.state.wishes.spares(*id));
+        unspared.or_else(|| candidates().next())
     }
 }
 
@@ -95,6 +103,7 @@ mod tests {
     use crate::{
         metadata::{
             Options,
+            moves::wishes::{self, MAINTENANCE, ON},
             partitions::{
                 LOST, MIGRATING, UNASSIGNED,
                 election::Election,
@@ -143,6 +152,10 @@ mod tests {
                 log_dirs: vec![disk(broker_id)],
                 ..Default::default()
             }));
+        }
+        for id in some(rng, &BROKERS, 0.2) {
+            let maintenance = wishes::resource(Some(id)).record(MAINTENANCE, Some(ON.to_owned()));
+            records.push(maintenance.into());
         }
         State::default().after(&records)
     }

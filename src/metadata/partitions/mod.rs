@@ -13,6 +13,7 @@ pub mod elect_leaders;
 pub mod election;
 pub mod eligibility;
 mod fast_path;
+pub mod maintenance;
 pub(super) mod notes;
 pub mod offline;
 mod partition_change;
@@ -266,11 +267,17 @@ impl<'a> Partition<'a> {
         }
     }
 
-    /// Returns the intended number of replicas. During a reassignment the partition temporarily has more (KIP-860).
-    pub fn replication_factor(&self) -> usize {
+    /// Returns the intended replicas. During a reassignment the partition temporarily has more (KIP-860).
+    pub fn target(&self) -> impl Iterator<Item = NodeId> + use<'a> {
         let leaving = self.removing_replicas;
-        let stay = self.replicas.iter().filter(|id| !leaving.contains(id));
-        stay.count()
+        self.replicas
+            .iter()
+            .copied()
+            .filter(|id| !leaving.contains(id))
+    }
+
+    pub fn replication_factor(&self) -> usize {
+        self.target().count()
     }
 }
 

@@ -120,6 +120,19 @@ fn change(
     Ok(begin(change, target))
 }
 
+/// Returns the record that reassigns a partition for the controller itself. `target` must be a valid list of replicas.
+pub(in crate::metadata) fn reassign(
+    state: &State,
+    cx: &mut Cx<'_>,
+    key: TopicIdPartition,
+    target: &[NodeId],
+) -> Option<MetadataRecord> {
+    let partition = state.topics.partition(key)?;
+    let record = begin(Changes::new(state, cx).of(key, &partition), target)?;
+    cx.sessions.notes.on_reassignment(state, &record);
+    Some(record.into())
+}
+
 /// Reassigns a partition to the replicas in `target`. They come first in the list. Replicas that leave stay until the
 /// new ones are in sync.
 ///

@@ -51,6 +51,8 @@ pub(super) struct Standing {
     pub missing_directory: Option<Uuid>,
     /// Whether it leads the partition, or was the last to lead it.
     pub led_last: bool,
+    /// Whether its broker is in maintenance or being drained.
+    pub is_spared: bool,
     /// Whether its broker is in a controlled shutdown.
     is_stopping: bool,
 }
@@ -119,6 +121,7 @@ impl Standings {
                 presence,
                 missing_directory,
                 led_last,
+                is_spared: state.wishes.spares(id),
                 is_stopping: broker.is_some_and(|it| it.in_controlled_shutdown),
             }
         };

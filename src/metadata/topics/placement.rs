@@ -9,6 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::{
     metadata::{ApiError, State},
     protocol::{ErrorCode, NodeId},
+    words::brokers,
 };
 
 /// Chooses the replicas of one partition after the other.
@@ -17,6 +18,8 @@ pub(super) struct Placer<'a> {
     racks: Vec<Rack>,
     brokers: usize,
     unfenced: usize,
+    /// The brokers that get no replicas because they are drained.
+    drained: Vec<NodeId>,
     /// Number of partitions placed since the last shuffle.
     round: usize,
     /// The rack where the search for the next partition's leader begins.
@@ -75,7 +78,11 @@ impl<'a> Placer<'a> {
         let usable = |broker: &crate::metadata::brokers::Broker| {
             (broker.fenced || !broker.in_controlled_shutdown) && broker.has_uncordoned_directory()
         };
-        for (id, broker) in state.brokers.iter().filter(|(_, broker)| usable(broker)) {
+        for (id, broker) in state
+            .brokers
+            .iter()
+            .filter(|(id, broker)| usable(broker) && !state.wishes.avoids(*id))
+        {
             let rack = racks.entry(broker.rack.as_deref()).or_default();
             brokers += 1;
             if broker.fenced {
@@ -102,6 +109,12 @@ impl<'a> Placer<'a> {
             brokers,
             unfenced,
             round: 0,
+            drained: state
+                .brokers
+                .iter()
+                .map(|(id, _)| id)
+                .filter(|id| state.wishes.avoids(*id))
+                .collect(),
             first_rack,
         }
     }
@@ -165,17 +178,23 @@ impl<'a> Placer<'a> {
                  positive."
             ));
         }
+        let drained = match &self.drained[..] {
+            [] => String::new(),
+            ids => format!(
+                " kraftd keeps {} empty until `kraftd broker resume`.",
+                brokers(ids)
+            ),
+        };
         if self.unfenced == 0 {
-            return refuse(
-                "All brokers are currently fenced, or have all their log directories cordoned."
-                    .to_owned(),
-            );
+            return refuse(format!(
+                "All brokers are currently fenced, or have all their log directories cordoned.{drained}"
+            ));
         }
         if replication_factor as usize > self.brokers {
             return refuse(format!(
                 "The target replication factor of {replication_factor} cannot be reached because \
                  only {} broker(s) are registered or some brokers have all their log directories \
-                 cordoned.",
+                 cordoned.{drained}",
                 self.brokers
             ));
         }

@@ -6,12 +6,14 @@ use std::env;
 
 use kraftd::{
     metadata::{
+        moves::progress::Hindrance,
         partitions::{Partition, election::Wait},
         topics::TopicIdPartition,
     },
     protocol::NodeId,
 };
 use proptest::{prelude::*, sample};
+use testing::metadata_world::throttles;
 
 use crate::messages::brokers::Cluster;
 
@@ -128,6 +130,82 @@ pub fn history() -> impl Strategy<Value = History> {
     let events = prop_oneof![80 => event().prop_map(|event| vec![event]), 1 => unseen_minimum()];
     let events = prop::collection::vec(events, 1..70);
     (setup(), events.prop_map(|events| events.concat()))
+}
+
+/// Like [`history`], with an operator who maintains, drains and rebalances brokers.
+fn history_with_moves() -> impl Strategy<Value = History> {
+    let wish = sample::select(vec![
+        "alter-config broker/1 kraftd.maintenance=true",
+        "alter-config broker/2 kraftd.maintenance=true",
+        "alter-config broker/1 kraftd.drain=running",
+        "alter-config broker/3 kraftd.drain=running",
+        "alter-config broker/4 kraftd.drain=running",
+        "alter-config broker/ kraftd.rebalance=true",
+        "alter-config broker/ kraftd.rebalance=true kraftd.moves.throttle=none",
+        END_WISHES[0],
+        END_WISHES[1],
+        END_WISHES[2],
+        END_WISHES[3],
+        END_WISHES[4],
+    ]);
+    let step = Event::Command("advance 400ms");
+    let catch_up = (0..PARTITIONS).map(|partition| Event::ProposeIsr {
+        partition,
+        kept: u8::MAX,
+    });
+    let events = prop_oneof![
+        12 => event().prop_map(|event| vec![event]),
+        4 => wish.prop_map(|line| vec![Event::Command(line), Event::Command("advance 400ms")]),
+        2 => Just(vec![step]),
+        2 => Just(catch_up.collect()),
+    ];
+    let events = prop::collection::vec(events, 1..50);
+    (setup(), events.prop_map(|events| events.concat()))
+}
+
+const END_WISHES: [&str; 5] = [
+    "alter-config broker/1 -kraftd.maintenance -kraftd.drain",
+    "alter-config broker/2 -kraftd.maintenance",
+    "alter-config broker/3 -kraftd.drain",
+    "alter-config broker/4 -kraftd.drain",
+    "alter-config broker/ -kraftd.rebalance",
+];
+
+/// All brokers are well. Every wish is fulfilled unless too few brokers remain, and a cancellation leaves nothing behind.
+fn fulfil_wishes(cluster: &mut Cluster) {
+    let is_settled = |cluster: &Cluster| {
+        let progress = cluster.world.state().progress();
+        progress.is_none_or(|it| {
+            it.moving + it.waiting == 0
+                && matches!(it.hindrance, Some(Hindrance::TooFewBrokers { .. }))
+        })
+    };
+    let settle = |cluster: &mut Cluster| {
+        for _ in 0..12 {
+            cluster.wait(2);
+            (0..PARTITIONS).for_each(|partition| cluster.propose_isr(partition, |_| true));
+            cluster.play("advance 400ms");
+            if is_settled(cluster) {
+                return;
+            }
+        }
+        panic!("{:?}\n{}", cluster.world.state().progress(), cluster.script);
+    };
+    settle(cluster);
+    let wishes = &cluster.world.state().wishes;
+    for (key, partition) in partitions(cluster) {
+        let is_needless = partition.leader.is_some_and(|id| wishes.spares(id))
+            && !partition.isr.iter().all(|id| wishes.spares(*id));
+        assert!(!is_needless, "{key:?} {partition:?}\n{}", cluster.script);
+    }
+    END_WISHES.iter().for_each(|line| _ = cluster.play(line));
+    settle(cluster);
+    let state = cluster.world.state();
+    assert!(
+        !state.has_open_wishes() && throttles(state).is_empty(),
+        "{}",
+        cluster.script
+    );
 }
 
 /// A broker reads a higher minimum and a smaller ISR at once. Single events seldom come together like that.
@@ -303,6 +381,9 @@ pub fn play((setup, events): History) {
         cluster.compare_with_kafka();
     }
     recover(&mut cluster);
+    if cluster.world.state().has_open_wishes() {
+        fulfil_wishes(&mut cluster);
+    }
 }
 
 /// Kafka elects a replica that was reassigned away and back, because it stays eligible. In the second history, it is empty.
@@ -402,6 +483,11 @@ proptest! {
     /// `HISTORIES=100000 cargo test --test core no_leader_lacks` plays more of them.
     #[test]
     fn no_leader_lacks_an_acknowledged_message(history in history()) {
+        play(history);
+    }
+
+    #[test]
+    fn no_move_loses_an_acknowledged_message(history in history_with_moves()) {
         play(history);
     }
 }

@@ -24,7 +24,7 @@ use kraftd::protocol::{
 use rand::{Rng, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
-use crate::simulation::{clients::BROKERS, history::History, plan::Plan};
+use crate::simulation::{clients::BROKERS, history::History, moves, plan::Plan};
 
 /// Partition counts of the huge topics that are created in a rush. The limit is the number of records that one
 /// operation may write (`QuorumController.MAX_RECORDS_PER_USER_OP`), including those of the topic and its
@@ -47,6 +47,8 @@ pub struct Admin {
     unclean_topics: bool,
     /// Requests leader elections, because the controllers of this plan do not rebalance by themselves.
     elects: bool,
+    /// Asks the controller to move replicas and leaders.
+    wishes: bool,
     id: NodeId,
     /// Number of values generated so far for topic names and settings. None is used twice.
     values: u64,
@@ -81,7 +83,7 @@ enum Asked {
         level: i16,
     },
     Unregister(NodeId),
-    /// A reassignment or an election. Its outcome shows in the partitions.
+    /// A reassignment, an election or a wish. Its outcome shows in the partitions.
     Move,
 }
 
@@ -91,6 +93,7 @@ impl Admin {
             huge_one_in,
             unclean_topics: plan.unclean_topics,
             elects: !plan.rebalances(),
+            wishes: plan.moves,
             id,
             values: 0,
             asked: None,
@@ -111,6 +114,7 @@ impl Admin {
     ) -> (i16, Request) {
         let known = (0..self.topics.len()).choose(rng);
         let (asked, version, request) = match (known, rng.random_range(0..24)) {
+            (_, 14..17) if self.wishes => (Asked::Move, 1, moves::wish(rng, calm)),
             (Some(index), 0..7) => {
                 let topic = self.topics.swap_remove(index);
                 history.delete_asked(&topic.name);
@@ -171,7 +175,11 @@ impl Admin {
             topics: vec![CreatableTopic {
                 name: name.clone(),
                 num_partitions: partitions,
-                replication_factor: rng.random_range(1..=3),
+                replication_factor: match self.wishes && rng.random_ratio(9, 10) {
+                    // Only these can leave a broker, and survive one.
+                    true => 2,
+                    false => rng.random_range(1..=3),
+                },
                 configs: configs.collect(),
                 ..Default::default()
             }],

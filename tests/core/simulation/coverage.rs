@@ -120,6 +120,14 @@ pub enum Mark {
     ElrCleared,
     ElectedFromElr,
     ReassignmentEnded,
+    /// A broker in maintenance has given up a partition.
+    LeaderHandedOver,
+    MoveEnded,
+    MoveUndone,
+    MovesPaused,
+    /// Moves were under way when another controller became active.
+    MovesOutlastedLeader,
+    Drained,
     TransactionAborted,
     StateLoadedFromSnapshot,
 }
@@ -222,6 +230,16 @@ impl Mark {
         Mark::LiveBrokerRefused,
         Mark::TwinRefused,
         Mark::BackToPreferred,
+    ];
+
+    /// Reached by controllers that move replicas.
+    pub const OF_MOVES: &[Mark] = &[
+        Mark::LeaderHandedOver,
+        Mark::MoveEnded,
+        Mark::MoveUndone,
+        Mark::MovesPaused,
+        Mark::MovesOutlastedLeader,
+        Mark::Drained,
     ];
 }
 

@@ -2,7 +2,7 @@
 
 use kraftd::protocol::Offset;
 
-use crate::simulation::{clients::Client, node::Node, world::World};
+use crate::simulation::{clients::Client, moves, node::Node, world::World};
 
 /// Every run checks at least this many responses, whatever goes wrong. Half of the runs check four times as many.
 const MIN_PROMISES: u64 = 100;
@@ -67,6 +67,9 @@ impl World {
     fn check_controllers(&mut self) {
         let latest = self.checker.images.latest().stable();
         self.checker.history.check(latest);
+        if self.plan.moves {
+            moves::check_end(latest);
+        }
         let kept = self.checker.history.kept;
         assert!(kept >= MIN_PROMISES, "only {kept} promises were made");
         for seat in self.clients.values() {

@@ -19,6 +19,7 @@ use testing::kept_partition::KeptPartition;
 use crate::simulation::{
     coverage::{Coverage, Mark},
     history::History,
+    moves,
 };
 
 /// The state after every committed batch.
@@ -78,9 +79,13 @@ impl Images {
             for (offset, record) in &records {
                 coverage.on_committed(&self.latest, record);
                 let before = Before::of(&self.latest, record);
+                let with_wishes = self.latest.has_open_wishes().then(|| self.latest.clone());
                 let replayed = self.latest.replay(*offset, record);
                 replayed.unwrap_or_else(|error| panic!("committed, but: {error}"));
                 before.check(record, &self.latest);
+                if let Some(before) = with_wishes {
+                    moves::check_record(&before, record, &self.latest, coverage);
+                }
                 history.on_committed(&self.latest, *offset, record);
                 touched.extend(Touched::by(record));
                 // The state is stable here, although this is not the end of a batch.
@@ -104,6 +109,8 @@ impl Images {
                 }
             }
         }
+        let before = &self.steps[self.steps.len() - 1].state;
+        moves::check_batch(before, &self.latest, batch.is_control(), coverage);
         self.steps.push(Step {
             end: batch.end_offset(),
             state: self.latest.clone(),
@@ -151,6 +158,7 @@ fn is_small_equal(ours: &State, theirs: &State) -> bool {
         && ours.acls == theirs.acls
         && ours.scram == theirs.scram
         && ours.tokens == theirs.tokens
+        && ours.wishes == theirs.wishes
 }
 
 /// A state that was loaded from a snapshot does not know the offset of each registration.

@@ -27,6 +27,7 @@ impl World {
             | Event::DiskRested { node, .. }
             | Event::Log { node, .. }
             | Event::Resume { node, .. }
+            | Event::Planned { node, .. }
             | Event::SnapshotDone { node, .. }
             | Event::SaveLate { node, .. }
             | Event::ReadLate { node, .. }

@@ -18,6 +18,7 @@ mod images;
 mod lanes;
 mod leaving;
 mod messages;
+mod moves;
 mod nemesis;
 mod network;
 mod node;
@@ -58,6 +59,7 @@ use world::{Outcome, run};
 
 const RAFT_SEEDS: u64 = 200;
 const CONTROLLER_SEEDS: u64 = 120;
+const MOVE_SEEDS: u64 = 40;
 const PROCESS_SEEDS: u64 = 100;
 /// Number of seeds that are run twice, to compare the two runs.
 const TWICE_SEEDS: u64 = 3;
@@ -209,6 +211,19 @@ fn no_live_broker_is_taken_for_dead() {
         gaps.is_empty() || !must_reach_rare_cases(&seeds, PROCESS_SEEDS),
         "never reached: {}",
         gaps.join(", ")
+    );
+}
+
+#[test]
+fn moves_survive_every_seed() {
+    let seeds = seeds(MOVE_SEEDS);
+    let coverage = run_seeds("moves_survive_every_seed", seeds.clone(), Plan::with_moves);
+    assert_reached(
+        &coverage,
+        seeds,
+        MOVE_SEEDS,
+        Mark::OF_MOVES,
+        &[Fault::Snapshot, Fault::Rush],
     );
 }
 

@@ -91,6 +91,8 @@ pub struct Plan {
     pub unclean_topics: bool,
     /// One node speaks the versions of Kafka 3.9, which has no pre-votes.
     pub old_node: bool,
+    /// The administrator also maintains, drains and rebalances brokers.
+    pub moves: bool,
     pub bug: Option<PlantedBug>,
 }
 
@@ -171,6 +173,7 @@ impl Plan {
             },
             more_bootstrap: 0,
             unclean_topics: rng.random_bool(0.3),
+            moves: false,
             bug: None,
         }
         .limit_clock_skew()
@@ -241,6 +244,18 @@ impl Plan {
             ),
             faults_until_ms: 12_000,
             ends_at_ms: 28_000,
+            propose_every_ms: plan.propose_every_ms.max(150),
+            more_observers: 0,
+            observer_pause_ms: 2_000,
+            ..plan
+        }
+    }
+
+    /// The plan of a seed, with whole controllers that move replicas. The load is light, so that moves can end.
+    pub fn with_moves(seed: u64) -> Plan {
+        let plan = Plan::with_controllers(seed).with(Fault::Rush, None);
+        Plan {
+            moves: true,
             propose_every_ms: plan.propose_every_ms.max(150),
             more_observers: 0,
             observer_pause_ms: 2_000,

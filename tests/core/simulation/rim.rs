@@ -5,7 +5,7 @@ use kraftd::{
     controller::{self, Controller, LogEvent, RequestId, SnapshotBatches, SnapshotOptions},
     driver::{self, Done, Driver, Io, Task, with_snapshot_part},
     log::{Log, LogError},
-    metadata::{self, brokers::listeners::Probe, configs::ResourceType},
+    metadata::{self, brokers::listeners::Probe, configs::ResourceType, moves::mover::PlanJob},
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
@@ -593,6 +593,12 @@ impl Io for NodeIo<'_> {
             .rng
             .random_range(0..=self.world.plan.max_delay_us / 10);
         self.world.after(us, Event::Resume { node, life });
+    }
+
+    fn plan(&mut self, job: Box<PlanJob>) {
+        let (node, life) = (self.id, self.world.node(self.id).life);
+        let us = self.world.rng.random_range(SNAPSHOT_US);
+        self.world.after(us, Event::Planned { node, life, job });
     }
 
     fn probe(&mut self, probe: Probe) {

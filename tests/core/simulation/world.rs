@@ -5,10 +5,13 @@ use std::collections::BTreeMap;
 
 use kraftd::{
     controller::{LogEvent, SnapshotBatches},
-    metadata::brokers::{
-        Session,
-        listeners::{Probe, ProbeResult},
-        processes::ConnectionEvent,
+    metadata::{
+        brokers::{
+            Session,
+            listeners::{Probe, ProbeResult},
+            processes::ConnectionEvent,
+        },
+        moves::mover::PlanJob,
     },
     protocol::{
         NodeId, Offset, OffsetAndEpoch,
@@ -96,6 +99,12 @@ pub enum Event {
     Resume {
         node: NodeId,
         life: u64,
+    },
+    /// The thread that plans moves finishes.
+    Planned {
+        node: NodeId,
+        life: u64,
+        job: Box<PlanJob>,
     },
     /// The thread that writes a snapshot finishes.
     SnapshotDone {
@@ -384,6 +393,9 @@ impl World {
             Event::DiskRested { node, life, at } => self.on_disk_rested(node, life, at),
             Event::Log { node, life, event } => self.on_log(node, life, event),
             Event::Resume { node, life } => self.on_resume(node, life),
+            Event::Planned { node, life, job } => self.with(node, life, |core, now| {
+                core.controller_mut().on_planned(now, job.run());
+            }),
             Event::SnapshotDone {
                 node,
                 life,

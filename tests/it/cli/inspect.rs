@@ -21,7 +21,7 @@ use crate::{
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts controllers with these settings, and three brokers that send no heartbeats.
-fn start(voters: usize, properties: &[&str]) -> (Cluster, [BrokerEpoch; 3]) {
+pub fn start(voters: usize, properties: &[&str]) -> (Cluster, [BrokerEpoch; 3]) {
     let mut settings =
         Settings::new(Kind::Kraftd, voters, 0).with("broker.session.timeout.ms=3600000");
     for property in properties {
@@ -32,12 +32,12 @@ fn start(voters: usize, properties: &[&str]) -> (Cluster, [BrokerEpoch; 3]) {
     (cluster, epochs)
 }
 
-fn send(cluster: &Cluster, version: i16, request: &Request) -> Response {
+pub fn send(cluster: &Cluster, version: i16, request: &Request) -> Response {
     let is_active = |answer: &Response| !format!("{answer:?}").contains("NOT_CONTROLLER");
     cluster.ask_leader(version, request, is_active)
 }
 
-fn create(cluster: &Cluster, name: &str, replicas: &[&[i32]], min_isr: &str) {
+pub fn create(cluster: &Cluster, name: &str, replicas: &[&[i32]], min_isr: &str) {
     let topic = requests::configured(
         requests::assigned(name, replicas),
         &[("min.insync.replicas", Some(min_isr))],
@@ -62,7 +62,7 @@ fn fence(cluster: &Cluster, broker: (i32, BrokerEpoch)) {
 }
 
 /// Runs a command with the address of the first controller.
-fn remote(cluster: &Cluster, words: &str) -> Output {
+pub fn remote(cluster: &Cluster, words: &str) -> Output {
     let mut command = kraftd(&Vec::from_iter(words.split(' ')));
     let address = cluster.controllers[0].address().to_string();
     command.args(["--bootstrap-controller", &address]);
@@ -81,7 +81,7 @@ fn local(cluster: &Cluster, words: &str) -> Output {
 
 /// Returns some fields of each item of a list in the output.
 #[track_caller]
-fn fields(output: &Output, list: &str, names: &[&str]) -> Value {
+pub fn fields(output: &Output, list: &str, names: &[&str]) -> Value {
     let all: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
     let items = all[list].as_array().expect("a list").iter();

@@ -174,7 +174,7 @@ impl Life {
                 false => Err(calls),
             }
         });
-        let mut calls = calls.lines();
+        let calls = calls.lines();
         Life {
             struck: calls
                 .filter(|call| call.contains("/history") == fault.is_of_history())

@@ -2,10 +2,12 @@
 
 use std::{env, fs, io::Write, path::Path, thread, time::Duration};
 
+use kraftd::protocol::api::Request;
 use serde_json::json;
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings},
     process::{free_port, wait_for},
+    requests,
 };
 
 use super::browser::{Browser, ENTER, TAB};
@@ -69,6 +71,55 @@ fn the_page_works_in_a_browser() {
     cluster.controllers[leader].kill();
     browser.wait_for_text("#headline", "This node has not responded since");
     println!("ok: {:?}", browser.text("#headline"));
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_page_shows_brokers_partitions_and_moves() {
+    let port = free_port();
+    let settings = Settings::new(Kind::Kraftd, 1, 0).with("broker.session.timeout.ms=3600000");
+    let cluster = Cluster::start(&settings.with(&format!("kraftd.http.listener=127.0.0.1:{port}")));
+    let epochs = [101, 102, 103].map(|id| cluster.fake_broker(id));
+    let _fetching = cluster.keep_fetching(&[101, 102, 103]);
+    let send = |version, request: Request| cluster.ask_leader(version, &request, |_| true);
+    let topics = vec![
+        requests::assigned("orders", &[&[101, 102][..]; 7]),
+        requests::assigned("scratch", &[&[102]]),
+    ];
+    send(7, requests::create(topics, false));
+    send(
+        1,
+        requests::alter(
+            (requests::BROKER, "101"),
+            &[("kraftd.drain", requests::SET, Some("running"))],
+            false,
+        ),
+    );
+    let browser = Browser::start();
+    browser.set_screen(1200, 600, false);
+    browser.open(&format!("http://127.0.0.1:{port}/"));
+    browser.wait_for_text(
+        "#move-text",
+        "0 of 7 moves done, 5 under way. The throttle is 50 MB/s",
+    );
+    assert_eq!(browser.text("#moves-title"), "Draining broker 101");
+    assert!(browser.text("#brokers").contains("active, draining"));
+
+    send(
+        1,
+        requests::heartbeat((102, epochs[1]), i64::MAX, true, false).into(),
+    );
+    browser.wait_for_text("#headline.bad", "1 partition is offline.");
+    assert!(browser.text("#partitions").starts_with("scratch-0"));
+    assert!(
+        browser
+            .text("#findings")
+            .contains("No move begins while 1 partition is offline.")
+    );
+    screenshot(&browser, "offline");
+    browser.set_screen(PHONE_WIDTH, 640, true);
+    assert_no_sideways_scrolling(&browser);
+    screenshot(&browser, "offline-phone");
 }
 
 fn shows_a_healthy_quorum(browser: &Browser, leader: usize) {

@@ -163,6 +163,7 @@ impl World {
             "show" => self.show(command)?,
             "status" => self.status(),
             "history" => self.history(),
+            "moves" => self.moves(),
             "count-leaderless" => self.count_leaderless(command)?,
             other => return Err(format!("there is no command {other}")),
         };
@@ -432,6 +433,15 @@ impl World {
             .collect()
     }
 
+    /// Returns what `kraftd status` says about a drain or a rebalance.
+    fn moves(&self) -> String {
+        let Some(progress) = self.state().progress() else {
+            return format!("none, with the throttles {:?}\n", throttles(self.state()));
+        };
+        let hindrance = progress.hindrance.as_ref().map(|it| it.what() + "\n");
+        format!("{progress}\n{}", hindrance.unwrap_or_default())
+    }
+
     /// Returns what `kraftd history` says about the changes since the last call. The first call returns nothing.
     fn history(&mut self) -> String {
         let journal = self.quorum.take_journal(NodeId(CONTROLLER));
@@ -503,6 +513,19 @@ pub fn check_counts(state: &State) {
         [1, 2, 3, 4].map(|default| counts.under_min_isr(default)),
         under_min_isr
     );
+}
+
+/// Returns the settings that throttle replication, or that mark a throttle as the controller's.
+pub fn throttles(state: &State) -> Vec<String> {
+    let throttle = |record| match record {
+        MetadataRecord::Config(it)
+            if it.name.contains("throttle") || it.name.starts_with("kraftd.moves.") =>
+        {
+            Some(format!("{}: {}={}", it.resource_name, it.name, it.value?))
+        }
+        _ => None,
+    };
+    state.snapshot_records().filter_map(throttle).collect()
 }
 
 fn directories(named: Option<Vec<Directory>>) -> Option<Vec<Uuid>> {

@@ -17,6 +17,7 @@ use kraftd::{
     metadata::{
         self,
         brokers::listeners::{Probe, ProbeResult},
+        moves::mover::PlanJob,
     },
     protocol::{
         NodeId, Offset, OffsetAndEpoch, Uuid,
@@ -615,6 +616,13 @@ impl Io for NodeIo<'_> {
 
     fn resume_later(&mut self) {
         self.quorum.in_transit.push_back(Transit::Resume(self.id));
+    }
+
+    fn plan(&mut self, job: Box<PlanJob>) {
+        let now = self.quorum.now;
+        if let Some(driver) = &mut self.quorum.node_mut(self.id).driver {
+            driver.controller.on_planned(now, job.run());
+        }
     }
 
     fn probe(&mut self, probe: Probe) {

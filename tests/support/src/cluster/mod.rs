@@ -14,6 +14,9 @@ use std::{
 };
 
 use kraftd::{
+    client::{connection::Connector, target::Target},
+    inspect::{Replica, Start},
+    metadata::State,
     protocol::{
         ErrorCode,
         api::{Request, Response},
@@ -382,7 +385,13 @@ impl Cluster {
 
     /// Registers and unfences a broker that does not exist.
     pub fn fake_broker(&self, id: i32) -> BrokerEpoch {
-        let request = requests::registration(&self.cluster_id, id, 1).into();
+        self.fake_broker_in(id, None)
+    }
+
+    pub fn fake_broker_in(&self, id: i32, rack: Option<String>) -> BrokerEpoch {
+        let mut request = requests::registration(&self.cluster_id, id, 1);
+        request.rack = rack;
+        let request = request.into();
         let mut epoch = BrokerEpoch::NONE;
         self.ask_leader(4, &request, |answer| match answer {
             Response::BrokerRegistration(answer) if answer.error_code.is_ok() => {
@@ -419,6 +428,19 @@ impl Cluster {
             move || while pause() == Err(mpsc::RecvTimeoutError::Timeout) && fetch_all() {},
         );
         sender
+    }
+
+    /// Returns the committed metadata. The controllers must use neither TLS nor SASL.
+    pub fn metadata(&self) -> State {
+        let addresses = self.controllers.iter().map(Node::address);
+        let target = Target {
+            servers: addresses
+                .map(|it| (it.ip().to_string(), it.port()))
+                .collect(),
+            connector: Connector::new(ELECTION_TIMEOUT),
+        };
+        let replica = Replica::<()>::read(&target, Start::Newest, &|_| ());
+        replica.expect("a quorum").content.state
     }
 
     /// Commits a small write: a dynamic config of all brokers.

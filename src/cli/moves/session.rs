@@ -1,0 +1,137 @@
+//! A command's connection to the cluster while it sends a wish and waits for the result.
+
+use std::{
+    fmt::Display,
+    process::ExitCode,
+    thread,
+    time::{Duration, Instant},
+};
+
+use kraftd::{
+    client::wishes::{self, Setting},
+    console::{complain, say},
+    inspect::{Replica, Start},
+    metadata::State,
+    protocol::ErrorCode,
+};
+
+use crate::cli::{
+    fail,
+    output::{self, Done},
+    progress::Bar,
+    target::{self, Cluster},
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How often a wish is sent if the leader changes.
+const ATTEMPTS: usize = 5;
+/// A reason to wait is printed if it lasts for this long.
+const NOTE_DELAY: Duration = Duration::from_secs(2);
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct Arguments {
+    /// Return at once. The controller does the work either way.
+    #[arg(long)]
+    pub no_wait: bool,
+    /// Stop waiting after this time, such as 90s or 10m, and exit with 1. The controller goes on.
+    #[arg(long, value_name = "TIME", conflicts_with = "no_wait", value_parser = output::duration)]
+    timeout: Option<Duration>,
+    /// Print one JSON object instead of text.
+    #[arg(long)]
+    pub json: bool,
+    #[command(flatten)]
+    pub target: target::Arguments,
+}
+
+pub struct Session<'a> {
+    pub arguments: &'a Arguments,
+    cluster: Cluster,
+    pub replica: Replica<()>,
+}
+
+/// What a command still waits for.
+pub struct Pending {
+    /// The part of the work that is done, from 0 to 1.
+    pub part: f64,
+    pub text: String,
+    /// Why the work does not go on.
+    pub note: Option<String>,
+}
+
+impl<'a> Session<'a> {
+    pub fn open(arguments: &'a Arguments, command: &str) -> Result<Session<'a>, ExitCode> {
+        let cluster = arguments.target.cluster(command)?;
+        Ok(Session {
+            arguments,
+            replica: cluster.read(Start::Newest)?,
+            cluster,
+        })
+    }
+
+    pub fn state(&self) -> &State {
+        self.replica.state()
+    }
+
+    /// Prints a message for people. With `--json`, it goes to standard error.
+    pub fn tell(&self, message: impl Display) {
+        match self.arguments.json {
+            true => complain!("{message}"),
+            false => say!("{message}"),
+        }
+    }
+
+    /// Changes settings, and returns when the copy of the metadata has them.
+    pub fn send(&mut self, settings: &[Setting]) -> Done {
+        for attempt in 1.. {
+            match wishes::send(&mut self.replica.leader, settings) {
+                Ok(()) => break,
+                Err(error) if attempt < ATTEMPTS && may_pass(error.code) => {
+                    thread::sleep(POLL_INTERVAL);
+                    self.replica = self.cluster.read(Start::Newest)?;
+                }
+                Err(error) => return Err(fail(error)),
+            }
+        }
+        self.cluster.refresh(&mut self.replica, &|| false)
+    }
+
+    /// Follows the metadata until `look` finds nothing pending, also through changes of the leader.
+    pub fn wait(
+        &mut self,
+        title: &'static str,
+        mut look: impl FnMut(&mut Replica<()>) -> Option<Pending>,
+    ) -> Done {
+        let (began, bar) = (Instant::now(), Bar::new(title));
+        let has_time = || self.arguments.timeout.is_none_or(|it| began.elapsed() < it);
+        let (mut note, mut print_at) = (None, None);
+        while let Some(pending) = look(&mut self.replica) {
+            if !has_time() {
+                drop(bar);
+                return Err(fail(format!(
+                    "The time is up, and the controller goes on. {}",
+                    pending.text
+                )));
+            }
+            if pending.note != note {
+                (note, print_at) = (pending.note, Some(Instant::now() + NOTE_DELAY));
+            }
+            if let (Some(note), Some(_)) = (&note, print_at.take_if(|at| *at < Instant::now())) {
+                bar.complain(note);
+            }
+            bar.set(pending.part);
+            bar.describe(pending.text);
+            thread::sleep(POLL_INTERVAL);
+            self.cluster.refresh(&mut self.replica, &has_time)?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether an error may be caused by a change of the leader. Without a response, there is no code.
+fn may_pass(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::NONE | ErrorCode::NOT_CONTROLLER | ErrorCode::REQUEST_TIMED_OUT
+    )
+}

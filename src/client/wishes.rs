@@ -1,0 +1,119 @@
+//! Tells the active controller what an operator wishes (`metadata::moves::wishes`).
+
+use std::collections::BTreeMap;
+
+use super::{connection::RequestError, remote_log::RemoteLog};
+use crate::{
+    metadata::moves::wishes::{self, REBALANCE},
+    protocol::{
+        ErrorCode, NodeId,
+        api::Response,
+        messages::{
+            elect_leaders::{ElectLeadersRequest, TopicPartitions},
+            incremental_alter_configs::{
+                AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+            },
+        },
+    },
+};
+
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+
+/// A key of one broker or of all, and its new value.
+pub type Setting = (Option<NodeId>, &'static str, Option<String>);
+
+/// Changes the settings in one batch. Any controller may remove them, but a Java controller would store and ignore them.
+pub fn send(leader: &mut RemoteLog, settings: &[Setting]) -> Result<(), RequestError> {
+    if settings.iter().any(|(_, _, value)| value.is_some()) {
+        match alter(
+            leader,
+            &[(None, REBALANCE, Some("invalid".to_owned()))],
+            true,
+        ) {
+            Err(error) if error.code == ErrorCode::INVALID_CONFIG => {}
+            Err(error) => return Err(error),
+            Ok(()) => {
+                let reason = "The active controller is a Java controller, or an older kraftd. It cannot maintain, drain or \
+                              rebalance brokers. Make a current kraftd the leader first.";
+                return Err(RequestError::refused(
+                    ErrorCode::UNSUPPORTED_VERSION,
+                    reason,
+                ));
+            }
+        }
+    }
+    // Otherwise some resources could change, although another one is refused.
+    alter(leader, settings, true)?;
+    alter(leader, settings, false)
+}
+
+fn alter(
+    leader: &mut RemoteLog,
+    settings: &[Setting],
+    validate_only: bool,
+) -> Result<(), RequestError> {
+    let mut by_broker: BTreeMap<Option<NodeId>, Vec<AlterableConfig>> = BTreeMap::new();
+    for (broker, key, value) in settings {
+        by_broker.entry(*broker).or_default().push(AlterableConfig {
+            name: (*key).to_owned(),
+            config_operation: if value.is_some() { SET } else { DELETE },
+            value: value.clone(),
+            ..Default::default()
+        });
+    }
+    let resources = by_broker.into_iter().map(|(broker, configs)| {
+        let resource = wishes::resource(broker);
+        AlterConfigsResource {
+            resource_type: resource.resource_type.0,
+            resource_name: resource.name,
+            configs,
+            ..Default::default()
+        }
+    });
+    let request = IncrementalAlterConfigsRequest {
+        resources: resources.collect(),
+        validate_only,
+        ..Default::default()
+    };
+    let Response::IncrementalAlterConfigs(response) = leader.exchange(&request.into(), 1)? else {
+        unreachable!("a response is decoded with the API key of its request");
+    };
+    let mut results = response.responses.into_iter();
+    results.try_for_each(|it| check(it.error_code, it.error_message))
+}
+
+/// Asks for the preferred leaders of these partitions. Those that cannot get theirs stay as they are.
+pub fn elect_preferred<'a>(
+    leader: &mut RemoteLog,
+    partitions: impl Iterator<Item = (&'a str, i32)>,
+) -> Result<(), RequestError> {
+    let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    partitions.for_each(|(topic, partition)| by_topic.entry(topic).or_default().push(partition));
+    let topics = by_topic
+        .into_iter()
+        .map(|(topic, partitions)| TopicPartitions {
+            topic: topic.to_owned(),
+            partitions,
+            ..Default::default()
+        });
+    let request = ElectLeadersRequest {
+        topic_partitions: Some(topics.collect()),
+        ..Default::default()
+    };
+    match leader.exchange(&request.into(), 2)? {
+        Response::ElectLeaders(response) => check(response.error_code, None),
+        _ => unreachable!("a response is decoded with the API key of its request"),
+    }
+}
+
+fn check(code: ErrorCode, message: Option<String>) -> Result<(), RequestError> {
+    let reason = match code {
+        ErrorCode::NONE => return Ok(()),
+        ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
+            "This command needs the rights ALTER and ALTER_CONFIGS on the cluster.".to_owned()
+        }
+        _ => message.unwrap_or_else(|| code.message().to_owned()),
+    };
+    Err(RequestError::refused(code, reason))
+}

@@ -1,0 +1,88 @@
+//! Evens out a board: first each topic, and then the totals, without making a topic less even.
+
+use super::{
+    board::Board,
+    cycles::cancel_cycles,
+    search::{Rule, Search},
+    set::Set,
+};
+
+pub(super) fn even_out(board: &mut Board, rule: &impl Rule) {
+    for topic in board.topics() {
+        let partitions = board.partitions(topic);
+        let counts = (partitions.len() > 1).then(|| board.counts(topic));
+        if let Some(counts) = counts.filter(|it| !board.are_even(it)) {
+            Search::new(board, partitions, counts).run(rule);
+        }
+    }
+    // Each step can allow more of the other. They go on until a second plan would find nothing.
+    while even_totals(board, rule) | shorten_all(board, rule) {}
+    cancel_cycles(board, rule);
+}
+
+/// Gives partitions to brokers that have less of their topic, and less in all.
+fn even_totals(board: &mut Board, rule: &impl Rule) -> bool {
+    if board.are_even(&board.totals) {
+        return false;
+    }
+    let any = |board: &Board, partition, from| {
+        let mut allowed = rule(board, partition, from);
+        if !allowed.is_empty() {
+            allowed &= &board.summary(board.topic_of(partition)).below(from);
+        }
+        allowed
+    };
+    // These moves cost nothing, because they can replace earlier ones: see `shorten`.
+    let free = |board: &Board, partition, from| {
+        let topic = board.topic_of(partition);
+        if !board.is_touched(topic) {
+            return Set::default();
+        }
+        let (summary, mut allowed) = (board.summary(topic), any(board, partition, from));
+        if !summary.gained.contains(from) {
+            allowed &= &summary.lost;
+        }
+        allowed
+    };
+    let mut search = Search::new(board, board.all_partitions(), board.totals.clone());
+    search.run(&free) | search.run(&any)
+}
+
+fn shorten_all(board: &mut Board, rule: &impl Rule) -> bool {
+    let topics = board.topics();
+    topics
+        .filter(|topic| board.is_touched(*topic) && shorten(board, *topic, rule))
+        .count()
+        > 0
+}
+
+/// Tries to reach the same counts of a topic with fewer moves. Returns whether it did.
+fn shorten(board: &mut Board, topic: usize, rule: &impl Rule) -> bool {
+    let (gains, cost) = (board.gains(topic), board.cost(topic));
+    if cost as i32 == gains.iter().filter(|gain| **gain > 0).sum::<i32>() {
+        return false;
+    }
+    let takers: Set = (0..gains.len()).filter(|it| gains[*it] > 0).collect();
+    // Only brokers that must lose partitions give their own, and only those that must gain some take new ones.
+    let direct = |board: &Board, partition, from| {
+        let before = board.before.of(partition);
+        if before.contains(&from) && gains[from] >= 0 {
+            return Set::default();
+        }
+        let mut allowed = takers.clone();
+        before.iter().for_each(|broker| allowed.insert(*broker));
+        allowed &= &rule(board, partition, from);
+        allowed
+    };
+    let longer = board.lists(topic).to_vec();
+    board.set_lists(topic, None);
+    let surplus = gains.iter().map(|gain| -gain).collect();
+    let mut search = Search::new(board, board.partitions(topic), surplus);
+    search.run(&direct);
+    search.run(rule);
+    let is_shorter = search.loads.iter().all(|load| *load == 0) && board.cost(topic) < cost;
+    if !is_shorter {
+        board.set_lists(topic, Some(&longer));
+    }
+    is_shorter
+}

@@ -1,0 +1,295 @@
+//! What operators have asked for, and the dynamic broker settings that store it.
+
+use std::{collections::BTreeSet, fmt};
+
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+
+use super::{ledger::LEDGER, plan::Goal, throttle};
+use crate::{
+    metadata::{
+        ApiError, State,
+        access::Access,
+        configs::{ConfigResource, ResourceType},
+    },
+    protocol::{
+        ErrorCode, NodeId,
+        records::{ConfigRecord, MetadataRecord},
+    },
+    security::Operation,
+};
+
+/// A key of one broker: [`ON`] if it leads only what no other broker can.
+pub const MAINTENANCE: &str = "kraftd.maintenance";
+/// A key of one broker: [`RUNNING`] while its replicas move away, and then `done`. It gets no new ones.
+pub const DRAIN: &str = "kraftd.drain";
+/// A key of all brokers: [`ON`] until the rebalance has ended.
+pub const REBALANCE: &str = "kraftd.rebalance";
+/// A key of all brokers: bytes per second for each broker, or [`UNLIMITED`]. It is removed when the moves have ended.
+pub const THROTTLE: &str = "kraftd.moves.throttle";
+
+pub const ON: &str = "true";
+pub const RUNNING: &str = "running";
+const DONE: &str = "done";
+pub const UNLIMITED: &str = "none";
+/// Less than half of a gigabit link.
+pub const DEFAULT_THROTTLE: u64 = 50_000_000;
+
+/// A copy of those settings, because every election looks at them.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Wishes {
+    maintained: OrdSet<NodeId>,
+    /// Whether each drain is still running.
+    drains: OrdMap<NodeId, bool>,
+    pub rebalance: bool,
+    /// The value of [`THROTTLE`], if it is set.
+    throttle: Option<Option<u64>>,
+    /// The node among whose settings the ledger is.
+    pub(super) ledger: Option<NodeId>,
+}
+
+/// What an operator has asked of a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Mode {
+    Maintenance,
+    Draining,
+    Drained,
+}
+
+impl Wishes {
+    /// Ignores values that [`check`] refuses. A Java controller accepts them.
+    pub(in crate::metadata) fn replay(&mut self, record: &ConfigRecord) {
+        let value = record.value.as_deref();
+        match (record.name.as_str(), scope(record)) {
+            (MAINTENANCE, Some(Some(id))) if value == Some(ON) => _ = self.maintained.insert(id),
+            (MAINTENANCE, Some(Some(id))) => _ = self.maintained.remove(&id),
+            (DRAIN, Some(Some(id))) => match value {
+                Some(RUNNING | DONE) => _ = self.drains.insert(id, value == Some(RUNNING)),
+                _ => _ = self.drains.remove(&id),
+            },
+            (REBALANCE, Some(None)) => self.rebalance = value == Some(ON),
+            (THROTTLE, Some(None)) => self.throttle = value.and_then(parse_throttle),
+            (LEDGER, Some(Some(id))) => self.ledger = value.map(|_| id),
+            _ => {}
+        }
+    }
+
+    pub fn mode(&self, id: NodeId) -> Option<Mode> {
+        match self.drains.get(&id) {
+            Some(true) => Some(Mode::Draining),
+            Some(false) => Some(Mode::Drained),
+            None => self.maintained.contains(&id).then_some(Mode::Maintenance),
+        }
+    }
+
+    /// Whether a broker leads only what no other broker can.
+    #[inline]
+    pub fn spares(&self, id: NodeId) -> bool {
+        self.maintained.contains(&id) || self.drains.get(&id) == Some(&true)
+    }
+
+    pub fn spared(&self) -> BTreeSet<NodeId> {
+        self.maintained
+            .iter()
+            .copied()
+            .chain(self.draining())
+            .collect()
+    }
+
+    /// Whether the controller places no replicas on a broker.
+    pub fn avoids(&self, id: NodeId) -> bool {
+        self.drains.contains_key(&id)
+    }
+
+    pub fn draining(&self) -> impl Iterator<Item = NodeId> {
+        self.drains
+            .iter()
+            .filter(|(_, runs)| **runs)
+            .map(|(id, _)| *id)
+    }
+
+    /// Returns the bytes per second that each broker may send and receive for moves.
+    pub fn throttle(&self) -> Option<u64> {
+        self.throttle.unwrap_or(Some(DEFAULT_THROTTLE))
+    }
+
+    /// Whether moves are under way, or their throttles are not removed yet.
+    pub fn has_ledger(&self) -> bool {
+        self.ledger.is_some()
+    }
+}
+
+impl State {
+    /// Whether the controller may have something to do for a wish.
+    pub fn has_open_wishes(&self) -> bool {
+        let wishes = &self.wishes;
+        let is_open = |(id, runs): (&NodeId, &bool)| *runs || self.is_gone(*id);
+        wishes.rebalance
+            || wishes.throttle.is_some()
+            || wishes.has_ledger()
+            || !wishes.maintained.is_empty()
+            || wishes.drains.iter().any(is_open)
+    }
+
+    /// Returns what the mover works on. Drains come first.
+    pub(super) fn goal(&self) -> Option<Goal> {
+        let draining = self.wishes.draining();
+        let draining: BTreeSet<_> = draining
+            .filter(|id| self.topics.has_replica_on(*id))
+            .collect();
+        match draining.is_empty() {
+            true => self.wishes.rebalance.then_some(Goal::Rebalance),
+            false => Some(Goal::Drain(draining)),
+        }
+    }
+
+    /// Returns the records that end the drains of empty brokers, and remove wishes that no longer apply.
+    pub(super) fn fulfilled_wishes(&self) -> Vec<MetadataRecord> {
+        let (wishes, mut records) = (&self.wishes, Vec::new());
+        for (id, runs) in &wishes.drains {
+            if self.is_gone(*id) {
+                records.push(set(Some(*id), DRAIN, None));
+            } else if *runs && !self.topics.has_replica_on(*id) {
+                tracing::info!("Broker {id} is drained: it has no replicas.");
+                records.push(set(Some(*id), DRAIN, Some(DONE.to_owned())));
+            }
+        }
+        let gone = wishes.maintained.iter().filter(|id| self.is_gone(**id));
+        records.extend(gone.map(|id| set(Some(*id), MAINTENANCE, None)));
+        if wishes.throttle.is_some() && self.goal().is_none() {
+            records.push(set(None, THROTTLE, None));
+        }
+        records
+    }
+
+    /// A new broker may get the id of one that is gone.
+    fn is_gone(&self, id: NodeId) -> bool {
+        !self.brokers.contains(id) && !self.topics.has_replica_on(id)
+    }
+}
+
+/// Returns the resource of one broker, or of all.
+pub fn resource(broker: Option<NodeId>) -> ConfigResource {
+    let name = broker.map_or(String::new(), |id| id.to_string());
+    ConfigResource::new(ResourceType::BROKER, name)
+}
+
+/// Returns the record that sets or removes a key of one broker, or of all.
+pub(super) fn set(broker: Option<NodeId>, key: &str, value: Option<String>) -> MetadataRecord {
+    resource(broker).record(key, value).into()
+}
+
+pub fn is_wish(key: &str) -> bool {
+    [MAINTENANCE, DRAIN, REBALANCE, THROTTLE].contains(&key)
+}
+
+/// Whether only the controller sets this key.
+pub(in crate::metadata) fn is_bookkeeping(key: &str) -> bool {
+    key == LEDGER || throttle::is_marker(key)
+}
+
+/// Whether a record without a known author is the ledger or a throttle of the mover.
+pub(in crate::metadata) fn is_of_mover(state: &State, record: &ConfigRecord) -> bool {
+    is_bookkeeping(&record.name)
+        || (state.wishes.has_ledger() && throttle::is_throttle(&record.name))
+}
+
+/// Checks a change that a client asks for. It may remove each of these keys.
+pub(in crate::metadata) fn check(access: Access, record: &ConfigRecord) -> Result<(), ApiError> {
+    let key = record.name.as_str();
+    if ResourceType(record.resource_type) != ResourceType::BROKER
+        || !(is_wish(key) || is_bookkeeping(key))
+    {
+        return Ok(());
+    }
+    if !access.allows_on_cluster(Operation::ALTER) {
+        let message = format!(
+            "{key} moves partitions or leaders, so it needs the right ALTER on the cluster."
+        );
+        return Err(ApiError::new(
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+            message,
+        ));
+    }
+    let Some(value) = record.value.as_deref() else {
+        return Ok(());
+    };
+    let reason = match (key, scope(record)) {
+        (MAINTENANCE, Some(Some(_))) | (REBALANCE, Some(None)) if value == ON => return Ok(()),
+        (DRAIN, Some(Some(_))) if value == RUNNING => return Ok(()),
+        (THROTTLE, Some(None)) if parse_throttle(value).is_some() => return Ok(()),
+        (MAINTENANCE, _) => "can only be set to true, for one broker",
+        (DRAIN, _) => "can only be set to running, for one broker",
+        (REBALANCE, _) => "can only be set to true, for all brokers",
+        (THROTTLE, _) => "can only be set to a positive number or none, for all brokers",
+        _ => "can only be set by the controller",
+    };
+    Err(ApiError::new(
+        ErrorCode::INVALID_CONFIG,
+        format!("{key} {reason}."),
+    ))
+}
+
+/// Puts the change of a wish into words. `owner` names the broker.
+pub(in crate::metadata) fn describe(
+    key: &str,
+    owner: &str,
+    old: Option<&str>,
+    new: Option<&str>,
+) -> Option<String> {
+    Some(match (key, old, new) {
+        _ if old == new => return None,
+        (MAINTENANCE, _, Some(ON)) => format!("the maintenance of {owner} began"),
+        (MAINTENANCE, Some(ON), _) => format!("the maintenance of {owner} ended"),
+        (DRAIN, _, Some(RUNNING)) => format!("the drain of {owner} began"),
+        (DRAIN, _, Some(DONE)) => format!("{owner} is drained"),
+        (DRAIN, Some(RUNNING), _) => format!("the drain of {owner} ended"),
+        (DRAIN, Some(DONE), _) => format!("{owner} is no longer kept empty"),
+        (REBALANCE, _, Some(ON)) => "a rebalance began".to_owned(),
+        (REBALANCE, Some(ON), _) => "the rebalance ended".to_owned(),
+        (THROTTLE, _, Some(value)) => match parse_throttle(value)? {
+            Some(rate) => format!("moves were limited to {rate} bytes per second"),
+            None => "moves were set to run without a throttle".to_owned(),
+        },
+        _ => return None,
+    })
+}
+
+/// Returns the broker of a record, or `Some(None)` for all brokers.
+fn scope(record: &ConfigRecord) -> Option<Option<NodeId>> {
+    let name = &record.resource_name;
+    let id = || {
+        name.parse()
+            .ok()
+            .map(NodeId)
+            .filter(|id| id.to_string() == *name)
+    };
+    match ResourceType(record.resource_type) {
+        ResourceType::BROKER if name.is_empty() => Some(None),
+        ResourceType::BROKER => id().map(Some),
+        ResourceType(_) => None,
+    }
+}
+
+/// Brokers read a rate as a positive `long`.
+fn parse_throttle(text: &str) -> Option<Option<u64>> {
+    match text {
+        UNLIMITED => Some(None),
+        _ => text
+            .parse::<i64>()
+            .ok()
+            .filter(|rate| *rate > 0)
+            .map(|rate| Some(rate as u64)),
+    }
+}
+
+impl fmt::Display for Mode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Mode::Maintenance => "in maintenance",
+            Mode::Draining => "draining",
+            Mode::Drained => "drained",
+        })
+    }
+}

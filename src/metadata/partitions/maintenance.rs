@@ -1,0 +1,45 @@
+//! Takes the leaders off brokers that are in maintenance or being drained. [`election`](super::election) keeps them off.
+
+use super::{
+    Partition,
+    election::Election,
+    partition_change::Changes,
+    periodic::{MAX_ELECTIONS_PER_RUN, elect},
+};
+use crate::{
+    metadata::{
+        Cx, Outcome, State,
+        topics::{Mark, TopicIdPartition},
+    },
+    protocol::NodeId,
+};
+
+/// Elects other leaders. The response is true if there may be more to do.
+pub fn hand_over(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
+    let (changes, spared) = (Changes::new(state, cx), state.wishes.spared());
+    let partitions = spared.into_iter().flat_map(|id| state.to_hand_over(id));
+    let elected = elect(&changes, partitions, Some(Election::Preferred));
+    let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
+    let more = records.len() == MAX_ELECTIONS_PER_RUN;
+    Outcome::split(records, more)
+}
+
+impl State {
+    /// Returns the partitions that a broker leads, although a broker that is not spared could.
+    pub fn to_hand_over(
+        &self,
+        id: NodeId,
+    ) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
+        self.topics
+            .marked(Mark::LedBy(id))
+            .filter(move |(_, partition)| {
+                let can_lead = |other: &NodeId| {
+                    *other != id
+                        && !self.wishes.spares(*other)
+                        && self.brokers.is_active(*other)
+                        && self.missing_directory(partition, *other).is_none()
+                };
+                partition.isr.iter().any(can_lead)
+            })
+    }
+}

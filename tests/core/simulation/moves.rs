@@ -1,0 +1,142 @@
+//! An administrator maintains, drains and rebalances brokers, and cancels all of it when the faults have ended.
+
+use kraftd::{
+    metadata::{
+        State,
+        moves::wishes::{self, DRAIN, MAINTENANCE, Mode, ON, REBALANCE, RUNNING, THROTTLE},
+        topics::TopicIdPartition,
+    },
+    protocol::{
+        NodeId,
+        api::Request,
+        messages::incremental_alter_configs::{
+            AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+        },
+        records::MetadataRecord,
+    },
+};
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
+use testing::metadata_world::throttles;
+
+use crate::simulation::{
+    clients::BROKERS,
+    coverage::{Coverage, Mark},
+};
+
+/// Returns a request that changes a wish. In a `calm` world it removes all of them.
+pub fn wish(rng: &mut ChaCha8Rng, calm: bool) -> Request {
+    let broker = Some(NodeId(rng.random_range(BROKERS)));
+    let of_all = || BROKERS.map(|id| resource(Some(NodeId(id)), &[MAINTENANCE, DRAIN], None));
+    let resources = match rng.random_range(0..12) {
+        _ if calm => of_all()
+            .chain([resource(None, &[REBALANCE], None)])
+            .collect(),
+        0..2 => vec![resource(broker, &[MAINTENANCE], Some(ON))],
+        2..5 => vec![resource(broker, &[DRAIN], Some(RUNNING))],
+        5..7 => vec![resource(None, &[REBALANCE], Some(ON))],
+        7 => vec![resource(None, &[REBALANCE], None)],
+        8 => vec![resource(
+            None,
+            &[THROTTLE],
+            Some(["none", "1000"][rng.random_range(0..2)]),
+        )],
+        9 => vec![resource(broker, &[MAINTENANCE, DRAIN], None)],
+        _ => of_all().collect(),
+    };
+    IncrementalAlterConfigsRequest {
+        resources,
+        ..Default::default()
+    }
+    .into()
+}
+
+fn resource(broker: Option<NodeId>, keys: &[&str], value: Option<&str>) -> AlterConfigsResource {
+    let config = |key: &&str| AlterableConfig {
+        name: (*key).to_owned(),
+        config_operation: i8::from(value.is_none()),
+        value: value.map(str::to_owned),
+        ..Default::default()
+    };
+    let resource = wishes::resource(broker);
+    AlterConfigsResource {
+        resource_type: resource.resource_type.0,
+        resource_name: resource.name,
+        configs: keys.iter().map(config).collect(),
+        ..Default::default()
+    }
+}
+
+/// Checks a committed record, which has changed `before` into `after`.
+pub fn check_record(
+    before: &State,
+    record: &MetadataRecord,
+    after: &State,
+    coverage: &mut Coverage,
+) {
+    match record {
+        MetadataRecord::PartitionChange(change) => {
+            let key = TopicIdPartition::of(change);
+            let [old, new] =
+                [before, after].map(|state| state.topics.partition(key).and_then(|it| it.leader));
+            if let Some(leader) = new.filter(|id| new != old && after.wishes.spares(*id)) {
+                let mut needless = after.to_hand_over(leader);
+                assert!(
+                    needless.all(|(it, _)| it != key),
+                    "a spared broker is elected: {change:?}"
+                );
+            }
+            if new != old && old.is_some_and(|id| after.wishes.spares(id)) && change.isr.is_none() {
+                coverage.reach(Mark::LeaderHandedOver);
+            }
+        }
+        MetadataRecord::Config(config) if config.name == DRAIN => {
+            for id in BROKERS
+                .map(NodeId)
+                .filter(|id| before.wishes.mode(*id) == Some(Mode::Draining))
+            {
+                if after.wishes.mode(id) == Some(Mode::Drained) {
+                    assert!(
+                        !after.topics.has_replica_on(id),
+                        "broker {id} is drained, and has replicas"
+                    );
+                    coverage.reach(Mark::Drained);
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Checks the state after a committed batch.
+pub fn check_batch(before: &State, after: &State, is_election: bool, coverage: &mut Coverage) {
+    let [old, new] = [before, after].map(State::progress);
+    let Some(old) = old else { return };
+    let Some(new) = new else {
+        return assert_eq!(throttles(after), [""; 0], "no move is under way");
+    };
+    let is_wanted = new.is_rebalancing || !new.draining.is_empty();
+    for (mark, is_reached) in [
+        (Mark::MoveEnded, new.done > old.done && is_wanted),
+        (Mark::MoveUndone, new.done > old.done && !is_wanted),
+        (Mark::MovesOutlastedLeader, is_election && new.moving > 0),
+        (
+            Mark::MovesPaused,
+            new.hindrance.is_some() && new.waiting > 0,
+        ),
+    ] {
+        if is_reached {
+            coverage.reach(mark);
+        }
+    }
+}
+
+/// Checks the end of a run. The administrator has cancelled everything.
+pub fn check_end(state: &State) {
+    let is_wanted = state.wishes.rebalance
+        || BROKERS
+            .map(NodeId)
+            .any(|id| state.wishes.mode(id).is_some());
+    assert!(!is_wanted, "{:?}", state.wishes);
+    assert_eq!(throttles(state), [""; 0], "all moves are cancelled");
+}

@@ -1,0 +1,202 @@
+//! The commands that maintain, drain and rebalance brokers. The test plays the brokers.
+
+use std::{process::Output, thread};
+
+use kraftd::protocol::{BrokerEpoch, NodeId, messages::alter_partition::*};
+use serde_json::json;
+use testing::{
+    cluster::{Cluster, ELECTION_TIMEOUT},
+    metadata_world::throttles,
+    requests,
+};
+
+use super::{
+    home::{self, text, wait_until},
+    inspect::{create, fields, remote, send, start},
+};
+
+#[track_caller]
+fn says(output: &Output, code: i32, words: &str) {
+    let said = text(&output.stdout) + &text(&output.stderr);
+    assert!(
+        output.status.code() == Some(code) && said.contains(words),
+        "{:?}: {said}",
+        output.status
+    );
+}
+
+fn counts(cluster: &Cluster) -> serde_json::Value {
+    fields(
+        &remote(cluster, "broker list --json"),
+        "brokers",
+        &["mode", "replicas", "leaders"],
+    )
+}
+
+/// Lets the new replicas of all moves catch up.
+fn catch_up(cluster: &Cluster, epochs: &[BrokerEpoch]) {
+    // A new controller ends some reassignments only when it knows how far the leader has read.
+    for broker in (101..).zip(epochs.iter().copied()) {
+        send(
+            cluster,
+            1,
+            &requests::heartbeat(broker, i64::MAX, false, false).into(),
+        );
+    }
+    let state = cluster.metadata();
+    for (key, partition) in state.topics.each(state.topics.reassigning()) {
+        let leader = partition.leader.expect("a leader");
+        let request = AlterPartitionRequest {
+            broker_id: leader,
+            broker_epoch: epochs[leader.0 as usize - 101],
+            topics: vec![RequestTopicData {
+                topic_id: key.topic_id,
+                partitions: vec![RequestPartitionData {
+                    partition_index: key.partition_id,
+                    leader_epoch: partition.leader_epoch,
+                    partition_epoch: partition.partition_epoch,
+                    new_isr: partition.replicas.to_vec(),
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        send(cluster, 2, &request.into());
+    }
+}
+
+/// Runs a command that waits for moves, and plays the brokers meanwhile.
+fn with_brokers(cluster: &Cluster, epochs: &[BrokerEpoch], words: &str) -> Output {
+    thread::scope(|scope| {
+        let command = scope.spawn(|| remote(cluster, &format!("{words} --timeout 60s")));
+        while !command.is_finished() {
+            catch_up(cluster, epochs);
+            thread::sleep(std::time::Duration::from_millis(50));
+        }
+        command.join().expect("ends")
+    })
+}
+
+#[test]
+fn a_broker_in_maintenance_leads_only_what_no_other_can() {
+    let _peace = home::lock_shared();
+    let (cluster, _) = start(1, &[]);
+    create(&cluster, "orders", &[&[101, 102], &[101, 103]], "1");
+    create(&cluster, "single", &[&[101]], "1");
+    says(
+        &remote(&cluster, "broker maintain 101"),
+        0,
+        "It still leads 1 partition",
+    );
+    assert_eq!(
+        counts(&cluster),
+        json!([["maintenance", 3, 1], [null, 1, 1], [null, 1, 1]])
+    );
+    says(
+        &remote(&cluster, "status"),
+        0,
+        "active broker, in maintenance",
+    );
+    says(
+        &remote(&cluster, "broker resume 101"),
+        0,
+        "leads 3 partitions",
+    );
+    says(
+        &remote(&cluster, "history --broker 101"),
+        0,
+        "the maintenance of broker 101 ended",
+    );
+    says(
+        &remote(&cluster, "broker maintain 7"),
+        1,
+        "There is no broker 7",
+    );
+}
+
+#[test]
+fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
+    let _peace = home::lock_shared();
+    let (mut cluster, epochs) = start(3, &[]);
+    create(&cluster, "orders", &[&[101, 102][..]; 12], "1");
+    let before = counts(&cluster);
+    says(
+        &remote(&cluster, "broker drain 101"),
+        0,
+        "Nothing was changed",
+    );
+    says(
+        &remote(&cluster, "broker drain 101,102 --execute"),
+        1,
+        "fewer brokers than replicas would remain",
+    );
+    let plan = remote(&cluster, "broker drain 101 --json");
+    assert_eq!(
+        fields(&plan, "brokers", &["replicas"])[2],
+        json!([{"before": 0, "after": 12}])
+    );
+    assert_eq!(counts(&cluster), before);
+
+    says(
+        &remote(&cluster, "broker drain 101 --execute --timeout 1s"),
+        1,
+        "the controller goes on",
+    );
+    let under_way = "Draining broker 101: 0 of 12 moves done, 5 under way.";
+    wait_until(under_way, || {
+        text(&remote(&cluster, "status").stdout).contains(under_way)
+    });
+    says(
+        &remote(&cluster, "rebalance"),
+        1,
+        "Broker 101 is being drained",
+    );
+    says(
+        &remote(&cluster, "broker drain 101 --cancel"),
+        0,
+        "is cancelled",
+    );
+    assert_eq!(
+        counts(&cluster),
+        json!([[null, 12, 0], [null, 12, 12], [null, 0, 0]])
+    );
+    assert_eq!(throttles(&cluster.metadata()), [""; 0]);
+
+    says(
+        &remote(
+            &cluster,
+            "broker drain 101 --execute --no-wait --throttle 1MB",
+        ),
+        0,
+        "The controller has begun",
+    );
+    wait_until("moves", || {
+        cluster.metadata().topics.has_replica_on(NodeId(103))
+    });
+    cluster.controllers.iter_mut().for_each(|node| node.kill());
+    cluster.controllers.iter_mut().for_each(|node| node.start());
+    cluster.wait_for_leader(ELECTION_TIMEOUT);
+    let drained = with_brokers(&cluster, &epochs, "broker drain 101 --execute");
+    says(&drained, 0, "The throttle is 1.00 MB/s");
+    says(&drained, 0, "No replica is left on broker 101");
+    assert_eq!(throttles(&cluster.metadata()), [""; 0]);
+
+    says(
+        &remote(&cluster, "rebalance --execute"),
+        0,
+        "Nothing to move",
+    );
+    says(&remote(&cluster, "broker resume 101"), 0, "has no replicas");
+    says(
+        &with_brokers(&cluster, &epochs, "rebalance --execute"),
+        0,
+        "The rebalance has ended. The controller",
+    );
+    let even = json!([{"before": 8, "after": 8}, {"before": 4, "after": 4}]);
+    let plan = remote(&cluster, "rebalance --json");
+    assert_eq!(
+        fields(&plan, "brokers", &["replicas", "preferredLeaders"]),
+        json!([even, even, even])
+    );
+}
