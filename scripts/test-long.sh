@@ -23,12 +23,13 @@ with_seeds() {
 }
 
 simulation() {
-    with_seeds 300 raft_survives controllers_survive
+    with_seeds 300 raft_survives controllers_survive moves_survive
+    with_seeds 2000 metadata::planner
     with_seeds 1000 taken_for_dead
     with_seeds 40 voters_in_the_log_survive
     with_seeds 2 under_overload same_seed
     with_seeds 1000 raft::scripts::random::
-    PROPTEST_RNG_SEED=$seed HISTORIES=5000 cargo test --locked --test core no_leader_lacks
+    PROPTEST_RNG_SEED=$seed HISTORIES=5000 cargo test --locked --test core -- no_leader_lacks no_move_loses
 }
 
 search() {

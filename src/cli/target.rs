@@ -94,7 +94,10 @@ impl Cluster {
     }
 
     /// Copies the newest metadata. While `has_time`, it waits for a quorum that is down.
-    pub fn read_patiently(&self, has_time: &dyn Fn() -> bool) -> Result<Replica<()>, ExitCode> {
+    pub fn read_patiently<H: ReplayHook + Default>(
+        &self,
+        has_time: &dyn Fn() -> bool,
+    ) -> Result<Replica<H>, ExitCode> {
         let mut has_complained = false;
         loop {
             match self.try_read(Start::Newest) {
@@ -110,7 +113,11 @@ impl Cluster {
     }
 
     /// Brings a copy up to date, also if the leader has changed.
-    pub fn refresh(&self, replica: &mut Replica<()>, has_time: &dyn Fn() -> bool) -> Done {
+    pub fn refresh<H: ReplayHook + Default>(
+        &self,
+        replica: &mut Replica<H>,
+        has_time: &dyn Fn() -> bool,
+    ) -> Done {
         if replica.refresh().is_err() {
             // Two copies would need twice the memory.
             replica.content = Default::default();

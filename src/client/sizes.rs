@@ -1,9 +1,6 @@
 //! Asks brokers for the sizes of their replicas, and for their free space.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    thread,
-};
+use std::{collections::BTreeMap, thread};
 
 use super::connection::{Connector, RequestError};
 use crate::{
@@ -74,14 +71,9 @@ impl Sizes {
     }
 
     fn add(&mut self, id: NodeId, directories: Vec<DescribeLogDirsResult>) {
-        // Directories with the same figures are on one volume.
-        let volumes: BTreeSet<_> = directories
+        let free = directories
             .iter()
-            .map(|it| (it.total_bytes, it.usable_bytes))
-            .collect();
-        let free = volumes
-            .iter()
-            .filter_map(|(_, usable)| u64::try_from(*usable).ok());
+            .filter_map(|it| u64::try_from(it.usable_bytes).ok());
         self.free
             .extend(free.reduce(u64::saturating_add).map(|bytes| (id, bytes)));
         for topic in directories.into_iter().flat_map(|it| it.topics) {

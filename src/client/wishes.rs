@@ -23,25 +23,27 @@ const DELETE: i8 = 1;
 /// A key of one broker or of all, and its new value.
 pub type Setting = (Option<NodeId>, &'static str, Option<String>);
 
-/// Changes the settings in one batch. Any controller may remove them, but a Java controller would store and ignore them.
+/// Fails with UNSUPPORTED_VERSION if the leader would store wishes and ignore them. Such a leader accepts any value.
+pub fn check_leader(leader: &mut RemoteLog) -> Result<(), RequestError> {
+    match alter(
+        leader,
+        &[(None, REBALANCE, Some("invalid".to_owned()))],
+        true,
+    ) {
+        Err(error) if error.code == ErrorCode::INVALID_CONFIG => Ok(()),
+        Err(error) => Err(error),
+        Ok(()) => Err(RequestError::refused(
+            ErrorCode::UNSUPPORTED_VERSION,
+            "The active controller is a Java controller, or an older kraftd. It cannot maintain, drain or rebalance brokers, nor \
+             remove their throttles. Make a current kraftd the leader.",
+        )),
+    }
+}
+
+/// Changes the settings in one batch. Any leader may remove them.
 pub fn send(leader: &mut RemoteLog, settings: &[Setting]) -> Result<(), RequestError> {
     if settings.iter().any(|(_, _, value)| value.is_some()) {
-        match alter(
-            leader,
-            &[(None, REBALANCE, Some("invalid".to_owned()))],
-            true,
-        ) {
-            Err(error) if error.code == ErrorCode::INVALID_CONFIG => {}
-            Err(error) => return Err(error),
-            Ok(()) => {
-                let reason = "The active controller is a Java controller, or an older kraftd. It cannot maintain, drain or \
-                              rebalance brokers. Make a current kraftd the leader first.";
-                return Err(RequestError::refused(
-                    ErrorCode::UNSUPPORTED_VERSION,
-                    reason,
-                ));
-            }
-        }
+        check_leader(leader)?;
     }
     // Otherwise some resources could change, although another one is refused.
     alter(leader, settings, true)?;

@@ -78,14 +78,28 @@ impl Question<'_> {
             |id: &&NodeId| state.brokers.is_active(**id) && !self.silent_brokers.contains(id);
         let partitions = state.topics.by_name();
         partitions.filter_map(move |(topic, key, partition)| {
-            if partition.leader.is_none() || partition.isr.iter().all(|id| stays(&id)) {
+            // If a reassignment to a stopping broker ends first, the replicas that it replaces are gone.
+            let may_arrive = partition
+                .adding_replicas
+                .iter()
+                .any(|id| !stays(&id) && runs(&id));
+            let is_kept = |id: &&NodeId| !(may_arrive && partition.removing_replicas.contains(id));
+            if partition.leader.is_none()
+                || (!may_arrive && partition.isr.iter().all(|id| stays(&id)))
+            {
                 return None;
             }
             let min_isr = state.topics.min_isr(key.topic_id).or(self.default_min_isr);
             let min_isr = min_isr.unwrap_or_else(|| assumed_min_isr(&partition));
             // As on brokers, the minimum is at most the number of replicas.
-            let min_isr = min_isr.min(partition.replicas.len());
-            let remaining = partition.isr.iter().filter(stays).filter(runs).count();
+            let min_isr = min_isr.min(partition.replicas.iter().filter(is_kept).count());
+            let remaining = partition
+                .isr
+                .iter()
+                .filter(stays)
+                .filter(is_kept)
+                .filter(runs)
+                .count();
             (remaining < min_isr).then(|| Obstacle {
                 topic,
                 partition: key.partition_id,

@@ -88,7 +88,7 @@ fn three_brokers_grow_to_four_and_shrink_to_three() {
     says(
         &cluster,
         "rebalance --execute --no-wait --throttle 1kB",
-        "has begun",
+        "has the request",
     );
     wait_for_moves(&cluster);
     says(&cluster, "status", "Rebalancing");
@@ -97,7 +97,7 @@ fn three_brokers_grow_to_four_and_shrink_to_three() {
     says(
         &cluster,
         "rebalance --execute --throttle 10MB --timeout 4m",
-        "The rebalance has ended. The controller",
+        "The rebalance has ended",
     );
     assert_even(&cluster, &[101, 102, 103, 104]);
     cluster.controllers[active].start();
@@ -105,7 +105,7 @@ fn three_brokers_grow_to_four_and_shrink_to_three() {
     says(
         &cluster,
         "broker drain 102 --execute --no-wait --throttle 1kB",
-        "has begun",
+        "has the request",
     );
     wait_for_moves(&cluster);
     cluster.brokers[1].kill();

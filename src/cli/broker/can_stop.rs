@@ -62,7 +62,7 @@ pub fn run(arguments: &Arguments) -> Done {
     let began = Instant::now();
     let cluster = arguments.target.cluster("broker can-stop")?;
     let has_time = || arguments.wait && arguments.timeout.is_none_or(|it| began.elapsed() < it);
-    let mut replica = cluster.read_patiently(&has_time)?;
+    let mut replica = cluster.read_patiently::<()>(&has_time)?;
     check_known(replica.state(), &arguments.brokers)?;
     let (mut silence, asked) = (Silence::default(), Instant::now());
     let (mut most, bar) = (0, Bar::new("Waiting for replicas"));

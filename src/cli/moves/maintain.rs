@@ -14,7 +14,7 @@ use kraftd::{
 };
 use serde_json::json;
 
-use super::session::{self, Pending, Session};
+use super::session::{self, Ending, Pending, Session};
 use crate::cli::{
     broker,
     output::{self, Done},
@@ -46,18 +46,18 @@ pub fn maintain(
     session.send(&Vec::from_iter(settings))?;
     let mut most = 0;
     if !session.arguments.no_wait {
-        session.wait("Moving leaders", |replica| {
+        session.wait("Moving leaderships", |replica| {
             let left = ids
                 .iter()
                 .map(|id| replica.state().to_hand_over(*id).count())
                 .sum();
-            pending(left, &mut most, None)
+            pending(left, &mut most)
         })?;
     }
     report(&session, ids, |id, leaders| match leaders {
         0 => format!("Broker {id} is in maintenance, and leads no partitions."),
         _ if session.state().to_hand_over(id).next().is_some() => {
-            format!("Broker {id} is in maintenance. Its leaders are moving.")
+            format!("Broker {id} is in maintenance. It is giving up its leaderships.")
         }
         _ => format!(
             "Broker {id} is in maintenance. It still leads {}, because no other broker can.",
@@ -79,71 +79,111 @@ pub fn resume(
 ) -> Done {
     let mut session = Session::open(session, "broker resume")?;
     broker::check_known(session.state(), ids)?;
-    let settings = ids
+    // A script that patches all brokers must not end a drain.
+    let wishes = session.state().wishes.clone();
+    let key = |id: NodeId| {
+        if wishes.maintains(id) {
+            MAINTENANCE
+        } else {
+            DRAIN
+        }
+    };
+    session.send(&Vec::from_iter(
+        ids.iter().map(|id| (Some(*id), key(*id), None)),
+    ))?;
+    for id in ids
         .iter()
-        .flat_map(|id| [MAINTENANCE, DRAIN].map(|key| (Some(*id), key, None)));
-    session.send(&Vec::from_iter(settings))?;
+        .filter(|id| wishes.draining().any(|it| it == **id) && key(**id) == DRAIN)
+    {
+        session.tell(format!("The drain of broker {id} is cancelled."));
+    }
     let mut most = 0;
     if !session.arguments.no_wait {
-        session.wait("Returning leaders", |replica| {
+        session.wait("Returning leaderships", |replica| {
             return_leaders(replica, ids, &mut most)
         })?;
     }
-    report(&session, ids, |id, leaders| {
-        match session.state().topics.has_replica_on(id) {
-            true => format!(
-                "Broker {id} is in service, and leads {}.",
-                counted(leaders, "partition")
-            ),
-            false => format!(
-                "Broker {id} is in service, but has no replicas. `kraftd rebalance` gives it some."
-            ),
+    let state = session.state();
+    report(&session, ids, |id, leaders| match state.wishes.mode(id) {
+        Some(mode) => format!(
+            "Broker {id} has left maintenance, and is still {mode}. To end that, too, run this command again."
+        ),
+        None if !state.brokers.is_active(id) => {
+            format!("Broker {id} may lead and get replicas again, but it is down.")
         }
+        None if !state.topics.has_replica_on(id) => format!(
+            "Broker {id} is in service, but has no replicas. `kraftd rebalance` gives it some."
+        ),
+        None => format!(
+            "Broker {id} is in service, and leads {}.",
+            counted(leaders, "partition")
+        ),
     })
 }
 
-/// Elects each broker where it is the preferred leader, once it has caught up in all those partitions.
-fn return_leaders(replica: &mut Replica<()>, ids: &[NodeId], most: &mut usize) -> Option<Pending> {
+/// Elects each broker where it is the preferred leader, once it has caught up.
+fn return_leaders(
+    replica: &mut Replica<Ending>,
+    ids: &[NodeId],
+    most: &mut usize,
+) -> Option<Pending> {
     let state = &replica.content.state;
-    let is_ready = |id: &NodeId| {
-        state.brokers.is_active(*id) && to_return(state, *id).all(|(_, it)| it.isr.contains(id))
-    };
-    let waiting = ids
+    let ids = ids
         .iter()
         .copied()
-        .filter(|id| to_return(state, *id).next().is_some());
-    let (ready, behind): (Vec<NodeId>, Vec<NodeId>) = waiting.partition(is_ready);
-    if !ready.is_empty() {
-        let keys = ready
+        .filter(|id| state.brokers.contains(*id) && !state.wishes.avoids(*id));
+    let (behind, ready): (Vec<NodeId>, Vec<NodeId>) = ids.partition(|id| is_behind(state, *id));
+    let keys = || {
+        ready
             .iter()
-            .flat_map(|id| to_return(state, *id))
-            .take(MAX_ELECTIONS);
-        let named = keys
+            .flat_map(|id| waiting(state, Mark::Imbalanced, *id))
+    };
+    let left = keys().count();
+    if left > 0 {
+        let named = keys()
             .filter_map(|(key, _)| Some((&**state.topics.name(key.topic_id)?, key.partition_id)));
-        let _tried_again = elect_preferred(&mut replica.leader, named);
+        let _tried_again = elect_preferred(&mut replica.leader, named.take(MAX_ELECTIONS));
     }
-    let note = format!("Waiting for {} to run and catch up.", brokers(&behind));
-    let left = ids.iter().map(|id| to_return(state, *id).count()).sum();
-    pending(left, most, (!behind.is_empty()).then_some(note))
+    let text = format!("Waiting for {} to run and catch up.", brokers(&behind));
+    let catching_up = (!behind.is_empty()).then(|| Pending {
+        part: 0.0,
+        note: Some(text.clone()),
+        text,
+        needs_kraftd: false,
+    });
+    let electing = pending(left, most).map(|it| Pending {
+        needs_kraftd: false,
+        ..it
+    });
+    electing.or(catching_up)
 }
 
-/// Returns the partitions that prefer a broker, and have another leader.
-fn to_return(state: &State, id: NodeId) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
-    let imbalanced = state.topics.each(state.topics.with(Mark::Imbalanced(id)));
-    imbalanced.filter(move |(_, it)| {
-        it.leader.is_some()
-            && state.brokers.contains(id)
-            && state.missing_directory(it, id).is_none()
+fn is_behind(state: &State, id: NodeId) -> bool {
+    let is_down = !state.brokers.is_active(id) && state.topics.has_replica_on(id);
+    is_down || waiting(state, Mark::OutOfSync, id).next().is_some()
+}
+
+/// Returns the partitions in which a broker has this mark, and for which it makes sense to wait.
+fn waiting(
+    state: &State,
+    mark: fn(NodeId) -> Mark,
+    id: NodeId,
+) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
+    let marked = state.topics.each(state.topics.with(mark(id)));
+    marked.filter(move |(_, it)| {
+        let is_being_added = it.adding_replicas.contains(&id) && !it.isr.contains(&id);
+        it.leader.is_some() && !is_being_added && state.missing_directory(it, id).is_none()
     })
 }
 
-/// `most` is the largest number of leaders that was left so far.
-fn pending(left: usize, most: &mut usize, note: Option<String>) -> Option<Pending> {
+/// `most` is the largest number of leaderships that was left so far.
+fn pending(left: usize, most: &mut usize) -> Option<Pending> {
     *most = left.max(*most);
     (left > 0).then(|| Pending {
         part: 1.0 - left as f64 / *most as f64,
-        text: format!("{} to go.", counted(left, "leader")),
-        note,
+        text: format!("{} to go.", counted(left, "partition")),
+        note: None,
+        needs_kraftd: true,
     })
 }
 

@@ -3,6 +3,7 @@
 
 pub mod maintain;
 mod preview;
+mod remarks;
 mod session;
 
 use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, time::Duration};
@@ -14,7 +15,6 @@ use kraftd::{
         State,
         moves::{
             plan::{Goal, Plan},
-            progress::Hindrance,
             wishes::{DRAIN, Mode, ON, REBALANCE, RUNNING, THROTTLE, UNLIMITED},
         },
     },
@@ -54,7 +54,7 @@ pub struct Arguments {
     /// Stop. The moves under way are undone, and those that have ended stay.
     #[arg(long, conflicts_with_all = ["execute", "throttle", "bootstrap_server"])]
     cancel: bool,
-    /// What each broker may send and receive for the moves in a second, such as 200MB, or none. Defaults to 50MB. Run the
+    /// Bytes per second that each broker may copy for the moves, such as 200MB, or none. Defaults to 50MB. Run the
     /// command again to change it.
     #[arg(long, value_name = "BYTES", value_parser = rate)]
     throttle: Option<Rate>,
@@ -132,28 +132,33 @@ pub fn rebalance(arguments: &Arguments) -> Done {
             "Broker {id} is being drained. Wait until that has ended, or cancel it."
         )));
     }
-    if arguments
+    let is_even = arguments
         .show(&mut session, &Goal::Rebalance)?
         .moves
-        .is_empty()
-        && !runs(session.state())
+        .is_empty();
+    if let Some(id) = remarks::starting(session.state())
+        .next()
+        .filter(|_| arguments.execute && !runs(session.state()))
     {
-        session.tell("Nothing to move: the brokers are as even as their racks allow.");
+        return Err(fail(format!(
+            "Wait until broker {id} is active. To leave it out, drain or unregister it."
+        )));
+    }
+    if is_even && !runs(session.state()) {
+        session.tell("Nothing to move: no move would make the brokers more even.");
         return Ok(());
     }
-    if arguments.execute(
-        &mut session,
-        vec![(None, REBALANCE, Some(ON.to_owned()))],
-        runs,
-    )? {
-        session.tell(match plan(session.state(), &Goal::Rebalance).moves.len() {
-            0 => "The rebalance has ended. The controller now gives the partitions to their preferred leaders, as after a restart.".to_owned(),
-            count => format!(
-                "The rebalance has ended. Another one would make {}: it was cancelled, or the cluster has changed meanwhile.",
-                counted(count, "move")
-            ),
-        });
+    let settings = vec![(None, REBALANCE, Some(ON.to_owned()))];
+    if !arguments.execute(&mut session, settings, runs)? {
+        return Ok(());
     }
+    // After a change of the leader, the end may be in a snapshot, and the command has not seen it.
+    if !session.replica.hook.has_rebalanced
+        && !plan(session.state(), &Goal::Rebalance).moves.is_empty()
+    {
+        return Err(fail("The rebalance was cancelled."));
+    }
+    session.tell("The rebalance has ended. Leaderships now go to the preferred leaders, unless auto.leader.rebalance.enable is false.");
     Ok(())
 }
 
@@ -171,8 +176,7 @@ impl Arguments {
         }
         if !plan.obstacles.is_empty() {
             return Err(fail(format!(
-                "Too few brokers or racks would remain for {}. Add a broker first, or give those partitions other replicas \
-                 with kafka-reassign-partitions.sh.",
+                "{} cannot be drained. Add a broker, or change the replicas or min.insync.replicas of those topics.",
                 counted(plan.obstacles.len(), "partition")
             )));
         }
@@ -181,14 +185,8 @@ impl Arguments {
                 "{lack} Add space or brokers first. To move anyway, leave out --bootstrap-server."
             )));
         }
-        if let Some(progress) = state.progress() {
-            session.tell(format!("Under way already. {progress}"));
-        }
-        if let Some(pause) = state
-            .pause_of_moves()
-            .filter(|_| !self.execute && !plan.moves.is_empty())
-        {
-            session.tell(note(&pause));
+        for remark in remarks::remarks(state, goal, &plan, throttle.is_some()) {
+            session.tell(remark);
         }
         Ok(plan)
     }
@@ -201,16 +199,13 @@ impl Arguments {
             .session
             .target
             .connector(self.broker_config.as_deref(), SIZES_TIMEOUT)?;
-        let answers = self
-            .bootstrap_server
-            .iter()
-            .map(|(host, port)| Sizes::ask((host, *port), &connector));
-        let mut answers = answers.inspect(|it| {
-            _ = it
-                .as_ref()
-                .inspect_err(|error| complain!("Cannot ask a broker: {error}"))
-        });
-        let sizes = answers.find_map(Result::ok).ok_or_else(|| {
+        let ask = |(host, port): &(String, u16)| {
+            let answer = Sizes::ask((host, *port), &connector);
+            answer
+                .inspect_err(|error| complain!("{host}:{port}: {error}"))
+                .ok()
+        };
+        let sizes = self.bootstrap_server.iter().find_map(ask).ok_or_else(|| {
             fail("Use the address of a broker's listener. If it has other security settings than the controllers, add --broker-config FILE.")
         })?;
         if session
@@ -225,7 +220,9 @@ impl Arguments {
             )));
         }
         for (id, error) in &sizes.failures {
-            complain!("Broker {id} has not told its sizes: {error}");
+            complain!(
+                "Cannot read the log sizes of broker {id}, so its free space is not checked: {error}"
+            );
         }
         Ok(Some(sizes))
     }
@@ -247,7 +244,7 @@ impl Arguments {
                 .map(|rate| (None, THROTTLE, Some(value(rate)))),
         );
         session.send(&settings)?;
-        session.tell("The controller has begun, and goes on without this command. `kraftd status` shows its progress, and --cancel stops it.");
+        session.tell("The controller has the request, and works on it without this command. `kraftd status` shows its progress, and --cancel stops it.");
         if !self.session.no_wait {
             watch(session, runs)?;
         }
@@ -290,13 +287,10 @@ fn watch(session: &mut Session, runs: impl Fn(&State) -> bool) -> Done {
         (runs(replica.state()) || is_ending).then(|| Pending {
             part: progress.done as f64 / progress.total().max(1) as f64,
             text: progress.to_string(),
-            note: progress.hindrance.as_ref().map(note),
+            note: progress.hindrance.as_ref().map(remarks::of),
+            needs_kraftd: true,
         })
     })
-}
-
-fn note(hindrance: &Hindrance) -> String {
-    format!("{} {}", hindrance.what(), hindrance.remedy())
 }
 
 /// Parses the value of `--throttle`. A plain number is bytes, as in Kafka's tool.

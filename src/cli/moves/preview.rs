@@ -10,7 +10,7 @@ use kraftd::{
     client::sizes::Sizes,
     metadata::{
         State,
-        moves::plan::{Move, Plan, Shortage},
+        moves::plan::{Move, Obstacle, Plan},
         topics::TopicIdPartition,
     },
     protocol::NodeId,
@@ -143,7 +143,7 @@ impl<'a> Preview<'a> {
     }
 
     pub fn print_json(&self) -> Done {
-        let obstacle = |(key, shortage): &(TopicIdPartition, Shortage)| json!({"topic": self.topic(*key), "partition": key.partition_id, "tooFew": shortage});
+        let obstacle = |(key, obstacle): &(TopicIdPartition, Obstacle)| json!({"topic": self.topic(*key), "partition": key.partition_id, "reason": obstacle});
         let head = json!({
             "brokers": Vec::from_iter(self.brokers.values()),
             "obstacles": Vec::from_iter(self.plan.obstacles.iter().map(obstacle)),
@@ -186,13 +186,13 @@ impl<'a> Preview<'a> {
         write!(out, "The plan copies {}", counted(copies, "replica"))?;
         let incoming = || self.brokers.values().filter_map(|it| it.incoming_bytes);
         if let Some(total) = incoming().reduce(u64::saturating_add) {
-            write!(out, " with {}", DecimalBytes(total))?;
+            write!(out, " ({})", DecimalBytes(total))?;
         }
         if reordered > 0 {
             write!(
                 out,
-                ", and only changes the preferred leader of {}",
-                counted(reordered, "partition")
+                ". It also gives a new preferred leader to {}",
+                counted(reordered, "other partition")
             )?;
         }
         let Some(rate) = throttle else {
@@ -252,15 +252,18 @@ impl<'a> Preview<'a> {
 
     fn write_obstacles(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut table = vec![["TOPIC", "PARTITION", "REPLICAS", "REASON"].map(str::to_owned)];
-        for (key, shortage) in self.plan.obstacles.iter().take(MAX_ROWS) {
+        for (key, obstacle) in self.plan.obstacles.iter().take(MAX_ROWS) {
             let replicas = self
                 .state
                 .topics
                 .partition(*key)
                 .map(|it| joined(it.target()));
-            let reason = match shortage {
-                Shortage::Brokers => "fewer brokers than replicas would remain",
-                Shortage::Racks => "its replicas would be in fewer racks",
+            let reason = match obstacle {
+                Obstacle::TooFewBrokers => "fewer brokers than replicas would remain",
+                Obstacle::TooFewRacks => "its replicas would be in fewer racks",
+                Obstacle::MinIsrAboveReplicationFactor => {
+                    "min.insync.replicas is above its replication factor, so a move would stop producers"
+                }
             };
             table.push([
                 self.topic(*key).to_owned(),

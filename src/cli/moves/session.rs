@@ -11,8 +11,15 @@ use kraftd::{
     client::wishes::{self, Setting},
     console::{complain, say},
     inspect::{Replica, Start},
-    metadata::State,
-    protocol::ErrorCode,
+    metadata::{
+        ReplayHook, State,
+        moves::wishes::{DONE, REBALANCE},
+    },
+    protocol::{
+        ErrorCode, Offset,
+        record_batch::RecordBatch,
+        records::{ConfigRecord, MetadataRecord},
+    },
 };
 
 use crate::cli::{
@@ -31,10 +38,10 @@ const NOTE_DELAY: Duration = Duration::from_secs(2);
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Arguments {
-    /// Return at once. The controller does the work either way.
+    /// Return at once, and let the controller do the work.
     #[arg(long)]
     pub no_wait: bool,
-    /// Stop waiting after this time, such as 90s or 10m, and exit with 1. The controller goes on.
+    /// Stop waiting after this time, such as 90s or 10m, and exit with 1. That cancels nothing.
     #[arg(long, value_name = "TIME", conflicts_with = "no_wait", value_parser = output::duration)]
     timeout: Option<Duration>,
     /// Print one JSON object instead of text.
@@ -47,7 +54,27 @@ pub struct Arguments {
 pub struct Session<'a> {
     pub arguments: &'a Arguments,
     cluster: Cluster,
-    pub replica: Replica<()>,
+    pub replica: Replica<Ending>,
+}
+
+/// Notes whether the last rebalance has reached its end.
+#[derive(Default)]
+pub struct Ending {
+    pub has_rebalanced: bool,
+}
+
+impl ReplayHook for Ending {
+    fn before(&mut self, _: &State, _: &RecordBatch, _: Offset, record: &MetadataRecord) {
+        if let MetadataRecord::Config(ConfigRecord {
+            name,
+            value: Some(value),
+            ..
+        }) = record
+            && name == REBALANCE
+        {
+            self.has_rebalanced = value == DONE;
+        }
+    }
 }
 
 /// What a command still waits for.
@@ -57,6 +84,8 @@ pub struct Pending {
     pub text: String,
     /// Why the work does not go on.
     pub note: Option<String>,
+    /// Whether only a kraftd leader can do the rest.
+    pub needs_kraftd: bool,
 }
 
 impl<'a> Session<'a> {
@@ -100,18 +129,28 @@ impl<'a> Session<'a> {
     pub fn wait(
         &mut self,
         title: &'static str,
-        mut look: impl FnMut(&mut Replica<()>) -> Option<Pending>,
+        mut look: impl FnMut(&mut Replica<Ending>) -> Option<Pending>,
     ) -> Done {
         let (began, bar) = (Instant::now(), Bar::new(title));
         let has_time = || self.arguments.timeout.is_none_or(|it| began.elapsed() < it);
-        let (mut note, mut print_at) = (None, None);
+        let (mut note, mut print_at, mut checked_epoch) = (None, None, None);
         while let Some(pending) = look(&mut self.replica) {
             if !has_time() {
                 drop(bar);
                 return Err(fail(format!(
-                    "The time is up, and the controller goes on. {}",
+                    "Timed out, but nothing is cancelled. {}",
                     pending.text
                 )));
+            }
+            let epoch = Some(self.replica.content.id.epoch);
+            if pending.needs_kraftd && checked_epoch != epoch {
+                match wishes::check_leader(&mut self.replica.leader) {
+                    Err(error) if error.code == ErrorCode::UNSUPPORTED_VERSION => {
+                        return Err(fail(error));
+                    }
+                    Err(_has_changed) => {}
+                    Ok(()) => checked_epoch = epoch,
+                }
             }
             if pending.note != note {
                 (note, print_at) = (pending.note, Some(Instant::now() + NOTE_DELAY));

@@ -544,12 +544,11 @@ impl Alteration<'_> {
         for (name, value) in &new {
             self.set(name, (*value).clone());
         }
-        // A client cannot read these keys, so it cannot repeat them.
-        let stays = |name: &str| wishes::is_wish(name) || wishes::is_bookkeeping(name);
+        // A client cannot read the keys of moves, so it cannot repeat them.
         let gone = self
             .existing
             .keys()
-            .filter(|name| !new.contains_key(name.as_str()) && !stays(name));
+            .filter(|name| !new.contains_key(name.as_str()) && !wishes::is_own_key(name));
         self.deleted = gone.map(|name| self.resource.record(name, None)).collect();
     }
 

@@ -3,6 +3,8 @@
 //!
 //! The setting belongs to the node id of a controller, so no broker reconfigures itself for it.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{plan::Move, wishes};
@@ -24,6 +26,9 @@ const MAX_IDS: usize = 600;
 pub(super) struct Ledger {
     pub moves: Vec<Begun>,
     pub throttled: Vec<Throttled>,
+    /// The brokers to which the mover has given this rate.
+    pub rated: BTreeSet<NodeId>,
+    pub rate: Option<String>,
     /// The numbers of moves that have ended and that have not begun, and of partitions that cannot be drained.
     pub done: usize,
     pub waiting: usize,
@@ -40,11 +45,11 @@ pub(super) struct Begun {
     pub to: Vec<NodeId>,
 }
 
-/// The entries that the mover has added to the lists of throttled leaders and followers of a topic.
+/// The entries that the mover has added to the list of throttled followers of a topic.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Throttled {
     pub topic: Uuid,
-    pub entries: [Vec<String>; 2],
+    pub entries: Vec<String>,
 }
 
 impl Ledger {

@@ -10,7 +10,7 @@ use super::{
     plan::{Goal, Move, Plan},
     progress::pause,
     throttle,
-    wishes::{self, REBALANCE},
+    wishes::{self, DONE, REBALANCE},
 };
 use crate::{
     metadata::{Cx, Outcome, State, partitions::reassignments::reassign},
@@ -42,7 +42,7 @@ pub struct Mover {
 #[derive(Clone, Debug, PartialEq)]
 struct Basis {
     goal: Goal,
-    /// Each broker that may get replicas, whether it is active, and its rack.
+    /// Each broker that may get replicas, whether it can take them now, and its rack.
     members: Vec<(NodeId, bool, Option<String>)>,
 }
 
@@ -51,7 +51,7 @@ struct Basis {
 struct Queue {
     moves: VecDeque<Move>,
     obstacles: usize,
-    /// Whether someone else has reassigned one of its partitions.
+    /// Whether one of its partitions was changed in a way that forbids its move.
     is_disturbed: bool,
 }
 
@@ -174,7 +174,8 @@ impl Mover {
                     .is_some_and(|it| it.goal == Goal::Rebalance)
             {
                 tracing::info!("The rebalance has ended.");
-                records.push(wishes::set(None, REBALANCE, None));
+                let values = [Some(DONE.to_owned()), None];
+                records.extend(values.map(|value| wishes::set(None, REBALANCE, value)));
                 *self = Mover::default();
             }
             self.queue = None;
@@ -209,13 +210,16 @@ impl Queue {
             let Some(partition) = state.topics.partition(wanted.key) else {
                 continue;
             };
-            if !partition.target().eq(wanted.from.iter().copied()) {
+            let copies = wanted.new_brokers().next().is_some();
+            let stops_producers =
+                || copies && wanted.from.len() < state.stored_min_isr(wanted.key.topic_id);
+            if !partition.target().eq(wanted.from.iter().copied()) || stops_producers() {
                 self.is_disturbed = true;
                 continue;
             }
             // Another order needs no copy, and is done at once.
-            let takes_time = wanted.new_brokers().next().is_some() || partition.is_reassigning();
-            let can_copy = || wanted.new_brokers().all(|id| state.brokers.is_active(id));
+            let takes_time = copies || partition.is_reassigning();
+            let can_copy = || wanted.new_brokers().all(|id| state.can_take_replicas(id));
             if takes_time && !(ledger.has_room(&wanted) && can_copy()) {
                 self.moves.push_back(wanted);
                 continue;
@@ -236,7 +240,7 @@ impl Basis {
             state
                 .brokers
                 .get(id)
-                .map(|it| (id, it.is_active(), it.rack.clone()))
+                .map(|it| (id, state.can_take_replicas(id), it.rack.clone()))
         };
         Basis {
             members: goal.members(state).into_iter().filter_map(member).collect(),

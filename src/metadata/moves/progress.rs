@@ -35,11 +35,11 @@ pub enum Hindrance {
     OtherReassignments {
         count: u64,
     },
-    InactiveBrokers {
+    UnreadyBrokers {
         brokers: BTreeSet<NodeId>,
     },
     /// These partitions cannot be drained.
-    TooFewBrokers {
+    Obstacles {
         count: usize,
     },
 }
@@ -90,14 +90,18 @@ fn delay(state: &State, ledger: &Ledger) -> Option<Hindrance> {
         let is_awaited = |id: &&NodeId| begun.from == begun.to || !begun.from.contains(id);
         brokers.extend(begun.to.iter().filter(is_awaited));
     }
-    if ledger.moves.is_empty() && ledger.waiting > 0 {
-        brokers.extend(state.goal().iter().flat_map(|goal| goal.members(state)));
-    }
     brokers.retain(|id| !state.brokers.is_active(*id));
+    if ledger.moves.is_empty() && ledger.waiting > 0 {
+        let members = state
+            .goal()
+            .into_iter()
+            .flat_map(|goal| goal.members(state));
+        brokers.extend(members.filter(|id| !state.can_take_replicas(*id)));
+    }
     match (brokers.is_empty(), ledger.blocked) {
         (true, 0) => None,
-        (true, count) => Some(Hindrance::TooFewBrokers { count }),
-        (false, _) => Some(Hindrance::InactiveBrokers { brokers }),
+        (true, count) => Some(Hindrance::Obstacles { count }),
+        (false, _) => Some(Hindrance::UnreadyBrokers { brokers }),
     }
 }
 
@@ -142,18 +146,19 @@ impl Hindrance {
             }
             Hindrance::OtherReassignments { count } => {
                 format!(
-                    "No move begins while {} being reassigned by someone else.",
+                    "No move begins while {} being reassigned by another tool.",
                     partitions(count)
                 )
             }
-            Hindrance::InactiveBrokers { brokers: ids } => {
-                format!("Moves wait for {}.", brokers(ids))
-            }
-            Hindrance::TooFewBrokers { count } => {
+            Hindrance::UnreadyBrokers { brokers: ids } => {
+                let verb = if ids.len() == 1 { "is" } else { "are" };
                 format!(
-                    "Too few brokers or racks remain to drain {}.",
-                    counted(count, "partition")
+                    "Moves wait for {}, which {verb} down or in maintenance.",
+                    brokers(ids)
                 )
+            }
+            Hindrance::Obstacles { count } => {
+                format!("{} cannot be drained.", counted(count, "partition"))
             }
         }
     }
@@ -166,12 +171,10 @@ impl Hindrance {
             Hindrance::OtherReassignments { .. } => {
                 "Wait for those reassignments, or cancel them. To list them, run: kraftd partition list --reassigning"
             }
-            Hindrance::InactiveBrokers { .. } => {
-                "Start the brokers that are down. If one will not return, run: kraftd broker drain ID --execute"
+            Hindrance::UnreadyBrokers { .. } => {
+                "Start or resume those brokers. If one will not return, run: kraftd broker drain ID --execute"
             }
-            Hindrance::TooFewBrokers { .. } => {
-                "Add a broker, or cancel the drain. To list the partitions, run: kraftd broker drain ID"
-            }
+            Hindrance::Obstacles { .. } => "To see the reasons, run: kraftd broker drain ID",
         }
     }
 }

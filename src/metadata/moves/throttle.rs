@@ -1,12 +1,13 @@
-//! Sets and removes Kafka's replication throttles for the moves in the ledger. Each has a leader's side and a follower's side.
+//! Sets and removes Kafka's replication throttle for the moves in the ledger. What an operator has set stays: the ledger says which
+//! entries in the list of a topic, and which rates of brokers, are ours.
 //!
-//! What an operator has set stays. The ledger says which entries in the lists of a topic are ours. A rate of a broker is ours
-//! if a marker key beside it has the same value.
+//! Only the new replicas are throttled. A throttle of leaders would also slow replicas that catch up after a restart, and would
+//! count the traffic to followers that are in sync.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, mem};
 
 use super::{
-    ledger::{Begun, Ledger, Throttled},
+    ledger::{Ledger, Throttled},
     wishes::{resource, set},
 };
 use crate::{
@@ -17,80 +18,56 @@ use crate::{
     protocol::{NodeId, Uuid, records::MetadataRecord},
 };
 
-const LISTS: [&str; 2] = [
-    "leader.replication.throttled.replicas",
-    "follower.replication.throttled.replicas",
-];
-/// Each rate, with its marker.
-const RATES: [(&str, &str); 2] = [
-    (
-        "leader.replication.throttled.rate",
-        "kraftd.moves.leader.rate",
-    ),
-    (
-        "follower.replication.throttled.rate",
-        "kraftd.moves.follower.rate",
-    ),
-];
+pub(super) const LIST: &str = "follower.replication.throttled.replicas";
+pub const RATE: &str = "follower.replication.throttled.rate";
 
-pub(super) fn is_throttle(key: &str) -> bool {
-    LISTS.contains(&key) || RATES.iter().any(|(rate, _)| *rate == key)
-}
-
-pub(super) fn is_marker(key: &str) -> bool {
-    RATES.iter().any(|(_, marker)| *marker == key)
-}
+/// A broker reconfigures itself for each change, so it keeps our rate while it copies nothing. But the ledger must stay small.
+const MAX_IDLE_BROKERS: usize = 200;
 
 /// Returns the records that throttle the moves of the ledger to this rate, or that remove all our throttles.
 pub(super) fn update(state: &State, ledger: &mut Ledger, rate: Option<u64>) -> Vec<MetadataRecord> {
-    let copying = ledger
-        .moves
-        .iter()
-        .filter(|it| rate.is_some() && it.new_brokers().next().is_some());
-    let copying: Vec<&Begun> = copying.collect();
-    let mut records = rates(state, &copying, rate);
-    let old = std::mem::take(&mut ledger.throttled);
+    let moves = ledger.moves.iter().filter(|_| rate.is_some());
+    let copies: Vec<_> = moves
+        .flat_map(|it| it.new_brokers().map(|id| (it.topic, it.partition, id)))
+        .collect();
+    let mut records = update_rates(
+        state,
+        ledger,
+        copies.iter().map(|(_, _, id)| *id).collect(),
+        rate,
+    );
+    let old = mem::take(&mut ledger.throttled);
     let topics = old
         .iter()
         .map(|it| it.topic)
-        .chain(copying.iter().map(|it| it.topic));
+        .chain(copies.iter().map(|(topic, ..)| *topic));
     for topic in topics.collect::<BTreeSet<Uuid>>() {
         let Some(name) = state.topics.name(topic) else {
             continue;
         };
         let resource = ConfigResource::new(ResourceType::TOPIC, &**name);
-        let entries = [0, 1].map(|side| {
-            let added = old
-                .iter()
-                .find(|it| it.topic == topic)
-                .map_or(&[][..], |it| &it.entries[side]);
-            let moves = copying.iter().filter(|it| it.topic == topic);
-            let wanted = moves.flat_map(|it| entries(it, side)).collect();
-            let current = state
-                .configs
-                .get(&resource, LISTS[side])
-                .unwrap_or_default();
-            let (text, ours) = edit(current, added, wanted);
-            if text != current && !(added.is_empty() && ours.is_empty()) {
-                let value = Some(text).filter(|it| !it.is_empty());
-                records.push(resource.record(LISTS[side], value).into());
-            }
-            ours
-        });
-        if entries.iter().any(|it| !it.is_empty()) {
+        let added = old
+            .iter()
+            .find(|it| it.topic == topic)
+            .map_or(&[][..], |it| &it.entries);
+        let wanted = copies
+            .iter()
+            .filter(|it| it.0 == topic)
+            .map(|(_, partition, id)| format!("{partition}:{id}"));
+        let current = state.configs.get(&resource, LIST).unwrap_or_default();
+        let (text, entries) = edit(current, added, wanted.collect());
+        if text != current && !(added.is_empty() && entries.is_empty()) {
+            records.push(
+                resource
+                    .record(LIST, Some(text).filter(|it| !it.is_empty()))
+                    .into(),
+            );
+        }
+        if !entries.is_empty() {
             ledger.throttled.push(Throttled { topic, entries });
         }
     }
     records
-}
-
-/// As in Kafka's tool, each old replica may send as a leader, and each new one receives as a follower.
-fn entries(begun: &Begun, side: usize) -> Vec<String> {
-    let brokers = [begun.from.clone(), begun.new_brokers().collect()];
-    brokers[side]
-        .iter()
-        .map(|id| format!("{}:{id}", begun.partition))
-        .collect()
 }
 
 /// Replaces the entries that we have `added` to a list. Returns the new list, and those of the `wanted` entries that are ours.
@@ -108,34 +85,46 @@ fn edit(list: &str, added: &[String], mut wanted: Vec<String>) -> (String, Vec<S
     }
 }
 
-/// A broker keeps our rates until all moves have ended, because it reconfigures itself for each change.
-fn rates(state: &State, copying: &[&Begun], rate: Option<u64>) -> Vec<MetadataRecord> {
-    let involved = copying
-        .iter()
-        .flat_map(|it| it.from.iter().chain(&it.to))
-        .copied();
-    let involved = involved.filter(|id| state.brokers.contains(*id));
-    let marked = RATES
-        .iter()
-        .flat_map(|(_, marker)| state.configs.brokers_with(marker));
-    let marked = marked.filter_map(|it| it.name.parse().ok().map(NodeId));
-    let (rate, mut records) = (rate.map(|it| it.to_string()), Vec::new());
-    for id in involved.chain(marked).collect::<BTreeSet<_>>() {
-        for (key, marker) in RATES {
-            let value = |broker, key| state.configs.get(&resource(broker), key);
-            let (own, marked) = (value(Some(id), key), value(Some(id), marker));
-            let is_ours = match own {
-                Some(_) => own == marked,
-                None => value(None, key).is_none(),
-            };
-            let wanted = rate.as_deref().filter(|_| is_ours);
-            if is_ours && own != wanted {
-                records.push(set(Some(id), key, wanted.map(str::to_owned)));
-            }
-            if marked != wanted {
-                records.push(set(Some(id), marker, wanted.map(str::to_owned)));
-            }
+fn update_rates(
+    state: &State,
+    ledger: &mut Ledger,
+    copying: BTreeSet<NodeId>,
+    rate: Option<u64>,
+) -> Vec<MetadataRecord> {
+    // Brokers before Kafka 3.8 ignore a rate for all brokers, so each gets a copy of it. Our own rate is one less than was asked,
+    // so that an operator's round number is never taken for it.
+    let of_all = state.configs.get(&resource(None), RATE);
+    let rate = rate.map(|rate| of_all.map_or((rate - 1).max(1).to_string(), str::to_owned));
+    let (mut records, mut rated) = (Vec::new(), BTreeSet::new());
+    for id in ledger
+        .rated
+        .union(&copying)
+        .copied()
+        .filter(|id| own_rate(state, ledger, *id).is_none())
+    {
+        let is_needed = copying.contains(&id) || ledger.rated.len() <= MAX_IDLE_BROKERS;
+        let wanted = rate.as_deref().filter(|_| is_needed);
+        if state.configs.get(&resource(Some(id)), RATE) != wanted {
+            records.push(set(Some(id), RATE, wanted.map(str::to_owned)));
         }
+        rated.extend(wanted.map(|_| id));
     }
+    (ledger.rate, ledger.rated) = (rate, rated);
     records
+}
+
+/// Returns the rate that an operator has set for a broker.
+fn own_rate<'a>(state: &'a State, ledger: &Ledger, id: NodeId) -> Option<&'a str> {
+    let rate = state.configs.get(&resource(Some(id)), RATE);
+    rate.filter(|_| !ledger.rated.contains(&id) || rate != ledger.rate.as_deref())
+}
+
+impl State {
+    /// Returns the brokers for which a rate of the operator replaces the throttle of moves, each with that rate.
+    pub fn own_rates(&self) -> impl Iterator<Item = (NodeId, &str)> {
+        let (ledger, of_all) = (Ledger::read(self), self.configs.get(&resource(None), RATE));
+        self.brokers
+            .iter()
+            .filter_map(move |(id, _)| Some((id, own_rate(self, &ledger, id).or(of_all)?)))
+    }
 }

@@ -10,10 +10,10 @@ use crate::{
     metadata::{
         ApiError, State,
         access::Access,
-        configs::{ConfigResource, ResourceType},
+        configs::{ConfigResource, MIN_INSYNC_REPLICAS, ResourceType},
     },
     protocol::{
-        ErrorCode, NodeId,
+        ErrorCode, NodeId, Uuid,
         records::{ConfigRecord, MetadataRecord},
     },
     security::Operation,
@@ -21,16 +21,16 @@ use crate::{
 
 /// A key of one broker: [`ON`] if it leads only what no other broker can.
 pub const MAINTENANCE: &str = "kraftd.maintenance";
-/// A key of one broker: [`RUNNING`] while its replicas move away, and then `done`. It gets no new ones.
+/// A key of one broker: [`RUNNING`] while its replicas move away, and then [`DONE`]. It gets no new ones.
 pub const DRAIN: &str = "kraftd.drain";
-/// A key of all brokers: [`ON`] until the rebalance has ended.
+/// A key of all brokers: [`ON`] until the rebalance has ended. Unless it was cancelled, it is [`DONE`] just before it is removed.
 pub const REBALANCE: &str = "kraftd.rebalance";
 /// A key of all brokers: bytes per second for each broker, or [`UNLIMITED`]. It is removed when the moves have ended.
 pub const THROTTLE: &str = "kraftd.moves.throttle";
 
 pub const ON: &str = "true";
 pub const RUNNING: &str = "running";
-const DONE: &str = "done";
+pub const DONE: &str = "done";
 pub const UNLIMITED: &str = "none";
 /// Less than half of a gigabit link.
 pub const DEFAULT_THROTTLE: u64 = 50_000_000;
@@ -83,6 +83,10 @@ impl Wishes {
         }
     }
 
+    pub fn maintains(&self, id: NodeId) -> bool {
+        self.maintained.contains(&id)
+    }
+
     /// Whether a broker leads only what no other broker can.
     #[inline]
     pub fn spares(&self, id: NodeId) -> bool {
@@ -109,7 +113,7 @@ impl Wishes {
             .map(|(id, _)| *id)
     }
 
-    /// Returns the bytes per second that each broker may send and receive for moves.
+    /// Returns the bytes per second that each broker may copy for moves.
     pub fn throttle(&self) -> Option<u64> {
         self.throttle.unwrap_or(Some(DEFAULT_THROTTLE))
     }
@@ -130,6 +134,24 @@ impl State {
             || wishes.has_ledger()
             || !wishes.maintained.is_empty()
             || wishes.drains.iter().any(is_open)
+    }
+
+    /// Whether a move to a broker can begin. One in maintenance may stop at any time.
+    pub fn can_take_replicas(&self, id: NodeId) -> bool {
+        self.brokers.is_active(id) && !self.wishes.spares(id)
+    }
+
+    /// Returns the `min.insync.replicas` of a topic as far as the metadata has it. Brokers require at most as many replicas in sync
+    /// as a partition has. So if it has fewer, a move raises the minimum, and stops producers with `acks=all` until it ends.
+    pub fn stored_min_isr(&self, topic_id: Uuid) -> usize {
+        let of_all = || {
+            self.configs
+                .get(&resource(None), MIN_INSYNC_REPLICAS)?
+                .trim()
+                .parse()
+                .ok()
+        };
+        self.topics.min_isr(topic_id).or_else(of_all).unwrap_or(1)
     }
 
     /// Returns what the mover works on. Drains come first.
@@ -184,23 +206,20 @@ pub fn is_wish(key: &str) -> bool {
     [MAINTENANCE, DRAIN, REBALANCE, THROTTLE].contains(&key)
 }
 
-/// Whether only the controller sets this key.
-pub(in crate::metadata) fn is_bookkeeping(key: &str) -> bool {
-    key == LEDGER || throttle::is_marker(key)
+pub(in crate::metadata) fn is_own_key(key: &str) -> bool {
+    is_wish(key) || key == LEDGER
 }
 
 /// Whether a record without a known author is the ledger or a throttle of the mover.
 pub(in crate::metadata) fn is_of_mover(state: &State, record: &ConfigRecord) -> bool {
-    is_bookkeeping(&record.name)
-        || (state.wishes.has_ledger() && throttle::is_throttle(&record.name))
+    let is_throttle = [throttle::LIST, throttle::RATE].contains(&record.name.as_str());
+    record.name == LEDGER || (state.wishes.has_ledger() && is_throttle)
 }
 
 /// Checks a change that a client asks for. It may remove each of these keys.
 pub(in crate::metadata) fn check(access: Access, record: &ConfigRecord) -> Result<(), ApiError> {
     let key = record.name.as_str();
-    if ResourceType(record.resource_type) != ResourceType::BROKER
-        || !(is_wish(key) || is_bookkeeping(key))
-    {
+    if ResourceType(record.resource_type) != ResourceType::BROKER || !is_own_key(key) {
         return Ok(());
     }
     if !access.allows_on_cluster(Operation::ALTER) {
@@ -247,7 +266,8 @@ pub(in crate::metadata) fn describe(
         (DRAIN, Some(RUNNING), _) => format!("the drain of {owner} ended"),
         (DRAIN, Some(DONE), _) => format!("{owner} is no longer kept empty"),
         (REBALANCE, _, Some(ON)) => "a rebalance began".to_owned(),
-        (REBALANCE, Some(ON), _) => "the rebalance ended".to_owned(),
+        (REBALANCE, _, Some(DONE)) => "the rebalance ended".to_owned(),
+        (REBALANCE, Some(ON), _) => "the rebalance was cancelled".to_owned(),
         (THROTTLE, _, Some(value)) => match parse_throttle(value)? {
             Some(rate) => format!("moves were limited to {rate} bytes per second"),
             None => "moves were set to run without a throttle".to_owned(),

@@ -171,13 +171,16 @@ const END_WISHES: [&str; 5] = [
     "alter-config broker/ -kraftd.rebalance",
 ];
 
-/// All brokers are well. Every wish is fulfilled unless too few brokers remain, and a cancellation leaves nothing behind.
+/// All brokers are well. Every wish is fulfilled unless it has an obstacle or waits for a maintenance, and a cancellation leaves nothing behind.
 fn fulfil_wishes(cluster: &mut Cluster) {
     let is_settled = |cluster: &Cluster| {
-        let progress = cluster.world.state().progress();
-        progress.is_none_or(|it| {
-            it.moving + it.waiting == 0
-                && matches!(it.hindrance, Some(Hindrance::TooFewBrokers { .. }))
+        let state = cluster.world.state();
+        state.progress().is_none_or(|it| match it.hindrance {
+            Some(Hindrance::Obstacles { .. }) => it.moving + it.waiting == 0,
+            Some(Hindrance::UnreadyBrokers { brokers }) => {
+                it.moving == 0 && brokers.iter().all(|id| state.wishes.maintains(*id))
+            }
+            _ => false,
         })
     };
     let settle = |cluster: &mut Cluster| {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kraftd::{
     metadata::{
         State,
-        moves::plan::{Goal, Plan, Shortage},
+        moves::plan::{Goal, Obstacle, Plan},
     },
     protocol::{
         NodeId, Uuid,
@@ -244,7 +244,7 @@ fn the_quick_rules_alone_come_within_five_percent() {
 
 #[test]
 fn a_drain_moves_only_the_replicas_of_its_brokers_or_says_why_it_cannot() {
-    let mut shortages = BTreeSet::new();
+    let mut obstacles = BTreeSet::new();
     for seed in seeds::to_run(SEEDS) {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let before = Layout::random(rng);
@@ -257,10 +257,10 @@ fn a_drain_moves_only_the_replicas_of_its_brokers_or_says_why_it_cannot() {
             .iter()
             .zip(&before.after(&plan).partitions)
         {
-            let shortage = match () {
-                () if old.len() > staying.len() => Some(Shortage::Brokers),
+            let obstacle = match () {
+                () if old.len() > staying.len() => Some(Obstacle::TooFewBrokers),
                 () if spread(&before.racks, old).0 > spread(&before.racks, &staying).0 => {
-                    Some(Shortage::Racks)
+                    Some(Obstacle::TooFewRacks)
                 }
                 () => None,
             };
@@ -268,21 +268,21 @@ fn a_drain_moves_only_the_replicas_of_its_brokers_or_says_why_it_cannot() {
                 .iter()
                 .all(|it| new.contains(it) != leaving.contains(it))
                 && new.iter().all(|it| staying.contains(it));
-            let stays = shortage.is_some() || old.iter().all(|it| staying.contains(it));
+            let stays = obstacle.is_some() || old.iter().all(|it| staying.contains(it));
             assert!(
                 if stays { old == new } else { is_drained },
                 "seed {seed}: {old:?} becomes {new:?}"
             );
-            expected.extend(shortage);
+            expected.extend(obstacle);
         }
         assert_eq!(
             Vec::from_iter(plan.obstacles.iter().map(|it| it.1)),
             expected,
             "seed {seed}"
         );
-        shortages.extend(expected.iter().map(|it| format!("{it:?}")));
+        obstacles.extend(expected.iter().map(|it| format!("{it:?}")));
     }
-    assert!(shortages.len() == 2 || seeds::is_single());
+    assert!(obstacles.len() == 2 || seeds::is_single());
 }
 
 /// The replicas that a drain moves go where they are missing.

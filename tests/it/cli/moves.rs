@@ -116,6 +116,65 @@ fn a_broker_in_maintenance_leads_only_what_no_other_can() {
 }
 
 #[test]
+fn a_script_learns_when_a_rebalance_is_cancelled_or_would_leave_a_broker_out() {
+    let _peace = home::lock_shared();
+    let (cluster, epochs) = start(1, &[]);
+    create(&cluster, "orders", &[&[101][..]; 6], "1");
+    create(&cluster, "strict", &[&[101][..]; 3], "2");
+    let _fetching = cluster.keep_fetching(&[101, 102, 103]);
+    says(
+        &remote(&cluster, "rebalance"),
+        0,
+        "The replicas of 1 topic stay, such as strict",
+    );
+    says(
+        &remote(&cluster, "broker drain 101"),
+        1,
+        "a move would stop producers",
+    );
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| remote(&cluster, "rebalance --execute --timeout 60s"));
+        wait_until("moves", || {
+            cluster.metadata().topics.has_replica_on(NodeId(102))
+        });
+        // The move to broker 102 may end at any time, and then it has the only replica.
+        says(
+            &remote(&cluster, "broker can-stop 102"),
+            1,
+            "2 partitions would go offline",
+        );
+        says(&remote(&cluster, "rebalance --cancel"), 0, "is cancelled");
+        says(&waiting.join().expect("ends"), 1, "was cancelled");
+    });
+    send(
+        &cluster,
+        1,
+        &requests::heartbeat((103, epochs[2]), i64::MAX, true, false).into(),
+    );
+    says(
+        &remote(&cluster, "rebalance --execute"),
+        1,
+        "Wait until broker 103 is active",
+    );
+
+    says(
+        &remote(&cluster, "broker drain 102 --execute"),
+        0,
+        "No replica is left",
+    );
+    says(
+        &remote(&cluster, "broker maintain 102"),
+        0,
+        "leads no partitions",
+    );
+    says(
+        &remote(&cluster, "broker resume 102"),
+        0,
+        "is still drained",
+    );
+}
+
+#[test]
 fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
     let _peace = home::lock_shared();
     let (mut cluster, epochs) = start(3, &[]);
@@ -141,7 +200,7 @@ fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
     says(
         &remote(&cluster, "broker drain 101 --execute --timeout 1s"),
         1,
-        "the controller goes on",
+        "nothing is cancelled",
     );
     let under_way = "Draining broker 101: 0 of 12 moves done, 5 under way.";
     wait_until(under_way, || {
@@ -169,7 +228,7 @@ fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
             "broker drain 101 --execute --no-wait --throttle 1MB",
         ),
         0,
-        "The controller has begun",
+        "The controller has the request",
     );
     wait_until("moves", || {
         cluster.metadata().topics.has_replica_on(NodeId(103))
@@ -191,7 +250,7 @@ fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
     says(
         &with_brokers(&cluster, &epochs, "rebalance --execute"),
         0,
-        "The rebalance has ended. The controller",
+        "The rebalance has ended",
     );
     let even = json!([{"before": 8, "after": 8}, {"before": 4, "after": 4}]);
     let plan = remote(&cluster, "rebalance --json");

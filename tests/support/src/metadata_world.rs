@@ -515,12 +515,10 @@ pub fn check_counts(state: &State) {
     );
 }
 
-/// Returns the settings that throttle replication, or that mark a throttle as the controller's.
+/// Returns the settings that throttle replication.
 pub fn throttles(state: &State) -> Vec<String> {
     let throttle = |record| match record {
-        MetadataRecord::Config(it)
-            if it.name.contains("throttle") || it.name.starts_with("kraftd.moves.") =>
-        {
+        MetadataRecord::Config(it) if it.name.contains("throttle") => {
             Some(format!("{}: {}={}", it.resource_name, it.name, it.value?))
         }
         _ => None,

@@ -25,27 +25,20 @@ fn even_totals(board: &mut Board, rule: &impl Rule) -> bool {
     if board.are_even(&board.totals) {
         return false;
     }
-    let any = |board: &Board, partition, from| {
-        let mut allowed = rule(board, partition, from);
-        if !allowed.is_empty() {
-            allowed &= &board.summary(board.topic_of(partition)).below(from);
-        }
-        allowed
-    };
+    let any = |board: &Board, topic, from| board.summary(topic).below(from);
     // These moves cost nothing, because they can replace earlier ones: see `shorten`.
-    let free = |board: &Board, partition, from| {
-        let topic = board.topic_of(partition);
+    let free = |board: &Board, topic, from| {
         if !board.is_touched(topic) {
             return Set::default();
         }
-        let (summary, mut allowed) = (board.summary(topic), any(board, partition, from));
+        let (summary, mut takers) = (board.summary(topic), any(board, topic, from));
         if !summary.gained.contains(from) {
-            allowed &= &summary.lost;
+            takers &= &summary.lost;
         }
-        allowed
+        takers
     };
     let mut search = Search::new(board, board.all_partitions(), board.totals.clone());
-    search.run(&free) | search.run(&any)
+    search.run_with(&free, rule) | search.run_with(&any, rule)
 }
 
 fn shorten_all(board: &mut Board, rule: &impl Rule) -> bool {

@@ -42,7 +42,7 @@ pub struct Plan {
     /// Ordered by the name of the topic.
     pub moves: Vec<Move>,
     /// The partitions that cannot be drained.
-    pub obstacles: Vec<(TopicIdPartition, Shortage)>,
+    pub obstacles: Vec<(TopicIdPartition, Obstacle)>,
 }
 
 /// New replicas for a partition, or only another order.
@@ -53,12 +53,14 @@ pub struct Move {
     pub to: Replicas,
 }
 
-/// What would remain too few.
+/// Why a partition cannot be drained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Shortage {
-    Brokers,
-    Racks,
+pub enum Obstacle {
+    TooFewBrokers,
+    TooFewRacks,
+    /// See [`State::stored_min_isr`].
+    MinIsrAboveReplicationFactor,
 }
 
 impl Move {
@@ -92,17 +94,20 @@ impl Goal {
             Goal::Drain(ids) => {
                 let active = members
                     .iter()
-                    .filter(|it| state.brokers.is_active(cluster.ids[*it]));
+                    .filter(|it| state.can_take_replicas(cluster.ids[*it]));
                 cluster.drain(
                     &cluster.set(ids.iter().copied()),
                     &members,
                     active.collect(),
                 )
             }
-            Goal::Rebalance => Plan {
-                moves: cluster.balance(cluster.replicas.clone(), members, |_, _| true, |_| true),
-                obstacles: Vec::new(),
-            },
+            Goal::Rebalance => {
+                let may_move = |partition: usize, _| !cluster.is_pinned[partition];
+                Plan {
+                    moves: cluster.balance(cluster.replicas.clone(), members, may_move, |_| true),
+                    obstacles: Vec::new(),
+                }
+            }
         }
     }
 }
@@ -112,6 +117,8 @@ struct Cluster {
     ids: Vec<NodeId>,
     keys: Vec<TopicIdPartition>,
     replicas: Lists,
+    /// Whether a move of each partition would stop its producers.
+    is_pinned: Vec<bool>,
     racks: Racks,
 }
 
@@ -120,6 +127,7 @@ impl Cluster {
         let mut ids: Vec<NodeId> = state.brokers.iter().map(|(id, _)| id).collect();
         let mut numbers: BTreeMap<NodeId, usize> = ids.iter().copied().zip(0..).collect();
         let (mut keys, mut replicas) = (Vec::<TopicIdPartition>::new(), Lists::default());
+        let (mut is_pinned, mut min_isr) = (Vec::new(), 1);
         for (_, key, partition) in state.topics.by_name() {
             // A broker that is not registered may still have replicas.
             let number = |id: NodeId| {
@@ -130,6 +138,10 @@ impl Cluster {
             };
             let begins_topic = keys.last().is_none_or(|last| last.topic_id != key.topic_id);
             replicas.push(begins_topic, partition.target().map(number));
+            if begins_topic {
+                min_isr = state.stored_min_isr(key.topic_id);
+            }
+            is_pinned.push(partition.replication_factor() < min_isr);
             keys.push(key);
         }
         let rack = |id: &NodeId| {
@@ -145,6 +157,7 @@ impl Cluster {
             ids,
             keys,
             replicas,
+            is_pinned,
         }
     }
 
@@ -157,11 +170,17 @@ impl Cluster {
         let (mut totals, mut obstacles) = (self.replicas.totals(self.ids.len()), Vec::new());
         let drained = self.replicas.map(|partition| {
             let before = self.replicas.of(partition);
-            let replaced = self.replace(before, leaving, members, |it| {
-                (!active.contains(it), totals[it])
-            });
-            let after = replaced.unwrap_or_else(|shortage| {
-                obstacles.push((self.keys[partition], shortage));
+            if !before.iter().any(|it| leaving.contains(*it)) {
+                return before.iter().copied().collect();
+            }
+            let replaced = match self.is_pinned[partition] {
+                true => Err(Obstacle::MinIsrAboveReplicationFactor),
+                false => self.replace(before, leaving, members, |it| {
+                    (!active.contains(it), totals[it])
+                }),
+            };
+            let after = replaced.unwrap_or_else(|obstacle| {
+                obstacles.push((self.keys[partition], obstacle));
                 before.into()
             });
             after
@@ -171,14 +190,19 @@ impl Cluster {
             after
         });
         let is_new = |partition, broker| !self.replicas.of(partition).contains(&broker);
-        let moves = |partition| drained.of(partition) != self.replicas.of(partition);
+        let moves = |partition| {
+            drained
+                .of(partition)
+                .iter()
+                .any(|it| is_new(partition, *it))
+        };
         Plan {
             moves: self.balance(drained.clone(), active, is_new, moves),
             obstacles,
         }
     }
 
-    /// Replaces the replicas on `leaving` brokers, and keeps the number of racks. `load` says whether a member is down, and how
+    /// Replaces the replicas on `leaving` brokers, and keeps the number of racks. `load` says whether a member must wait, and how
     /// many replicas it has.
     fn replace(
         &self,
@@ -186,7 +210,7 @@ impl Cluster {
         leaving: &Set,
         members: &Set,
         load: impl Fn(usize) -> (bool, i32),
-    ) -> Result<SmallVec<[usize; 4]>, Shortage> {
+    ) -> Result<SmallVec<[usize; 4]>, Obstacle> {
         let mut after = SmallVec::from_slice(before);
         let mut placed: SmallVec<[usize; 4]> = after.clone();
         placed.retain(|broker| !leaving.contains(*broker));
@@ -204,11 +228,11 @@ impl Cluster {
                 )
             };
             let free = members.iter().filter(|it| !placed.contains(it));
-            *replica = free.min_by_key(badness).ok_or(Shortage::Brokers)?;
+            *replica = free.min_by_key(badness).ok_or(Obstacle::TooFewBrokers)?;
             placed.push(*replica);
         }
         match self.racks.spread(&after).racks < needed {
-            true => Err(Shortage::Racks),
+            true => Err(Obstacle::TooFewRacks),
             false => Ok(after),
         }
     }
@@ -240,9 +264,10 @@ impl Cluster {
                 .iter()
                 .copied()
                 .filter(|it| *it != from);
-            others
-                .filter(|it| members.contains(*it) && may_reorder(partition))
-                .collect()
+            match may_reorder(partition) {
+                true => others.filter(|it| members.contains(*it)).collect(),
+                false => Set::default(),
+            }
         });
         let ids = |brokers: &[usize]| brokers.iter().map(|it| self.ids[*it]).collect::<Replicas>();
         let moved = |(partition, key): (usize, &TopicIdPartition)| {

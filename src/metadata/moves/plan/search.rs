@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use super::{board::Board, set::Set};
 
-/// Returns the members to which a partition may move from a broker.
+/// Returns the members to which a partition may move from a broker. The same type serves for a rule about a whole topic.
 pub(super) trait Rule: Fn(&Board, usize, usize) -> Set {}
 
 impl<T: Fn(&Board, usize, usize) -> Set> Rule for T {}
@@ -17,7 +17,9 @@ pub(super) struct Search<'a> {
     pub loads: Vec<i32>,
     /// The partitions that each broker has.
     held: Vec<Vec<u32>>,
-    /// Where in these the last move was found. The ones before it have not fitted.
+    /// The brokers and partitions that are left out of `held` in this round, because they could not move.
+    resting: Vec<(usize, u32)>,
+    /// Where in `held` the last move was found. The ones before it have not fitted.
     cursors: Vec<usize>,
     /// The brokers to which each one may be able to give.
     reach: Vec<Set>,
@@ -35,6 +37,7 @@ impl<'a> Search<'a> {
         Search {
             board,
             held,
+            resting: Vec::new(),
             cursors: vec![0; loads.len()],
             reach: Vec::new(),
             loads,
@@ -43,15 +46,23 @@ impl<'a> Search<'a> {
 
     /// Returns whether it has moved anything.
     pub fn run(&mut self, rule: &impl Rule) -> bool {
+        self.run_with(&|board: &Board, _, _| board.members.clone(), rule)
+    }
+
+    /// Like [`Search::run`], with a second rule that holds for all partitions of a topic.
+    pub fn run_with(&mut self, of_topic: &impl Rule, rule: &impl Rule) -> bool {
         let mut has_moved = false;
         // A move can allow others that were impossible before.
-        while self.round(rule) {
+        while self.round((of_topic, rule)) {
             has_moved = true;
         }
         has_moved
     }
 
-    fn round(&mut self, rule: &impl Rule) -> bool {
+    fn round(&mut self, rules: (&impl Rule, &impl Rule)) -> bool {
+        for (broker, partition) in self.resting.drain(..) {
+            self.held[broker].push(partition);
+        }
         let members = self.board.members.clone();
         let (mut givers, mut has_moved) = (Set::default(), false);
         self.reach = vec![Set::default(); self.loads.len()];
@@ -61,7 +72,7 @@ impl<'a> Search<'a> {
         }
         while let Some(giver) = givers.iter().max_by_key(|it| self.rank(*it)) {
             match self.chain(giver) {
-                Ok(chain) => has_moved |= self.shift_along(&chain, rule),
+                Ok(chain) => has_moved |= self.shift_along(&chain, rules),
                 // They can give only to each other.
                 Err(reached) => givers -= &reached,
             }
@@ -100,13 +111,13 @@ impl<'a> Search<'a> {
     }
 
     /// Makes all moves of a chain, or none.
-    fn shift_along(&mut self, chain: &[usize], rule: &impl Rule) -> bool {
+    fn shift_along(&mut self, chain: &[usize], rules: (&impl Rule, &impl Rule)) -> bool {
         let [from, to, ..] = *chain else { return true };
-        let Some(index) = self.find(from, to, rule) else {
+        let Some(index) = self.find(from, to, rules) else {
             return false;
         };
         let partition = self.shift(from, index, to);
-        let is_done = self.shift_along(&chain[1..], rule);
+        let is_done = self.shift_along(&chain[1..], rules);
         if !is_done && let Some(index) = self.held[to].iter().rposition(|it| *it == partition) {
             self.shift(to, index, from);
         }
@@ -114,18 +125,44 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the place in `held` of a partition that may move. If there is none, it corrects the reach of the broker.
-    fn find(&mut self, from: usize, to: usize, rule: &impl Rule) -> Option<usize> {
-        let (held, mut reach) = (&self.held[from], Set::default());
-        let start = self.cursors[from].min(held.len());
+    fn find(
+        &mut self,
+        from: usize,
+        to: usize,
+        (of_topic, rule): (&impl Rule, &impl Rule),
+    ) -> Option<usize> {
+        let (held, mut reach, mut stuck) = (&mut self.held[from], Set::default(), Vec::new());
+        let (start, mut last_topic, mut takers) =
+            (self.cursors[from].min(held.len()), None, Set::default());
         for index in (start..held.len()).chain(0..start) {
-            let allowed = rule(self.board, held[index] as usize, from);
+            let (partition, topic) = (
+                held[index] as usize,
+                self.board.topic_of(held[index] as usize),
+            );
+            if last_topic.replace(topic) != Some(topic) {
+                takers = of_topic(self.board, topic, from);
+                takers &= &self.reach[from];
+            }
+            let mut allowed = takers.clone();
+            if !reach.includes(&takers) {
+                allowed &= &rule(self.board, partition, from);
+            }
             if allowed.contains(to) {
                 self.cursors[from] = index;
                 return Some(index);
             }
             reach |= &allowed;
+            // The last one may have just arrived in a chain that must be undone.
+            stuck.extend((allowed.is_empty() && index + 1 < held.len()).then_some(index));
         }
-        self.reach[from] &= &reach;
+        stuck.sort_unstable();
+        self.resting.extend(
+            stuck
+                .into_iter()
+                .rev()
+                .map(|index| (from, held.swap_remove(index))),
+        );
+        self.reach[from] = reach;
         None
     }
 

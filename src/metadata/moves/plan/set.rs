@@ -5,8 +5,23 @@ use std::{iter, ops};
 use smallvec::SmallVec;
 
 /// Up to 128 brokers are stored inline.
-#[derive(Clone, Debug, Default)]
 pub(super) struct Set(SmallVec<[u64; 2]>);
+
+impl Default for Set {
+    fn default() -> Set {
+        Set(SmallVec::from_buf([0; 2]))
+    }
+}
+
+/// A derived clone would call `memcpy`, which is slow for a few bytes.
+impl Clone for Set {
+    fn clone(&self) -> Set {
+        match self.0[..] {
+            [first, second] => Set(SmallVec::from_buf([first, second])),
+            _ => Set(self.0.clone()),
+        }
+    }
+}
 
 impl Set {
     pub fn contains(&self, broker: usize) -> bool {
@@ -26,6 +41,11 @@ impl Set {
 
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(|word| *word == 0)
+    }
+
+    pub fn includes(&self, other: &Set) -> bool {
+        let mut words = other.0.iter().enumerate();
+        words.all(|(index, word)| word & !self.word(index) == 0)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = usize> {

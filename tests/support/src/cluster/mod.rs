@@ -413,9 +413,10 @@ impl Cluster {
     pub fn keep_fetching(&self, ids: &[i32]) -> mpsc::Sender<()> {
         let leader = self.wait_for_leader(ELECTION_TIMEOUT);
         let mut client = self.controllers[leader.index].connect().expect("connects");
+        let end = leader.high_watermark;
         let fetch = |id: &i32| {
             let mut request =
-                requests::fetch_request(&self.cluster_id, leader.epoch, Offset(1), leader.epoch);
+                requests::fetch_request(&self.cluster_id, leader.epoch, end, leader.epoch);
             request.replica_state.replica_id = NodeId(*id);
             Request::from(request)
         };
