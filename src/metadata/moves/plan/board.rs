@@ -91,10 +91,6 @@ impl Board {
         0..self.before.topics.len()
     }
 
-    pub fn all_partitions(&self) -> Range<usize> {
-        0..self.before.places.len()
-    }
-
     pub fn partitions(&self, topic: usize) -> Range<usize> {
         self.before.topics[topic].clone()
     }

@@ -9,22 +9,21 @@ use super::{
 
 pub(super) fn even_out(board: &mut Board, rule: &impl Rule) {
     for topic in board.topics() {
-        let partitions = board.partitions(topic);
-        let counts = (partitions.len() > 1).then(|| board.counts(topic));
+        let counts = (board.partitions(topic).len() > 1).then(|| board.counts(topic));
         if let Some(counts) = counts.filter(|it| !board.are_even(it)) {
-            Search::new(board, partitions, counts).run(rule);
+            Search::new(board, topic..topic + 1, counts).run(rule);
         }
     }
+    even_totals(board, rule);
     // Each step can allow more of the other. They go on until a second plan would find nothing.
-    while even_totals(board, rule) | shorten_all(board, rule) {}
+    while shorten_all(board, rule) {
+        even_totals(board, rule);
+    }
     cancel_cycles(board, rule);
 }
 
 /// Gives partitions to brokers that have less of their topic, and less in all.
-fn even_totals(board: &mut Board, rule: &impl Rule) -> bool {
-    if board.are_even(&board.totals) {
-        return false;
-    }
+fn even_totals(board: &mut Board, rule: &impl Rule) {
     let any = |board: &Board, topic, from| board.summary(topic).below(from);
     // These moves cost nothing, because they can replace earlier ones: see `shorten`.
     let free = |board: &Board, topic, from| {
@@ -37,8 +36,9 @@ fn even_totals(board: &mut Board, rule: &impl Rule) -> bool {
         }
         takers
     };
-    let mut search = Search::new(board, board.all_partitions(), board.totals.clone());
-    search.run_with(&free, rule) | search.run_with(&any, rule)
+    let mut search = Search::new(board, board.topics(), board.totals.clone());
+    search.run_with(&free, rule);
+    search.run_with(&any, rule);
 }
 
 fn shorten_all(board: &mut Board, rule: &impl Rule) -> bool {
@@ -70,7 +70,7 @@ fn shorten(board: &mut Board, topic: usize, rule: &impl Rule) -> bool {
     let longer = board.lists(topic).to_vec();
     board.set_lists(topic, None);
     let surplus = gains.iter().map(|gain| -gain).collect();
-    let mut search = Search::new(board, board.partitions(topic), surplus);
+    let mut search = Search::new(board, topic..topic + 1, surplus);
     search.run(&direct);
     search.run(rule);
     let is_shorter = search.loads.iter().all(|load| *load == 0) && board.cost(topic) < cost;

@@ -1,7 +1,7 @@
 //! Moves load from the fullest broker to the emptiest one, until no move helps.
 //!
 //! A rule may forbid every direct move between two brokers. The load then takes a chain: A gives to B, and B gives to C. These are
-//! the augmenting paths of a flow network. The search assumes that every move is possible, until an attempt shows which ones are.
+//! the augmenting paths of a flow network. Each round first surveys where each broker can give, and corrects that when a move fails.
 
 use std::ops::Range;
 
@@ -14,62 +14,43 @@ impl<T: Fn(&Board, usize, usize) -> Set> Rule for T {}
 
 pub(super) struct Search<'a> {
     board: &'a mut Board,
+    topics: Range<usize>,
     pub loads: Vec<i32>,
-    /// The partitions that each broker has.
+    /// The partitions that each broker may be able to give.
     held: Vec<Vec<u32>>,
-    /// The brokers and partitions that are left out of `held` in this round, because they could not move.
-    resting: Vec<(usize, u32)>,
-    /// Where in `held` the last move was found. The ones before it have not fitted.
+    /// Where in these the last move was found. The ones before it have not fitted.
     cursors: Vec<usize>,
     /// The brokers to which each one may be able to give.
     reach: Vec<Set>,
 }
 
 impl<'a> Search<'a> {
-    /// Begins a search that moves only these partitions, and evens out these loads.
-    pub fn new(board: &'a mut Board, partitions: Range<usize>, loads: Vec<i32>) -> Search<'a> {
-        let mut held = vec![Vec::new(); loads.len()];
-        for partition in partitions {
-            for broker in board.now(partition) {
-                held[*broker].push(partition as u32);
-            }
-        }
+    /// Begins a search that moves only partitions of these topics, and evens out these loads.
+    pub fn new(board: &'a mut Board, topics: Range<usize>, loads: Vec<i32>) -> Search<'a> {
         Search {
             board,
-            held,
-            resting: Vec::new(),
+            topics,
+            held: vec![Vec::new(); loads.len()],
             cursors: vec![0; loads.len()],
             reach: Vec::new(),
             loads,
         }
     }
 
-    /// Returns whether it has moved anything.
-    pub fn run(&mut self, rule: &impl Rule) -> bool {
-        self.run_with(&|board: &Board, _, _| board.members.clone(), rule)
+    pub fn run(&mut self, rule: &impl Rule) {
+        self.run_with(&|board: &Board, _, _| board.members.clone(), rule);
     }
 
     /// Like [`Search::run`], with a second rule that holds for all partitions of a topic.
-    pub fn run_with(&mut self, of_topic: &impl Rule, rule: &impl Rule) -> bool {
-        let mut has_moved = false;
+    pub fn run_with(&mut self, of_topic: &impl Rule, rule: &impl Rule) {
         // A move can allow others that were impossible before.
-        while self.round((of_topic, rule)) {
-            has_moved = true;
-        }
-        has_moved
+        while !self.board.are_even(&self.loads) && self.round((of_topic, rule)) {}
     }
 
+    /// Returns whether it has moved anything.
     fn round(&mut self, rules: (&impl Rule, &impl Rule)) -> bool {
-        for (broker, partition) in self.resting.drain(..) {
-            self.held[broker].push(partition);
-        }
-        let members = self.board.members.clone();
-        let (mut givers, mut has_moved) = (Set::default(), false);
-        self.reach = vec![Set::default(); self.loads.len()];
-        for broker in members.iter().filter(|it| !self.held[*it].is_empty()) {
-            self.reach[broker] = members.clone();
-            givers.insert(broker);
-        }
+        self.survey(rules);
+        let (mut givers, mut has_moved) = (self.board.members.clone(), false);
         while let Some(giver) = givers.iter().max_by_key(|it| self.rank(*it)) {
             match self.chain(giver) {
                 Ok(chain) => has_moved |= self.shift_along(&chain, rules),
@@ -80,9 +61,34 @@ impl<'a> Search<'a> {
         has_moved
     }
 
+    /// Finds what each broker can give, and to whom. It reads the partitions in order, which is much quicker than broker by broker.
+    fn survey(&mut self, (of_topic, rule): (&impl Rule, &impl Rule)) {
+        self.reach = vec![Set::default(); self.loads.len()];
+        self.held.iter_mut().for_each(Vec::clear);
+        let board = &*self.board;
+        let mut known = vec![(None, Set::default()); self.loads.len()];
+        for topic in self.topics.clone() {
+            for partition in board.partitions(topic) {
+                for from in board
+                    .now(partition)
+                    .iter()
+                    .copied()
+                    .filter(|it| board.members.contains(*it))
+                {
+                    let (known_topic, takers) = &mut known[from];
+                    if known_topic.replace(topic) != Some(topic) {
+                        *takers = of_topic(board, topic, from);
+                    }
+                    let allowed = self.reach[from].widen(takers, || rule(board, partition, from));
+                    self.held[from].extend((!allowed.is_empty()).then_some(partition as u32));
+                }
+            }
+        }
+    }
+
     /// Orders the brokers. Among equal loads, the totals decide.
-    fn rank(&self, broker: usize) -> (i32, i32) {
-        (self.loads[broker], self.board.totals[broker])
+    fn rank(&self, broker: usize) -> i64 {
+        (i64::from(self.loads[broker]) << 32) + i64::from(self.board.totals[broker])
     }
 
     /// Returns the shortest chain to a broker with at least two less, or else all brokers that the giver reaches.
@@ -131,37 +137,24 @@ impl<'a> Search<'a> {
         to: usize,
         (of_topic, rule): (&impl Rule, &impl Rule),
     ) -> Option<usize> {
-        let (held, mut reach, mut stuck) = (&mut self.held[from], Set::default(), Vec::new());
-        let (start, mut last_topic, mut takers) =
+        let (held, mut reach) = (&self.held[from], Set::default());
+        let (start, mut known_topic, mut takers) =
             (self.cursors[from].min(held.len()), None, Set::default());
         for index in (start..held.len()).chain(0..start) {
-            let (partition, topic) = (
-                held[index] as usize,
-                self.board.topic_of(held[index] as usize),
-            );
-            if last_topic.replace(topic) != Some(topic) {
+            let partition = held[index] as usize;
+            let topic = self.board.topic_of(partition);
+            if known_topic.replace(topic) != Some(topic) {
                 takers = of_topic(self.board, topic, from);
                 takers &= &self.reach[from];
             }
-            let mut allowed = takers.clone();
-            if !reach.includes(&takers) {
-                allowed &= &rule(self.board, partition, from);
-            }
-            if allowed.contains(to) {
+            if reach
+                .widen(&takers, || rule(self.board, partition, from))
+                .contains(to)
+            {
                 self.cursors[from] = index;
                 return Some(index);
             }
-            reach |= &allowed;
-            // The last one may have just arrived in a chain that must be undone.
-            stuck.extend((allowed.is_empty() && index + 1 < held.len()).then_some(index));
         }
-        stuck.sort_unstable();
-        self.resting.extend(
-            stuck
-                .into_iter()
-                .rev()
-                .map(|index| (from, held.swap_remove(index))),
-        );
         self.reach[from] = reach;
         None
     }
@@ -173,5 +166,17 @@ impl<'a> Search<'a> {
         self.loads[to] += 1;
         self.board.shift(partition as usize, from, to);
         partition
+    }
+}
+
+impl Set {
+    /// Adds those of the `takers` that a rule allows, and returns them. If it has all already, it skips the rule and returns all.
+    fn widen(&mut self, takers: &Set, rule: impl FnOnce() -> Set) -> Set {
+        let mut allowed = takers.clone();
+        if !self.includes(takers) {
+            allowed &= &rule();
+            *self |= &allowed;
+        }
+        allowed
     }
 }

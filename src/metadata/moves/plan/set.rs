@@ -49,10 +49,14 @@ impl Set {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = usize> {
-        self.0.iter().enumerate().flat_map(|(index, word)| {
-            let nonzero = |word: u64| (word != 0).then_some(word);
-            let rests = iter::successors(nonzero(*word), move |rest| nonzero(rest & (rest - 1)));
-            rests.map(move |rest| index * 64 + rest.trailing_zeros() as usize)
+        let (words, mut next, mut rest) = (&self.0[..], 0, 0u64);
+        iter::from_fn(move || {
+            while rest == 0 {
+                (rest, next) = (*words.get(next)?, next + 1);
+            }
+            let bit = rest.trailing_zeros() as usize;
+            rest &= rest - 1;
+            Some((next - 1) * 64 + bit)
         })
     }
 
