@@ -100,9 +100,7 @@ fn main() {
             peak_kib = peak_memory_kib(child.id()).unwrap_or(peak_kib);
             child.try_wait().expect("a child").is_some()
         });
-        // Some partitions need broker 101, because broker 100 is fenced.
-        let code = i32::from(words.contains("can-stop"));
-        assert_eq!(child.wait().expect("a child").code(), Some(code), "{words}");
+        assert!(child.wait().expect("a child").success(), "{words} failed");
         let (seconds, megabytes) = (began.elapsed().as_secs_f64(), peak_kib * 1024 / 1_000_000);
         println!(
             "{words:<36}{seconds:>9.2}{megabytes:>9}{:>20.2}{:>9.2}",

@@ -356,8 +356,9 @@ fn fenced_brokers(health: &Health) -> Option<Finding> {
     Some(Finding::new(
         FindingKind::FencedBrokers,
         what,
-        "A fenced broker is down, has just started, or cannot reach the active controller. Check its log. To remove a broker \
-         that will not return, run: kafka-cluster.sh unregister --bootstrap-server HOST:PORT --id ID",
+        "A fenced broker is down, has just started, or cannot reach the active controller. Check its log. If it will not \
+         return, move its replicas with `kraftd broker drain ID`, and then run: kafka-cluster.sh unregister --bootstrap-server \
+         HOST:PORT --id ID",
     ))
 }
 

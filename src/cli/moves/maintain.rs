@@ -128,11 +128,9 @@ fn return_leaders(
     most: &mut usize,
 ) -> Option<Pending> {
     let state = &replica.content.state;
-    let ids = ids
-        .iter()
-        .copied()
-        .filter(|id| state.brokers.contains(*id) && !state.wishes.avoids(*id));
-    let (behind, ready): (Vec<NodeId>, Vec<NodeId>) = ids.partition(|id| is_behind(state, *id));
+    let ids = ids.iter().copied().filter(|id| state.brokers.contains(*id));
+    let (behind, mut ready): (Vec<NodeId>, Vec<NodeId>) = ids.partition(|id| is_behind(state, *id));
+    ready.retain(|id| !state.wishes.spares(*id));
     let keys = || {
         ready
             .iter()

@@ -174,16 +174,24 @@ impl Arguments {
             true => preview.print_json()?,
             false => output::print(|out| preview.write(out, throttle))?,
         }
-        if !plan.obstacles.is_empty() {
-            return Err(fail(format!(
-                "{} cannot be drained. Add a broker, or change the replicas or min.insync.replicas of those topics.",
-                counted(plan.obstacles.len(), "partition")
-            )));
-        }
-        if let Some(lack) = preview.lack_of_space() {
-            return Err(fail(format!(
-                "{lack} Add space or brokers first. To move anyway, leave out --bootstrap-server."
-            )));
+        let obstacles = (!plan.obstacles.is_empty()).then(|| {
+            let partitions = counted(plan.obstacles.len(), "partition");
+            format!("{partitions} cannot be drained. Add a broker, or change the replicas or min.insync.replicas of those topics.")
+        });
+        let lack = preview.lack_of_space().map(|it| {
+            format!(
+                "{it} Add space or brokers first. To move anyway, leave out --bootstrap-server."
+            )
+        });
+        let is_running = match goal {
+            Goal::Drain(ids) => state.wishes.draining().eq(ids.iter().copied()),
+            Goal::Rebalance => state.wishes.rebalance,
+        };
+        match obstacles.or(lack) {
+            // The operator must be able to change the throttle.
+            Some(problem) if self.execute && is_running => session.tell(problem),
+            Some(problem) => return Err(fail(problem)),
+            None => {}
         }
         for remark in remarks::remarks(state, goal, &plan, throttle.is_some()) {
             session.tell(remark);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd::{
     metadata::{
         State,
+        configs::{ConfigResource, MIN_INSYNC_REPLICAS},
         moves::{
             plan::{Goal, Plan},
             progress::Hindrance,
@@ -25,6 +26,7 @@ pub fn remarks(state: &State, goal: &Goal, plan: &Plan, has_throttle: bool) -> V
     if *goal == Goal::Rebalance {
         lines.extend(left_out(state));
     }
+    lines.extend(unknown_minimum(state, plan));
     let targets: BTreeSet<NodeId> = plan.moves.iter().flat_map(|it| it.new_brokers()).collect();
     let mut by_rate: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
     for (id, rate) in state
@@ -68,6 +70,26 @@ pub fn starting(state: &State) -> impl Iterator<Item = NodeId> {
         .filter(|(_, it)| !it.is_active())
         .map(|(id, _)| id);
     inactive.filter(|id| !state.topics.has_replica_on(*id) && !state.wishes.avoids(*id))
+}
+
+/// Warns of moves that stop producers if the files of the brokers have a minimum of two, as many do.
+fn unknown_minimum(state: &State, plan: &Plan) -> Option<String> {
+    let has_default = state
+        .configs
+        .get(&ConfigResource::all_brokers(), MIN_INSYNC_REPLICAS)
+        .is_some();
+    let mut single = plan
+        .moves
+        .iter()
+        .filter(|it| !has_default && it.from.len() == 1)
+        .map(|it| it.key.topic_id);
+    let topic = state
+        .topics
+        .name(single.find(|id| state.topics.min_isr(*id).is_none())?)?;
+    Some(format!(
+        "The plan moves topics with one replica, such as {topic}. If the brokers have a {MIN_INSYNC_REPLICAS} above 1, they refuse \
+         acks=all during those moves. To prevent that, set {MIN_INSYNC_REPLICAS}=1 for those topics."
+    ))
 }
 
 /// Names the brokers and partitions that a rebalance leaves alone.

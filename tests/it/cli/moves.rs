@@ -211,6 +211,16 @@ fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
         1,
         "Broker 101 is being drained",
     );
+    create(&cluster, "strict", &[&[101]], "2");
+    says(
+        &remote(
+            &cluster,
+            "broker drain 101 --execute --no-wait --throttle 5MB",
+        ),
+        0,
+        "1 partition cannot be drained",
+    );
+    send(&cluster, 5, &requests::delete_by_name(&["strict"]));
     says(
         &remote(&cluster, "broker drain 101 --cancel"),
         0,
