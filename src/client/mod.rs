@@ -1,4 +1,4 @@
-//! Requests that kraftd's commands send to controllers over the network. Java's controllers answer them as well.
+//! Requests that kraftd's commands send to controllers and brokers. Java's controllers answer them as well.
 
 pub mod connection;
 pub mod probe;
