@@ -227,6 +227,14 @@ fn moves_survive_every_seed() {
     );
 }
 
+/// In these seeds, a wish for a throttle arrives while the last moves end.
+#[test]
+fn a_late_wish_for_a_throttle_is_removed() {
+    for seed in [2_119, 2_556, 3_021, 3_341] {
+        run(Plan::with_moves(seed));
+    }
+}
+
 /// In this seed, both followers take longer to sync and fetch than their fetch timeout, so they rightly replace a healthy leader.
 /// With a quick disk and network, they must not.
 #[test]

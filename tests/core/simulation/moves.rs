@@ -113,7 +113,10 @@ pub fn check_batch(before: &State, after: &State, is_election: bool, coverage: &
     let [old, new] = [before, after].map(State::progress);
     let Some(old) = old else { return };
     let Some(new) = new else {
-        return assert_eq!(throttles(after), [""; 0], "no move is under way");
+        // The wish for a rate throttles nothing. It may have just arrived, and the next step of the mover removes it.
+        let mut left = throttles(after);
+        left.retain(|it| !(it.contains(THROTTLE) && after.has_open_wishes()));
+        return assert_eq!(left, [""; 0], "no move is under way");
     };
     let is_wanted = new.is_rebalancing || !new.draining.is_empty();
     for (mark, is_reached) in [
