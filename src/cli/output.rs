@@ -7,10 +7,16 @@ use std::{
 };
 
 use chrono::DateTime;
-use kraftd::{console, status::text::span};
+use kraftd::{
+    console,
+    status::text::{columns, span},
+};
 use serde::Serialize;
 
 use super::fail;
+
+/// Maximum number of partitions in the table of a verdict or a plan.
+pub const MAX_ROWS: usize = 20;
 
 /// The result of a command. `Err` holds the exit code, after the reason was printed.
 pub type Done = Result<(), ExitCode>;
@@ -51,6 +57,23 @@ pub fn print_json<T: Serialize>(
         }
         writeln!(out, "\n]}}")
     })
+}
+
+/// Writes a table with the first [`MAX_ROWS`] of `total` partitions, and says how many are missing.
+pub fn write_first_rows<const N: usize>(
+    out: &mut dyn Write,
+    table: &[[String; N]],
+    total: usize,
+) -> io::Result<()> {
+    write!(out, "{}", columns(table))?;
+    if total > MAX_ROWS {
+        writeln!(
+            out,
+            "... and {} more. --json lists all of them.",
+            total - MAX_ROWS
+        )?;
+    }
+    Ok(())
 }
 
 /// Formats how long something has lasted: `3 min`, or `>5 h` if it began before the snapshot of that time.

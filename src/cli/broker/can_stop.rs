@@ -19,7 +19,6 @@ use kraftd::{
         configs::{ConfigResource, MIN_INSYNC_REPLICAS},
     },
     protocol::{ErrorCode, NodeId},
-    status::text::columns,
     words::{brokers, counted, joined},
 };
 use serde_json::json;
@@ -27,13 +26,11 @@ use serde_json::json;
 use super::check_known;
 use crate::cli::{
     fail,
-    output::{self, Done},
+    output::{self, Done, MAX_ROWS},
     progress::Bar,
     target,
 };
 
-/// Maximum number of partitions in the table.
-const MAX_ROWS: usize = 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(clap::Args)]
@@ -172,14 +169,7 @@ fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io:
         .filter(|it| it.is_permanent)
         .chain(found().filter(|it| !it.is_permanent));
     table.extend(permanent_first.take(MAX_ROWS).map(cells));
-    write!(out, "{}", columns(&table))?;
-    if count > MAX_ROWS {
-        writeln!(
-            out,
-            "... and {} more. --json lists all of them.",
-            count - MAX_ROWS
-        )?;
-    }
+    output::write_first_rows(out, &table, count)?;
     match found().filter(|it| it.is_permanent).count() {
         0 => writeln!(
             out,

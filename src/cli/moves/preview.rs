@@ -20,10 +20,7 @@ use kraftd::{
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::output::{self, Done};
-
-/// Maximum number of partitions in a table.
-const MAX_ROWS: usize = 20;
+use crate::cli::output::{self, Done, MAX_ROWS};
 
 pub struct Preview<'a> {
     state: &'a State,
@@ -169,7 +166,8 @@ impl<'a> Preview<'a> {
                 bytes(it.bytes),
             ]);
         }
-        write_table(out, &table, self.plan.moves.len())?;
+        output::write_first_rows(out, &table, self.plan.moves.len())?;
+        writeln!(out)?;
         self.write_brokers(out)?;
         let copies: usize = self
             .plan
@@ -247,7 +245,7 @@ impl<'a> Preview<'a> {
                 bytes(row.free_bytes),
             ]
         }));
-        write_table(out, &table, 0)
+        writeln!(out, "{}", columns(&table))
     }
 
     fn write_obstacles(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -272,7 +270,8 @@ impl<'a> Preview<'a> {
                 reason.to_owned(),
             ]);
         }
-        write_table(out, &table, self.plan.obstacles.len())
+        output::write_first_rows(out, &table, self.plan.obstacles.len())?;
+        writeln!(out)
     }
 
     fn with_sizes(&self, title: &'static str) -> &'static str {
@@ -282,21 +281,4 @@ impl<'a> Preview<'a> {
 
 fn bytes(bytes: Option<u64>) -> String {
     bytes.map_or(String::new(), |it| DecimalBytes(it).to_string())
-}
-
-/// `total` is the number of partitions, of which the table may have only some.
-fn write_table<const N: usize>(
-    out: &mut dyn Write,
-    table: &[[String; N]],
-    total: usize,
-) -> io::Result<()> {
-    write!(out, "{}", columns(table))?;
-    if total > MAX_ROWS {
-        writeln!(
-            out,
-            "... and {} more. --json lists all of them.",
-            total - MAX_ROWS
-        )?;
-    }
-    writeln!(out)
 }
