@@ -4,6 +4,7 @@
 #   simulation      new seeds of the simulation and of the random histories
 #   search          a longer search of the orders of events
 #   bug-bank        known bugs are built in, and the tests must find each one
+#   fuzz            each fuzz target for 20 seconds
 #   dependencies    licences and security advisories (deny.toml)
 #   build-packages  the tarball, the image and the Debian package
 #   java            the ignored tests with real Kafka, and new seeds of random commands
@@ -38,6 +39,10 @@ search() {
 
 bug_bank() {
     scripts/bug-bank.sh
+}
+
+fuzz() {
+    scripts/fuzz.sh 20
 }
 
 dependencies() {
@@ -94,7 +99,7 @@ run() {
 }
 
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
-beside_java="bug-bank build-packages simulation search dependencies"
+beside_java="bug-bank build-packages simulation search dependencies fuzz"
 # These parts measure time, or need the packages.
 alone="faults monitoring try-packages"
 all="java $beside_java $alone"
@@ -113,7 +118,7 @@ export CI=true
 seed=${KRAFTD_FIRST_SEED:-$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}
 echo "KRAFTD_FIRST_SEED=$seed. The output of each part goes to $logs."
 mkdir -p $logs
-for tools in java clients browser dashboards musl image deb; do
+for tools in java clients browser dashboards musl image deb fuzz; do
     scripts/setup.sh --$tools
 done
 cargo test --locked --workspace --no-run --quiet

@@ -89,7 +89,7 @@ fn damaged(content: &[u8], damage: &[u8]) -> Vec<u8> {
 }
 
 fn start(dir: &Path) -> Result<Standing, LogError> {
-    let properties = Ensemble::load(dir, &[]).verify(NODE)?;
+    let properties = Ensemble::load(dir, &[]).verify(NODE, false)?;
     bootstrap::read(dir)?;
     let directory_id = properties.directory_id.unwrap_or(DIRECTORY);
     let (mut log, found) = EngineLog::open_sized(

@@ -19,7 +19,7 @@ use kraftd::{
 };
 use libfuzzer_sys::fuzz_target;
 use testing::{
-    broker::Broker,
+    broker::{self, Broker},
     quorum::{CLUSTER_ID, Quorum},
 };
 
