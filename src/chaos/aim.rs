@@ -21,6 +21,20 @@ pub struct Aim {
     pub description: String,
 }
 
+impl Aim {
+    /// Fails if the nodes have the only copy of a partition.
+    pub fn check_other_copies(&self, seen: &Seen) -> Result<()> {
+        let mut partitions = seen.state.topics.by_name();
+        match partitions.find(|(_, _, it)| it.isr == self.nodes) {
+            None => Ok(()),
+            Some((name, ..)) => Err(ChaosError::Impossible(format!(
+                "{} has the only copy of a partition of {name}",
+                self.description
+            ))),
+        }
+    }
+}
+
 /// The nodes in `taken` have another fault, and are not chosen.
 pub fn choose(
     cluster: &Cluster,
@@ -35,19 +49,6 @@ pub fn choose(
         return Err(ChaosError::Impossible(format!(
             "node {id} has another fault that has not ended yet"
         )));
-    }
-    let state = &shared.observer.seen().state;
-    if fault.kind.action.damages() && fault.kind.target.is_broker() {
-        let mut all = state
-            .topics
-            .iter()
-            .flat_map(|(name, id)| state.topics.partitions(id).map(move |(_, it)| (name, it)));
-        if let Some((name, _)) = all.find(|(_, it)| it.isr == aim.nodes) {
-            return Err(ChaosError::Impossible(format!(
-                "{} has the only copy of a partition of {name}",
-                aim.description
-            )));
-        }
     }
     Ok(aim)
 }

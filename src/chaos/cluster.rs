@@ -30,7 +30,8 @@ use crate::{
 /// Enough for a start or a recovery on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
-const FIRST_BROKER: i32 = 101;
+/// The id of the first broker.
+pub const FIRST_BROKER: i32 = 101;
 
 /// The keys that place a node. Users cannot set them.
 pub const PLACING_KEYS: [&str; 11] = [
@@ -125,6 +126,7 @@ impl<'a> Cluster<'a> {
             folder,
             command,
             child: None,
+            is_stopping: false,
             log_start: 0,
         };
         node.command.arg(node.properties());
@@ -282,7 +284,11 @@ pub fn address(options: &Options, id: NodeId) -> SocketAddr {
     match options.sandbox.has_namespaces() {
         true => (
             network::address(id),
-            if id.0 >= FIRST_BROKER { 9092 } else { 9093 },
+            if id.0 >= FIRST_BROKER {
+                network::CLIENT_PORT
+            } else {
+                9093
+            },
         )
             .into(),
         false => (
@@ -349,6 +355,8 @@ fn properties(options: &Options, node: &Node) -> String {
             &options.controller_properties,
         ),
     };
+    let of_node = options.node_properties.get(&node.id).into_iter().flatten();
+    let users: Vec<&Property> = users.iter().chain(of_node).collect();
     let is_kept = |line: &&str| {
         !users
             .iter()
@@ -361,7 +369,7 @@ fn properties(options: &Options, node: &Node) -> String {
         .map(str::to_owned);
     let line = |(key, value): &Property| format!("{key}={}", escape(value));
     let lines: Vec<String> = ours
-        .chain(users.iter().map(line))
+        .chain(users.iter().copied().map(line))
         .chain(iter::once(String::new()))
         .collect();
     lines.join("\n")

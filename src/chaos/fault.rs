@@ -22,6 +22,7 @@ pub enum Action {
     LosePackets,
     Slow,
     CutClients,
+    BlockListener,
     FillDisk,
     CorruptDisk,
     BlankDisk,
@@ -117,11 +118,11 @@ const ONE_CONTROLLER: &[Target] = &[ActiveController, Controller];
 const EITHER: &[Target] = &[Controller, Broker];
 
 #[rustfmt::skip]
-const ACTIONS: [Row; 15] = [
+const ACTIONS: [Row; 16] = [
     Row { action: Action::Kill, name: "kill", help: "kill -9, and a start later",
           targets: ANY, planned: &[ActiveController, Controller, Controllers, Leader, Coordinator, Broker], lasts_ms: [0..2_500, 100..4_000] },
     Row { action: Action::Stop, name: "stop", help: "SIGTERM, and a start later",
-          targets: ONE_NODE, planned: ONE_NODE, lasts_ms: [100..1_500, 100..1_500] },
+          targets: ANY, planned: ONE_NODE, lasts_ms: [100..1_500, 100..1_500] },
     Row { action: Action::Pause, name: "pause", help: "SIGSTOP, and SIGCONT later",
           targets: ANY, planned: ONE_NODE, lasts_ms: [500..4_000, 500..12_000] },
     Row { action: Action::Restart, name: "restart", help: "a rolling restart",
@@ -140,6 +141,8 @@ const ACTIONS: [Row; 15] = [
           targets: ANY, planned: &[Controller], lasts_ms: [1_000..4_000, 1_000..4_000] },
     Row { action: Action::CutClients, name: "cut-clients", help: "no packets to or from clients",
           targets: &[Leader, Coordinator, Broker, Brokers], planned: &[Leader, Coordinator], lasts_ms: [0..1, 500..4_500] },
+    Row { action: Action::BlockListener, name: "block-listener", help: "no packets to the port for clients, from any host; not a part of `all`",
+          targets: &[Leader, Coordinator, Broker], planned: &[], lasts_ms: [0..1, 500..4_500] },
     Row { action: Action::FillDisk, name: "fill-disk", help: "the disk is full until the node exits",
           targets: ONE_CONTROLLER, planned: &[Controller], lasts_ms: [100..1_000, 0..1] },
     Row { action: Action::CorruptDisk, name: "corrupt-disk", help: "a restart with one bit flipped",
@@ -160,7 +163,7 @@ impl Action {
         use Action::*;
         matches!(
             self,
-            Isolate | CutLink | Deafen | Mute | LosePackets | Slow | CutClients
+            Isolate | CutLink | Deafen | Mute | LosePackets | Slow | CutClients | BlockListener
         )
     }
 
@@ -192,6 +195,7 @@ impl Kind {
             ("none", _) => Ok(Vec::new()),
             ("all", _) => Ok(all.collect()),
             ("default", _) => Ok(all.filter(|kind| kind.is_survived_by_kafka()).collect()),
+            (_, Some(row)) if row.planned.is_empty() => Ok(row.kinds(row.targets).collect()),
             (_, Some(row)) => Ok(row.kinds(row.planned).collect()),
             (_, None) => Ok(vec![word.parse()?]),
         }

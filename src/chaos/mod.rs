@@ -32,6 +32,8 @@ mod observer;
 
 mod cluster;
 
+mod java_clients;
+
 mod metadata;
 
 mod messages;
@@ -50,5 +52,7 @@ mod report;
 
 pub mod run;
 
-pub use cluster::PLACING_KEYS;
+pub mod day;
+
+pub use cluster::{FIRST_BROKER, PLACING_KEYS};
 pub use error::ChaosError;

@@ -32,6 +32,8 @@ const RECOVERED: &str = "this voter votes again";
 
 pub struct Nemesis<'a> {
     pub cluster: Cluster<'a>,
+    /// Whether it refuses to destroy the only copy of a partition.
+    pub spares_only_copies: bool,
     active: Vec<ActiveFault>,
     /// The controller that has lost data last, until it has recovered.
     damaged: Option<(NodeId, Damage)>,
@@ -55,6 +57,7 @@ impl<'a> Nemesis<'a> {
     pub fn new(cluster: Cluster<'a>) -> Nemesis<'a> {
         Nemesis {
             cluster,
+            spares_only_copies: true,
             active: Vec::new(),
             damaged: None,
         }
@@ -93,10 +96,14 @@ impl<'a> Nemesis<'a> {
             ));
         }
         let active = self.find_active()?;
+        let aim = aim::choose(&self.cluster, fault, &taken, active)?;
+        if self.spares_only_copies && kind.action.damages() && kind.target.is_broker() {
+            aim.check_other_copies(&shared.observer.seen())?;
+        }
         let Aim {
             nodes,
             mut description,
-        } = aim::choose(&self.cluster, fault, &taken, active)?;
+        } = aim;
         let trouble = self.trouble(fault, nodes[0]);
         match (&trouble, kind.action) {
             (Some(Trouble::Lossy(percent)), _) => description += &format!(", {percent} %"),
@@ -111,6 +118,12 @@ impl<'a> Nemesis<'a> {
         let told = format!("{kind}: {description}");
         shared.history.tell(&told);
         let start_us = shared.history.now_us();
+        if kind.action == Action::Stop {
+            // Several nodes stop at the same time.
+            nodes
+                .iter()
+                .for_each(|id| self.cluster.node(*id).ask_to_stop());
+        }
         let begun = nodes.iter().try_for_each(|id| self.hit(*id, fault));
         let injected = Injected {
             fault: kind,
@@ -233,6 +246,7 @@ impl<'a> Nemesis<'a> {
             Action::Mute => Some(Trouble::Mute(some)),
             Action::LosePackets => Some(Trouble::Lossy(5 + fault.dice % 30)),
             Action::Slow => Some(Trouble::Slow),
+            Action::BlockListener => Some(Trouble::ListenerBlocked),
             Action::CutClients => Some(Trouble::CutOff(vec![CLIENTS])),
             _ => None,
         }

@@ -16,6 +16,8 @@ use crate::protocol::NodeId;
 
 /// The host of all clients.
 pub const CLIENTS: NodeId = NodeId(254);
+/// The port at which brokers serve clients.
+pub const CLIENT_PORT: u16 = 9092;
 
 /// A fault in a host's network. A host has at most one at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +31,8 @@ pub enum Trouble {
     /// This percentage of all packets is lost, in both directions.
     Lossy(u64),
     Slow,
+    /// No packet gets to [`CLIENT_PORT`], from any host.
+    ListenerBlocked,
 }
 
 pub struct Network {
@@ -82,6 +86,7 @@ impl Network {
             Trouble::CutOff(peers) => (rule("saddr", peers), rule("daddr", peers)),
             Trouble::Deaf(peers) => (rule("saddr", peers), String::new()),
             Trouble::Mute(peers) => (String::new(), rule("daddr", peers)),
+            Trouble::ListenerBlocked => (format!("tcp dport {CLIENT_PORT} drop;"), String::new()),
             Trouble::Lossy(percent) => {
                 let rule = format!("{RANDOMLY} {percent} drop;");
                 (rule.clone(), rule)

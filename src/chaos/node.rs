@@ -28,6 +28,8 @@ pub struct Node {
     pub folder: PathBuf,
     pub command: Command,
     pub child: Option<Child>,
+    /// Whether the newest process has got SIGTERM.
+    pub is_stopping: bool,
     /// Where the lines of the newest process begin in the log.
     pub log_start: u64,
 }
@@ -67,6 +69,7 @@ impl Node {
     /// Starts the node unless it runs. Must be called from the main thread ([`killed_with_parent`]).
     pub fn start(&mut self) -> Result<()> {
         if self.child.is_none() {
+            self.is_stopping = false;
             self.log_start = fs::metadata(self.log()).map_or(0, |it| it.len());
             let spawn = || {
                 let log = File::options().create(true).append(true).open(self.log())?;
@@ -92,17 +95,22 @@ impl Node {
         }
     }
 
+    /// Sends SIGTERM once, and only when the process handles it.
+    pub fn ask_to_stop(&mut self) {
+        let handles = |child| signals::handles(Pid::from_child(child), SignalKind::terminate());
+        if !self.is_stopping && self.child.as_ref().is_some_and(handles) {
+            self.signal(Signal::TERM);
+            self.is_stopping = true;
+        }
+    }
+
     /// Sends SIGTERM, and waits until the process has exited.
     pub fn stop(&mut self) -> Result<()> {
-        let Some(pid) = self.child.as_ref().map(Pid::from_child) else {
+        if self.child.is_none() {
             return Ok(());
-        };
-        let mut is_asked = false;
+        }
         let exited = wait_for(&format!("{self} to stop"), STOP_TIMEOUT, || {
-            if !is_asked && signals::handles(pid, SignalKind::terminate()) {
-                self.signal(Signal::TERM);
-                is_asked = true;
-            }
+            self.ask_to_stop();
             Ok(self.exited())
         });
         self.kill();

@@ -1,6 +1,8 @@
 //! What a run is asked to do.
 
-use std::{env, ffi::OsString, path::PathBuf, process::Command, time::Duration};
+use std::{
+    collections::BTreeMap, env, ffi::OsString, path::PathBuf, process::Command, time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -8,6 +10,7 @@ use super::{
     fault::{Action, Kind},
     sandbox::Sandbox,
 };
+use crate::protocol::NodeId;
 
 /// A key and its value.
 pub type Property = (String, String);
@@ -25,6 +28,8 @@ pub struct Options {
     pub brokers: u8,
     pub controller_properties: Vec<Property>,
     pub broker_properties: Vec<Property>,
+    /// Further settings of single nodes.
+    pub node_properties: BTreeMap<NodeId, Vec<Property>>,
     pub producer_properties: Vec<Property>,
     /// The user's program with its arguments, or nothing.
     pub program: Vec<OsString>,

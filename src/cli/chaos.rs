@@ -17,6 +17,7 @@ use clap::{Subcommand, ValueEnum, value_parser};
 use kraftd::{
     chaos::{
         self, PLACING_KEYS,
+        day::Day,
         fault::{self, Fault, Kind},
         inject::{self, RUN_VARIABLE, Request},
         options::{self, Options, Property},
@@ -116,6 +117,9 @@ enum Command {
     /// Perform a run that is prepared in this folder.
     #[command(hide = true)]
     Inside { dir: PathBuf },
+    /// Play the day in this file, and print what the clients have felt. The caller provides the sandbox.
+    #[command(hide = true)]
+    Day { file: PathBuf },
 }
 
 #[derive(clap::Args)]
@@ -131,6 +135,7 @@ pub fn run(mut arguments: Arguments) -> ExitCode {
     let outcome = match arguments.command.take() {
         None => prepare(arguments).and_then(|options| supervise(&options)),
         Some(Command::Inside { dir }) => inside(&dir),
+        Some(Command::Day { file }) => play_day(&file),
         Some(Command::Heal(run)) => ask(run, &Request::Heal),
         Some(Command::Inject {
             fault,
@@ -187,6 +192,7 @@ fn prepare(arguments: Arguments) -> Result<Options, Box<dyn Error>> {
         brokers: arguments.brokers,
         controller_properties: arguments.controller_property,
         broker_properties: arguments.broker_property,
+        node_properties: BTreeMap::new(),
         producer_properties: arguments.producer_property,
         program: arguments.program,
         dir,
@@ -244,6 +250,12 @@ fn inside(dir: &Path) -> Outcome {
             (true, true) => 0,
         },
     )
+}
+
+fn play_day(file: &Path) -> Outcome {
+    let (options, day): (Options, Day) = serde_json::from_slice(&fs::read(file)?)?;
+    say!("{}", serde_json::to_string(&day.play(options)?)?);
+    Ok(0)
 }
 
 fn ask(run: RunDir, request: &Request) -> Outcome {

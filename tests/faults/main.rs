@@ -9,6 +9,7 @@ mod porcupine;
 mod readiness;
 mod sandbox;
 mod silence;
+mod twins;
 
 use std::env;
 

@@ -2,9 +2,10 @@
 
 use std::{
     env,
+    ffi::OsStr,
     io::{self, BufRead, BufReader},
     path::Path,
-    process::ExitStatus,
+    process::{Command, ExitStatus},
     time::Duration,
 };
 
@@ -27,15 +28,21 @@ use crate::variable;
 const INSIDE: &str = "KRAFTD_FAULTS_INSIDE";
 const HOSTS: &str = "/run/hosts";
 
-/// Runs an ignored test of this program in the sandbox, and prints its output.
-pub fn run(test: &str) -> ExitStatus {
-    let enclosed = in_namespaces(env::current_exe().expect("this program"));
-    let (reader, writer) = io::pipe().expect("a pipe");
+/// Returns a command that runs a program in the sandbox. Everything in there ends with the calling thread.
+pub fn enclose(program: impl AsRef<OsStr>) -> Command {
+    let enclosed = in_namespaces(program);
     let mut command = new_command("setpriv");
     command
         .args(["--pdeathsig", "KILL"])
         .arg(enclosed.get_program())
         .args(enclosed.get_args());
+    command
+}
+
+/// Runs an ignored test of this program in the sandbox, and prints its output.
+pub fn run(test: &str) -> ExitStatus {
+    let (reader, writer) = io::pipe().expect("a pipe");
+    let mut command = enclose(env::current_exe().expect("this program"));
     command
         .args(["--exact", test, "--ignored", "--nocapture"])
         .env(INSIDE, "1")

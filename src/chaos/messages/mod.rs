@@ -2,19 +2,13 @@
 
 pub mod checker;
 
-use std::{
-    fs::File,
-    io::{BufRead, BufReader},
-    path::PathBuf,
-    process::{Child, Stdio},
-    thread::Scope,
-};
+use std::{io::BufRead, thread::Scope};
 
 use super::{
-    cluster::{self, Cluster, TIMEOUT},
-    error::{ChaosError, Result, cannot, wait_for},
+    cluster::{Cluster, TIMEOUT},
+    error::{Result, wait_for},
+    java_clients::JavaClients,
 };
-use crate::supervisor::child_process::killed_with_parent;
 
 /// The name of the workload's topic, and of its consumer group.
 pub const NAME: &str = "kraftd-chaos";
@@ -24,83 +18,51 @@ const PAUSE_MS: u64 = 50;
 
 /// The JVM with the producer and the consumer group. It is killed when this is dropped.
 pub struct Workload {
-    child: Child,
-    log: PathBuf,
+    jvm: JavaClients,
 }
 
 impl Workload {
     /// Starts the clients, and a thread that puts their events into the history.
     pub fn start<'s, 'a: 's>(cluster: &Cluster<'a>, scope: &'s Scope<'s, '_>) -> Result<Workload> {
         let (options, history) = (&cluster.shared.options, &cluster.shared.history);
-        let (source, log) = (
-            options.dir.join("run/Messages.java"),
-            options.dir.join("clients.log"),
-        );
-        cluster::write(&source, include_str!("Messages.java"))?;
-        let mut java = options.jvm();
-        java.arg("-Dorg.slf4j.simpleLogger.showDateTime=true")
-            .arg(&source);
-        java.args([&cluster.bootstrap_servers(), NAME]);
-        java.args(
-            [
-                PARTITIONS as u128,
-                PAUSE_MS.into(),
-                history.origin.as_nanos(),
-            ]
-            .map(|it| it.to_string()),
-        );
-        java.args(
-            options
-                .producer_properties
-                .iter()
-                .map(|(key, value)| format!("{key}={value}")),
-        );
-        let mut command = killed_with_parent(&java);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        command.stderr(File::create(&log).map_err(cannot("create", &log))?);
-        let mut child = command.spawn().map_err(cannot("run", &source))?;
-        let lines = BufReader::new(child.stdout.take().expect("a pipe")).split(b'\n');
+        let arguments = [
+            cluster.bootstrap_servers(),
+            NAME.to_owned(),
+            PARTITIONS.to_string(),
+            PAUSE_MS.to_string(),
+            history.origin.as_nanos().to_string(),
+        ];
+        let settings = options.producer_properties.iter();
+        let settings = settings.map(|(key, value)| format!("{key}={value}"));
+        let source = ("Messages.java", include_str!("Messages.java"));
+        let (jvm, output) =
+            JavaClients::start(options, source, arguments.into_iter().chain(settings))?;
+        let lines = output.split(b'\n');
         // The JVM may print lines of its own.
         let events = lines
             .map_while(|line| line.ok())
             .filter_map(|line| serde_json::from_slice(&line).ok());
         scope.spawn(move || events.for_each(|event| history.push(event)));
-        Ok(Workload { child, log })
+        Ok(Workload { jvm })
     }
 
     /// Fails if the clients have exited.
     pub fn check(&mut self) -> Result<()> {
-        match self.child.try_wait() {
+        match self.jvm.child.try_wait() {
             Ok(None) => Ok(()),
-            _ => Err(self.failure()),
+            _ => Err(self.jvm.failure()),
         }
     }
 
     /// Lets the producer finish and the group catch up. Then the clients read all partitions once more.
     pub fn finish(&mut self) -> Result<()> {
-        drop(self.child.stdin.take());
+        drop(self.jvm.child.stdin.take());
         let status = wait_for("the clients to finish", 3 * TIMEOUT, || {
-            Ok(self.child.try_wait().ok().flatten())
+            Ok(self.jvm.child.try_wait().ok().flatten())
         })?;
-        status.success().then_some(()).ok_or_else(|| self.failure())
-    }
-
-    fn failure(&self) -> ChaosError {
-        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
-        let cause = log
-            .lines()
-            .rev()
-            .find_map(|line| line.strip_prefix("failed: "));
-        let (cause, log) = (cause.unwrap_or("they exited"), self.log.display());
-        ChaosError::Workload(format!(
-            "The clients of the workload failed: {cause}. See {log}."
-        ))
-    }
-}
-
-impl Drop for Workload {
-    fn drop(&mut self) {
-        let _ended = self.child.kill();
-        let _ended = self.child.wait();
+        status
+            .success()
+            .then_some(())
+            .ok_or_else(|| self.jvm.failure())
     }
 }

@@ -1,0 +1,161 @@
+//! Compares what the clients of two twins have felt.
+
+use std::fmt;
+
+use kraftd::{
+    chaos::day::{Felt, TopicFelt},
+    status::text::columns,
+};
+
+/// kraftd is worse if a figure exceeds Java's by a quarter, and by the margin below.
+const TOLERATED_PART: u64 = 4;
+/// Two sessions end up to a heartbeat and a check apart, and a follower may back off for a second.
+const GAP_MARGIN_MS: u64 = 4_000;
+/// With `acks=1`, each change of a leader may lose what its followers have not fetched.
+const ACKS_1_MARGIN: u64 = 10;
+const GROUP: &str = "the group";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Measure {
+    WriteGap,
+    ReadGap,
+    Lost,
+    Offline,
+}
+
+/// A figure in which kraftd is worse than Java.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Deficit {
+    pub topic: String,
+    pub measure: Measure,
+}
+
+pub struct Twins {
+    pub java: Felt,
+    pub kraftd: Felt,
+}
+
+impl Measure {
+    const ALL: [Measure; 4] = [
+        Measure::WriteGap,
+        Measure::ReadGap,
+        Measure::Lost,
+        Measure::Offline,
+    ];
+
+    fn of(self, felt: &TopicFelt) -> u64 {
+        match self {
+            Measure::WriteGap => felt.write_gap.length_ms,
+            Measure::ReadGap => felt.read_gap.length_ms,
+            Measure::Lost => felt.lost,
+            Measure::Offline => felt.offline,
+        }
+    }
+
+    /// Returns the highest figure of kraftd that is not worse than Java's.
+    fn limit(self, topic: &str, java: u64) -> u64 {
+        let more = java + java / TOLERATED_PART;
+        match self {
+            Measure::WriteGap | Measure::ReadGap => more + GAP_MARGIN_MS,
+            Measure::Lost if topic.contains("acks-1") => more + ACKS_1_MARGIN,
+            Measure::Lost => more,
+            Measure::Offline => java,
+        }
+    }
+
+    fn text(self, felt: &TopicFelt) -> String {
+        match self {
+            Measure::WriteGap | Measure::ReadGap => format!("{:.1}", self.of(felt) as f64 / 1e3),
+            Measure::Lost | Measure::Offline => self.of(felt).to_string(),
+        }
+    }
+}
+
+impl Twins {
+    pub fn deficits(&self) -> Vec<Deficit> {
+        let of_row = |(topic, java, kraftd): (String, TopicFelt, TopicFelt)| {
+            Measure::ALL.into_iter().filter_map(move |measure| {
+                let is_worse = measure.of(&kraftd) > measure.limit(&topic, measure.of(&java));
+                is_worse.then(|| Deficit {
+                    topic: topic.clone(),
+                    measure,
+                })
+            })
+        };
+        self.rows().flat_map(of_row).collect()
+    }
+
+    /// Returns each topic with what Java's and kraftd's clients have felt. The commits of the group count as its writes.
+    fn rows(&self) -> impl Iterator<Item = (String, TopicFelt, TopicFelt)> {
+        let group = |felt: &Felt| TopicFelt {
+            write_gap: felt.commit_gap,
+            ..TopicFelt::default()
+        };
+        let topics = self.java.topics.iter();
+        topics
+            .map(|(name, java)| (name.clone(), java.clone(), self.kraftd.topics[name].clone()))
+            .chain([(GROUP.to_owned(), group(&self.java), group(&self.kraftd))])
+    }
+}
+
+impl fmt::Display for Twins {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let titles = [
+            "  Java / kraftd",
+            "WRITE GAP (s)",
+            "READ GAP (s)",
+            "LOST",
+            "OFFLINE",
+        ];
+        let mut table = vec![titles.map(str::to_owned)];
+        for (topic, java, kraftd) in self.rows() {
+            let [write, read, lost, offline] =
+                Measure::ALL.map(|it| match topic == GROUP && it != Measure::WriteGap {
+                    true => String::new(),
+                    false => format!("{} / {}", it.text(&java), it.text(&kraftd)),
+                });
+            table.push([format!("  {topic}"), write, read, lost, offline]);
+        }
+        f.write_str(&columns(&table))
+    }
+}
+
+impl fmt::Display for Deficit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = match self.measure {
+            Measure::WriteGap => "the write gap",
+            Measure::ReadGap => "the read gap",
+            Measure::Lost => "lost messages",
+            Measure::Offline => "offline partitions",
+        };
+        write!(f, "{what} of {}", self.topic)
+    }
+}
+
+#[test]
+fn only_figures_beyond_the_tolerance_are_deficits() {
+    let felt = |(gap_ms, lost, offline)| {
+        let mut topic = TopicFelt {
+            lost,
+            offline,
+            ..TopicFelt::default()
+        };
+        topic.write_gap.length_ms = gap_ms;
+        Felt {
+            topics: [("acks-all".to_owned(), topic)].into(),
+            ..Felt::default()
+        }
+    };
+    let worse = |java, kraftd| -> Vec<Measure> {
+        let twins = Twins {
+            java: felt(java),
+            kraftd: felt(kraftd),
+        };
+        twins.deficits().iter().map(|it| it.measure).collect()
+    };
+    assert_eq!(worse((8_000, 8, 1), (14_000, 10, 1)), []);
+    assert_eq!(
+        worse((8_000, 0, 0), (14_001, 1, 1)),
+        [Measure::WriteGap, Measure::Lost, Measure::Offline]
+    );
+}

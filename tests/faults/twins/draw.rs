@@ -1,0 +1,259 @@
+//! Draws an untidy cluster and a day from a seed. Faults name their broker, so that both twins get the same.
+
+use std::{fmt, time::Duration};
+
+use kraftd::{
+    chaos::{
+        FIRST_BROKER,
+        day::{Day, Step, Topic},
+        fault::Fault,
+    },
+    protocol::NodeId,
+    words::{counted, listed},
+};
+use rand::{
+    Rng, SeedableRng,
+    seq::{IndexedRandom, SliceRandom},
+};
+use rand_chacha::ChaCha8Rng;
+use testing::kafka;
+
+/// The releases of Kafka, with their metadata.version.
+const RELEASES: [(&str, &str); 2] = [("3.9.2", "3.9"), (kafka::RELEASE, kafka::NEWEST_VERSION)];
+/// The duration of a fault that [`Step::EndAll`] ends.
+const OPEN_END_S: u64 = 3_600;
+
+#[derive(Debug, PartialEq)]
+pub struct Scenario {
+    pub release: (&'static str, &'static str),
+    pub voters: u8,
+    pub brokers: Vec<NodeId>,
+    /// The number of racks, or 0.
+    pub racks: i32,
+    pub episodes: Vec<Episode>,
+    pub day: Day,
+}
+
+/// A part of a day. Most happen to the same broker, the *victim*.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Episode {
+    Crash,
+    CrashWithController,
+    CrashLoop,
+    TwoCrashes,
+    TwoPauses,
+    PauseThenCrash,
+    LateListener,
+    RollingRestart,
+    FullStop,
+    BlankDisk,
+}
+
+impl Episode {
+    pub const ALL: [Episode; 10] = [
+        Episode::Crash,
+        Episode::CrashWithController,
+        Episode::CrashLoop,
+        Episode::TwoCrashes,
+        Episode::TwoPauses,
+        Episode::PauseThenCrash,
+        Episode::LateListener,
+        Episode::RollingRestart,
+        Episode::FullStop,
+        Episode::BlankDisk,
+    ];
+
+    /// `live` has the victim first.
+    fn steps(self, rng: &mut ChaCha8Rng, live: &[NodeId]) -> Vec<Step> {
+        let (victim, other) = (live[0], live[1]);
+        let restart = |name, id, seconds| vec![hit(name, id, seconds), Step::AwaitStart(id)];
+        match self {
+            Episode::Crash => restart("kill", victim, 20),
+            Episode::CrashWithController => vec![
+                begin("kill-active-controller", None, 3),
+                hit("kill", victim, pick(rng, &[1, 20])),
+            ],
+            Episode::CrashLoop => (0..3)
+                .flat_map(|_| {
+                    [
+                        restart("kill", victim, 0),
+                        vec![wait(rng.random_range(0..4))],
+                    ]
+                    .concat()
+                })
+                .collect(),
+            Episode::TwoCrashes => vec![
+                hit("kill", victim, rng.random_range(6..12)),
+                wait(pick(rng, &[0, 2, 5])),
+                hit("kill", other, pick(rng, &[1, 15])),
+            ],
+            Episode::TwoPauses => vec![
+                hit("pause", victim, 11),
+                wait(27),
+                hit("pause", victim, 11),
+                wait(11),
+            ],
+            Episode::PauseThenCrash if rng.random_bool(0.3) => {
+                let seconds = rng.random_range(2..12);
+                vec![
+                    hit("pause", victim, seconds),
+                    wait(seconds),
+                    hit("kill", victim, 1),
+                ]
+            }
+            Episode::PauseThenCrash => vec![
+                hit("pause", other, 26),
+                wait(4),
+                hit("kill", victim, 0),
+                wait(22),
+            ],
+            Episode::LateListener => vec![
+                hit("stop", victim, 1),
+                hit("block-listener", victim, 28),
+                wait(28),
+            ],
+            Episode::RollingRestart => live.iter().flat_map(|id| restart("stop", *id, 0)).collect(),
+            Episode::FullStop => vec![
+                begin(
+                    pick(rng, &["stop-brokers", "kill-brokers"]),
+                    None,
+                    OPEN_END_S,
+                ),
+                begin("kill-controllers", None, OPEN_END_S),
+                Step::EndAll,
+            ],
+            Episode::BlankDisk => restart("blank-disk", victim, 1),
+        }
+    }
+}
+
+impl Scenario {
+    pub fn of(seed: u64) -> Scenario {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let count = pick(rng, &[2, 3, 3, 3, 4, 4, 5]);
+        let brokers: Vec<NodeId> = (FIRST_BROKER..).take(count).map(NodeId).collect();
+        let mut live = brokers.clone();
+        live.shuffle(rng);
+        let long_dead = live.pop_if(|_| count > 3 && rng.random_bool(0.6));
+        let mut episodes = Episode::ALL.to_vec();
+        episodes.shuffle(rng);
+        episodes.truncate(2);
+        let mut steps = Vec::new();
+        for episode in &episodes {
+            // The brokers need not have caught up when the next episode begins.
+            steps.extend(live.iter().copied().map(Step::AwaitStart));
+            steps.push(wait(if steps.len() == live.len() {
+                1
+            } else {
+                pick(rng, &[0, 3, 13])
+            }));
+            steps.extend(episode.steps(rng, &live));
+        }
+        Scenario {
+            release: pick(rng, &RELEASES),
+            voters: if episodes.contains(&Episode::CrashWithController) {
+                3
+            } else {
+                1
+            },
+            racks: pick(rng, &[0, 0, 2, 3]),
+            day: Day {
+                topics: topics(rng, &brokers, long_dead),
+                long_dead,
+                steps,
+            },
+            brokers,
+            episodes,
+        }
+    }
+}
+
+/// Returns topics with one, two and three replicas, and that of the group's offsets. Each broker leads a partition of each.
+fn topics(rng: &mut ChaCha8Rng, brokers: &[NodeId], dead: Option<NodeId>) -> Vec<Topic> {
+    let kinds = [
+        (1, "all"),
+        (2, "all"),
+        (3, "all"),
+        (pick(rng, &[2, 3]), "1"),
+    ];
+    let mut topics = Vec::new();
+    for (letter, (factor, acks)) in ('a'..).zip(kinds) {
+        let factor = brokers.len().min(factor);
+        let (min_isr, is_unclean) = (rng.random_range(1..=factor.min(2)), rng.random_bool(0.3));
+        let replicas: Vec<Vec<NodeId>> = brokers
+            .iter()
+            .map(|it| place(rng, brokers, *it, factor))
+            .collect();
+        let is_forgotten = factor == 1 && rng.random_bool(0.5);
+        let can_serve =
+            |it: &usize| replicas[*it].iter().filter(|id| Some(**id) != dead).count() >= min_isr;
+        let unclean = if is_unclean { "-unclean" } else { "" };
+        topics.push(Topic {
+            name: format!("{letter}-rf{factor}-min{min_isr}-acks-{acks}{unclean}"),
+            used: (0..replicas.len())
+                .filter(|it| !is_forgotten && can_serve(it))
+                .collect(),
+            replicas,
+            min_isr,
+            is_unclean,
+            acks: acks.to_owned(),
+        });
+    }
+    let live: Vec<NodeId> = brokers
+        .iter()
+        .copied()
+        .filter(|id| Some(*id) != dead)
+        .collect();
+    let (coordinator, factor) = (pick(rng, &live), pick(rng, &[1, 3, 3]));
+    topics.push(Topic {
+        name: "__consumer_offsets".to_owned(),
+        replicas: vec![place(rng, brokers, coordinator, factor)],
+        min_isr: 1,
+        is_unclean: false,
+        acks: "all".to_owned(),
+        used: Vec::new(),
+    });
+    topics
+}
+
+fn place(rng: &mut ChaCha8Rng, brokers: &[NodeId], leader: NodeId, factor: usize) -> Vec<NodeId> {
+    let mut replicas = brokers.to_vec();
+    replicas.shuffle(rng);
+    replicas.sort_by_key(|id| *id != leader);
+    replicas.truncate(factor);
+    replicas
+}
+
+fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
+    *choices.choose(rng).expect("a choice")
+}
+
+fn hit(action: &str, broker: NodeId, seconds: u64) -> Step {
+    begin(&format!("{action}-broker"), Some(broker), seconds)
+}
+
+fn begin(name: &str, node: Option<NodeId>, seconds: u64) -> Step {
+    Step::Begin(Fault {
+        kind: name.parse().expect("a fault"),
+        subject: node.map(|id| id.to_string()),
+        dice: 0,
+        lasts: Duration::from_secs(seconds),
+    })
+}
+
+fn wait(seconds: u64) -> Step {
+    Step::Wait(Duration::from_secs(seconds))
+}
+
+impl fmt::Display for Scenario {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (release, brokers) = (self.release.0, self.brokers.len());
+        let dead = self.day.long_dead.map_or("", |_| " (one long dead)");
+        let (racks, voters) = (counted(self.racks, "rack"), counted(self.voters, "voter"));
+        let episodes = listed(self.episodes.iter().map(|it| format!("{it:?}")));
+        write!(
+            f,
+            "Kafka {release}, {brokers} brokers{dead}, {racks}, {voters}: {episodes}"
+        )
+    }
+}

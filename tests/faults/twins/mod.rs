@@ -1,0 +1,160 @@
+//! Twin runs: real brokers play the same day under Java's controllers and under kraftd. kraftd must not be worse for clients.
+//!
+//! The twins run at the same time, so that a busy machine slows both. `scripts/twins.sh` runs other seeds.
+
+mod compare;
+mod draw;
+mod prices;
+
+use std::{
+    env,
+    fs::{self, File},
+    path::Path,
+    thread,
+    time::Duration,
+};
+
+use kraftd::{
+    chaos::{
+        day::Felt,
+        network::{self, CLIENT_PORT},
+        options::{Options, Property},
+        sandbox::Sandbox,
+    },
+    protocol::NodeId,
+    words::listed,
+};
+use testing::{class_archive, cluster::turn, kafka, limit::RunInTime};
+
+use self::{compare::Twins, draw::Scenario};
+use crate::sandbox;
+
+/// One for each release. They have a crash beside a topic with one replica, a crash loop, and a late listener.
+const USUAL_SEEDS: &str = "32 33";
+
+#[test]
+fn kraftd_is_never_worse_than_java() {
+    let seeds = env::var("KRAFTD_TWINS").unwrap_or(USUAL_SEEDS.to_owned());
+    let seeds = seeds
+        .split_whitespace()
+        .map(|it| it.parse().expect("a seed is a number"));
+    let _turn = turn();
+    let failed: Vec<u64> = seeds.filter(|seed| !passes(*seed)).collect();
+    assert!(failed.is_empty(), "these seeds have failed: {failed:?}");
+}
+
+/// A seed fails if the same deficit shows twice in a row, and no price explains it.
+fn passes(seed: u64) -> bool {
+    let scenario = Scenario::of(seed);
+    let folder = kafka::target_dir().join(format!("twins/seed-{seed}"));
+    let _nothing_there = fs::remove_dir_all(&folder);
+    println!("Seed {seed}. {scenario}");
+    let mut suspected = Vec::new();
+    for attempt in 1..=2 {
+        let Some(twins) = play_twins(&scenario, &folder.join(attempt.to_string())) else {
+            break;
+        };
+        print!("{twins}");
+        let mut unexplained = Vec::new();
+        for deficit in twins.deficits() {
+            match prices::name(&scenario, &deficit) {
+                Some(price) => println!("  The price `{price}` is paid in {deficit}."),
+                None => unexplained.push(deficit),
+            }
+        }
+        if !unexplained.is_empty() {
+            println!("  kraftd is worse in {}.", listed(&unexplained));
+        }
+        unexplained.retain(|it| attempt == 1 || suspected.contains(it));
+        suspected = unexplained;
+        if suspected.is_empty() {
+            println!("  passed\n");
+            return true;
+        }
+    }
+    println!("  FAILED. The logs are in {}.\n", folder.display());
+    false
+}
+
+fn play_twins(scenario: &Scenario, folder: &Path) -> Option<Twins> {
+    thread::scope(|scope| {
+        let java = scope.spawn(|| play(scenario, &folder.join("java"), true));
+        let kraftd = play(scenario, &folder.join("kraftd"), false)?;
+        Some(Twins {
+            java: java.join().expect("Java's twin")?,
+            kraftd,
+        })
+    })
+}
+
+/// Returns `None` if the day could not be played to its end.
+fn play(scenario: &Scenario, dir: &Path, has_java_controllers: bool) -> Option<Felt> {
+    let (script, log) = (dir.join("day.json"), dir.join("day.log"));
+    fs::create_dir_all(dir.join("run")).expect("a folder");
+    let options = options(scenario, dir, has_java_controllers);
+    fs::write(
+        &script,
+        serde_json::json!([options, scenario.day]).to_string(),
+    )
+    .expect("writes");
+    let mut command = sandbox::enclose(testing::kraftd());
+    command.args(["chaos", "day"]).arg(script);
+    command.envs(class_archive::option(scenario.release.0).map(|it| ("JAVA_TOOL_OPTIONS", it)));
+    command.stderr(File::create(&log).expect("a log"));
+    let output = command.output_in_time().expect("kraftd");
+    if !output.status.success() {
+        print!(
+            "{}:\n{}",
+            log.display(),
+            fs::read_to_string(&log).expect("a log")
+        );
+        return None;
+    }
+    fs::write(dir.join("felt.json"), &output.stdout).expect("writes");
+    Some(serde_json::from_slice(&output.stdout).expect("what the clients have felt"))
+}
+
+fn options(scenario: &Scenario, dir: &Path, has_java_controllers: bool) -> Options {
+    let (release, metadata_version) = scenario.release;
+    let brokers = scenario.brokers.iter();
+    Options {
+        seed: 0,
+        faults: Vec::new(),
+        duration: Duration::ZERO,
+        rounds: None,
+        has_java_controllers,
+        voters: scenario.voters,
+        brokers: scenario.brokers.len() as u8,
+        controller_properties: Vec::new(),
+        broker_properties: Vec::new(),
+        node_properties: brokers
+            .map(|id| (*id, broker_properties(scenario, *id)))
+            .collect(),
+        producer_properties: Vec::new(),
+        program: Vec::new(),
+        dir: dir.to_owned(),
+        jars: kafka::classpath(release).trim_end_matches("/*").into(),
+        metadata_version: metadata_version.to_owned(),
+        sandbox: Sandbox::probe(),
+        repeat: String::new(),
+    }
+}
+
+/// Brokers replicate through a listener of their own, so they can be in sync while clients do not reach them.
+fn broker_properties(scenario: &Scenario, id: NodeId) -> Vec<Property> {
+    let host = network::address(id);
+    let protocols = "CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT,INSIDE:PLAINTEXT";
+    let listeners = [
+        (
+            "listeners",
+            format!("CLIENT://{host}:{CLIENT_PORT},INSIDE://{host}:9091"),
+        ),
+        ("listener.security.protocol.map", protocols.to_owned()),
+        ("inter.broker.listener.name", "INSIDE".to_owned()),
+    ];
+    let rack =
+        id.0.checked_rem(scenario.racks)
+            .map(|it| ("broker.rack", format!("rack-{it}")));
+    let all = listeners.into_iter().chain(rack);
+    all.map(|(key, value)| (key.to_owned(), value)).collect()
+}

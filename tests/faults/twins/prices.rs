@@ -1,0 +1,70 @@
+//! The deficits that kraftd accepts. Each has a row with its name in docs/DIFFERENCES.md.
+
+use std::fs;
+
+use kraftd::{
+    chaos::{
+        day::{Step, Topic},
+        fault::Action,
+    },
+    protocol::NodeId,
+};
+use testing::repository;
+
+use super::{
+    compare::{Deficit, Measure},
+    draw::{Episode, Scenario},
+};
+
+type Explains = fn(&Scenario, &Topic, Measure) -> bool;
+
+const PRICES: [(&str, Explains); 2] =
+    [("two-deaths", two_deaths), ("replaced-disk", replaced_disk)];
+
+/// Returns the name of the price that explains a deficit.
+pub fn name(scenario: &Scenario, deficit: &Deficit) -> Option<&'static str> {
+    let topic = scenario
+        .day
+        .topics
+        .iter()
+        .find(|it| it.name == deficit.topic)?;
+    let price = PRICES
+        .iter()
+        .find(|(_, explains)| explains(scenario, topic, deficit.measure));
+    price.map(|(name, _)| *name)
+}
+
+/// The second broker acknowledges messages alone before it dies, and an unclean election drops them.
+fn two_deaths(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
+    scenario.episodes.contains(&Episode::TwoCrashes)
+        && measure == Measure::Lost
+        && topic.is_unclean
+        && topic.min_isr == 1
+        && has_partition_only_on(scenario, topic, Action::Kill)
+}
+
+/// The only running replica gets a blank disk, and the partition waits for the broker that has an older copy.
+fn replaced_disk(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
+    measure != Measure::Lost
+        && !topic.is_unclean
+        && has_partition_only_on(scenario, topic, Action::BlankDisk)
+}
+
+/// Whether clients use a partition with several replicas, each of which is long dead or gets this fault.
+fn has_partition_only_on(scenario: &Scenario, topic: &Topic, action: Action) -> bool {
+    let day = &scenario.day;
+    let is_hit = |id: &NodeId| {
+        let hits = |step: &Step| matches!(step, Step::Begin(it) if it.kind.action == action && it.subject == Some(id.to_string()));
+        day.long_dead == Some(*id) || day.steps.iter().any(hits)
+    };
+    let mut used = topic.used.iter().map(|index| &topic.replicas[*index]);
+    used.any(|replicas| replicas.len() > 1 && replicas.iter().all(is_hit))
+}
+
+#[test]
+fn each_price_has_a_row_in_the_docs() {
+    let page = fs::read_to_string(repository("docs/DIFFERENCES.md")).expect("a readable page");
+    for (name, _) in PRICES {
+        assert!(page.contains(&format!("\n| `{name}` |")), "{name}");
+    }
+}
