@@ -4,6 +4,7 @@
 use super::connection::{Connector, RequestError};
 use crate::{
     config::Voter,
+    metadata::brokers::detection,
     protocol::{
         Epoch, METADATA_TOPIC, NodeId, OffsetAndEpoch, Uuid,
         api::{Request, Response},
@@ -32,10 +33,11 @@ pub fn describe_request() -> Request {
         partitions: vec![RequestPartitionData::default()],
         ..Default::default()
     };
-    let request = DescribeQuorumRequest {
+    let mut request = DescribeQuorumRequest {
         topics: vec![topic],
         ..Default::default()
     };
+    detection::ask(&mut request);
     request.into()
 }
 

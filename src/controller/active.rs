@@ -16,10 +16,10 @@ use super::{
 };
 use crate::{
     metadata::{
-        ApiError, Cx, Outcome, State,
-        access::{Access, delegation_tokens, mutation_quota::MutationCounts},
+        ApiError, Cx, LeaderState, Outcome, State,
+        access::{Access, delegation_tokens},
         activation,
-        brokers::{fencing, sessions::Sessions},
+        brokers::fencing,
         changes::Author,
         features,
         moves::mover::{self, Planned},
@@ -40,10 +40,9 @@ use crate::{
 pub(super) struct Active {
     pub(super) accumulator: Accumulator,
     pub(super) deferred: Deferred,
-    pub(super) sessions: Sessions,
+    pub(super) leader: LeaderState,
     pub(super) steps: Steps,
     pub(super) leaving: HeldHeartbeats,
-    mutations: MutationCounts,
     periodic: Periodic,
 }
 
@@ -61,7 +60,12 @@ impl Active {
     pub(super) fn deadline(&self) -> Option<Time> {
         let periodic = self.periodic.deadline();
         let periodic = periodic.filter(|_| self.steps.unfinished.is_none());
-        let deadlines = [self.accumulator.due(), periodic, self.leaving.deadline()];
+        let deadlines = [
+            self.accumulator.due(),
+            periodic,
+            self.leaving.deadline(),
+            self.deferred.deadline(),
+        ];
         deadlines.into_iter().flatten().min()
     }
 
@@ -109,7 +113,7 @@ impl Active {
         end: Offset,
     ) {
         if let Some(transition) = transition {
-            transition.on_written(&mut self.sessions, end);
+            transition.on_written(&mut self.leader, end);
             if let Some((broker, cause)) = transition.fencing() {
                 recorder.fenced(now, broker, cause);
             }
@@ -168,10 +172,9 @@ impl Controller {
         self.active = Some(Active {
             accumulator: Accumulator::new(epoch, self.options.append_linger_ms),
             deferred: Deferred::default(),
-            sessions: Sessions::activate(state, now.time, log_end),
+            leader: LeaderState::activate(state, now.time, log_end),
             steps: Steps::default(),
             leaving: HeldHeartbeats::default(),
-            mutations: MutationCounts::default(),
             periodic: Periodic::new(self.options.periodic, session_timeout_ms, now),
         });
         if let Err(error) = self.operate(now, 0, None, |_, _| Ok(activation)) {
@@ -288,8 +291,7 @@ impl Controller {
                 now,
                 rng: &mut self.rng,
                 options: &self.options.metadata,
-                sessions: &mut active.sessions,
-                mutations: &mut active.mutations,
+                leader: &mut active.leader,
                 next_offset,
                 api_version,
                 access: match client {
@@ -315,7 +317,10 @@ impl Controller {
             transition.step(&self.options.metadata, write)?;
         }
         let end_offset = active.add(now, draft, log_end)?;
-        active.sessions.on_records(&newest, next_offset, &records);
+        active
+            .leader
+            .minimums
+            .on_records(&newest, next_offset, &records);
         let administrator = client.filter(|(api_key, _)| apis::is_administrative(*api_key));
         let author = administrator.map(|(_, sender)| Author::of(sender, next_offset));
         self.replayed
@@ -367,7 +372,7 @@ impl Controller {
     /// Must be called with the result of each [`Effect::Plan`].
     pub fn on_planned(&mut self, now: Now, planned: Planned) {
         if let Some(active) = &mut self.active {
-            active.sessions.mover.on_planned(now.time, planned);
+            active.leader.mover.on_planned(now.time, planned);
         }
     }
 
@@ -396,10 +401,15 @@ impl Controller {
             Task::FenceStaleBrokers => fencing::fence_stale,
             Task::WriteNoOp => |_, _| Outcome::atomic(vec![activation::no_op()], false),
             Task::BalanceLeaders => balance::return_all,
-            Task::ReturnFewLeaders => balance::return_few,
             Task::ElectMissingLeaders => periodic::elect_missing_leaders,
             Task::RemoveExpiredTokens => delegation_tokens::remove_expired,
             Task::HandOverLeaders => maintenance::hand_over,
+            Task::ReturnLeadersEarly => {
+                let restarted = self.processes.restarted(now.time);
+                let run =
+                    |state: &State, cx: &mut Cx| Ok(balance::return_early(state, cx, &restarted));
+                return Ok(self.operate(now, 0, None, run)?.0);
+            }
             Task::MoveReplicas => {
                 let (job, _) =
                     self.operate(now, 0, None, |state, cx| Ok(mover::step(state, cx)))?;

@@ -1,20 +1,23 @@
 //! Connects the evidence about the [processes](crate::metadata::brokers::processes) of brokers to the caller's sockets, and to
 //! the fencing.
 
+use std::{collections::BTreeSet, mem::discriminant};
+
 use super::{Controller, Effect};
 use crate::{
     keys::own_keys::FENCE_DEAD_BROKERS,
     metadata::brokers::{
         Session,
-        fencing::{self, Doubt},
+        deaths::{Death, Doubt},
+        detection::{self, Detection, Detections},
+        fencing::{self, BROKERS_PER_EARLY_FENCING},
         listeners::{Probe, ProbeResult},
         processes::{ConnectionEvent, Verdict},
     },
+    protocol::api::Response,
+    raft::{self, MAX_FETCH_SILENCE_MS, Token},
     time::Now,
 };
-
-/// The controller fences no broker early if a majority has not fetched for this long. Followers fetch at least every 500 ms.
-const MAX_MAJORITY_SILENCE_MS: u64 = 1_000;
 
 impl Controller {
     /// Must be called when an authorized sender begins to use a connection in the name of a registered broker, before its
@@ -32,7 +35,41 @@ impl Controller {
 
     /// Returns whether this node has proof that the process of a session is dead.
     pub fn takes_for_dead(&self, session: Session) -> bool {
-        self.processes.is_dead(session)
+        let active = self.active.as_ref();
+        active.is_some_and(|it| it.leader.deaths.is_dead(session))
+    }
+
+    /// Returns whether this controller would fence each unfenced broker at once if it crashed. A standby returns no entries.
+    pub(super) fn crash_detections(&self, now: Now) -> Detections {
+        let brokers = self.stable_state().brokers.iter();
+        let unfenced = brokers.filter(|(_, it)| self.is_active() && !it.fenced);
+        let probed = self.processes.detections(now.time);
+        let detection = |id| match probed.get(&id) {
+            None => Detection::TurnedOff,
+            Some(Detection::Immediate) if probed.len() < BROKERS_PER_EARLY_FENCING => {
+                Detection::TooFewBrokers
+            }
+            Some(detection) => *detection,
+        };
+        unfenced.map(|(id, _)| (id, detection(id))).collect()
+    }
+
+    /// Adds them to the response that raft has just given to a DescribeQuorum request.
+    pub(super) fn add_detections(&mut self, now: Now, asked: Token) {
+        let detections = self.crash_detections(now);
+        for effect in &mut self.effects {
+            if let Effect::Raft(raft::Effect::Reply { token, response }) = effect
+                && let Response::DescribeQuorum(response) = response
+                && *token == asked
+                && let Some(partition) = response
+                    .topics
+                    .iter_mut()
+                    .flat_map(|it| &mut it.partitions)
+                    .next()
+            {
+                detection::write(partition, &detections);
+            }
+        }
     }
 
     /// Asks for the probes that are due.
@@ -48,7 +85,7 @@ impl Controller {
     fn on_verdict(&mut self, now: Now, session: Session, verdict: Option<Verdict>) {
         match verdict {
             Some(Verdict::Dead) => self.on_dead(now, session),
-            Some(Verdict::Revived) => self.on_revived(session),
+            Some(Verdict::Alive) => self.on_alive(now, session),
             None => {}
         }
         self.settle(now);
@@ -56,31 +93,37 @@ impl Controller {
 
     /// Acts only on a fresh proof. If that is not possible now, the next check brings another one.
     fn on_dead(&mut self, now: Now, session: Session) {
-        let Some(active) = &mut self.active else {
+        let Some(leader) = self.active.as_ref().map(|it| &it.leader) else {
             return;
         };
-        active.sessions.on_dead(session);
-        if active.steps.unfinished.is_some() || active.sessions.was_removed_early(session) {
-            return;
-        }
-        let is_long_ago = |at| now.time.ms_since(at) > MAX_MAJORITY_SILENCE_MS;
-        let doubt = match self.raft.last_majority_contact().is_some_and(is_long_ago) {
-            true => Some(Doubt::NoMajority),
-            false => self.fence_dead(now, session),
+        let previous = match leader.deaths.get(session) {
+            _ if leader.sessions.last_contact(session).is_none() => return,
+            Some(Death::Fenced { .. } | Death::Mistaken { .. }) => return,
+            Some(Death::Doubted(doubt)) => Some(discriminant(&doubt)),
+            None => None,
         };
-        if let (Some(doubt), Some(active)) = (doubt, &mut self.active)
-            && active.sessions.is_new_doubt(session, doubt)
-        {
-            let id = session.0;
-            tracing::info!("Broker {id} seems dead, but is not fenced yet: {doubt}.");
+        let is_long_ago = |at| now.time.ms_since(at) > MAX_FETCH_SILENCE_MS;
+        let doubt = match () {
+            () if self.is_between_steps() => Some(Doubt::Busy),
+            () if self.raft.last_majority_contact().is_some_and(is_long_ago) => {
+                Some(Doubt::NoMajority)
+            }
+            () => self.fence_dead(now, session),
+        };
+        if let (Some(doubt), Some(active)) = (doubt, &mut self.active) {
+            active.leader.deaths.set(session, Death::Doubted(doubt));
+            if previous != Some(discriminant(&doubt)) {
+                let id = session.0;
+                tracing::info!("Broker {id} seems dead, but is not fenced yet: {doubt}.");
+            }
         }
     }
 
     /// Returns the doubt that prevents the fencing, if there is one.
     fn fence_dead(&mut self, now: Now, session: Session) -> Option<Doubt> {
-        let (id, connected) = (session.0, self.processes.connected());
+        let (id, heard) = (session.0, self.heard_brokers(now));
         let fenced = self.operate(now, 0, None, |state, cx| {
-            Ok(fencing::fence_dead(state, cx, &connected, session))
+            Ok(fencing::fence_dead(state, cx, &heard, session))
         });
         let fenced = fenced.inspect_err(|error| {
             tracing::error!("cannot fence broker {id} before its session ends: {error}")
@@ -88,9 +131,27 @@ impl Controller {
         fenced.ok()?.0
     }
 
-    fn on_revived(&mut self, session: Session) {
+    /// Returns the brokers that are connected, and have fetched lately. The sockets of a hung broker stay open. Until the first
+    /// Fetch of a broker, a heartbeat that is not overdue counts.
+    fn heard_brokers(&self, now: Now) -> BTreeSet<Session> {
+        let overdue_ms = self.options.broker_heartbeat_interval_ms + MAX_FETCH_SILENCE_MS;
+        let sessions = self.active.as_ref().map(|it| &it.leader.sessions);
+        let is_heard = |session: &Session| {
+            let beats = || sessions.is_some_and(|it| it.is_valid(*session, now.time, overdue_ms));
+            self.raft
+                .has_fetched_lately(now, session.0)
+                .unwrap_or_else(beats)
+        };
+        self.processes.connected().filter(is_heard).collect()
+    }
+
+    fn on_alive(&mut self, now: Now, session: Session) {
         let active = self.active.as_mut();
-        let was_removed = active.is_some_and(|it| it.sessions.on_revived(session));
+        let Some(refuted) = active.and_then(|it| it.leader.deaths.on_life(session)) else {
+            return;
+        };
+        self.processes.distrust(now.time, session);
+        let was_removed = matches!(refuted, Death::Fenced { .. });
         self.recorder.mistaken_fencings += u64::from(was_removed);
         let removed = match was_removed {
             true => " It was removed from its ISRs by mistake.",

@@ -2,10 +2,14 @@
 
 use std::collections::VecDeque;
 
-use super::{caller::ReplyTo, effect::Effect};
-use crate::protocol::{
-    ErrorCode, Offset,
-    api::{Request, Response},
+use super::{caller::ReplyTo, effect::Effect, read_your_writes::HeldResponses};
+use crate::{
+    protocol::{
+        ErrorCode, Offset,
+        api::{Request, Response},
+    },
+    raft::Raft,
+    time::{Now, Time},
 };
 
 /// Maximum number of responses that wait. Further requests are told to try again.
@@ -15,6 +19,7 @@ pub(super) const MAX_DEFERRED_REPLIES: usize = 10_000;
 #[derive(Default)]
 pub(super) struct Deferred {
     replies: VecDeque<Reply>,
+    committed: HeldResponses,
 }
 
 struct Reply {
@@ -29,6 +34,10 @@ struct Reply {
 impl Deferred {
     pub(super) fn is_full(&self) -> bool {
         self.replies.len() >= MAX_DEFERRED_REPLIES
+    }
+
+    pub(super) fn deadline(&self) -> Option<Time> {
+        self.committed.deadline()
     }
 
     pub(super) fn park(
@@ -53,22 +62,29 @@ impl Deferred {
 
     /// Removes and returns the responses that may be sent, now that everything below
     /// `stable_end` is committed and stable.
-    pub(super) fn release(&mut self, stable_end: Offset) -> Vec<Effect> {
+    pub(super) fn release(&mut self, now: Now, raft: &Raft, stable_end: Offset) -> Vec<Effect> {
         let waiting = self
             .replies
             .partition_point(|reply| reply.end_offset <= stable_end);
-        let released = self.replies.drain(..waiting);
+        let mut released: Vec<Effect> = self.committed.release(now, raft).collect();
+        for it in self.replies.drain(..waiting) {
+            released.extend(self.committed.hold(
+                (now, raft),
+                it.reply_to,
+                it.response,
+                it.end_offset,
+            ));
+        }
         released
-            .map(|reply| reply.reply_to.answer(reply.response))
-            .collect()
     }
 
-    /// Answers all waiting requests with an error. This node cannot know whether their
+    /// Answers all waiting requests. The uncommitted ones get an error: this node cannot know whether their
     /// records are in the log of the next leader.
     pub(super) fn fail(self, code: ErrorCode, message: &str) -> Vec<Effect> {
         let replies = self.replies.into_iter();
         replies
             .map(|reply| reply.reply_to.fail(&reply.request, code, message))
+            .chain(self.committed.release_all())
             .collect()
     }
 }

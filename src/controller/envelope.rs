@@ -9,13 +9,13 @@
 use super::apis;
 use crate::{
     protocol::{
-        ErrorCode,
+        ErrorCode, NodeId,
         api::{ApiKey, Request, Response},
         header::RequestHeader,
         messages::envelope::{EnvelopeRequest, EnvelopeResponse},
         wire::Reader,
     },
-    security::{Principal, SecurityProtocol, Sender, sender::address_of},
+    security::{Principal, Sender, sender::address_of},
 };
 
 /// What is needed to put the response to an inner request into an envelope.
@@ -23,6 +23,8 @@ use crate::{
 pub(super) struct Forwarding {
     pub(super) api_version: i16,
     correlation_id: i32,
+    /// The broker that has sent the envelope. Java's brokers use their id as the client id.
+    pub(super) broker: Option<NodeId>,
 }
 
 /// APIs that need the principal even without an authorizer.
@@ -43,7 +45,7 @@ pub(super) struct Forwarded {
 /// UNSUPPORTED_VERSION, the broker blames its client. It does not tell the client about other errors.
 pub(super) fn open(
     envelope: &EnvelopeRequest,
-    security_protocol: SecurityProtocol,
+    broker: &Sender,
     has_authorizer: bool,
 ) -> Result<Forwarded, ErrorCode> {
     let principal = envelope.request_principal.as_ref();
@@ -74,13 +76,18 @@ pub(super) fn open(
         forwarding: Forwarding {
             api_version,
             correlation_id: header.correlation_id,
+            broker: broker
+                .client_id
+                .as_ref()
+                .and_then(|it| it.parse().ok())
+                .map(NodeId),
         },
         sender: Sender {
             principal,
             client_id: header.client_id,
             token_authenticated,
             host,
-            security_protocol,
+            security_protocol: broker.security_protocol,
             is_forwarded: true,
         },
         request,

@@ -15,9 +15,6 @@ use crate::{
     time::{Now, Time},
 };
 
-/// No heartbeat waits for a broker that has not fetched for this long. Brokers fetch at least every 500 ms.
-const MAX_FETCH_SILENCE_MS: u64 = 1_000;
-
 /// The heartbeats that wait for a permission.
 #[derive(Default)]
 pub(super) struct HeldHeartbeats {
@@ -66,14 +63,11 @@ impl Controller {
             return None;
         };
         let id = heartbeat.broker_id;
-        let wanted = active.sessions.controlled_shutdown_offset(id)?;
+        let wanted = active.leader.progress.controlled_shutdown_offset(id)?;
         let brokers = active.newest(&self.replayed).brokers.iter();
         let others = brokers.filter(|(_, it)| it.is_active()).map(|(id, _)| id);
-        let behind = others.filter(|id| !active.sessions.has_applied(*id, wanted));
-        let fetched = behind.map(|id| {
-            self.raft
-                .committed_on_observer(now, id, MAX_FETCH_SILENCE_MS)
-        });
+        let behind = others.filter(|id| !active.leader.progress.has_applied(*id, wanted));
+        let fetched = behind.map(|id| self.raft.told_commit(now, id));
         // The heartbeat does not wait if no broker is behind, or if one does not fetch.
         let least_fetched = fetched.min()??;
         let limit = caller
@@ -81,7 +75,8 @@ impl Controller {
             .plus_ms(self.options.broker_heartbeat_interval_ms / 2);
         let due = match least_fetched > wanted {
             true => active
-                .sessions
+                .leader
+                .progress
                 .on_shutdown_fetched(id, now.time)?
                 .min(limit),
             false => limit,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Controller, replayed::Replayed};
 use crate::{
     metadata::{
-        brokers::{Broker, fencing::FencingCause},
+        brokers::{Broker, detection::Detections, fencing::FencingCause},
         overview,
         topics::counts::Elections,
     },
@@ -72,6 +72,8 @@ pub struct Measurements {
     /// How often it has taken a live broker for dead, and removed it from its ISRs.
     pub mistaken_fencings: u64,
     pub last_fencings: Vec<Fencing>,
+    /// Empty on a standby.
+    pub crash_detections: Detections,
 }
 
 /// A broker that this node has fenced.
@@ -417,6 +419,7 @@ impl Controller {
             fencings: recorder.fencings.to_vec(),
             mistaken_fencings: recorder.mistaken_fencings,
             last_fencings: recorder.last_fencings.iter().copied().collect(),
+            crash_detections: self.crash_detections(now),
         }
     }
 
@@ -429,7 +432,7 @@ impl Controller {
             is_fenced: broker.fenced,
             in_controlled_shutdown: broker.in_controlled_shutdown,
             heartbeat_ms_ago: active
-                .and_then(|active| active.sessions.last_contact(id, broker.epoch))
+                .and_then(|active| active.leader.sessions.last_contact((id, broker.epoch)))
                 .map(|at| now.time.ms_since(at)),
         };
         let features = state.features.finalized().into_iter();

@@ -28,6 +28,7 @@ mod leaving;
 mod measurements;
 mod periodic;
 mod postponed;
+mod read_your_writes;
 mod reads;
 mod registration;
 mod replayed;
@@ -66,7 +67,7 @@ use crate::{
     metadata::{
         self, ApiError, Cx, State,
         access::Rules,
-        brokers::{heartbeats::KnownBrokers, processes::Processes},
+        brokers::{detection, heartbeats::KnownBrokers, processes::Processes},
         health::Health,
     },
     protocol::{
@@ -250,12 +251,17 @@ impl Controller {
     ) {
         if let Some(active) = &mut self.active {
             // A broker that may shut down has no session any more, though its heartbeat still waits for the commit.
-            if active.sessions.last_contact(broker, epoch).is_none() {
+            if active
+                .leader
+                .sessions
+                .last_contact((broker, epoch))
+                .is_none()
+            {
                 return;
             }
-            active.sessions.on_contact(broker, epoch, at);
+            active.leader.sessions.on_contact((broker, epoch), at);
             if let Some(offset) = progress {
-                active.sessions.on_progress(broker, offset, false);
+                active.leader.progress.on_applied(broker, offset);
             }
         }
     }
@@ -428,8 +434,14 @@ impl Controller {
                 {
                     self.append_waiting(now);
                 }
+                let wants_detections =
+                    matches!(&request, Request::DescribeQuorum(it) if detection::is_asked(it));
                 self.raft
                     .on_request(now, reply_to.token, version, &caller.listener_name, request);
+                if wants_detections {
+                    self.drain_raft(now);
+                    self.add_detections(now, reply_to.token);
+                }
             }
             Handler::Read(read) => {
                 let view = View {
@@ -471,8 +483,7 @@ impl Controller {
                 request.api_key().name()
             )
         };
-        let protocol = caller.sender.security_protocol;
-        match envelope::open(envelope, protocol, self.rules.has_authorizer()) {
+        match envelope::open(envelope, &caller.sender, self.rules.has_authorizer()) {
             Err(code) => {
                 self.effects
                     .push_back(reply_to.answer(envelope::refuse(code).into()));
@@ -507,7 +518,7 @@ impl Controller {
         self.release_leaving(now);
         self.append_due_batches(now);
         self.drain_raft(now);
-        self.release_deferred();
+        self.release_deferred(now);
         let voters = |end| self.raft.snapshot_voters(end);
         if let Some((id, batches)) = self.snapshots.begin(now, &self.replayed, voters) {
             tracing::info!("writing snapshot {id}");
@@ -592,7 +603,7 @@ impl Controller {
             Err(reason) => self.fail(reason),
         }
         self.load_rules();
-        self.release_deferred();
+        self.release_deferred(now);
         let elections = self.replayed.elections();
         self.recorder.committed(now, high_watermark, elections);
     }
@@ -616,10 +627,13 @@ impl Controller {
         self.effects.push_back(raft::Effect::Fatal(reason).into());
     }
 
-    fn release_deferred(&mut self) {
+    fn release_deferred(&mut self, now: Now) {
         if let Some(active) = &mut self.active {
-            self.effects
-                .extend(active.deferred.release(self.replayed.stable_end()));
+            self.effects.extend(active.deferred.release(
+                now,
+                &self.raft,
+                self.replayed.stable_end(),
+            ));
         }
     }
 

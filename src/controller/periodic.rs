@@ -47,8 +47,8 @@ pub(super) enum Task {
     WriteNoOp,
     /// Returns all partitions to their preferred leaders.
     BalanceLeaders,
-    /// Returns a few partitions to each preferred leader that has caught up.
-    ReturnFewLeaders,
+    /// Returns their partitions to brokers that were restarted gracefully.
+    ReturnLeadersEarly,
     /// Elects leaders for partitions that have none. A replica that may lack messages is
     /// elected only if the topic allows it.
     ElectMissingLeaders,
@@ -71,10 +71,10 @@ pub(super) struct Periodic {
 
 impl Periodic {
     pub(super) fn new(options: PeriodicOptions, session_timeout_ms: u64, now: Now) -> Periodic {
-        let balance = match options.leader_imbalance_check_interval_ms {
-            _ if !options.auto_leader_rebalance_enable => (Task::BalanceLeaders, 0),
-            Some(interval_ms) => (Task::BalanceLeaders, interval_ms),
-            None => (Task::ReturnFewLeaders, balance::INTERVAL_MS),
+        let (balance_ms, early_ms) = match options.leader_imbalance_check_interval_ms {
+            _ if !options.auto_leader_rebalance_enable => (0, 0),
+            Some(interval_ms) => (interval_ms, 0),
+            None => (balance::DEFAULT_INTERVAL_MS, balance::EARLY_INTERVAL_MS),
         };
         let interval_ms: BTreeMap<Task, u64> = [
             (
@@ -82,7 +82,8 @@ impl Periodic {
                 (session_timeout_ms / CHECKS_PER_SESSION).max(1),
             ),
             (Task::WriteNoOp, options.max_idle_interval_ms),
-            balance,
+            (Task::BalanceLeaders, balance_ms),
+            (Task::ReturnLeadersEarly, early_ms),
             (
                 Task::ElectMissingLeaders,
                 options.unclean_leader_election_interval_ms,
@@ -101,7 +102,7 @@ impl Periodic {
             Task::FenceStaleBrokers
             | Task::WriteNoOp
             | Task::BalanceLeaders
-            | Task::ReturnFewLeaders
+            | Task::ReturnLeadersEarly
             | Task::HandOverLeaders
             | Task::MoveReplicas
             | Task::RemoveExpiredTokens => (*task, now.time.plus_ms(*interval_ms)),

@@ -126,6 +126,7 @@ impl Controller {
             .expect("only the active controller has steps");
         let (options, log_end) = (&self.options.metadata, self.raft.end_offset());
         active
+            .leader
             .sessions
             .on_awake(now.time, options.session_timeout_ms);
         let mut draft = active.draft(now, &self.replayed, log_end, false);

@@ -6,7 +6,11 @@ use serde::Serialize;
 
 use super::Since;
 use crate::{
-    metadata::{State, overview::BrokerView},
+    metadata::{
+        State,
+        brokers::detection::{self, Detection},
+        overview::BrokerView,
+    },
     protocol::{NodeId, messages::describe_quorum::ResponsePartitionData},
 };
 
@@ -25,6 +29,8 @@ pub struct BrokerRow {
     /// The ids of directories that have replicas, and that the broker no longer reports.
     pub failed_directories: BTreeSet<String>,
     pub replicas_in_failed_directories: usize,
+    /// `None` if it is fenced, or if the leader has not said so.
+    pub crash_detection: Option<Detection>,
 }
 
 /// Returns the registered brokers. `quorum` is what the leader knows about its replicas.
@@ -33,6 +39,7 @@ pub fn list(
     since: &Since,
     quorum: Option<&ResponsePartitionData>,
 ) -> Vec<BrokerRow> {
+    let detections = quorum.map(detection::read).unwrap_or_default();
     let row = |(id, broker): (NodeId, &std::sync::Arc<_>)| BrokerRow {
         view: BrokerView::of(state, id, broker),
         since_ms: since.broker(id),
@@ -42,6 +49,7 @@ pub fn list(
         leaders: 0,
         failed_directories: BTreeSet::new(),
         replicas_in_failed_directories: 0,
+        crash_detection: detections.get(&id).copied(),
     };
     let rows = state.brokers.iter().map(|it| (it.0, (row(it), it.1)));
     let mut rows: BTreeMap<NodeId, _> = rows.collect();

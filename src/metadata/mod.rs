@@ -1,12 +1,13 @@
 //! The replicated state machine of the cluster's metadata. It does no I/O, and has one file or folder per domain.
 //!
 //! Each request is handled by a function `handle(&State, &mut Cx, &Request) -> Result<Outcome, ApiError>`. It does
-//! not change the state, but returns the records to append. (It may update the leader's unreplicated
-//! [sessions](brokers::sessions).) Only [`State::replay`] changes a state: on the active controller, on standbys, and
+//! not change the state, but returns the records to append. (It may update the unreplicated
+//! [`LeaderState`].) Only [`State::replay`] changes a state: on the active controller, on standbys, and
 //! when a snapshot is loaded. Corresponds to `org.apache.kafka.controller` (the `*ControlManager` classes) and
 //! `org.apache.kafka.image`.
 
 mod broker_quirks;
+mod leader_state;
 mod nested;
 mod outcome;
 mod state;
@@ -28,5 +29,6 @@ pub mod producer_ids;
 pub mod replaced_leaders;
 pub mod topics;
 
+pub use leader_state::LeaderState;
 pub use outcome::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, random_uuid};
 pub use state::{ReplayError, ReplayHook, State, Transaction};

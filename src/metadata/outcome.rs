@@ -10,9 +10,9 @@ use rand::RngCore;
 use rand_chacha::ChaCha8Rng;
 
 use super::{
-    access::{Access, mutation_quota::MutationCounts},
+    LeaderState,
+    access::Access,
     broker_quirks::{must_precede_later_ones, separator},
-    brokers::sessions::Sessions,
     partitions::transition::{PARTITIONS_PER_STEP, Transition},
 };
 use crate::{
@@ -100,10 +100,7 @@ pub struct Cx<'a> {
     pub now: Now,
     pub rng: &'a mut ChaCha8Rng,
     pub options: &'a Options,
-    /// The leader's unreplicated record of which brokers are alive.
-    pub sessions: &'a mut Sessions,
-    /// What clients with a `controller_mutation_rate` have done lately. Only the leader counts this, too.
-    pub mutations: &'a mut MutationCounts,
+    pub leader: &'a mut LeaderState,
     /// Offset that the first record of this operation will have.
     pub next_offset: Offset,
     /// Version of the request; 0 for periodic work.

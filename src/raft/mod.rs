@@ -93,7 +93,8 @@ use requests::Requests;
 use role::LeaderLoss;
 pub use role::{Candidate, Follower, Leader, Prospective, Resigned, Role, Unattached};
 pub use status::{
-    ForeignNode, LeaderLossCause, ReplicaProgress, StandingStatus, Status, VoterAddress,
+    ForeignNode, LeaderLossCause, MAX_FETCH_SILENCE_MS, ReplicaProgress, StandingStatus, Status,
+    VoterAddress,
 };
 use timers::Failures;
 use voters::History;

@@ -52,6 +52,8 @@ pub(super) struct Replica {
     leader_end: Offset,
     /// The last high watermark that was sent to the replica.
     pub told_high_watermark: Offset,
+    /// The end of the records that the replica had at its last Fetch, and knew to be committed.
+    pub confirmed_commit: Offset,
 }
 
 impl Replica {
@@ -77,6 +79,7 @@ impl Replica {
         }
         self.directory_id = directory_id;
         self.end = end;
+        self.confirmed_commit = end.min(self.told_high_watermark);
         self.leader_end = leader_end;
         self.seen(now);
     }
@@ -169,12 +172,16 @@ impl Progress {
         self.observers.iter().map(|(key, replica)| (*key, replica))
     }
 
-    /// Returns the observer with this id that has fetched last. Others had another directory.
-    pub fn newest_observer(&self, id: NodeId) -> Option<&Replica> {
+    /// Returns the replica with this id that has fetched last. Others had another directory. A Java node with both roles
+    /// fetches as a voter.
+    pub fn newest_replica(&self, id: NodeId) -> Option<&Replica> {
         let directory_id = Uuid::ZERO;
         let from_id = self.observers.range(ReplicaKey { id, directory_id }..);
         let with_id = from_id.take_while(|(key, _)| key.id == id);
-        with_id.map(|(_, it)| it).max_by_key(|it| it.last_fetch)
+        with_id
+            .map(|(_, it)| it)
+            .chain(self.voters.get(&id))
+            .max_by_key(|it| it.last_fetch)
     }
 
     /// Records a Fetch from offset `end`, which shows that all records below it are durable on the replica.

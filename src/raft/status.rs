@@ -14,6 +14,9 @@ use crate::{
     time::{Now, Time},
 };
 
+/// A replica that has not fetched for this long is silent. Voters and brokers fetch at least every 500 ms.
+pub const MAX_FETCH_SILENCE_MS: u64 = 1_000;
+
 /// The state of a voter at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -145,12 +148,26 @@ impl Raft {
         self.role.as_leader()?.progress.quorum_lost_at(0)
     }
 
-    /// Returns the end of the records that an observer of this leader has, and knows to be committed. `None` if it has not
-    /// fetched within `ms` milliseconds.
-    pub fn committed_on_observer(&self, now: Now, id: NodeId, ms: u64) -> Option<Offset> {
-        let replica = self.role.as_leader()?.progress.newest_observer(id)?;
-        let is_recent = now.time.ms_since(replica.last_fetch?) <= ms;
-        is_recent.then(|| replica.end.min(replica.told_high_watermark))
+    /// Returns whether a replica has fetched within [`MAX_FETCH_SILENCE_MS`]. `None` if this leader knows no Fetch of it.
+    pub fn has_fetched_lately(&self, now: Now, id: NodeId) -> Option<bool> {
+        let replica = self.role.as_leader()?.progress.newest_replica(id)?;
+        Some(now.time.ms_since(replica.last_fetch?) <= MAX_FETCH_SILENCE_MS)
+    }
+
+    /// Returns the end of the records that a replica has, and was told to be committed. `None` if it has not fetched lately.
+    pub fn told_commit(&self, now: Now, id: NodeId) -> Option<Offset> {
+        let replica = self.fetching_replica(now, id)?;
+        Some(replica.end.min(replica.told_high_watermark))
+    }
+
+    /// Like [`Raft::told_commit`], but a later Fetch has shown that the replica has read that response.
+    pub fn confirmed_commit(&self, now: Now, id: NodeId) -> Option<Offset> {
+        Some(self.fetching_replica(now, id)?.confirmed_commit)
+    }
+
+    fn fetching_replica(&self, now: Now, id: NodeId) -> Option<&Replica> {
+        let replica = self.role.as_leader()?.progress.newest_replica(id)?;
+        self.has_fetched_lately(now, id)?.then_some(replica)
     }
 
     /// Returns whether this voter has everything that was committed when its leader last answered. A leader has it

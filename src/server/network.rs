@@ -115,7 +115,9 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
     // socket behind.
     let signals = startup.end();
     let peers = Peers::start(runtime.handle(), addresses, context);
-    let prober = Prober::new(runtime.handle().clone(), inbox.clone())?;
+    let sockets = listeners.iter().flat_map(|it| &it.sockets);
+    let own = sockets.filter_map(|it| it.local_addr().ok()).collect();
+    let prober = Prober::new(runtime.handle().clone(), inbox.clone(), own)?;
     let disk_wait = Arc::new(DiskWait::default());
     let source = Arc::new(Source {
         cluster_id,

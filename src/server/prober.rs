@@ -48,6 +48,8 @@ pub struct Prober {
     inbox: Arc<Inbox>,
     /// The queue of the thread that looks up names. A name that does not resolve here can take seconds.
     lookups: mpsc::Sender<Lookup>,
+    /// The addresses at which this node listens.
+    own: Vec<SocketAddr>,
     greetings: Semaphore,
     checks: Semaphore,
     /// Makes the first message of TLS. It trusts no certificate, because no handshake gets that far.
@@ -55,7 +57,11 @@ pub struct Prober {
 }
 
 impl Prober {
-    pub fn new(network_thread: Handle, inbox: Arc<Inbox>) -> Result<Arc<Prober>, SpawnError> {
+    pub fn new(
+        network_thread: Handle,
+        inbox: Arc<Inbox>,
+        own: Vec<SocketAddr>,
+    ) -> Result<Arc<Prober>, SpawnError> {
         let (lookups, wanted) = mpsc::channel::<Lookup>();
         spawn_thread("broker-names", move || {
             for (host, port, reply) in wanted {
@@ -72,6 +78,7 @@ impl Prober {
             network_thread,
             inbox,
             lookups,
+            own,
             greetings: Semaphore::new(MAX_OPEN_PROBES / 4),
             checks: Semaphore::new(MAX_OPEN_PROBES - MAX_OPEN_PROBES / 4),
             tls: Arc::new(tls),
@@ -101,7 +108,10 @@ impl Prober {
     /// Asks each address of the host, until one answers.
     async fn greet(&self, probe: &Probe) -> ProbeResult {
         let addresses = self.look_up(&probe.host, probe.port).await;
-        for address in addresses.into_iter().filter(|it| may_be_broker(it.ip())) {
+        for address in addresses
+            .into_iter()
+            .filter(|it| may_be_broker(*it, &self.own))
+        {
             if let answered @ ProbeResult::Answered(_) = self.probe_address(probe, address).await {
                 return answered;
             }
@@ -163,11 +173,32 @@ impl Prober {
     }
 }
 
-/// Whether a broker can have this address. A link-local one is more likely the metadata service of a cloud.
-fn may_be_broker(address: IpAddr) -> bool {
-    let is_link_local = match address.to_canonical() {
-        IpAddr::V4(address) => address.is_link_local(),
-        IpAddr::V6(address) => address.is_unicast_link_local(),
+/// Whether a broker can have this address. A link-local one is more likely the metadata service of a cloud. And a broker's
+/// `localhost` may lead to one of this node's `own` listeners.
+fn may_be_broker(address: SocketAddr, own: &[SocketAddr]) -> bool {
+    let ip = address.ip().to_canonical();
+    let is_link_local = match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
     };
-    !is_link_local && !address.is_unspecified() && !address.is_multicast()
+    let mut at_port = own.iter().filter(|it| it.port() == address.port());
+    let is_own = at_port.any(|it| it.ip() == ip || it.ip().is_unspecified() && ip.is_loopback());
+    !is_own && !is_link_local && !ip.is_unspecified() && !ip.is_multicast()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_does_not_probe_itself() {
+        let address = |text: &str| text.parse().expect("an address");
+        let own = ["[::]:9093", "127.0.0.1:9094"].map(address);
+        for text in ["127.0.0.1:9093", "[::1]:9093", "127.0.0.1:9094"] {
+            assert!(!may_be_broker(address(text), &own), "{text}");
+        }
+        for text in ["192.0.2.1:9093", "127.0.0.1:9092", "127.0.0.2:9094"] {
+            assert!(may_be_broker(address(text), &own), "{text}");
+        }
+    }
 }

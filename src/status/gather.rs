@@ -23,7 +23,7 @@ use crate::{
     },
     config::{Identity, Voter},
     log::directory,
-    metadata::health::Health,
+    metadata::{brokers::detection, health::Health},
     protocol::{ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState},
     raft::{self, ReplicaProgress},
     transport::PeerError,
@@ -269,6 +269,7 @@ fn remote_leader(voters: &[Voter], probes: &[Probed]) -> Option<LeaderView> {
     keys.sort_unstable();
     let leader = Leader {
         voters: keys,
+        crash_detection: detection::read(quorum),
         id: quorum.leader_id,
         epoch: quorum.leader_epoch,
         high_watermark: quorum.high_watermark.known(),
@@ -298,6 +299,7 @@ fn local_leader(node: &NodeStatus) -> Option<LeaderView> {
         high_watermark: quorum.high_watermark,
         log_end_offset: quorum.log_end_offset,
         voters: Vec::new(),
+        crash_detection: BTreeMap::new(),
     };
     let (voters, observers) = (quorum.voters.iter(), quorum.observers.iter());
     Some(LeaderView::new(leader, voters.cloned(), observers.cloned()))

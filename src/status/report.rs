@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 use super::node::{NodeStatus, PeerStatus};
 use crate::{
     config::listeners::host_port,
-    metadata::health::Health,
+    metadata::{brokers::detection::Detections, health::Health},
     protocol::{Epoch, NodeId, Offset},
     transport::PeerError,
 };
@@ -50,6 +50,8 @@ pub struct Leader {
     /// `None` if it has been elected, but has not committed anything in its epoch yet.
     pub high_watermark: Option<Offset>,
     pub log_end_offset: Offset,
+    /// Whether it would fence each broker at once after a crash. Empty if it has not said so.
+    pub crash_detection: Detections,
     /// The voters that it counts, in order, with their directory ids if these are in the log. Empty for the local node.
     #[serde(skip)]
     pub voters: Vec<(NodeId, Option<String>)>,

@@ -8,10 +8,13 @@ use super::{
     report::{ReplicaReport, Report, VoterReport},
 };
 use crate::{
-    metadata::overview::{BrokerView, Overview},
+    metadata::{
+        brokers::detection::Detections,
+        overview::{BrokerView, Overview},
+    },
     protocol::NodeId,
     raft::StandingStatus,
-    words::{counted, escaped, listed},
+    words::{brokers, counted, escaped, listed},
 };
 
 /// A node retries a failed request for as long as it needs the other voter. If the last attempt is older than this, the
@@ -26,6 +29,12 @@ pub fn format(report: &Report) -> String {
         let _ = writeln!(text, "\n{}", totals(&health.overview));
         text.extend(health.overview.moves.as_ref().map(|it| format!("{it}\n")));
     }
+    text.extend(
+        report
+            .leader
+            .as_ref()
+            .map(|it| late_detections(&it.crash_detection)),
+    );
     if let Some(node) = &report.node {
         let _ = write!(text, "\n{}", local_node(node));
     }
@@ -140,6 +149,24 @@ fn totals(overview: &Overview) -> String {
         counts.under_replicated,
         counts.reassigning
     )
+}
+
+/// Returns a line for each reason why the active controller would not fence a crashed broker at once.
+fn late_detections(detections: &Detections) -> String {
+    let mut by_reason: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
+    for (id, reason) in detections
+        .iter()
+        .filter_map(|(id, it)| Some((*id, it.obstacle()?)))
+    {
+        by_reason.entry(reason).or_default().push(id);
+    }
+    let line = |(reason, ids): (&str, Vec<NodeId>)| {
+        format!(
+            "After a crash, {} would be fenced only at the session timeout, as in Kafka: {reason}.\n",
+            brokers(ids)
+        )
+    };
+    by_reason.into_iter().map(line).collect()
 }
 
 /// Aligns the columns of a table: each is as wide as its longest cell.

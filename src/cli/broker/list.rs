@@ -7,6 +7,7 @@ use kraftd::{
         Since, Start,
         brokers::{self, BrokerRow},
     },
+    metadata::brokers::detection::Detection,
     protocol::ErrorCode,
     status::text::columns,
     words::{counted, escaped},
@@ -59,6 +60,7 @@ pub fn run(arguments: &Arguments) -> Done {
         "OUT OF SYNC",
         "LEADERS",
         "FAILED DISKS",
+        "CRASH DETECTION",
     ];
     let mut table = vec![titles.map(str::to_owned)];
     table.extend(
@@ -68,7 +70,7 @@ pub fn run(arguments: &Arguments) -> Done {
     output::print(|out| out.write_all(columns(&table).as_bytes()))
 }
 
-fn cells(row: &BrokerRow, since: String) -> [String; 10] {
+fn cells(row: &BrokerRow, since: String) -> [String; 11] {
     let text = |text: &Option<String>| text.as_deref().map_or("-".to_owned(), escaped);
     let failed = match row.failed_directories.len() {
         0 => "0".to_owned(),
@@ -88,5 +90,10 @@ fn cells(row: &BrokerRow, since: String) -> [String; 10] {
         row.replicas_out_of_sync.to_string(),
         row.leaders.to_string(),
         failed,
+        match row.crash_detection {
+            None => "-".to_owned(),
+            Some(it @ Detection::Immediate) => it.name().to_owned(),
+            Some(it) => format!("timeout ({})", it.name()),
+        },
     ]
 }

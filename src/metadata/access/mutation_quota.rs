@@ -50,7 +50,7 @@ impl MutationQuota {
             return Ok(());
         };
         let now = cx.now.time;
-        let bucket = cx.mutations.of(client.clone(), *rate, now);
+        let bucket = cx.leader.mutations.of(client.clone(), *rate, now);
         let owed_ms = bucket.pause_ms(*rate, now);
         if self.is_strict && owed_ms > 0 {
             self.throttle_time_ms = owed_ms;

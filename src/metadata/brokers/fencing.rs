@@ -8,11 +8,14 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Broker, Session};
+use super::{Broker, Session, deaths::Doubt};
 use crate::{
     metadata::{Cx, Outcome, State, partitions::transition::Transition},
     protocol::NodeId,
 };
+
+/// Within a session timeout, at most one of this many brokers is fenced early.
+pub(crate) const BROKERS_PER_EARLY_FENCING: usize = 3;
 
 /// Why a broker was fenced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -20,8 +23,6 @@ use crate::{
 pub enum FencingCause {
     /// Its connections have closed, and its address refuses new ones.
     Dead,
-    /// It is dead, but has the last replica in sync of a partition. It has only left its other ISRs.
-    DeadButLastInSync,
     /// It has sent no heartbeat for `broker.session.timeout.ms`.
     TimedOut,
     /// It has completed a controlled shutdown.
@@ -31,78 +32,64 @@ pub enum FencingCause {
 }
 
 impl FencingCause {
-    pub const ALL: [FencingCause; 5] = [
+    pub const ALL: [FencingCause; 4] = [
         FencingCause::Dead,
-        FencingCause::DeadButLastInSync,
         FencingCause::TimedOut,
         FencingCause::Shutdown,
         FencingCause::Requested,
     ];
 }
 
-/// Why a broker that seems dead keeps its session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Doubt {
-    #[error("this controller was paused within the last session timeout")]
-    Paused,
-    #[error("this controller has not heard from a majority of the voters for a second")]
-    NoMajority,
-    #[error("broker {0} has no connection to this controller either")]
-    NotAlone(NodeId),
-    #[error("more than a third of the brokers would be out of service")]
-    TooMany,
-}
-
 /// Ends one session that has timed out, and fences its broker. Returns true if there may be more.
 pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let (now, timeout_ms) = (cx.now.time, cx.options.session_timeout_ms);
-    if let Some(id) = cx.sessions.notes.end_wait(now) {
-        let mut transition = Transition::new(state.clone(), cx.sessions, id);
+    if let Some(id) = cx.leader.deaths.take_due(now) {
+        let mut transition = Transition::new(state.clone(), cx.leader, id);
         transition.elect_missing_leaders();
         return Outcome::in_steps(transition, true);
     }
-    while let Some((id, epoch)) = cx.sessions.expired(now, timeout_ms) {
+    while let Some((id, epoch)) = cx.leader.sessions.expired(now, timeout_ms) {
         let broker = state.brokers.get(id);
         if broker.is_some_and(|broker| broker.epoch == epoch && !broker.fenced) {
             tracing::info!(
                 "Fencing broker {id} at epoch {epoch} because its session has timed out."
             );
-            cx.sessions.on_fenced(id);
             // Keep the session until the state shows the broker as fenced, since these records may be rejected.
             return Outcome::in_steps(fence(state, cx, id, FencingCause::TimedOut), true);
         }
-        cx.sessions.end(id, epoch);
+        cx.leader.end_session((id, epoch));
     }
     Outcome::unchanged(false)
 }
 
 /// Fences a broker whose process is dead, unless there is a doubt. The response is that doubt. The brokers in
-/// `connected` have a connection to this node.
-pub fn fence_dead(
+/// `heard` are connected to this node, and have fetched lately.
+pub(crate) fn fence_dead(
     state: &State,
     cx: &mut Cx<'_>,
-    connected: &BTreeSet<Session>,
+    heard: &BTreeSet<Session>,
     (id, epoch): Session,
 ) -> Outcome<Option<Doubt>> {
     let broker = state.brokers.get(id);
     let Some(broker) = broker.filter(|it| it.epoch == epoch && !it.fenced) else {
         return Outcome::unchanged(None);
     };
-    if let Some(doubt) = doubt(state, cx, connected, (id, broker)) {
+    if let Some(doubt) = doubt(state, cx, heard, (id, broker)) {
         return Outcome::unchanged(Some(doubt));
     }
     tracing::info!(
         "The process of broker {id} at epoch {epoch} has ended: it has no connection to this controller, and a listener that \
          has answered before refuses connections."
     );
-    cx.sessions.on_fenced(id);
+    tracing::info!("Fencing broker {id} because its process has ended.");
     let timeout_ms = cx.options.session_timeout_ms;
-    cx.sessions.on_removed_early((id, epoch), timeout_ms);
+    cx.leader.on_fenced_early((id, epoch), timeout_ms);
     Outcome::in_steps(fence(state, cx, id, FencingCause::Dead), None)
 }
 
-fn fence(state: &State, cx: &Cx<'_>, id: NodeId, cause: FencingCause) -> Transition {
-    let mut transition = Transition::new(state.clone(), cx.sessions, id);
+fn fence(state: &State, cx: &mut Cx<'_>, id: NodeId, cause: FencingCause) -> Transition {
+    cx.leader.progress.on_fenced(id);
+    let mut transition = Transition::new(state.clone(), cx.leader, id);
     transition.fence(cause);
     transition
 }
@@ -110,27 +97,31 @@ fn fence(state: &State, cx: &Cx<'_>, id: NodeId, cause: FencingCause) -> Transit
 fn doubt(
     state: &State,
     cx: &Cx<'_>,
-    connected: &BTreeSet<Session>,
+    heard: &BTreeSet<Session>,
     (id, broker): (NodeId, &Broker),
 ) -> Option<Doubt> {
     let timeout_ms = cx.options.session_timeout_ms;
-    if cx.sessions.was_paused(cx.now.time, timeout_ms) {
+    if cx.leader.sessions.was_paused(cx.now.time, timeout_ms) {
         return Some(Doubt::Paused);
     }
-    let others = || state.brokers.iter().filter(|(other, _)| *other != id);
-    let unfenced = || others().filter(|(_, it)| !it.fenced);
-    let is_connected = |id: NodeId, it: &Broker| connected.contains(&(id, it.epoch));
-    // A rack may fail as a whole. Only a broker in another rack shows that the fault is not on this side.
+    let deaths = &cx.leader.deaths;
+    let unfenced = || state.brokers.iter().filter(|(_, it)| !it.fenced);
+    let is_dead = |id: NodeId, it: &Broker| deaths.is_dead((id, it.epoch));
+    // The next process of a dead broker fetches before it registers.
+    let is_alive = |id: NodeId, it: &Broker| heard.contains(&(id, it.epoch)) && !is_dead(id, it);
+    // A rack may die as a whole. Only a broker in another rack shows that the fault is not on this side.
     let is_in_rack = |it: &Broker| broker.rack.is_some() && it.rack == broker.rack;
     let has_witness =
-        unfenced().any(|(id, it)| it.rack.is_some() && !is_in_rack(it) && is_connected(id, it));
-    let mut missing = unfenced().filter(|(id, it)| !is_connected(*id, it));
-    if let Some((other, _)) = missing.find(|(_, it)| !(has_witness && is_in_rack(it))) {
+        unfenced().any(|(id, it)| it.rack.is_some() && !is_in_rack(it) && is_alive(id, it));
+    let died_with_rack = |id: NodeId, it: &Broker| has_witness && is_in_rack(it) && is_dead(id, it);
+    // A silent broker may have failed first. It must not become the last replica in sync.
+    let mut missing = unfenced().filter(|(other, it)| *other != id && !is_alive(*other, it));
+    if let Some((other, _)) = missing.find(|(other, it)| !died_with_rack(*other, it)) {
         return Some(Doubt::NotAlone(other));
     }
-    // Brokers that were taken out of a cluster often stay registered.
-    let counted = || others().filter(|(id, it)| !it.fenced || state.topics.has_replica_on(*id));
-    let all = 1 + counted().count();
-    let out = 1 + counted().filter(|(_, it)| !it.is_active()).count();
-    (3 * out > all).then_some(Doubt::TooMany)
+    // Only early fencings can be mistakes, so brokers that are down for other reasons do not count.
+    let is_out = |id: &NodeId| state.brokers.get(*id).is_some_and(|it| it.fenced);
+    let early = BTreeSet::from_iter(deaths.fenced_early().filter(is_out)).len();
+    let all = unfenced().count() + early;
+    (BROKERS_PER_EARLY_FENCING * (early + 1) > all).then_some(Doubt::TooMany)
 }

@@ -84,19 +84,25 @@ pub fn broker_heartbeat(
 ) -> Result<Outcome<BrokerHeartbeatResponse>, ApiError> {
     let id = request.broker_id;
     let broker = check_epoch(state, id, request.broker_epoch)?;
-    cx.sessions
-        .on_contact(id, request.broker_epoch, cx.now.time);
+    if !has_stopped(cx, id, broker) {
+        cx.leader
+            .sessions
+            .on_contact((id, broker.epoch), cx.now.time);
+    }
     let is_caught_up = request.current_metadata_offset >= broker.registered_at;
     let current = match () {
-        () if cx.sessions.is_shutting_down(id) => Control::ControlledShutdown,
+        () if cx.leader.progress.controlled_shutdown_offset(id).is_some() => {
+            Control::ControlledShutdown
+        }
         () if broker.fenced => Control::Fenced,
         () => Control::Unfenced,
     };
     let next = next_control(state, cx, request, current, broker);
     let is_fenced = matches!(next, Control::Fenced | Control::ShutdownNow);
-    cx.sessions
-        .on_progress(id, request.current_metadata_offset, is_fenced);
-    let mut transition = Transition::new(state.clone(), cx.sessions, id);
+    cx.leader
+        .progress
+        .on_applied(id, request.current_metadata_offset);
+    let mut transition = Transition::new(state.clone(), cx.leader, id);
     report_directories(state, request, broker, &mut transition);
     match next {
         _ if next == current => {}
@@ -109,7 +115,8 @@ pub fn broker_heartbeat(
         // The broker stops now, and may register again at once. That registration follows the fencing in the log, so
         // it cannot be committed before the fencing. (Kafka 4 refuses the registration until the session has timed
         // out.)
-        cx.sessions.end(id, request.broker_epoch);
+        cx.leader.end_session((id, broker.epoch));
+        cx.leader.progress.permit_stop(id);
     }
     let response = BrokerHeartbeatResponse {
         is_caught_up,
@@ -118,6 +125,12 @@ pub fn broker_heartbeat(
         ..Default::default()
     };
     Ok(Outcome::in_steps(transition, response))
+}
+
+/// Whether the process is fenced for good, because it has asked to stop. The log shows that only if the broker had to hand
+/// over leaderships.
+fn has_stopped(cx: &Cx<'_>, id: NodeId, broker: &Broker) -> bool {
+    broker.fenced && (broker.in_controlled_shutdown || cx.leader.progress.may_stop(id))
 }
 
 /// Returns the next state of the broker. Granted requests are logged in Kafka's words. Requests that have to wait are
@@ -135,8 +148,8 @@ fn next_control(
     let mut disks = broker.directories.iter();
     let has_disk = broker.directories.is_empty()
         || disks.any(|directory| !request.offline_log_dirs.contains(directory));
-    // The heartbeat may have waited here while its sender died.
-    let is_dead = cx.sessions.is_dead((id, broker.epoch));
+    // The heartbeat may have been delayed while its sender died or stopped.
+    let is_gone = cx.leader.deaths.is_dead((id, broker.epoch)) || has_stopped(cx, id, broker);
     match (current, request.want_fence, request.want_shut_down) {
         (Control::Fenced, _, true) => {
             tracing::info!(
@@ -144,7 +157,7 @@ fn next_control(
             );
             Control::ShutdownNow
         }
-        (Control::Fenced, false, false) if is_caught_up && has_disk && !is_dead => {
+        (Control::Fenced, false, false) if is_caught_up && has_disk && !is_gone => {
             tracing::info!(
                 "The request from broker {id} to unfence has been granted because it has caught up with the offset \
                  of its register broker record {}.",
@@ -169,8 +182,8 @@ fn next_control(
             Control::ShutdownNow
         }
         (Control::ControlledShutdown, _, _) if !leads() => {
-            let wanted = cx.sessions.controlled_shutdown_offset(id);
-            let lowest = cx.sessions.lowest_active_offset(state);
+            let wanted = cx.leader.progress.controlled_shutdown_offset(id);
+            let lowest = cx.leader.progress.lowest_active_offset(&state.brokers);
             match wanted.zip(lowest) {
                 Some((wanted, lowest)) if wanted <= lowest => {
                     tracing::info!(
@@ -179,7 +192,7 @@ fn next_control(
                     );
                     Control::ShutdownNow
                 }
-                _ if cx.sessions.has_grace_ended(id, cx.now.time) => {
+                _ if cx.leader.progress.has_grace_ended(id, cx.now.time) => {
                     tracing::info!(
                         "The request from broker {id} to shut down has been granted since all active brokers have fetched \
                          the new leaders."

@@ -84,6 +84,11 @@ impl Listener {
         self.last_address.filter(|_| self.is_current)
     }
 
+    /// Whether it has answered the last greeting or visit.
+    pub fn answers(&self) -> bool {
+        self.is_current && self.retry_ms == RETRY_MS.0
+    }
+
     /// Whether it has answered, or has failed a probe that began at `since` or later.
     pub fn is_known_since(&self, since: Time) -> bool {
         self.is_current || self.concluded_at >= Some(since)

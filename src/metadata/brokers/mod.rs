@@ -1,10 +1,13 @@
 //! Registered brokers: what they reported about themselves, and whether they may lead partitions
 //! (`org.apache.kafka.metadata.BrokerRegistration`).
 
+pub(crate) mod deaths;
+pub mod detection;
 pub mod fencing;
 pub mod heartbeats;
 pub mod listeners;
 pub mod processes;
+pub(crate) mod progress;
 pub mod registration;
 pub mod sessions;
 

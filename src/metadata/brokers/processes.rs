@@ -20,9 +20,10 @@ use std::{
 
 use super::{
     Broker, Brokers, Session,
+    detection::{Detection, Detections},
     listeners::{Listener, Probe, ProbeKind, ProbeResult},
 };
-use crate::time::Time;
+use crate::{metadata::partitions::balance::DEFAULT_INTERVAL_MS, time::Time};
 
 /// Further listeners of a broker are not probed.
 const MAX_LISTENERS: usize = 8;
@@ -66,8 +67,7 @@ pub enum ConnectionEvent {
 pub enum Verdict {
     /// Each further check says so again, until the broker is fenced.
     Dead,
-    /// It seemed dead, and is alive.
-    Revived,
+    Alive,
 }
 
 #[derive(Debug)]
@@ -75,8 +75,8 @@ struct Process {
     is_fenced: bool,
     connections: usize,
     was_closed_here: bool,
-    /// Whether a check has found it dead, and it has shown no sign of life since.
-    is_dead: bool,
+    /// Whether its predecessor ended with a controlled shutdown, and it has not been fenced since its start.
+    is_graceful_restart: bool,
     /// No check begins before this time.
     checks_from: Time,
     listeners: Vec<Listener>,
@@ -107,13 +107,13 @@ impl Processes {
         let mut known = mem::take(&mut self.processes);
         for (id, broker) in brokers.iter() {
             let session = (id, broker.epoch);
-            let mut process = known
-                .remove(&session)
-                .unwrap_or_else(|| Process::new(broker));
+            let mut process = known.remove(&session).unwrap_or_else(|| {
+                let previous = self.brokers.get(id);
+                Process::new(broker, previous.is_some_and(|it| it.in_controlled_shutdown))
+            });
+            process.is_graceful_restart &= process.is_fenced || !broker.fenced;
             process.is_fenced = broker.fenced;
-            if has_new_role {
-                (process.was_closed_here, process.is_dead) = (false, false);
-            }
+            process.was_closed_here &= !has_new_role;
             self.processes.insert(session, process);
         }
         self.brokers = brokers.clone();
@@ -134,10 +134,8 @@ impl Processes {
                 process.was_closed_here = event == ConnectionEvent::ClosedHere;
             }
         }
-        let shows_life = event == ConnectionEvent::Heartbeats;
-        let verdict = shows_life.then(|| process.on_life(now)).flatten();
         self.plan(now);
-        verdict
+        (event == ConnectionEvent::Heartbeats).then_some(Verdict::Alive)
     }
 
     pub fn on_probe(&mut self, now: Time, probe: &Probe, result: ProbeResult) -> Option<Verdict> {
@@ -191,15 +189,47 @@ impl Processes {
         probes
     }
 
-    /// Returns the processes that have an open connection to this node.
-    pub fn connected(&self) -> BTreeSet<Session> {
-        let connected = self.processes.iter().filter(|(_, it)| it.connections > 0);
-        connected.map(|(session, _)| *session).collect()
+    /// Stops checking a process for a while, because it seemed dead and is alive.
+    pub fn distrust(&mut self, now: Time, session: Session) {
+        if let Some(process) = self.processes.get_mut(&session) {
+            (process.checks_from, process.check) = (now.plus_ms(DISTRUST_MS), None);
+            self.plan(now);
+        }
     }
 
-    /// Whether a check has found the process dead, and it has shown no sign of life since.
-    pub fn is_dead(&self, session: Session) -> bool {
-        self.processes.get(&session).is_some_and(|it| it.is_dead)
+    /// Returns the processes that have an open connection to this node.
+    pub fn connected(&self) -> impl Iterator<Item = Session> {
+        let connected = self.processes.iter().filter(|(_, it)| it.connections > 0);
+        connected.map(|(session, _)| *session)
+    }
+
+    /// Returns the processes that have lately begun after a controlled shutdown, and that answer at all their listeners.
+    pub fn restarted(&self, now: Time) -> Vec<Session> {
+        let is_recent = |since| now.ms_since(since) < DEFAULT_INTERVAL_MS;
+        let restarted = self.unfenced().filter(|((id, _), it)| {
+            let answering = it.listeners.iter().filter(|it| it.answers()).count();
+            it.is_graceful_restart
+                && it.listens_since.is_some_and(is_recent)
+                && self
+                    .brokers
+                    .get(*id)
+                    .is_some_and(|it| it.endpoints.len() == answering)
+        });
+        restarted.map(|(session, _)| session).collect()
+    }
+
+    /// Returns for each unfenced broker whether a check could prove its death now.
+    pub fn detections(&self, now: Time) -> Detections {
+        let shared = self.shared_addresses();
+        let detection = |session, it: &Process| match () {
+            () if !it.can_be_checked() => Detection::Unreachable,
+            () if it.check_probes(session, 0, &shared).is_empty() => Detection::SharedAddress,
+            () if now < it.checks_from => Detection::Distrusted,
+            () => Detection::Immediate,
+        };
+        self.unfenced()
+            .map(|(session, it)| (session.0, detection(session, it)))
+            .collect()
     }
 
     fn unfenced(&self) -> impl Iterator<Item = (Session, &Process)> {
@@ -236,13 +266,13 @@ impl Processes {
 }
 
 impl Process {
-    fn new(broker: &Broker) -> Process {
+    fn new(broker: &Broker, is_graceful_restart: bool) -> Process {
         let endpoints = broker.endpoints.iter().take(MAX_LISTENERS);
         Process {
             is_fenced: broker.fenced,
             connections: 0,
             was_closed_here: false,
-            is_dead: false,
+            is_graceful_restart,
             checks_from: Time(0),
             listeners: endpoints.map(Listener::new).collect(),
             listens_since: None,
@@ -315,20 +345,12 @@ impl Process {
             .any(|it| matches!(it, ProbeResult::Answered(_)))
         {
             *check = Check::after(now, pause_ms.max(suspects * PAUSE_PER_BROKER_MS));
-            return self.on_life(now);
+            return Some(Verdict::Alive);
         }
         *check = Check::after(now, pause_ms);
         let is_proof =
             results.contains(&ProbeResult::Refused) && !results.contains(&ProbeResult::Nothing);
-        self.is_dead |= is_proof;
         is_proof.then_some(Verdict::Dead)
-    }
-
-    fn on_life(&mut self, now: Time) -> Option<Verdict> {
-        mem::take(&mut self.is_dead).then(|| {
-            (self.checks_from, self.check) = (now.plus_ms(DISTRUST_MS), None);
-            Verdict::Revived
-        })
     }
 }
 

@@ -3,7 +3,10 @@
 
 use std::{ops::RangeInclusive, slice};
 
-use super::Broker;
+use super::{
+    Broker,
+    deaths::{Death, Doubt},
+};
 use crate::{
     metadata::{ApiError, Cx, Outcome, State, partitions::transition::Transition},
     protocol::{
@@ -52,7 +55,7 @@ pub fn register_broker(
     };
     let record = MetadataRecord::from(record);
     let mut transition = match same_life {
-        Some(_) => Transition::new(state.clone(), cx.sessions, id),
+        Some(_) => Transition::new(state.clone(), cx.leader, id),
         None => replace_process(state, cx, request, &record),
     };
     transition.then_write(record);
@@ -82,10 +85,12 @@ fn replace_process(
     let was_orderly = cx.api_version >= 3
         && previous != BrokerEpoch::NONE
         && existing.is_none_or(|known| known.epoch == previous);
-    cx.sessions.forget_reports(id);
-    if let Some(known) = existing.filter(|known| !known.fenced) {
+    cx.leader.forget_reports(id);
+    if let Some(known) =
+        existing.filter(|it| !it.fenced && cx.leader.deaths.is_dead((id, it.epoch)))
+    {
         let timeout_ms = cx.options.session_timeout_ms;
-        cx.sessions.on_removed_early((id, known.epoch), timeout_ms);
+        cx.leader.on_fenced_early((id, known.epoch), timeout_ms);
     }
     let (incarnation, epoch) = (request.incarnation_id, cx.next_offset);
     let cleaned = " record(s) to clean up previous incarnations.";
@@ -105,7 +110,7 @@ fn replace_process(
         ),
     };
     let registered = state.after(slice::from_ref(registration));
-    let mut transition = Transition::new(registered, cx.sessions, id);
+    let mut transition = Transition::new(registered, cx.leader, id);
     transition.restart(existing, was_orderly, message);
     transition
 }
@@ -126,8 +131,9 @@ fn check(state: &State, cx: &Cx<'_>, request: &BrokerRegistrationRequest) -> Res
     let alive_elsewhere = state.brokers.get(id).is_some_and(|known| {
         known.incarnation_id != request.incarnation_id
             && cx
+                .leader
                 .sessions
-                .is_valid(id, known.epoch, cx.now.time, timeout_ms)
+                .is_valid((id, known.epoch), cx.now.time, timeout_ms)
             && !is_gone(cx, request, known)
     });
     if alive_elsewhere {
@@ -159,15 +165,17 @@ fn check(state: &State, cx: &Cx<'_>, request: &BrokerRegistrationRequest) -> Res
     })
 }
 
-/// Whether the `known` process of a broker is provably gone, although its session has not ended. If the controller had a doubt,
-/// and has not removed that process, the new one must also have its directories.
+/// Whether the `known` process of a broker may be replaced before its session has ended. That takes it out of its ISRs, so the
+/// doubts against an early fencing apply. Only their limit does not, if the new process has the directories of the old one.
 fn is_gone(cx: &Cx<'_>, request: &BrokerRegistrationRequest, known: &Broker) -> bool {
-    let session = (request.broker_id, known.epoch);
-    let has_its_disk = request
-        .log_dirs
-        .iter()
-        .any(|it| known.directories.contains(it));
-    cx.sessions.was_removed_early(session) || (cx.sessions.is_dead(session) && has_its_disk)
+    match cx.leader.deaths.get((request.broker_id, known.epoch)) {
+        Some(Death::Fenced { .. }) => true,
+        Some(Death::Doubted(Doubt::TooMany)) => {
+            let mut directories = request.log_dirs.iter();
+            directories.any(|it| known.directories.contains(it))
+        }
+        Some(Death::Doubted(_) | Death::Mistaken { .. }) | None => false,
+    }
 }
 
 /// Checks that Java nodes can read a listener (`ListenerInfo`). Any other value would stop them when they replay the
@@ -294,8 +302,8 @@ pub fn unregister_broker(
         broker_epoch: broker.epoch,
         ..Default::default()
     });
-    cx.sessions.forget_reports(id);
-    let mut transition = Transition::new(state.after(slice::from_ref(&record)), cx.sessions, id);
+    cx.leader.forget_reports(id);
+    let mut transition = Transition::new(state.after(slice::from_ref(&record)), cx.leader, id);
     transition.unregister();
     transition.then_write(record);
     let response = UnregisterBrokerResponse::default();

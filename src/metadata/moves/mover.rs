@@ -3,7 +3,7 @@
 //! Another thread plans, because that examines every partition. The plan is only in memory, and the cluster changes meanwhile. So
 //! each move is checked when it begins, and the mover plans again until the wish is fulfilled.
 
-use std::{collections::VecDeque, mem};
+use std::collections::VecDeque;
 
 use super::{
     ledger::Ledger,
@@ -13,7 +13,7 @@ use super::{
     wishes::{self, DONE, REBALANCE},
 };
 use crate::{
-    metadata::{Cx, Outcome, State, partitions::reassignments::reassign},
+    metadata::{Cx, Outcome, State, partitions::reassignments::Reassigner},
     protocol::{NodeId, records::MetadataRecord},
     time::Time,
     words::counted,
@@ -81,19 +81,25 @@ impl PlanJob {
 /// Ends and begins moves, with their throttles and the ledger in the same batch. The response asks for a plan.
 pub fn step(state: &State, cx: &mut Cx<'_>) -> Outcome<Option<PlanJob>> {
     let (before, goal) = (Ledger::read(state), state.goal());
-    let (mut ledger, mut mover) = (before.clone(), mem::take(&mut cx.sessions.mover));
+    let (mut ledger, mover) = (before.clone(), &mut cx.leader.mover);
+    let reassigner = &mut Reassigner {
+        options: cx.options,
+        notes: &mut cx.leader.notes,
+        deaths: &cx.leader.deaths,
+    };
     let is_disturbed = ledger.forget_ended(state);
     let is_over = goal.is_none() && ledger.moves.is_empty();
     let rate = goal.as_ref().and(state.wishes.throttle());
     let (changes, job) = match goal {
         Some(goal) => {
             mover.adopt(Basis::of(state, goal), is_disturbed);
-            let changes = mover.advance(state, cx, &mut ledger);
-            let job = mover.ask_for_plan(state, cx.now.time);
-            cx.sessions.mover = mover;
-            (changes, job)
+            let changes = mover.advance(state, reassigner, &mut ledger);
+            (changes, mover.ask_for_plan(state, cx.now.time))
         }
-        None => (go_back(state, cx, &mut ledger), None),
+        None => {
+            *mover = Mover::default();
+            (go_back(state, reassigner, &mut ledger), None)
+        }
     };
     let mut records = throttle::update(state, &mut ledger, rate);
     records.extend(changes);
@@ -110,12 +116,12 @@ pub fn step(state: &State, cx: &mut Cx<'_>) -> Outcome<Option<PlanJob>> {
 }
 
 /// Reassigns the partitions of cancelled moves to their old replicas. Unlike Kafka's cancellation, this is safe at any time.
-fn go_back(state: &State, cx: &mut Cx<'_>, ledger: &mut Ledger) -> Vec<MetadataRecord> {
+fn go_back(state: &State, reassigner: &mut Reassigner, ledger: &mut Ledger) -> Vec<MetadataRecord> {
     (ledger.waiting, ledger.blocked) = (0, 0);
     let mut records = Vec::new();
     for begun in ledger.moves.iter_mut().filter(|it| it.to != it.from) {
         begun.to = begun.from.clone();
-        records.extend(reassign(state, cx, begun.key(), &begun.to));
+        records.extend(reassigner.reassign(state, begun.key(), &begun.to));
     }
     records
 }
@@ -154,14 +160,14 @@ impl Mover {
     fn advance(
         &mut self,
         state: &State,
-        cx: &mut Cx<'_>,
+        reassigner: &mut Reassigner,
         ledger: &mut Ledger,
     ) -> Vec<MetadataRecord> {
         let Some(queue) = &mut self.queue else {
             return Vec::new();
         };
         let mut records = match pause(state, ledger) {
-            None => queue.begin_some(state, cx, ledger),
+            None => queue.begin_some(state, reassigner, ledger),
             Some(_) => Vec::new(),
         };
         (ledger.waiting, ledger.blocked) = (queue.moves.len(), queue.obstacles);
@@ -199,7 +205,7 @@ impl Queue {
     fn begin_some(
         &mut self,
         state: &State,
-        cx: &mut Cx<'_>,
+        reassigner: &mut Reassigner,
         ledger: &mut Ledger,
     ) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
@@ -224,7 +230,7 @@ impl Queue {
                 self.moves.push_back(wanted);
                 continue;
             }
-            records.extend(reassign(state, cx, wanted.key, &wanted.to));
+            records.extend(reassigner.reassign(state, wanted.key, &wanted.to));
             match takes_time {
                 true => ledger.add(wanted),
                 false => ledger.done = ledger.done.saturating_add(1),

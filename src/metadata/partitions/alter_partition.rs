@@ -82,7 +82,7 @@ fn alter(
     let leader = record.leader;
     let is_removed = leader != broker_id && leader != NO_LEADER_CHANGE;
     let relies_on_minimum = is_removed || has_eligible(partition, &record);
-    if relies_on_minimum && !cx.sessions.knows_minimum(broker_id, key.topic_id) {
+    if relies_on_minimum && !cx.leader.knows_minimum(broker_id, key.topic_id) {
         // The leader uses the new ISR when it gets the response, and may not know a new, larger min.insync.replicas
         // yet. It could acknowledge messages that the replicas outside lack. It will propose the ISR again. One that
         // is removed returns to its former ISR while it reads the change of the minimum, and could do the same.

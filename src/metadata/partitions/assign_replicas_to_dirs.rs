@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, convert::Infallible};
 
 use super::{
-    edits::{Edit, Tally},
+    edits::{Edit, log_changed},
     partition_change::Changes,
 };
 use crate::{
@@ -60,13 +60,12 @@ pub fn assign_replicas_to_dirs(
             Changes::new(&state, cx),
             state.topics.each(offline.into_iter()),
         );
-        let mut tally = Tally::default();
-        let Ok(()) =
-            Edit::Leave.apply::<Infallible>(&changes, id, partitions, &mut tally, |record| {
-                records.push(record.clone());
-                Ok(())
-            });
-        tally.log("offline-dir-assignment");
+        let assigned = records.len();
+        let Ok(()) = Edit::Leave.apply::<Infallible>(&changes, id, partitions, |record| {
+            records.push(record.clone());
+            Ok(())
+        });
+        log_changed("offline-dir-assignment", records.len() - assigned);
     }
     let response = AssignReplicasToDirsResponse {
         directories,
@@ -129,13 +128,13 @@ fn assigned(
         .is_some_and(|it| it != directory)
     {
         // The change records the replacement if the partition has a leader, or gets one.
-        cx.sessions
+        cx.leader
             .notes
             .replacements
             .insert((broker, key), directory);
         return Ok(Changes::new(state, cx).of(key, partition).build());
     }
-    cx.sessions.notes.replacements.remove(&(broker, key));
+    cx.leader.notes.replacements.remove(&(broker, key));
     if !is_online {
         // As in Kafka, another record takes the replica out of the ISR.
         let is_new = partition.directory(broker) != Some(directory);

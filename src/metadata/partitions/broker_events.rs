@@ -26,19 +26,14 @@ pub(crate) const UNFENCE: i8 = -1;
 const IN_CONTROLLED_SHUTDOWN: i8 = 1;
 
 impl Transition {
-    /// The broker leaves all ISRs, and is fenced. A dead one stays where it is the last replica in sync, and is not fenced
-    /// then: nothing is gained if such a partition loses its leader before the session ends.
+    /// The broker leaves all ISRs, and is fenced. Both belong together: Java's leaders also wait for an unfenced follower
+    /// outside the ISR if it was caught up lately (`Partition.maybeIncrementLeaderHW`).
     pub(crate) fn fence(&mut self, cause: FencingCause) {
-        let edit = match cause {
-            FencingCause::Dead | FencingCause::DeadButLastInSync => Edit::LeaveUnlessLast,
-            FencingCause::TimedOut | FencingCause::Shutdown | FencingCause::Requested => {
-                Edit::Leave
-            }
-        };
+        self.fenced_for = (!self.broker().fenced).then_some(cause);
         self.then([
             Part::Reread,
-            Part::Edit(Mark::InIsr(self.id), edit),
-            Part::Fence(self.registration_change(|it| it.fenced = FENCE), cause),
+            Part::Edit(Mark::InIsr(self.id), Edit::Leave),
+            Part::Write(self.registration_change(|it| it.fenced = FENCE)),
             log("handleBrokerFenced"),
         ]);
     }

@@ -8,7 +8,7 @@ use super::{
     partition_change::{Changes, PartitionChange},
 };
 use crate::{
-    metadata::{State, broker_quirks, topics::TopicIdPartition},
+    metadata::{broker_quirks, topics::TopicIdPartition},
     protocol::{NodeId, Uuid, records::MetadataRecord},
 };
 
@@ -19,8 +19,6 @@ pub(super) enum Edit {
     Join,
     /// The replica leaves the ISR.
     Leave,
-    /// The replica leaves the ISR if another member can lead.
-    LeaveUnlessLast,
     /// The replica leaves the ISR if it is in this directory.
     LeaveDirectory(Uuid),
     /// The replica counts as lost, if another one is complete. The only complete one keeps its rank: no other could take
@@ -48,23 +46,6 @@ pub(super) struct Restart {
     pub has_lost: bool,
 }
 
-/// What edits have done, in numbers of partitions.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Tally {
-    pub changed: usize,
-    /// The partitions that [`Edit::LeaveUnlessLast`] has left as they are.
-    pub kept: usize,
-}
-
-impl Tally {
-    /// Logs how many partitions have changed. As in Kafka, `context` is the name of the Java method that handles the event.
-    pub fn log(self, context: &str) {
-        if self.changed > 0 {
-            tracing::info!("{context}: changing {} partition(s)", self.changed);
-        }
-    }
-}
-
 impl Edit {
     /// Calls `write` with the record of each partition that changes.
     pub fn apply<'a, E>(
@@ -72,22 +53,13 @@ impl Edit {
         changes: &Changes,
         id: NodeId,
         partitions: impl Iterator<Item = (TopicIdPartition, Partition<'a>)>,
-        tally: &mut Tally,
         mut write: impl FnMut(&MetadataRecord) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut fast_path = FastPath::new(changes.state, id);
-        let only_leaves = matches!(
-            self,
-            Edit::Leave | Edit::LeaveUnlessLast | Edit::LeaveDirectory(_)
-        );
-        let mut write = |record: &MetadataRecord| {
-            tally.changed += 1;
-            write(record)
-        };
-        for (key, partition) in partitions {
-            if !self.concerns(changes, id, key, &partition) {
-                tally.kept += usize::from(matches!(self, Edit::LeaveUnlessLast));
-            } else if only_leaves
+        let only_leaves = matches!(self, Edit::Leave | Edit::LeaveDirectory(_));
+        for (key, partition) in partitions.filter(|(key, it)| self.concerns(changes, id, *key, it))
+        {
+            if only_leaves
                 && let min_isr = changes.rules(key.topic_id).min_isr
                 && let Some(record) = fast_path.change(min_isr, key, &partition)
             {
@@ -109,7 +81,6 @@ impl Edit {
     ) -> bool {
         match self {
             Edit::Join | Edit::Leave | Edit::Restart(_) | Edit::AskForDirectory => true,
-            Edit::LeaveUnlessLast => has_successor(changes.state, id, partition),
             Edit::LeaveDirectory(directory) => partition.directory(id) == Some(*directory),
             Edit::Lose => is_one_of_several(id, partition),
             Edit::IfIncomplete(_) => {
@@ -124,7 +95,7 @@ impl Edit {
     fn record(&self, id: NodeId, mut change: PartitionChange) -> Option<MetadataRecord> {
         match self {
             Edit::Join => change.join(id),
-            Edit::Leave | Edit::LeaveUnlessLast | Edit::LeaveDirectory(_) => change.leave(id),
+            Edit::Leave | Edit::LeaveDirectory(_) => change.leave(id),
             Edit::Lose => {
                 change.leave(id);
                 change.set_directory(id, LOST);
@@ -156,13 +127,11 @@ impl Restart {
     }
 }
 
-/// Whether another replica in the ISR can lead.
-fn has_successor(state: &State, id: NodeId, partition: &Partition) -> bool {
-    let can_lead = |other: NodeId| {
-        state.brokers.is_active(other) && state.missing_directory(partition, other).is_none()
-    };
-    let mut isr = partition.isr.iter();
-    isr.any(|other| *other != id && can_lead(*other))
+/// Logs how many partitions have changed. As in Kafka, `context` is the name of the Java method that handles the event.
+pub(super) fn log_changed(context: &str, count: usize) {
+    if count > 0 {
+        tracing::info!("{context}: changing {count} partition(s)");
+    }
 }
 
 /// Whether the broker's replica is complete, and another one is, too.

@@ -103,6 +103,7 @@ mod tests {
     use crate::{
         metadata::{
             Options,
+            brokers::deaths::Deaths,
             moves::wishes::{self, MAINTENANCE, ON},
             partitions::{
                 LOST, MIGRATING, UNASSIGNED,
@@ -195,7 +196,7 @@ mod tests {
         const CASES: usize = 50_000;
         let (mut rng, options) = (ChaCha8Rng::seed_from_u64(1), &Options::default());
         let (key, id) = (TopicIdPartition::default(), BROKERS[0]);
-        let (notes, mut taken) = (&Notes::default(), 0);
+        let (notes, deaths, mut taken) = (&Notes::default(), &Deaths::default(), 0);
         for _ in 0..CASES {
             let (state, created) = (&any_state(&mut rng), any_partition(&mut rng));
             let Ok(partition) = &Partition::of_record(&created) else {
@@ -206,7 +207,7 @@ mod tests {
                 election: [Election::Online, Election::Unclean][rng.random_range(0..2)],
             };
             if let Some(record) = FastPath::new(state, id).change(rules.min_isr, key, partition) {
-                let changes = Changes::with(state, options, notes);
+                let changes = Changes::with(state, options, notes, deaths);
                 let mut general = changes.of(key, partition);
                 general.rules = rules;
                 general.leave(id);

@@ -14,6 +14,7 @@ pub mod election;
 pub mod eligibility;
 mod fast_path;
 pub mod maintenance;
+pub(super) mod minimums;
 pub(super) mod notes;
 pub mod offline;
 mod partition_change;

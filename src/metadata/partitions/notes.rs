@@ -9,7 +9,6 @@ use super::Partition;
 use crate::{
     metadata::{State, topics::TopicIdPartition},
     protocol::{Epoch, NodeId, Uuid, records::PartitionChangeRecord},
-    time::Time,
 };
 
 /// A broker's replica of a partition.
@@ -23,9 +22,6 @@ pub struct Notes {
     pub(super) replacements: OrdMap<Replica, Uuid>,
     /// The replicas that were added while the partition had no leader, with its leader epoch. An election outdates that.
     added_in_outage: OrdMap<Replica, Epoch>,
-    /// The brokers that have left their ISRs before their session ended, and when it ends. Until then their partitions get no
-    /// unclean election by themselves, because Kafka would not have held one yet.
-    pub(in crate::metadata) removed_early: OrdMap<NodeId, Time>,
 }
 
 impl Notes {
@@ -45,19 +41,6 @@ impl Notes {
     pub(super) fn has_replacement(&self, key: TopicIdPartition, partition: &Partition) -> bool {
         let mut replicas = partition.replicas.iter();
         replicas.any(|id| self.replacements.contains_key(&(*id, key)))
-    }
-
-    /// Whether a replica is on a broker that was removed early, and whose session has not ended yet.
-    pub(super) fn awaits_session(&self, partition: &Partition) -> bool {
-        let mut replicas = partition.replicas.iter();
-        replicas.any(|id| self.removed_early.contains_key(id))
-    }
-
-    /// Forgets and returns one broker that was removed early, if its session has ended.
-    pub fn end_wait(&mut self, now: Time) -> Option<NodeId> {
-        let (&id, _) = self.removed_early.iter().find(|(_, end)| **end <= now)?;
-        self.removed_early.remove(&id);
-        Some(id)
     }
 
     /// Whether a replica has never had a leader to copy from.

@@ -23,7 +23,9 @@ use super::{
     standing::{Presence, Rank, Standing, Standings},
 };
 use crate::{
-    metadata::{Cx, Options, State, broker_quirks, topics::TopicIdPartition},
+    metadata::{
+        Cx, Options, State, broker_quirks, brokers::deaths::Deaths, topics::TopicIdPartition,
+    },
     protocol::{NodeId, Uuid, records::PartitionChangeRecord},
 };
 
@@ -39,20 +41,27 @@ pub(super) struct Changes<'a> {
     pub state: &'a State,
     options: &'a Options,
     pub notes: &'a Notes,
+    deaths: &'a Deaths,
     /// The rules of the last topic. Partitions usually come topic by topic.
     last_rules: Cell<Option<(Uuid, Rules)>>,
 }
 
 impl<'a> Changes<'a> {
     pub fn new(state: &'a State, cx: &'a Cx<'_>) -> Changes<'a> {
-        Changes::with(state, cx.options, &cx.sessions.notes)
+        Changes::with(state, cx.options, &cx.leader.notes, &cx.leader.deaths)
     }
 
-    pub fn with(state: &'a State, options: &'a Options, notes: &'a Notes) -> Self {
+    pub fn with(
+        state: &'a State,
+        options: &'a Options,
+        notes: &'a Notes,
+        deaths: &'a Deaths,
+    ) -> Self {
         Changes {
             state,
             options,
             notes,
+            deaths,
             last_rules: Cell::new(None),
         }
     }
@@ -91,7 +100,9 @@ impl<'a> Changes<'a> {
             eligible.dedup();
         }
         let mut rules = self.rules(key.topic_id);
-        if rules.election == Election::Unclean && self.notes.awaits_session(before) {
+        // No unclean election comes earlier than in Kafka: a broker that was fenced early may return with the messages.
+        let is_replica = |id| before.replicas.contains(&id);
+        if rules.election == Election::Unclean && self.deaths.fenced_early().any(is_replica) {
             rules.election = Election::Online;
         }
         PartitionChange {
@@ -170,16 +181,22 @@ impl PartitionChange<'_> {
             last_known_elr: last_leader.as_slice(),
             ..*self.before
         };
-        let state = self.changes.state;
-        let is_active = |id: NodeId| match self.activity {
+        let Changes { state, notes, .. } = self.changes;
+        Standings::of(state, notes, (self.key, &partition), |id| {
+            self.is_active(id)
+        })
+    }
+
+    fn is_active(&self, id: NodeId) -> bool {
+        match self.activity {
             Some((changed, is_active)) if changed == id => is_active,
-            _ => state.brokers.is_active(id),
-        };
-        Standings::of(state, self.changes.notes, (self.key, &partition), is_active)
+            _ => self.changes.state.brokers.is_active(id),
+        }
     }
 
     /// Returns the record, or `None` if nothing changes.
     pub fn build(mut self) -> Option<PartitionChangeRecord> {
+        let proposed_isr = self.isr.clone();
         self.elect();
         // After an unclean election, the old replicas stay: they may have more messages.
         if !self.is_unclean && self.end_reassignment() {
@@ -189,6 +206,7 @@ impl PartitionChange<'_> {
             self.accept_replacements();
         }
         let record = self.record();
+        self.assert_rules(&record, &proposed_isr);
         (!is_no_op(&record)).then_some(record)
     }
 
@@ -254,6 +272,45 @@ impl PartitionChange<'_> {
                     self.start_over(id);
                 }
             }
+        }
+    }
+
+    /// Checks the leader, the ISR and the ELR that a record leaves behind. It assumes nothing about the partition before,
+    /// which a Java controller may have written.
+    fn assert_rules(&self, record: &PartitionChangeRecord, proposed_isr: &[NodeId]) {
+        let before = self.before;
+        let isr = record.isr.as_deref().unwrap_or(before.isr);
+        let elr = record
+            .eligible_leader_replicas
+            .as_deref()
+            .unwrap_or(before.elr);
+        let holds =
+            |rule: &str, is_true: bool| assert!(is_true, "{rule}: {record:?} after {before:?}");
+        let had_all = |id: &NodeId| before.isr.contains(id) || before.elr.contains(id);
+        holds(
+            "only a complete replica is eligible",
+            elr.iter()
+                .all(|id| had_all(id) && self.replicas.contains(id)),
+        );
+        let is_confirmed = |id: &NodeId| had_all(id) || proposed_isr.contains(id);
+        let is_recovering = self.leader_recovery_state == LeaderRecoveryState::Recovering;
+        holds(
+            "a replica that may lack messages joins the ISR only as a recovering leader",
+            isr.iter().all(is_confirmed) || is_recovering && isr == self.leader.as_slice(),
+        );
+        if let Some(leader) = self.leader {
+            holds(
+                "the leader is an active replica in the ISR",
+                self.is_active(leader) && self.replicas.contains(&leader) && isr.contains(&leader),
+            );
+            holds(
+                "no replica is in both the ISR and the ELR",
+                !elr.iter().any(|id| isr.contains(id)),
+            );
+            holds(
+                "no replica is eligible while messages are acknowledged without it",
+                elr.is_empty() || isr.len() < self.rules.min_isr,
+            );
         }
     }
 

@@ -28,7 +28,7 @@ pub fn elect_missing_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let more = records.len() == MAX_ELECTIONS_PER_RUN;
     if !more {
         records.extend(end_reassignments(state, cx));
-        cx.sessions.forget_outdated(state);
+        cx.leader.forget_outdated(state);
     }
     Outcome::split(records, more)
 }
@@ -62,11 +62,11 @@ fn end_reassignments(state: &State, cx: &mut Cx<'_>) -> Vec<MetadataRecord> {
             continue;
         };
         let leadership = (key, partition.leader_epoch);
-        match cx.sessions.leaders_of_reassignments.contains(&leadership) {
+        match cx.leader.leaders_of_reassignments.contains(&leadership) {
             true => records.push(change.into()),
             false => _ = waiting.insert(leadership),
         }
     }
-    cx.sessions.leaders_of_reassignments = waiting;
+    cx.leader.leaders_of_reassignments = waiting;
     records
 }

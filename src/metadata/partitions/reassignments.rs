@@ -8,11 +8,13 @@ use super::{
     Partition, Replicas,
     deletion::Risk,
     election::Election,
+    notes::Notes,
     partition_change::{Changes, PartitionChange},
 };
 use crate::{
     metadata::{
-        ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State,
+        ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State,
+        brokers::deaths::Deaths,
         topics::{TopicIdPartition, assignments},
     },
     protocol::{
@@ -52,7 +54,7 @@ pub fn alter_partition_reassignments(
                     Some(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, ""))
                 }
                 Ok(Some(record)) => {
-                    cx.sessions.notes.on_reassignment(&state, &record);
+                    cx.leader.notes.on_reassignment(&state, &record);
                     let record = MetadataRecord::from(record);
                     let offset = cx.next_offset.plus(records.len() as i64);
                     state.replay(offset, &record).map_err(|error| {
@@ -120,17 +122,27 @@ fn change(
     Ok(begin(change, target))
 }
 
-/// Returns the record that reassigns a partition for the controller itself. `target` must be a valid list of replicas.
-pub(in crate::metadata) fn reassign(
-    state: &State,
-    cx: &mut Cx<'_>,
-    key: TopicIdPartition,
-    target: &[NodeId],
-) -> Option<MetadataRecord> {
-    let partition = state.topics.partition(key)?;
-    let record = begin(Changes::new(state, cx).of(key, &partition), target)?;
-    cx.sessions.notes.on_reassignment(state, &record);
-    Some(record.into())
+/// Reassigns partitions for the controller itself.
+pub(in crate::metadata) struct Reassigner<'a> {
+    pub options: &'a Options,
+    pub notes: &'a mut Notes,
+    pub deaths: &'a Deaths,
+}
+
+impl Reassigner<'_> {
+    /// Returns the record that reassigns a partition. `target` must be a valid list of replicas.
+    pub fn reassign(
+        &mut self,
+        state: &State,
+        key: TopicIdPartition,
+        target: &[NodeId],
+    ) -> Option<MetadataRecord> {
+        let partition = state.topics.partition(key)?;
+        let changes = Changes::with(state, self.options, self.notes, self.deaths);
+        let record = begin(changes.of(key, &partition), target)?;
+        self.notes.on_reassignment(state, &record);
+        Some(record.into())
+    }
 }
 
 /// Reassigns a partition to the replicas in `target`. They come first in the list. Replicas that leave stay until the

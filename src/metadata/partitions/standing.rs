@@ -53,8 +53,6 @@ pub(super) struct Standing {
     pub led_last: bool,
     /// Whether its broker is in maintenance or being drained.
     pub is_spared: bool,
-    /// Whether its broker is in a controlled shutdown.
-    is_stopping: bool,
 }
 
 impl Standing {
@@ -70,10 +68,9 @@ impl Standing {
             && self.presence != Presence::Gone
     }
 
-    /// Whether the replica is complete, serves, and is not about to stop. (As in Kafka, a late heartbeat can unfence a broker
-    /// that is stopping.)
+    /// Whether the replica is complete, and serves.
     pub fn is_reliable(&self) -> bool {
-        self.is_complete() && self.presence == Presence::Serving && !self.is_stopping
+        self.is_complete() && self.presence == Presence::Serving
     }
 
     /// Returns a key that sorts better replicas first.
@@ -122,7 +119,6 @@ impl Standings {
                 missing_directory,
                 led_last,
                 is_spared: state.wishes.spares(id),
-                is_stopping: broker.is_some_and(|it| it.in_controlled_shutdown),
             }
         };
         let replicas = partition.replicas.iter().copied();

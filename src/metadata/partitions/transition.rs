@@ -5,18 +5,17 @@
 use std::{collections::VecDeque, mem};
 
 use super::{
-    edits::{Edit, Tally},
+    edits::{Edit, log_changed},
     notes::Notes,
     partition_change::Changes,
 };
 use crate::{
     metadata::{
-        MAX_RECORDS_PER_USER_OP, Options, State,
-        brokers::{fencing::FencingCause, sessions::Sessions},
+        LeaderState, MAX_RECORDS_PER_USER_OP, Options, State,
+        brokers::{deaths::Deaths, fencing::FencingCause},
         topics::{Mark, TopicIdPartition},
     },
     protocol::{NodeId, Offset, records::MetadataRecord},
-    words::counted,
 };
 
 /// Partitions per step. Their records and the change of the registration fit into one batch.
@@ -30,15 +29,16 @@ pub struct Transition {
     pub(super) state: State,
     pub(super) id: NodeId,
     pub(super) notes: Notes,
+    deaths: Deaths,
     parts: VecDeque<Part>,
     /// Where the next step begins, if the first part is an edit.
     next: TopicIdPartition,
     /// The state after the records so far. Only a [`Part::Reread`] needs it.
     latest: Option<State>,
-    /// What has happened to partitions since the last log line.
-    tally: Tally,
-    /// Why the broker was fenced, once the record for that is made.
-    fenced_for: Option<FencingCause>,
+    /// How many partitions have changed since the last log line.
+    changed: usize,
+    /// Why this transition fences the broker, if it does.
+    pub(super) fenced_for: Option<FencingCause>,
     /// How many partitions a controlled shutdown has changed, once their records are made.
     changed_by_shutdown: Option<usize>,
 }
@@ -51,11 +51,9 @@ pub(super) enum Part {
     Edit(Mark, Edit),
     /// Later parts judge by the state after all records so far.
     Reread,
-    /// Writes this record, which fences the broker, unless an edit has kept the broker in an ISR.
-    Fence(MetadataRecord, FencingCause),
     /// The broker's controlled shutdown begins with the records so far.
     BeginShutdown,
-    /// Logs how many partitions have changed. See [`Tally::log`].
+    /// Logs how many partitions have changed. See [`log_changed`].
     Log(String),
     /// Logs as [`Part::Log`] does, and then logs the same number between the two other texts, also if it is zero.
     LogTwice(String, (String, String)),
@@ -63,15 +61,16 @@ pub(super) enum Part {
 
 impl Transition {
     /// Returns a transition without parts.
-    pub(crate) fn new(state: State, sessions: &Sessions, id: NodeId) -> Transition {
+    pub(crate) fn new(state: State, leader: &LeaderState, id: NodeId) -> Transition {
         Transition {
             state,
             id,
-            notes: sessions.notes.clone(),
+            notes: leader.notes.clone(),
+            deaths: leader.deaths.clone(),
             parts: VecDeque::new(),
             next: TopicIdPartition::default(),
             latest: None,
-            tally: Tally::default(),
+            changed: 0,
             fenced_for: None,
             changed_by_shutdown: None,
         }
@@ -110,11 +109,14 @@ impl Transition {
             match part {
                 Part::Write(record) => write(&record)?,
                 Part::Edit(mark, edit) => {
-                    let changes = Changes::with(&self.state, options, &self.notes);
+                    let changes = Changes::with(&self.state, options, &self.notes, &self.deaths);
                     let first = mem::take(&mut self.next);
                     let mut marked = self.state.topics.marked_from(mark, first);
                     let partitions = marked.by_ref().take(room).inspect(|_| room -= 1);
-                    edit.apply(&changes, self.id, partitions, &mut self.tally, write)?;
+                    edit.apply(&changes, self.id, partitions, |record| {
+                        self.changed += 1;
+                        write(record)
+                    })?;
                     if let Some((next, _)) = marked.next() {
                         self.next = next;
                         self.parts.push_front(Part::Edit(mark, edit));
@@ -122,29 +124,12 @@ impl Transition {
                     }
                 }
                 Part::Reread => self.reread(),
-                Part::Fence(record, cause) if self.tally.kept == 0 => {
-                    write(&record)?;
-                    if cause == FencingCause::Dead {
-                        tracing::info!("Fencing broker {} because its process has ended.", self.id);
-                    }
-                    let broker = self.state.brokers.get(self.id);
-                    self.fenced_for = broker.filter(|it| !it.fenced).map(|_| cause);
-                }
-                Part::Fence(..) => {
-                    self.fenced_for = Some(FencingCause::DeadButLastInSync);
-                    tracing::info!(
-                        "Broker {} stays unfenced until its session ends, because it is the last replica in sync of {}. It \
-                         has left all other ISRs.",
-                        self.id,
-                        counted(self.tally.kept, "partition")
-                    );
-                }
-                Part::BeginShutdown => self.changed_by_shutdown = Some(self.tally.changed),
-                Part::Log(context) => mem::take(&mut self.tally).log(&context),
+                Part::BeginShutdown => self.changed_by_shutdown = Some(self.changed),
+                Part::Log(context) => log_changed(&context, mem::take(&mut self.changed)),
                 Part::LogTwice(context, (before, after)) => {
-                    let tally = mem::take(&mut self.tally);
-                    tally.log(&context);
-                    tracing::info!("{before}{}{after}", tally.changed);
+                    let changed = mem::take(&mut self.changed);
+                    log_changed(&context, changed);
+                    tracing::info!("{before}{changed}{after}");
                 }
             }
         }
@@ -168,9 +153,11 @@ impl Transition {
     }
 
     /// Must be called when the records of the last step have their offsets, which end at `end`.
-    pub fn on_written(&self, sessions: &mut Sessions, end: Offset) {
+    pub fn on_written(&self, leader: &mut LeaderState, end: Offset) {
         if let Some(changed) = self.changed_by_shutdown {
-            sessions.on_controlled_shutdown(self.id, end.plus(-1), changed);
+            leader
+                .progress
+                .on_controlled_shutdown(self.id, end.plus(-1), changed);
         }
     }
 }

@@ -287,20 +287,32 @@ fn add_partitions(families: &mut Families, measured: &Measurements) {
 
 /// Adds why brokers were fenced, which Java does not count.
 fn add_fencings(families: &mut Families, measured: &Measurements) {
-    for (cause, count) in &measured.fencings {
-        let cause = match cause {
-            FencingCause::Dead => "dead",
-            FencingCause::DeadButLastInSync => "dead_but_last_in_sync",
-            FencingCause::TimedOut => "timed_out",
-            FencingCause::Shutdown => "shutdown",
-            FencingCause::Requested => "requested",
-        };
+    let label = |cause| match cause {
+        FencingCause::Dead => "dead",
+        FencingCause::TimedOut => "timed_out",
+        FencingCause::Shutdown => "shutdown",
+        FencingCause::Requested => "requested",
+    };
+    let counts = measured
+        .fencings
+        .iter()
+        .map(|(cause, count)| (label(*cause), *count));
+    // No fencing has the last cause, but dashboards may ask for it.
+    for (cause, count) in counts.chain([("dead_but_last_in_sync", 0)]) {
         let help = "Brokers that this controller has fenced, by cause.";
         families.own_counter(
             "kraftd_broker_fencings_total",
             help,
             &[("cause", cause)],
-            *count as f64,
+            count as f64,
+        );
+    }
+    for (id, detection) in &measured.crash_detections {
+        families.own_gauge(
+            "kraftd_broker_crash_detection",
+            "1 for each unfenced broker. Unless the state is immediate, it says why a crash is noticed only when the session ends.",
+            &[("broker", &id.to_string()), ("state", detection.name())],
+            1.0,
         );
     }
     families.own_counter(

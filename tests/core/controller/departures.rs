@@ -9,11 +9,10 @@ use kraftd::{
     },
     raft::Token,
 };
-use testing::requests::fetch_request;
 
 use crate::{
     broker::{Broker, create_topic},
-    quorum::{CLUSTER_ID, Quorum},
+    quorum::Quorum,
 };
 
 /// Returns three controllers and three brokers, whose listeners have answered all controllers.
@@ -112,15 +111,6 @@ fn a_controller_without_a_majority_writes_no_early_fencing() {
     assert!(known.newest.is_active(broker.id));
 }
 
-/// Lets a broker fetch at the end of the log, and learn the high watermark.
-fn fetch(quorum: &mut Quorum, broker: &Broker) {
-    let active = quorum.active();
-    let raft = quorum.node(active).raft();
-    let mut request = fetch_request(CLUSTER_ID, raft.epoch(), raft.end_offset(), raft.epoch());
-    request.replica_state.replica_id = broker.id;
-    quorum.call(17, request);
-}
-
 fn ask_to_stop(quorum: &mut Quorum, broker: &Broker) -> Token {
     let heartbeat = BrokerHeartbeatRequest {
         want_shut_down: true,
@@ -142,7 +132,7 @@ fn timed(quorum: &mut Quorum, token: Token) -> (BrokerHeartbeatResponse, u64) {
 /// Returns a cluster in which the first broker has begun its controlled shutdown. The others fetched just before.
 fn leaving() -> (Quorum, [Broker; 3]) {
     let (mut quorum, brokers) = cluster();
-    brokers.iter().for_each(|it| fetch(&mut quorum, it));
+    brokers.iter().for_each(|it| it.fetch(&mut quorum));
     let token = ask_to_stop(&mut quorum, &brokers[0]);
     let (first, took_ms) = timed(&mut quorum, token);
     assert_eq!((first.should_shut_down, took_ms), (false, 0));
@@ -153,13 +143,13 @@ fn leaving() -> (Quorum, [Broker; 3]) {
 fn a_broker_may_stop_shortly_after_the_others_have_fetched_the_new_leaders() {
     let (mut quorum, [broker, second, third]) = leaving();
     let token = ask_to_stop(&mut quorum, &broker);
-    fetch(&mut quorum, &second);
+    second.fetch(&mut quorum);
     quorum.run_for(300);
     assert!(
         quorum.answered(token).is_none(),
         "the third does not know them"
     );
-    fetch(&mut quorum, &third);
+    third.fetch(&mut quorum);
     let (response, took_ms) = timed(&mut quorum, token);
     assert_eq!((response.should_shut_down, took_ms), (true, 100));
 }
@@ -168,7 +158,7 @@ fn a_broker_may_stop_shortly_after_the_others_have_fetched_the_new_leaders() {
 fn a_heartbeat_waits_for_its_permission_for_half_an_interval_at_most() {
     let (mut quorum, [broker, second, third]) = leaving();
     let token = ask_to_stop(&mut quorum, &broker);
-    fetch(&mut quorum, &second);
+    second.fetch(&mut quorum);
     let (response, took_ms) = timed(&mut quorum, token);
     assert_eq!((response.should_shut_down, took_ms), (false, 1_000));
     // The third has stopped fetching. As in Kafka, heartbeats decide then.

@@ -3,11 +3,7 @@
 use std::convert::Infallible;
 
 use kraftd::{
-    metadata::{
-        Cx, Options, State,
-        access::Access,
-        brokers::{fencing::fence_stale, sessions::Sessions},
-    },
+    metadata::{Cx, LeaderState, Options, State, access::Access, brokers::fencing::fence_stale},
     protocol::{
         BrokerEpoch, NodeId, Offset,
         records::{MetadataRecord, RegisterBrokerRecord},
@@ -21,7 +17,7 @@ use crate::metadata::support::Cluster;
 const BROKER: NodeId = NodeId(1);
 
 /// Looks for sessions that have timed out. Returns the records, and whether to look again at once.
-fn look(state: &State, sessions: &mut Sessions, time: Time) -> (Vec<MetadataRecord>, bool) {
+fn look(state: &State, leader: &mut LeaderState, time: Time) -> (Vec<MetadataRecord>, bool) {
     let now = Now {
         time,
         ..Default::default()
@@ -30,8 +26,7 @@ fn look(state: &State, sessions: &mut Sessions, time: Time) -> (Vec<MetadataReco
         now,
         rng: &mut ChaCha8Rng::seed_from_u64(7),
         options: &Options::default(),
-        sessions,
-        mutations: &mut Default::default(),
+        leader,
         next_offset: Offset(100),
         api_version: 0,
         access: Access::Internal,
@@ -58,23 +53,17 @@ fn a_failed_fencing_is_retried() {
         fenced: false,
         ..Default::default()
     })]);
-    let mut sessions = Sessions::activate(&cluster.state, Time(0), Offset(0));
+    let mut leader = LeaderState::activate(&cluster.state, Time(0), Offset(0));
     let half = Time(0).plus_ms(Options::default().session_timeout_ms / 2);
     let over = half.plus_ms(Options::default().session_timeout_ms / 2);
-    assert_eq!(
-        look(&cluster.state, &mut sessions, half),
-        (Vec::new(), false)
-    );
+    assert_eq!(look(&cluster.state, &mut leader, half), (Vec::new(), false));
 
-    let (refused, _) = look(&cluster.state, &mut sessions, over);
+    let (refused, _) = look(&cluster.state, &mut leader, over);
     assert_eq!(refused.len(), 1, "{refused:?}");
-    let (taken, again) = look(&cluster.state, &mut sessions, over);
+    let (taken, again) = look(&cluster.state, &mut leader, over);
     assert_eq!((taken == refused, again), (true, true));
 
     cluster.replay(taken);
     assert!(cluster.state.brokers.get(BROKER).expect("there").fenced);
-    assert_eq!(
-        look(&cluster.state, &mut sessions, over),
-        (Vec::new(), false)
-    );
+    assert_eq!(look(&cluster.state, &mut leader, over), (Vec::new(), false));
 }

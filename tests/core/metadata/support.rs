@@ -1,9 +1,7 @@
 //! A metadata state for tests, and a way to handle requests on it like the active controller.
 
 use kraftd::{
-    metadata::{
-        ApiError, Cx, Options, Outcome, State, access::Access, brokers::sessions::Sessions,
-    },
+    metadata::{ApiError, Cx, LeaderState, Options, Outcome, State, access::Access},
     protocol::{
         Offset, Uuid,
         records::{ConfigRecord, FeatureLevelRecord, MetadataRecord, TopicRecord},
@@ -51,8 +49,7 @@ impl Cluster {
             now: Now::default(),
             rng: &mut ChaCha8Rng::seed_from_u64(7),
             options: &self.options,
-            sessions: &mut Sessions::default(),
-            mutations: &mut Default::default(),
+            leader: &mut LeaderState::default(),
             next_offset: self.next_offset,
             api_version,
             access: Access::Internal,

@@ -16,7 +16,10 @@ use kraftd::protocol::{
     },
 };
 
-use crate::quorum::{CLUSTER_ID, Quorum, ask};
+use crate::{
+    quorum::{CLUSTER_ID, Quorum, ask},
+    requests::fetch_request,
+};
 
 /// One process of a broker.
 #[derive(Clone, Debug)]
@@ -131,6 +134,15 @@ impl Broker {
             }],
             ..Default::default()
         }
+    }
+
+    /// Fetches at the end of the log, and learns the high watermark.
+    pub fn fetch(&self, quorum: &mut Quorum) {
+        let active = quorum.active();
+        let raft = quorum.node(active).raft();
+        let mut request = fetch_request(CLUSTER_ID, raft.epoch(), raft.end_offset(), raft.epoch());
+        request.replica_state.replica_id = self.id;
+        quorum.call(17, request);
     }
 }
 

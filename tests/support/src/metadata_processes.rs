@@ -1,8 +1,9 @@
 //! The commands of golden scripts for what the controller's sockets show of brokers. Broker 1 listens on port 9101.
 
 use kraftd::{
-    metadata::brokers::{listeners::ProbeResult, processes::ConnectionEvent},
-    protocol::NodeId,
+    client::quorum,
+    metadata::brokers::{detection, listeners::ProbeResult, processes::ConnectionEvent},
+    protocol::{NodeId, api::Response},
 };
 
 use crate::{
@@ -58,6 +59,28 @@ impl World {
         self.report(&ids, ConnectionEvent::ClosedByPeer)?;
         self.quorum.run_for(10);
         Ok(String::new())
+    }
+
+    /// `fetch 1 2`: each broker fetches at the end of the metadata log.
+    pub(crate) fn fetch(&mut self, command: &mut Command) -> Result<String, String> {
+        for id in command.words()? {
+            self.broker(id)?.fetch(&mut self.quorum);
+        }
+        Ok(String::new())
+    }
+
+    /// Returns whether the controller would fence each broker at once after a crash, as commands learn it.
+    pub(crate) fn crash_detection(&mut self) -> String {
+        let Response::DescribeQuorum(response) = self
+            .quorum
+            .call(quorum::VERSION, quorum::describe_request())
+        else {
+            panic!("no response to DescribeQuorum");
+        };
+        let detections = detection::read(&response.topics[0].partitions[0]).into_iter();
+        detections
+            .map(|(id, it)| format!("{id}: {}\n", it.name()))
+            .collect()
     }
 
     /// `pause-controller 3000`: this many milliseconds pass in which the controller does nothing.

@@ -143,6 +143,8 @@ impl World {
             "connect" => self.connect(command)?,
             "disconnect" => self.disconnect(command)?,
             "listen" => self.listen(command)?,
+            "fetch" => self.fetch(command)?,
+            "crash-detection" => self.crash_detection(),
             "kill" => self.kill(command)?,
             "pause-controller" => self.pause_controller(command)?,
             "fencings" => self.fencings(),

@@ -1,0 +1,80 @@
+//! Whether the active controller would fence a broker at once if it crashed now. `kraftd status` and `kraftd broker list` ask
+//! for that in a tagged field of DescribeQuorum, which Java's controllers skip.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::{
+    NodeId,
+    messages::describe_quorum::{DescribeQuorumRequest, ResponsePartitionData},
+    schema::UnknownTaggedFields,
+};
+
+/// Far above the tags that Kafka uses.
+const TAG: u32 = 10_000;
+
+/// An entry for each unfenced broker.
+pub type Detections = BTreeMap<NodeId, Detection>;
+
+/// All values but the first say why the controller would wait for the session. Scripts read the names, so they must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Detection {
+    Immediate,
+    TurnedOff,
+    Unreachable,
+    SharedAddress,
+    Distrusted,
+    TooFewBrokers,
+}
+
+impl Detection {
+    pub fn name(self) -> &'static str {
+        match self {
+            Detection::Immediate => "immediate",
+            Detection::TurnedOff => "turned-off",
+            Detection::Unreachable => "unreachable",
+            Detection::SharedAddress => "shared-address",
+            Detection::Distrusted => "distrusted",
+            Detection::TooFewBrokers => "too-few-brokers",
+        }
+    }
+
+    /// Returns why the controller would wait, or `None` if it would not.
+    pub fn obstacle(self) -> Option<&'static str> {
+        Some(match self {
+            Detection::Immediate => return None,
+            Detection::TurnedOff => "kraftd.fence.dead.brokers is false",
+            Detection::Unreachable => {
+                "the active controller has not reached the advertised listeners"
+            }
+            Detection::SharedAddress => {
+                "the active controller reaches only addresses that several brokers share"
+            }
+            Detection::Distrusted => "a proof of death was wrong within the last ten minutes",
+            Detection::TooFewBrokers => "fewer than three brokers are running",
+        })
+    }
+}
+
+pub fn ask(request: &mut DescribeQuorumRequest) {
+    request.unknown_tagged_fields = UnknownTaggedFields::of(TAG, Bytes::new());
+}
+
+pub fn is_asked(request: &DescribeQuorumRequest) -> bool {
+    request.unknown_tagged_fields.get(TAG).is_some()
+}
+
+pub fn write(response: &mut ResponsePartitionData, detections: &Detections) {
+    let json = serde_json::json!(detections).to_string();
+    response.unknown_tagged_fields = UnknownTaggedFields::of(TAG, json.into());
+}
+
+/// Returns no entries if the leader does not know the field.
+pub fn read(response: &ResponsePartitionData) -> Detections {
+    let json = response.unknown_tagged_fields.get(TAG);
+    json.and_then(|it| serde_json::from_slice(it).ok())
+        .unwrap_or_default()
+}

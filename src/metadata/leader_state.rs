@@ -1,0 +1,80 @@
+//! What only the active controller knows. It is never written to the log, and each new leader begins with its own.
+
+use std::collections::BTreeSet;
+
+use super::{
+    State,
+    access::mutation_quota::MutationCounts,
+    brokers::{
+        Session,
+        deaths::{Death, Deaths},
+        progress::Progress,
+        sessions::Sessions,
+    },
+    moves::mover::Mover,
+    partitions::{balance::Returning, minimums::MinimumChanges, notes::Notes},
+    topics::TopicIdPartition,
+};
+use crate::{
+    protocol::{Epoch, NodeId, Offset, Uuid},
+    time::Time,
+};
+
+/// Handlers may change this, because it is not replicated.
+#[derive(Default)]
+pub struct LeaderState {
+    pub(crate) sessions: Sessions,
+    pub(crate) deaths: Deaths,
+    pub(crate) progress: Progress,
+    pub(crate) minimums: MinimumChanges,
+    pub(crate) mover: Mover,
+    pub(super) notes: Notes,
+    pub(super) returning: Returning,
+    /// The partitions whose reassignment waited only for their leader at the last check, with its leader epoch.
+    pub(super) leaders_of_reassignments: BTreeSet<(TopicIdPartition, Epoch)>,
+    /// What clients with a `controller_mutation_rate` have done lately.
+    pub(super) mutations: MutationCounts,
+}
+
+impl LeaderState {
+    /// Returns the state of a new leader. `log_end` is the end of the log, which holds the records of earlier leaders.
+    pub fn activate(state: &State, now: Time, log_end: Offset) -> LeaderState {
+        LeaderState {
+            sessions: Sessions::activate(&state.brokers, now),
+            minimums: MinimumChanges::activate(log_end),
+            ..LeaderState::default()
+        }
+    }
+
+    /// Records that a dead process leaves its ISRs before its session ends.
+    pub(super) fn on_fenced_early(&mut self, session: Session, timeout_ms: u64) {
+        if let Some(last) = self.sessions.last_contact(session) {
+            let session_end = last.plus_ms(timeout_ms);
+            self.deaths.set(session, Death::Fenced { session_end });
+        }
+    }
+
+    pub(super) fn end_session(&mut self, session: Session) {
+        self.sessions.end(session);
+        self.deaths.on_session_end(session);
+    }
+
+    /// Whether a broker has reported that it applied the newest change of a topic's `min.insync.replicas`.
+    pub(super) fn knows_minimum(&self, id: NodeId, topic_id: Uuid) -> bool {
+        self.progress
+            .has_applied(id, self.minimums.newest(topic_id))
+    }
+
+    /// Forgets what a broker has reported, because it registers again or is unregistered. Its session stays until it times
+    /// out, because the records of the change may be rejected.
+    pub(super) fn forget_reports(&mut self, id: NodeId) {
+        self.progress.forget(id);
+        self.notes.forget_reports(id);
+    }
+
+    /// Forgets the minimums of deleted topics, and outdated notes.
+    pub(super) fn forget_outdated(&mut self, state: &State) {
+        self.minimums.forget_deleted(state);
+        self.notes.forget_outdated(state);
+    }
+}
