@@ -67,8 +67,7 @@ impl Sessions {
     }
 
     /// Returns the session with the oldest heartbeat, if that is at least `timeout_ms` ago.
-    pub(super) fn expired(&mut self, now: Time, timeout_ms: u64) -> Option<Session> {
-        self.on_awake(now, timeout_ms);
+    pub(super) fn expired(&self, now: Time, timeout_ms: u64) -> Option<Session> {
         let (session, last) = self.contacts.iter().min_by_key(|(_, last)| **last)?;
         (now.ms_since(*last) >= timeout_ms).then_some(*session)
     }
