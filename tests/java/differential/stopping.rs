@@ -2,7 +2,7 @@
 //! Java controller and for ours. A broker may end only when all active brokers know the new leaders of its partitions. The
 //! two may disagree about the moment, by the two rules that `docs/DIFFERENCES.md` has; and about nothing else.
 
-use std::env;
+use std::{env, ops::Range};
 
 use kraftd::protocol::{api::Request, ids::BrokerEpoch};
 use rand::{Rng, SeedableRng, seq::IndexedRandom};
@@ -58,6 +58,7 @@ const STOPS: Beat = Beat {
 
 #[derive(Clone, Default)]
 struct Broker {
+    id: i32,
     life: u8,
     is_fenced: bool,
     was_let_go: bool,
@@ -99,8 +100,9 @@ fn brokers_get_permission_to_stop_when_java_gives_it() {
 struct History<'a> {
     seed: i32,
     random: ChaCha8Rng,
-    /// The first one's id is [`History::first_id`].
     brokers: Vec<Broker>,
+    /// The ids of all brokers of this history.
+    ids: Range<i32>,
     topics: usize,
     worlds: &'a mut [World; 2],
     apart: &'a mut Apart,
@@ -110,8 +112,10 @@ struct History<'a> {
 
 impl<'a> History<'a> {
     fn new(seed: i32, worlds: &'a mut [World; 2], apart: &'a mut Apart) -> History<'a> {
+        let first_id = 1_000 + (BROKERS + REQUESTS as i32) * seed;
         History {
             seed,
+            ids: first_id..first_id,
             random: ChaCha8Rng::seed_from_u64(seed as u64),
             brokers: vec![Broker::default(); BROKERS as usize],
             topics: 0,
@@ -121,21 +125,25 @@ impl<'a> History<'a> {
         }
     }
 
-    fn first_id(&self) -> i32 {
-        1_000 + BROKERS * self.seed
+    /// Puts a new, unfenced broker in this place.
+    fn add_broker(&mut self, index: i32) {
+        self.brokers[index as usize] = Broker {
+            id: self.ids.end,
+            ..Broker::default()
+        };
+        self.ids.end += 1;
+        self.register(index, 1);
+        self.beat(index, CAUGHT_UP);
     }
 
     fn play(mut self) {
-        for index in 0..BROKERS {
-            self.register(index, 1);
-            self.beat(index, CAUGHT_UP);
-        }
+        (0..BROKERS).for_each(|index| self.add_broker(index));
         for _ in 0..REQUESTS {
             self.step();
         }
         // What stays active would hold up those of the next history.
-        for broker in 0..BROKERS {
-            let request = unregister(self.first_id() + broker);
+        for id in self.ids.clone() {
+            let request = unregister(id);
             self.worlds.iter_mut().for_each(|world| {
                 world.ask(0, &request);
             });
@@ -151,6 +159,8 @@ impl<'a> History<'a> {
             10..13 if !broker.was_let_go => self.register(index, broker.life + 1),
             13..25 => self.create_topic(),
             25..35 => self.beat(index, STOPS),
+            // Only Kafka would unfence it again (`late_heartbeat_after_a_shutdown.txt`).
+            _ if broker.was_let_go => self.add_broker(index),
             _ => {
                 let applied = [
                     Applied::Nothing,
@@ -170,7 +180,7 @@ impl<'a> History<'a> {
     }
 
     fn register(&mut self, index: i32, life: u8) {
-        let id = self.first_id() + index;
+        let id = self.brokers[index as usize].id;
         let [java, ours] = self.ask(&Step::Register { broker: id, life });
         self.assert_same(&java, &ours);
         let broker = &mut self.brokers[index as usize];
@@ -188,7 +198,7 @@ impl<'a> History<'a> {
         let name = format!("of-{}-{}", self.seed, self.topics);
         let one = self.random.random_range(0..BROKERS);
         let other = (one + self.random.random_range(1..BROKERS)) % BROKERS;
-        let replicas = [one, other].map(|index| self.first_id() + index);
+        let replicas = [one, other].map(|index| self.brokers[index as usize].id);
         let [java, ours] = self.ask(&Step::CreateTopic { name, replicas });
         self.assert_same(&java, &ours);
     }
@@ -245,7 +255,7 @@ impl<'a> History<'a> {
     }
 
     fn heartbeat(&mut self, index: i32, beat: Beat) -> [String; 2] {
-        let id = self.first_id() + index;
+        let id = self.brokers[index as usize].id;
         let is_stopping = self.brokers[index as usize].is_stopping;
         let beat = Beat {
             want_shut_down: beat.want_shut_down || is_stopping,
