@@ -1,5 +1,5 @@
-//! What a producer and an operator feel of the controllers when a broker dies, restarts or hangs. Three real brokers and a
-//! producer with default settings run first under Java's controllers, and then under kraftd.
+//! What clients and an operator feel of the controllers when a broker dies, restarts or hangs. Three real brokers, a
+//! producer and a consumer group with default settings run first under Java's controllers, and then under kraftd.
 //!
 //! `scripts/bench.sh brokers` needs a JDK and Maven (see scripts/setup.sh). Further words choose scenarios (`forward`, `kill`,
 //! `both`, `restart`, `roll`), one contender (`java`, `kraftd`), the number of rounds, and settings of the brokers (`key=value`).
@@ -19,7 +19,10 @@ use support::{
     process::wait_for,
     quantile, requests,
 };
-use testing::busy_cluster::{BusyCluster, TOPIC, is_balanced, is_fenced, is_in_sync};
+use testing::{
+    busy_cluster::{BusyCluster, TOPIC, is_balanced, is_fenced, is_in_sync},
+    pulse::Gaps,
+};
 
 mod support;
 
@@ -38,7 +41,7 @@ const SCENARIOS: [Scenario; 5] = [
 ];
 
 /// The times of one contender, by the name of the figure.
-type Figures = BTreeMap<&'static str, Vec<Duration>>;
+type Figures = BTreeMap<String, Vec<Duration>>;
 
 struct Run {
     busy: BusyCluster,
@@ -98,7 +101,7 @@ impl Run {
                 // The faults must meet the heartbeats in every phase, and brokers that have compiled their hot code.
                 pause_at_random(Duration::from_secs(1)..Duration::from_secs(3));
                 let gap = run.busy.pulse.gap();
-                run.note("no fault: producer's gap", gap);
+                run.note_gaps("no fault", gap);
                 play(&mut run, round % 3);
             }
         }
@@ -111,9 +114,14 @@ impl Run {
         run.figures
     }
 
-    fn note(&mut self, name: &'static str, time: Duration) {
+    fn note(&mut self, name: &str, time: Duration) {
         eprintln!("{:?}, {name}: {time:.3?}", self.kind);
-        self.figures.entry(name).or_default().push(time);
+        self.figures.entry(name.to_owned()).or_default().push(time);
+    }
+
+    fn note_gaps(&mut self, name: &str, gaps: Gaps) {
+        self.note(&format!("{name}: producer's gap"), gaps.producer);
+        self.note(&format!("{name}: group's gap"), gaps.group);
     }
 
     /// Changes a setting of the topic through a broker, which forwards the request to the active controller.
@@ -128,7 +136,10 @@ impl Run {
             let begun = Instant::now();
             let answer = client.exchange(1, &write).expect("an answer");
             assert!(is_committed(&answer), "{answer:?}");
-            let times = self.figures.entry("a write through a broker").or_default();
+            let times = self
+                .figures
+                .entry("a write through a broker".to_owned())
+                .or_default();
             times.push(begun.elapsed());
         }
     }
@@ -136,18 +147,18 @@ impl Run {
     fn kill(&mut self, victim: usize) {
         let (fenced, gap) = self.kill_with(victim, None);
         self.note("kill -9 of a broker: fenced", fenced);
-        self.note("kill -9 of a broker: producer's gap", gap);
+        self.note_gaps("kill -9 of a broker", gap);
     }
 
     fn kill_both(&mut self, victim: usize) {
         let active = self.busy.cluster.wait_for_leader(ELECTION_TIMEOUT).index;
         let (fenced, gap) = self.kill_with(victim, Some(active));
         self.note("kill -9 with the active controller: fenced", fenced);
-        self.note("kill -9 with the active controller: producer's gap", gap);
+        self.note_gaps("kill -9 with the active controller", gap);
     }
 
     /// Kills a broker, perhaps with a controller, and starts them again. Returns when the broker was fenced, and the gap.
-    fn kill_with(&mut self, victim: usize, controller: Option<usize>) -> (Duration, Duration) {
+    fn kill_with(&mut self, victim: usize, controller: Option<usize>) -> (Duration, Gaps) {
         let (id, begun, cluster) = (
             self.busy.broker_id(victim),
             Instant::now(),
@@ -198,13 +209,13 @@ impl Run {
         self.note("rolling restart: waiting for the controller", waited);
         self.note("rolling restart: whole time", ended - begun);
         let gap = self.busy.gap();
-        self.note("rolling restart: producer's gap", gap);
+        self.note_gaps("rolling restart", gap);
         // Java's controller would take up to five minutes.
         if self.kind == Kind::Kraftd {
             self.busy.watcher.until("preferred leaders", is_balanced);
             self.note("after a rolling restart: leaders balanced", ended.elapsed());
             let gap = self.busy.gap();
-            self.note("after a rolling restart: producer's gap", gap);
+            self.note_gaps("after a rolling restart", gap);
         }
     }
 

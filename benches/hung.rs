@@ -60,7 +60,7 @@ fn measure([session, heartbeat, request, backoff]: [u64; 4]) {
             }
         })
     });
-    let gap = |round: usize| suspend(&mut busy, round % 3, BusyCluster::gap);
+    let gap = |round: usize| suspend(&mut busy, round % 3, BusyCluster::gap).producer;
     let mut gaps: Vec<Duration> = (0..REPEATS).map(gap).collect();
     gaps.sort();
     let [median, worst] = [0.5, 1.0].map(|share| quantile(&gaps, share) / 1e3);

@@ -21,33 +21,33 @@ import org.apache.kafka.common.serialization.IntegerSerializer;
 
 /**
  * Sends a numbered message to every partition at a fixed pace, with the producer's default settings, and measures the longest
- * time in which a partition acknowledged nothing.
+ * time in which a partition acknowledged nothing. A consumer group does the same for its reads.
  *
  * <p>Arguments: bootstrap servers, topic, partitions, milliseconds between two messages to a partition, file for the answers,
- * and any number of the producer's settings as key=value. Each line on standard input gets a line in that file:
+ * and any number of the clients' settings as key=value. Each line on standard input gets a line in that file:
  *
  * <ul>
- *   <li>"gap" waits until every partition has acknowledged a message that was sent after this line. The answer is the longest
- *       gap since the previous answer, in microseconds.
+ *   <li>"gap" waits until every partition has acknowledged and delivered a message that was sent after this line. The answer is
+ *       the longest gap of the producer and of the group since the previous answer, in microseconds.
  *   <li>"end" stops sending and reads the topic. The answer is three numbers of messages: acknowledged, lost and refused.
  * </ul>
  */
 public final class Pulse {
     private final String topic;
     private final int partitions;
-    private final long[] lastAcknowledged;
-    private final long[] newestSent;
+    private final Gaps writes;
+    private final Gaps reads;
     private final BitSet acknowledged = new BitSet();
     private final AtomicInteger refused = new AtomicInteger();
-    private final long start = System.nanoTime();
-    private long longestGap;
+    /** The number of the next message. */
+    private final AtomicInteger next = new AtomicInteger();
     private volatile boolean ends;
 
     private Pulse(String topic, int partitions) {
         this.topic = topic;
         this.partitions = partitions;
-        lastAcknowledged = new long[partitions];
-        newestSent = new long[partitions];
+        writes = new Gaps(partitions);
+        reads = new Gaps(partitions);
     }
 
     public static void main(String[] args) throws Exception {
@@ -60,10 +60,14 @@ public final class Pulse {
         Thread sender = new Thread(() -> pulse.send(settings, Long.parseLong(args[3])));
         sender.setDaemon(true);
         sender.start();
+        Thread group = new Thread(() -> pulse.consume(settings));
+        group.setDaemon(true);
+        group.start();
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         try (PrintStream answers = new PrintStream(Files.newOutputStream(Paths.get(args[4])), true)) {
             while ("gap".equals(input.readLine())) {
-                answers.println(pulse.takeGap() / 1000);
+                int number = pulse.next.get();
+                answers.println(pulse.writes.takeMicros(number) + " " + pulse.reads.takeMicros(number));
             }
             pulse.ends = true;
             sender.join();
@@ -71,21 +75,17 @@ public final class Pulse {
         }
     }
 
-    private long now() {
-        return System.nanoTime() - start;
-    }
-
     private void send(Properties settings, long pauseMs) {
         try (KafkaProducer<Integer, Integer> producer =
                 new KafkaProducer<>(settings, new IntegerSerializer(), new IntegerSerializer())) {
-            for (int next = 0; !ends; Thread.sleep(pauseMs)) {
+            for (; !ends; Thread.sleep(pauseMs)) {
                 for (int index = 0; index < partitions; index++) {
                     int partition = index;
-                    int number = next++;
-                    long sent = now();
+                    int number = next.getAndIncrement();
                     producer.send(new ProducerRecord<>(topic, partition, null, number), (metadata, error) -> {
                         if (error == null) {
-                            onAcknowledged(partition, number, sent);
+                            acknowledged.set(number);
+                            writes.note(partition, number);
                         } else if (refused.incrementAndGet() <= 10) {
                             error.printStackTrace();
                         }
@@ -97,22 +97,43 @@ public final class Pulse {
         }
     }
 
-    private synchronized void onAcknowledged(int partition, int number, long sent) {
-        long now = now();
-        acknowledged.set(number);
-        longestGap = Math.max(longestGap, now - lastAcknowledged[partition]);
-        lastAcknowledged[partition] = now;
-        newestSent[partition] = Math.max(newestSent[partition], sent);
+    private void consume(Properties shared) {
+        Properties settings = (Properties) shared.clone();
+        settings.put("group.id", topic);
+        KafkaConsumer<Integer, Integer> consumer = new KafkaConsumer<>(settings, new IntegerDeserializer(), new IntegerDeserializer());
+        consumer.subscribe(List.of(topic));
+        while (true) {
+            consumer.poll(Duration.ofMillis(200)).forEach(record -> reads.note(record.partition(), record.value()));
+        }
     }
 
-    private synchronized long takeGap() throws InterruptedException {
-        long asked = now();
-        while (Arrays.stream(newestSent).anyMatch(sent -> sent < asked)) {
-            wait(20);
+    /** The times between two messages of a partition. */
+    private static final class Gaps {
+        private final long[] lastNanos;
+        private final int[] newest;
+        private long longestNanos;
+
+        Gaps(int partitions) {
+            lastNanos = new long[partitions];
+            newest = new int[partitions];
         }
-        long gap = longestGap;
-        longestGap = 0;
-        return gap;
+
+        synchronized void note(int partition, int number) {
+            long now = System.nanoTime();
+            longestNanos = Math.max(longestNanos, now - lastNanos[partition]);
+            lastNanos[partition] = now;
+            newest[partition] = Math.max(newest[partition], number);
+        }
+
+        /** Waits until each partition has had a message with a higher number. */
+        synchronized long takeMicros(int number) throws InterruptedException {
+            while (Arrays.stream(newest).anyMatch(it -> it <= number)) {
+                wait(20);
+            }
+            long micros = longestNanos / 1000;
+            longestNanos = 0;
+            return micros;
+        }
     }
 
     private int countLost(String servers) {

@@ -1,4 +1,4 @@
-//! Three real brokers with a producer, and the means to see what their failures do.
+//! Three real brokers with a producer and a consumer group, and the means to see what their failures do.
 
 use std::{thread, time::Duration};
 
@@ -7,7 +7,12 @@ use kraftd::{
     protocol::{NodeId, api::Response},
 };
 
-use crate::{cluster::Cluster, pulse::Pulse, requests, watcher::Watcher};
+use crate::{
+    cluster::Cluster,
+    pulse::{Gaps, Pulse},
+    requests,
+    watcher::Watcher,
+};
 
 pub const TOPIC: &str = "pulse";
 const PARTITIONS: usize = 30;
@@ -20,7 +25,8 @@ pub struct BusyCluster {
 }
 
 impl BusyCluster {
-    /// Creates a topic with a replica on each of the three brokers, and starts the producer with these settings.
+    /// Creates a topic with a replica on each of the three brokers, and starts the clients with these settings. As in
+    /// most clusters, each broker also has the only replica of a partition that no client uses.
     pub fn of(cluster: Cluster, producer: &[&str]) -> BusyCluster {
         let watcher = Watcher::start(&cluster);
         let [a, b, c] = [0, 1, 2].map(|index| cluster.brokers[index].id);
@@ -40,8 +46,10 @@ impl BusyCluster {
             .collect();
         let topic = requests::assigned(TOPIC, &replicas);
         let topic = requests::configured(topic, &[("min.insync.replicas", Some("2"))]);
-        cluster.ask_leader(7, &requests::create(vec![topic], false), |answer| {
-            matches!(answer, Response::CreateTopics(it) if it.topics[0].error_code.is_ok())
+        let forgotten = requests::assigned("forgotten", &[&[a], &[b], &[c]]);
+        let offsets = requests::assigned("__consumer_offsets", &[&[a, b, c]]);
+        cluster.ask_leader(7, &requests::create(vec![topic, forgotten, offsets], false), |answer| {
+            matches!(answer, Response::CreateTopics(it) if it.topics.iter().all(|it| it.error_code.is_ok()))
         });
         // The brokers create the logs.
         thread::sleep(Duration::from_secs(2));
@@ -65,7 +73,7 @@ impl BusyCluster {
             .sum()
     }
 
-    /// Waits until all brokers are in all ISRs, gives them their preferred partitions, and forgets the producer's gaps.
+    /// Waits until all brokers are in all ISRs, gives them their preferred partitions, and forgets the clients' gaps.
     pub fn heal(&mut self) {
         self.watcher.until("full ISRs", is_in_sync);
         self.cluster
@@ -75,12 +83,16 @@ impl BusyCluster {
         self.gap();
     }
 
-    /// Returns the producer's longest gap since the last call. It waits until the partitions have been served for a moment,
+    /// Returns the longest gaps since the last call. It waits until the partitions have been served for a moment,
     /// because a gap may begin after the first messages of a new leader.
-    pub fn gap(&mut self) -> Duration {
+    pub fn gap(&mut self) -> Gaps {
         let first = self.pulse.gap();
         thread::sleep(Duration::from_millis(300));
-        first.max(self.pulse.gap())
+        let second = self.pulse.gap();
+        Gaps {
+            producer: first.producer.max(second.producer),
+            group: first.group.max(second.group),
+        }
     }
 }
 

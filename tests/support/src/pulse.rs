@@ -1,4 +1,4 @@
-//! A producer with default settings that measures how long partitions acknowledge nothing (`helpers/Pulse.java`).
+//! A producer and a consumer group with default settings, which measure how long partitions do not serve them (`helpers/Pulse.java`).
 
 use std::{fs, io::Write, path::PathBuf, time::Duration};
 
@@ -15,6 +15,13 @@ pub struct Pulse {
     process: Process,
     answers: PathBuf,
     asked: usize,
+}
+
+/// The longest times in which a partition acknowledged nothing, and in which the group read nothing from one.
+#[derive(Clone, Copy)]
+pub struct Gaps {
+    pub producer: Duration,
+    pub group: Duration,
 }
 
 impl Pulse {
@@ -35,9 +42,11 @@ impl Pulse {
         pulse
     }
 
-    /// Waits until every partition has acknowledged a new message. Returns the longest gap since the previous call.
-    pub fn gap(&mut self) -> Duration {
-        Duration::from_micros(self.ask("gap")[0])
+    /// Waits until the group has read a new message from every partition. Returns the longest gaps since the previous call.
+    pub fn gap(&mut self) -> Gaps {
+        let answer = self.ask("gap");
+        let [producer, group] = [0, 1].map(|index| Duration::from_micros(answer[index]));
+        Gaps { producer, group }
     }
 
     /// Stops the producer, and checks that no message was refused or lost. Returns the number of messages.
