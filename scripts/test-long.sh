@@ -9,6 +9,7 @@
 #   build-packages  the tarball, the image and the Debian package
 #   java            the ignored tests with real Kafka, and new seeds of random commands
 #   faults          new seeds of faults and signals for real processes, and silent leaders
+#   twins           new days with real brokers, under Java's controllers and under kraftd
 #   monitoring      the web page in a browser, and dashboards in Prometheus
 #   try-packages    installs and runs what build-packages has built
 # Every run draws new seeds and prints them. KRAFTD_FIRST_SEED=N repeats those of an earlier run.
@@ -63,6 +64,11 @@ faults() {
     KRAFTD_SEED=$seed cargo test --locked --test faults silence:: -- --ignored --skip in_the_sandbox --show-output
 }
 
+twins() {
+    # shellcheck disable=SC2046 # a list of seeds
+    scripts/twins.sh $(seq "$seed" $((seed + 4)))
+}
+
 monitoring() {
     cargo test --locked --test it -- --ignored server::page server::dashboards
 }
@@ -101,7 +107,7 @@ run() {
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
 beside_java="bug-bank build-packages simulation search dependencies fuzz"
 # These parts measure time, or need the packages.
-alone="faults monitoring try-packages"
+alone="faults twins monitoring try-packages"
 all="java $beside_java $alone"
 for part; do
     case " $all " in

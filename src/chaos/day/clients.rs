@@ -1,7 +1,9 @@
 //! Runs the clients of a day (`Clients.java`).
 
-use std::io::{BufRead, BufReader, Write};
-use std::process::ChildStdout;
+use std::{
+    io::{BufRead, BufReader, Write},
+    process::ChildStdout,
+};
 
 use super::{Felt, Topic};
 use crate::chaos::{cluster::Cluster, error::Result, java_clients::JavaClients};

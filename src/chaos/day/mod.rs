@@ -72,6 +72,8 @@ pub struct Felt {
 pub struct TopicFelt {
     /// The longest time in which a partition acknowledged nothing.
     pub write_gap: Gap,
+    /// The sum of all such times of more than three seconds, in the worst partition.
+    pub stalled_ms: u64,
     /// The longest time in which the group read nothing from a partition.
     pub read_gap: Gap,
     /// The acknowledged messages that cannot be read at the end, in the partitions that are not offline.

@@ -12,12 +12,14 @@ const TOLERATED_PART: u64 = 4;
 /// Two sessions end up to a heartbeat and a check apart, and a follower may back off for a second.
 const GAP_MARGIN_MS: u64 = 4_000;
 /// With `acks=1`, each change of a leader may lose what its followers have not fetched.
-const ACKS_1_MARGIN: u64 = 10;
-const GROUP: &str = "the group";
+const ACKS_1_MARGIN: u64 = 5;
+/// The topic to which the group writes its offsets.
+pub const GROUP: &str = "__consumer_offsets";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Measure {
     WriteGap,
+    Stalled,
     ReadGap,
     Lost,
     Offline,
@@ -36,8 +38,9 @@ pub struct Twins {
 }
 
 impl Measure {
-    const ALL: [Measure; 4] = [
+    const ALL: [Measure; 5] = [
         Measure::WriteGap,
+        Measure::Stalled,
         Measure::ReadGap,
         Measure::Lost,
         Measure::Offline,
@@ -46,6 +49,7 @@ impl Measure {
     fn of(self, felt: &TopicFelt) -> u64 {
         match self {
             Measure::WriteGap => felt.write_gap.length_ms,
+            Measure::Stalled => felt.stalled_ms,
             Measure::ReadGap => felt.read_gap.length_ms,
             Measure::Lost => felt.lost,
             Measure::Offline => felt.offline,
@@ -57,6 +61,8 @@ impl Measure {
         let more = java + java / TOLERATED_PART;
         match self {
             Measure::WriteGap | Measure::ReadGap => more + GAP_MARGIN_MS,
+            // A day has two episodes.
+            Measure::Stalled => more + 2 * GAP_MARGIN_MS,
             Measure::Lost if topic.contains("acks-1") => more + ACKS_1_MARGIN,
             Measure::Lost => more,
             Measure::Offline => java,
@@ -65,7 +71,9 @@ impl Measure {
 
     fn text(self, felt: &TopicFelt) -> String {
         match self {
-            Measure::WriteGap | Measure::ReadGap => format!("{:.1}", self.of(felt) as f64 / 1e3),
+            Measure::WriteGap | Measure::Stalled | Measure::ReadGap => {
+                format!("{:.1}", self.of(felt) as f64 / 1e3)
+            }
             Measure::Lost | Measure::Offline => self.of(felt).to_string(),
         }
     }
@@ -103,18 +111,19 @@ impl fmt::Display for Twins {
         let titles = [
             "  Java / kraftd",
             "WRITE GAP (s)",
+            "STALLED (s)",
             "READ GAP (s)",
             "LOST",
             "OFFLINE",
         ];
         let mut table = vec![titles.map(str::to_owned)];
         for (topic, java, kraftd) in self.rows() {
-            let [write, read, lost, offline] =
+            let [write, stalled, read, lost, offline] =
                 Measure::ALL.map(|it| match topic == GROUP && it != Measure::WriteGap {
                     true => String::new(),
                     false => format!("{} / {}", it.text(&java), it.text(&kraftd)),
                 });
-            table.push([format!("  {topic}"), write, read, lost, offline]);
+            table.push([format!("  {topic}"), write, stalled, read, lost, offline]);
         }
         f.write_str(&columns(&table))
     }
@@ -124,6 +133,7 @@ impl fmt::Display for Deficit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.measure {
             Measure::WriteGap => "the write gap",
+            Measure::Stalled => "the stalled time",
             Measure::ReadGap => "the read gap",
             Measure::Lost => "lost messages",
             Measure::Offline => "offline partitions",

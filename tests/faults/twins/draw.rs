@@ -18,6 +18,8 @@ use rand::{
 use rand_chacha::ChaCha8Rng;
 use testing::kafka;
 
+use super::compare::GROUP;
+
 /// The releases of Kafka, with their metadata.version.
 const RELEASES: [(&str, &str); 2] = [("3.9.2", "3.9"), (kafka::RELEASE, kafka::NEWEST_VERSION)];
 /// The duration of a fault that [`Step::EndAll`] ends.
@@ -206,7 +208,7 @@ fn topics(rng: &mut ChaCha8Rng, brokers: &[NodeId], dead: Option<NodeId>) -> Vec
         .collect();
     let (coordinator, factor) = (pick(rng, &live), pick(rng, &[1, 3, 3]));
     topics.push(Topic {
-        name: "__consumer_offsets".to_owned(),
+        name: GROUP.to_owned(),
         replicas: vec![place(rng, brokers, coordinator, factor)],
         min_isr: 1,
         is_unclean: false,

@@ -5,7 +5,7 @@ use std::fs;
 use kraftd::{
     chaos::{
         day::{Step, Topic},
-        fault::Action,
+        fault::{Action, Target},
     },
     protocol::NodeId,
 };
@@ -18,8 +18,11 @@ use super::{
 
 type Explains = fn(&Scenario, &Topic, Measure) -> bool;
 
-const PRICES: [(&str, Explains); 2] =
-    [("two-deaths", two_deaths), ("replaced-disk", replaced_disk)];
+const PRICES: [(&str, Explains); 3] = [
+    ("two-deaths", two_deaths),
+    ("early-return", early_return),
+    ("replaced-disk", replaced_disk),
+];
 
 /// Returns the name of the price that explains a deficit.
 pub fn name(scenario: &Scenario, deficit: &Deficit) -> Option<&'static str> {
@@ -43,6 +46,22 @@ fn two_deaths(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
         && has_partition_only_on(scenario, topic, Action::Kill)
 }
 
+/// A broker is stopped gracefully, and is paused later.
+fn early_return(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
+    let is_paused_after_stop = |id: &NodeId| {
+        let mut steps = scenario.day.steps.iter();
+        steps.any(|it| hits(it, Action::Stop, *id)) && steps.any(|it| hits(it, Action::Pause, *id))
+    };
+    let is_of_hung_leader = match measure {
+        Measure::WriteGap | Measure::Stalled | Measure::ReadGap => true,
+        Measure::Lost => topic.acks == "1",
+        Measure::Offline => false,
+    };
+    is_of_hung_leader
+        && topic.replicas[0].len() > 1
+        && scenario.brokers.iter().any(is_paused_after_stop)
+}
+
 /// The only running replica gets a blank disk, and the partition waits for the broker that has an older copy.
 fn replaced_disk(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
     measure != Measure::Lost
@@ -54,11 +73,19 @@ fn replaced_disk(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
 fn has_partition_only_on(scenario: &Scenario, topic: &Topic, action: Action) -> bool {
     let day = &scenario.day;
     let is_hit = |id: &NodeId| {
-        let hits = |step: &Step| matches!(step, Step::Begin(it) if it.kind.action == action && it.subject == Some(id.to_string()));
-        day.long_dead == Some(*id) || day.steps.iter().any(hits)
+        day.long_dead == Some(*id) || day.steps.iter().any(|it| hits(it, action, *id))
     };
     let mut used = topic.used.iter().map(|index| &topic.replicas[*index]);
     used.any(|replicas| replicas.len() > 1 && replicas.iter().all(is_hit))
+}
+
+fn hits(step: &Step, action: Action, broker: NodeId) -> bool {
+    let Step::Begin(fault) = step else {
+        return false;
+    };
+    let is_meant =
+        fault.kind.target == Target::Brokers || fault.subject == Some(broker.to_string());
+    fault.kind.action == action && is_meant
 }
 
 #[test]
