@@ -96,7 +96,7 @@ fn default_line(key: &str, kafkas_default: &str) -> String {
         "controller.quorum.append.linger.ms" => "0",
         "leader.imbalance.check.interval.seconds" => {
             return format!(
-                "# {key} is not set: leaders return soon after their broker has caught up"
+                "# {key} is not set: leaders return every 300 seconds, and soon after a graceful restart"
             );
         }
         _ => kafkas_default,

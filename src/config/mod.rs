@@ -215,7 +215,7 @@ pub struct Config {
     pub heartbeat_interval_ms: u64,
     /// 0 turns off NoOp records.
     pub max_idle_interval_ms: u64,
-    /// `None` if it is not set. By default, leaders return as soon as their broker has caught up.
+    /// `None` if it is not set. By default, leaders also return soon after a graceful restart.
     pub leader_imbalance_check_interval_ms: Option<u64>,
     pub auto_leader_rebalance: bool,
     pub unclean_election_interval_ms: u64,

@@ -54,7 +54,7 @@ impl Controller {
         unfenced.map(|(id, _)| (id, detection(id))).collect()
     }
 
-    /// Adds them to the response that raft has just given to a DescribeQuorum request.
+    /// Adds the crash detections to the response that raft has just given to a DescribeQuorum request.
     pub(super) fn add_detections(&mut self, now: Now, asked: Token) {
         let detections = self.crash_detections(now);
         for effect in &mut self.effects {
@@ -121,9 +121,9 @@ impl Controller {
 
     /// Returns the doubt that prevents the fencing, if there is one.
     fn fence_dead(&mut self, now: Now, session: Session) -> Option<Doubt> {
-        let (id, heard) = (session.0, self.heard_brokers(now));
+        let (id, responsive) = (session.0, self.responsive_brokers(now));
         let fenced = self.operate(now, 0, None, |state, cx| {
-            Ok(fencing::fence_dead(state, cx, &heard, session))
+            Ok(fencing::fence_dead(state, cx, &responsive, session))
         });
         let fenced = fenced.inspect_err(|error| {
             tracing::error!("cannot fence broker {id} before its session ends: {error}")
@@ -133,16 +133,16 @@ impl Controller {
 
     /// Returns the brokers that are connected, and have fetched lately. The sockets of a hung broker stay open. Until the first
     /// Fetch of a broker, a heartbeat that is not overdue counts.
-    fn heard_brokers(&self, now: Now) -> BTreeSet<Session> {
+    fn responsive_brokers(&self, now: Now) -> BTreeSet<Session> {
         let overdue_ms = self.options.broker_heartbeat_interval_ms + MAX_FETCH_SILENCE_MS;
         let sessions = self.active.as_ref().map(|it| &it.leader.sessions);
-        let is_heard = |session: &Session| {
+        let is_responsive = |session: &Session| {
             let beats = || sessions.is_some_and(|it| it.is_valid(*session, now.time, overdue_ms));
             self.raft
                 .has_fetched_lately(now, session.0)
                 .unwrap_or_else(beats)
         };
-        self.processes.connected().filter(is_heard).collect()
+        self.processes.connected().filter(is_responsive).collect()
     }
 
     fn on_alive(&mut self, now: Now, session: Session) {

@@ -8,11 +8,10 @@ use crate::{
     time::{Now, Time},
 };
 
-/// No response waits longer after its commit. A broker forwards one request at a time, so a slow one gets as many through as
-/// with Java's default linger time.
+/// The longest wait after the commit. It equals Java's default linger time, which delays every write there.
 const MAX_WAIT_MS: u64 = 25;
 /// The time that a broker gets to apply what it has fetched.
-const APPLY_MS: u64 = 2;
+const APPLY_MS: u64 = 4;
 
 /// Responses whose records are committed.
 #[derive(Default)]

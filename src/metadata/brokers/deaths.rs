@@ -31,7 +31,7 @@ pub(crate) enum Doubt {
     Paused,
     #[error("this controller does not hear from broker {0} either")]
     NotAlone(NodeId),
-    /// There is no other doubt.
+    /// This is checked last, so none of the other reasons applies.
     #[error("more than a third of the brokers would be fenced early")]
     TooMany,
 }

@@ -48,12 +48,14 @@ impl Detection {
             Detection::Immediate => return None,
             Detection::TurnedOff => "kraftd.fence.dead.brokers is false",
             Detection::Unreachable => {
-                "the active controller has not reached the advertised listeners"
+                "the active controller has not reached the advertised listeners. Its log names them; check firewalls and DNS"
             }
             Detection::SharedAddress => {
                 "the active controller reaches only addresses that several brokers share"
             }
-            Detection::Distrusted => "a proof of death was wrong within the last ten minutes",
+            Detection::Distrusted => {
+                "the active controller mistook a live process for dead within the last ten minutes"
+            }
             Detection::TooFewBrokers => "fewer than three brokers are running",
         })
     }

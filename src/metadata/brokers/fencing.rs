@@ -64,18 +64,18 @@ pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
 }
 
 /// Fences a broker whose process is dead, unless there is a doubt. The response is that doubt. The brokers in
-/// `heard` are connected to this node, and have fetched lately.
+/// `responsive` are connected to this node, and have fetched lately.
 pub(crate) fn fence_dead(
     state: &State,
     cx: &mut Cx<'_>,
-    heard: &BTreeSet<Session>,
+    responsive: &BTreeSet<Session>,
     (id, epoch): Session,
 ) -> Outcome<Option<Doubt>> {
     let broker = state.brokers.get(id);
     let Some(broker) = broker.filter(|it| it.epoch == epoch && !it.fenced) else {
         return Outcome::unchanged(None);
     };
-    if let Some(doubt) = doubt(state, cx, heard, (id, broker)) {
+    if let Some(doubt) = doubt(state, cx, responsive, (id, broker)) {
         return Outcome::unchanged(Some(doubt));
     }
     tracing::info!(
@@ -98,7 +98,7 @@ fn fence(state: &State, cx: &mut Cx<'_>, id: NodeId, cause: FencingCause) -> Tra
 fn doubt(
     state: &State,
     cx: &Cx<'_>,
-    heard: &BTreeSet<Session>,
+    responsive: &BTreeSet<Session>,
     (id, broker): (NodeId, &Broker),
 ) -> Option<Doubt> {
     let timeout_ms = cx.options.session_timeout_ms;
@@ -109,7 +109,8 @@ fn doubt(
     let unfenced = || state.brokers.iter().filter(|(_, it)| !it.fenced);
     let is_dead = |id: NodeId, it: &Broker| deaths.is_dead((id, it.epoch));
     // The next process of a dead broker fetches before it registers.
-    let is_alive = |id: NodeId, it: &Broker| heard.contains(&(id, it.epoch)) && !is_dead(id, it);
+    let is_alive =
+        |id: NodeId, it: &Broker| responsive.contains(&(id, it.epoch)) && !is_dead(id, it);
     // A rack may die as a whole. Only a broker in another rack shows that the fault is not on this side.
     let is_in_rack = |it: &Broker| broker.rack.is_some() && it.rack == broker.rack;
     let has_witness =

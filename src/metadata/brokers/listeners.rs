@@ -142,7 +142,8 @@ impl Listener {
         if is_long && !was_long {
             tracing::info!(
                 "Listener {name:?} of broker {id} does not answer this controller at {:?}, port {}. If none of its listeners \
-                 does, this controller notices a crash of the broker only after broker.session.timeout.ms.",
+                 does, this controller notices a crash of the broker only after broker.session.timeout.ms. Unless all do, \
+                 the restarted broker gets its partitions back only at the periodic check.",
                 probe.host,
                 probe.port
             );

@@ -1,9 +1,13 @@
 //! Returns partitions to their preferred leaders by itself (`auto.leader.rebalance.enable`).
 //!
-//! As in Kafka, all of them return every five minutes. A broker gets its own earlier if there is evidence that it is well: it was
-//! [restarted gracefully](crate::metadata::brokers::processes::Processes::restarted), and stays in sync.
+//! As in Kafka, all of them return every five minutes. A broker that stays in sync gets its own earlier if it was
+//! [restarted gracefully](crate::metadata::brokers::processes::Processes::restarted), or if an operator's maintenance, drain or
+//! rebalance has ended.
 
-use std::{collections::BTreeMap, mem};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 use super::{
     election::Election,
@@ -14,59 +18,79 @@ use crate::{
     metadata::{Cx, Outcome, State, brokers::Session, topics::Mark},
     protocol::NodeId,
     time::Time,
-    words::{brokers, counted},
+    words::counted,
 };
 
 /// Kafka's default for `leader.imbalance.check.interval.seconds`.
 pub const DEFAULT_INTERVAL_MS: u64 = 300_000;
 /// How often [`return_early`] must run.
 pub const EARLY_INTERVAL_MS: u64 = 1_000;
-/// How long a restarted broker must have been in all its ISRs.
+/// How long a broker must have been in all its ISRs.
 const SETTLE_MS: u64 = 9_000;
 
-/// The restarted brokers that are in sync, or have got their partitions.
+/// The brokers that may get their partitions early.
 #[derive(Default)]
-pub(crate) struct Returning(BTreeMap<Session, Return>);
-
-#[derive(Clone, Copy, PartialEq)]
-enum Return {
-    InSyncSince(Time),
-    Done,
+pub(crate) struct Returning {
+    /// The brokers whose partitions return when the operator's wish has ended.
+    pub after_wish: BTreeSet<NodeId>,
+    in_sync_since: BTreeMap<Session, Time>,
+    /// The restarted brokers that have got their partitions.
+    served: BTreeSet<Session>,
 }
 
 /// Returns all partitions that can return. The response is true if there may be more.
 pub fn return_all(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
+    cx.leader
+        .returning
+        .after_wish
+        .retain(|id| has_wish(state, *id));
     return_to(state, cx, state.brokers.iter().map(|(id, _)| id))
 }
 
-/// Returns their partitions to the `restarted` brokers that have settled, once for each restart. They return together, because
+/// Returns their partitions to the brokers that have settled, once for each restart or wish. They return together, because
 /// each change of leaders can stall a producer for a second. The response is true if there may be more.
 pub fn return_early(state: &State, cx: &mut Cx<'_>, restarted: &[Session]) -> Outcome<bool> {
-    let (now, before) = (cx.now.time, mem::take(&mut cx.leader.returning.0));
-    let mut settled = Vec::new();
-    for session in restarted.iter().copied() {
-        let stage = *before.get(&session).unwrap_or(&Return::InSyncSince(now));
-        match stage {
-            Return::InSyncSince(_) if !is_in_sync(state, session) => continue,
-            Return::InSyncSince(since) if now.ms_since(since) >= SETTLE_MS => settled.push(session),
-            Return::InSyncSince(_) | Return::Done => {}
-        }
-        cx.leader.returning.0.insert(session, stage);
-    }
-    let ids = settled.iter().map(|(id, _)| *id);
-    let outcome = return_to(state, cx, ids.clone());
+    let settled = cx.leader.returning.settled(state, cx.now.time, restarted);
+    let outcome = return_to(state, cx, settled.iter().map(|(id, _)| *id));
     if !outcome.records.is_empty() {
-        let leaderships = counted(outcome.records.len(), "leadership");
-        tracing::info!(
-            "Returning {leaderships} to {} after a graceful restart.",
-            brokers(ids)
-        );
+        let partitions = counted(outcome.records.len(), "partition");
+        tracing::info!("Electing the preferred leader of {partitions} before the periodic check.");
     }
     if !outcome.response {
-        let done = settled.into_iter().map(|it| (it, Return::Done));
-        cx.leader.returning.0.extend(done);
+        for session in settled {
+            cx.leader.returning.after_wish.remove(&session.0);
+            cx.leader.returning.served.insert(session);
+        }
     }
     outcome
+}
+
+impl Returning {
+    /// Notes which of the waiting brokers are in sync, and returns those that have been for long enough.
+    fn settled(&mut self, state: &State, now: Time, restarted: &[Session]) -> Vec<Session> {
+        self.served.retain(|it| restarted.contains(it));
+        let unserved = restarted
+            .iter()
+            .copied()
+            .filter(|it| !self.served.contains(it));
+        let released = self.after_wish.iter().filter(|id| !has_wish(state, **id));
+        let released = released.filter_map(|id| Some((*id, state.brokers.get(*id)?.epoch)));
+        let in_sync = unserved.chain(released).filter(|it| is_in_sync(state, *it));
+        let before = mem::take(&mut self.in_sync_since);
+        self.in_sync_since = in_sync
+            .map(|it| (it, *before.get(&it).unwrap_or(&now)))
+            .collect();
+        let settled = self
+            .in_sync_since
+            .iter()
+            .filter(|(_, since)| now.ms_since(**since) >= SETTLE_MS);
+        settled.map(|(session, _)| *session).collect()
+    }
+}
+
+/// Whether the broker is in maintenance, or replicas are being moved.
+fn has_wish(state: &State, id: NodeId) -> bool {
+    state.wishes.spares(id) || state.wishes.has_ledger()
 }
 
 /// Whether the process is active, and in the ISR of each of its partitions that has a leader.

@@ -16,7 +16,9 @@ use crate::{
 
 /// Elects other leaders. The response is true if there may be more to do.
 pub fn hand_over(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
-    let (changes, spared) = (Changes::new(state, cx), state.wishes.spared());
+    let spared = state.wishes.spared();
+    cx.leader.returning.after_wish.extend(&spared);
+    let changes = Changes::new(state, cx);
     let partitions = spared.into_iter().flat_map(|id| state.to_hand_over(id));
     let elected = elect(&changes, partitions, Some(Election::Preferred));
     let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();

@@ -100,7 +100,7 @@ impl<'a> Changes<'a> {
             eligible.dedup();
         }
         let mut rules = self.rules(key.topic_id);
-        // No unclean election comes earlier than in Kafka: a broker that was fenced early may return with the messages.
+        // An unclean election waits for the session of a broker that was fenced early: it may return with the messages.
         let is_replica = |id| before.replicas.contains(&id);
         if rules.election == Election::Unclean && self.deaths.fenced_early().any(is_replica) {
             rules.election = Election::Online;

@@ -297,7 +297,7 @@ fn add_fencings(families: &mut Families, measured: &Measurements) {
         .fencings
         .iter()
         .map(|(cause, count)| (label(*cause), *count));
-    // No fencing has the last cause, but dashboards may ask for it.
+    // This cause does not occur. Its series stays for the dashboards that use it.
     for (cause, count) in counts.chain([("dead_but_last_in_sync", 0)]) {
         let help = "Brokers that this controller has fenced, by cause.";
         families.own_counter(
@@ -310,7 +310,7 @@ fn add_fencings(families: &mut Families, measured: &Measurements) {
     for (id, detection) in &measured.crash_detections {
         families.own_gauge(
             "kraftd_broker_crash_detection",
-            "1 for each unfenced broker. Unless the state is immediate, it says why a crash is noticed only when the session ends.",
+            "1 for each unfenced broker. The state is immediate, or the reason why a crash would be noticed late.",
             &[("broker", &id.to_string()), ("state", detection.name())],
             1.0,
         );
