@@ -1,9 +1,10 @@
 #!/bin/sh
-# Checks the formatting, the lints and the rustdoc of all code, tests and benchmarks included.
+# Checks the formatting, the lints and the rustdoc of all code, tests, benchmarks and fuzz targets included.
 set -eu
 cd "$(dirname "$0")/.."
 cargo fmt --all --check
 cargo clippy --locked --workspace --all-targets -- -D warnings
+scripts/fuzz.sh --check
 
 # If a dev-dependency added a feature to a dependency, the tests would compile it again, and all that needs it.
 features() {
