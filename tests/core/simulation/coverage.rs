@@ -128,6 +128,12 @@ pub enum Mark {
     /// Moves were under way when another controller became active.
     MovesOutlastedLeader,
     Drained,
+    /// A wish for a throttle arrived while the last moves ended.
+    ThrottleAfterMoves,
+    /// A heartbeat from before a controlled shutdown arrived when the broker was fenced.
+    HeartbeatAfterShutdown,
+    /// A follower stood for election while its leader still led.
+    LiveLeaderChallenged,
     TransactionAborted,
     StateLoadedFromSnapshot,
 }

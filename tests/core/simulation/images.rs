@@ -257,6 +257,15 @@ impl Before {
         if let Some((id, old)) = self.partition {
             check_partition(id, old.as_ref().map(KeptPartition::get), after);
         }
+        if let MetadataRecord::BrokerRegistrationChange(change) = record
+            && change.fenced == -1
+        {
+            let id = change.broker_id;
+            assert!(
+                after.brokers.is_active(id),
+                "broker {id} is unfenced after its controlled shutdown"
+            );
+        }
         if let Some((id, directories)) = self.directories {
             check_lost_directories(id, &directories, after);
         }

@@ -7,13 +7,14 @@ use kraftd::{
     controller::Controller,
     metadata::brokers::Session,
     protocol::{
-        BrokerEpoch, NodeId, Offset, api::Request,
+        BrokerEpoch, NodeId, Offset,
+        api::{Request, Response},
         messages::broker_heartbeat::BrokerHeartbeatRequest,
     },
     time::Time,
 };
 
-use crate::simulation::{core::Core, rim::HEARTBEAT_INTERVAL_MS, world::World};
+use crate::simulation::{core::Core, coverage::Mark, rim::HEARTBEAT_INTERVAL_MS, world::World};
 
 /// What the active controller has learned from heartbeats.
 #[derive(Default)]
@@ -78,6 +79,20 @@ impl World {
             may_end: leaves
                 && controller.is_some_and(|active| node.watch.leaving.may_end(active, heartbeat)),
         })
+    }
+
+    /// Notes a response that keeps a stopped broker fenced. A heartbeat that asks for the shutdown would be granted it.
+    pub fn note_late_heartbeat(&mut self, id: NodeId, session: Session, response: &Response) {
+        let state = self.nodes[&id].core.as_ref().and_then(Core::stable_state);
+        let known = state.and_then(|it| it.brokers.get(session.0));
+        if let Response::BrokerHeartbeat(answer) = response
+            && answer.error_code.is_ok()
+            && answer.is_fenced
+            && !answer.should_shut_down
+            && known.is_some_and(|it| it.epoch == session.1 && it.in_controlled_shutdown)
+        {
+            self.coverage.reach(Mark::HeartbeatAfterShutdown);
+        }
     }
 
     /// Checks the response to a heartbeat after it was handled.

@@ -186,11 +186,9 @@ fn raft_survives_every_seed() {
 #[test]
 fn controllers_survive_every_seed() {
     let seeds = seeds(CONTROLLER_SEEDS);
-    let coverage = run_seeds(
-        "controllers_survive_every_seed",
-        seeds.clone(),
-        Plan::with_controllers,
-    );
+    let coverage = run_seeds("controllers_survive_every_seed", seeds.clone(), |seed| {
+        Plan::with_controllers(seed).mixed()
+    });
     let reached = |usual, of| {
         assert_reached(&coverage, seeds.clone(), usual, of, &[Fault::Snapshot]);
     };
@@ -201,11 +199,9 @@ fn controllers_survive_every_seed() {
 #[test]
 fn no_live_broker_is_taken_for_dead() {
     let seeds = seeds(PROCESS_SEEDS);
-    let coverage = run_seeds(
-        "no_live_broker_is_taken_for_dead",
-        seeds.clone(),
-        Plan::with_processes,
-    );
+    let coverage = run_seeds("no_live_broker_is_taken_for_dead", seeds.clone(), |seed| {
+        Plan::with_processes(seed).mixed()
+    });
     let gaps = coverage.gaps(Mark::OF_PROCESSES, &[]);
     assert!(
         gaps.is_empty() || !must_reach_rare_cases(&seeds, PROCESS_SEEDS),
@@ -217,7 +213,9 @@ fn no_live_broker_is_taken_for_dead() {
 #[test]
 fn moves_survive_every_seed() {
     let seeds = seeds(MOVE_SEEDS);
-    let coverage = run_seeds("moves_survive_every_seed", seeds.clone(), Plan::with_moves);
+    let coverage = run_seeds("moves_survive_every_seed", seeds.clone(), |seed| {
+        Plan::with_moves(seed).mixed()
+    });
     assert_reached(
         &coverage,
         seeds,
@@ -227,11 +225,27 @@ fn moves_survive_every_seed() {
     );
 }
 
+/// Runs the plan of a named seed, and asserts that it still reaches its case.
+fn run_case(plan: Plan, case: Mark) {
+    let seed = plan.seed;
+    let marks = run(plan).coverage.marks;
+    assert!(
+        marks.contains_key(&case),
+        "seed {seed} no longer reaches {case:?}"
+    );
+}
+
+/// In this seed, a heartbeat from before a controlled shutdown arrives after it.
+#[test]
+fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
+    run_case(Plan::with_moves(5_754), Mark::HeartbeatAfterShutdown);
+}
+
 /// In these seeds, a wish for a throttle arrives while the last moves end.
 #[test]
 fn a_late_wish_for_a_throttle_is_removed() {
     for seed in [2_119, 2_556, 3_021, 3_341] {
-        run(Plan::with_moves(seed));
+        run_case(Plan::with_moves(seed), Mark::ThrottleAfterMoves);
     }
 }
 
@@ -249,14 +263,14 @@ fn only_a_slow_quorum_replaces_a_healthy_leader() {
         slow.outlasts_fetch_timeout() && quick.only_resets(),
         "{slow:?}"
     );
-    run(slow);
+    run_case(slow, Mark::LiveLeaderChallenged);
     run(quick);
 }
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
     for seed in seeds(TWICE_SEEDS) {
-        for plan in [Plan::of_seed(seed), Plan::with_controllers(seed)] {
+        for plan in [Plan::of_seed(seed), Plan::with_controllers(seed).mixed()] {
             let (first, second) = (run(plan.clone()), run(plan));
             assert_eq!(
                 (first.trace, first.events),

@@ -115,6 +115,9 @@ pub fn check_batch(before: &State, after: &State, is_election: bool, coverage: &
     let Some(new) = new else {
         // The wish for a rate throttles nothing. It may have just arrived, and the next step of the mover removes it.
         let mut left = throttles(after);
+        if !left.is_empty() {
+            coverage.reach(Mark::ThrottleAfterMoves);
+        }
         left.retain(|it| !(it.contains(THROTTLE) && after.has_open_wishes()));
         return assert_eq!(left, [""; 0], "no move is under way");
     };

@@ -18,6 +18,17 @@ const FAULT_PROBABILITY: f64 = 0.35;
 /// Longer than any run.
 const SELDOM_MS: u64 = 300_000;
 
+/// How controllers reach brokers. The usual ways are listed more often.
+const REACHES: [Reach; 7] = [
+    Reach::Direct,
+    Reach::AlsoByProxy,
+    Reach::Direct,
+    Reach::AlsoByProxy,
+    Reach::Direct,
+    Reach::Never,
+    Reach::ByOneProxy,
+];
+
 /// Picks one of the versions that a new cluster can be formatted with.
 fn any_metadata_version(rng: &mut ChaCha8Rng) -> MetadataVersion {
     let known = MetadataVersion::all();
@@ -213,7 +224,6 @@ impl Plan {
     /// The plan of a seed, with whole controllers and the processes of their brokers. The runs are short and the load is
     /// light, so that there can be many.
     pub fn with_processes(seed: u64) -> Plan {
-        use Reach::*;
         let mut plan = Plan::with_controllers(seed).with(Fault::Rush, None);
         plan.periodic
             .leader_imbalance_check_interval_ms
@@ -231,17 +241,7 @@ impl Plan {
             (plan.lose_one_in, plan.crash_one_in) = (None, None);
         }
         Plan {
-            reach: Some(
-                [
-                    Direct,
-                    AlsoByProxy,
-                    Direct,
-                    AlsoByProxy,
-                    Direct,
-                    Never,
-                    ByOneProxy,
-                ][seed as usize % 7],
-            ),
+            reach: Some(REACHES[seed as usize % REACHES.len()]),
             faults_until_ms: 12_000,
             ends_at_ms: 28_000,
             propose_every_ms: plan.propose_every_ms.max(150),
@@ -260,6 +260,25 @@ impl Plan {
             more_observers: 0,
             observer_pause_ms: 2_000,
             ..plan
+        }
+    }
+
+    /// Adds what the seed draws to a plan with controllers: how probes reach brokers, moves, and a dynamic quorum. What
+    /// the plan has already stays. Tests of one scenario or one named seed do without this.
+    pub fn mixed(mut self) -> Plan {
+        let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+        // The first stream has chosen the faults.
+        rng.set_stream(1);
+        self.reach = self.reach.or(REACHES.into_iter().choose(&mut rng));
+        self.moves |= rng.random_ratio(1, 3);
+        if self.moves {
+            // Wishes replace an eighth of the administrator's requests. A short run needs longer to check as many others.
+            self.ends_at_ms = self.ends_at_ms.max(32_000);
+        }
+        if rng.random_ratio(1, 3) {
+            self.with_voters_in_log()
+        } else {
+            self
         }
     }
 

@@ -44,6 +44,8 @@ pub enum Reach {
 pub struct Processes {
     /// The open connections to each node, with the life of that node and the process of the broker.
     links: BTreeMap<(NodeId, Session), (u64, Uuid)>,
+    /// The process of each session that was probed. A controller remembers a death beyond the registration.
+    probed: BTreeMap<Session, Uuid>,
     /// Until when each client stands still.
     pub paused_until: BTreeMap<NodeId, Time>,
     /// Until when the host of each client is down. It closes no connection, and refuses none.
@@ -82,6 +84,7 @@ impl World {
     /// Whether a controller may know the process of a session to be dead.
     pub fn has_died(&self, node: NodeId, session: Session) -> bool {
         let incarnation = self.incarnation(node, session);
+        let incarnation = incarnation.or(self.processes.probed.get(&session).copied());
         let is_dead = self.plan.reach.is_some() && incarnation.is_some_and(|it| !self.lives(it));
         is_dead || self.processes.mistaken.contains(&session)
     }
@@ -148,7 +151,7 @@ impl World {
         if self.plan.reach.is_none() || !is_broker {
             return None;
         }
-        let roll = if self.healed {
+        let roll = if self.healed || self.plan.calm_brokers {
             u32::MAX
         } else {
             self.rng.random_range(0..300)
@@ -199,6 +202,9 @@ impl World {
 
     pub fn probe(&mut self, node: NodeId, probe: Probe) {
         let Some(reach) = self.plan.reach else { return };
+        if let Some(incarnation) = self.incarnation(node, probe.session) {
+            self.processes.probed.insert(probe.session, incarnation);
+        }
         let (result, life) = (self.result_of(node, &probe, reach), self.nodes[&node].life);
         let is_alone =
             reach == Reach::ByOneProxy && !self.has_other_answer(node, life, probe.session);

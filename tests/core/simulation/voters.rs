@@ -37,16 +37,18 @@ const FIRST_BOOTSTRAP_SERVER: i32 = -2;
 fn voters_in_the_log_survive_every_seed() {
     let seeds = seeds(SEEDS);
     let test = "voters::voters_in_the_log_survive_every_seed";
-    let coverage = run_seeds(test, seeds.clone(), Plan::with_voters_in_log);
+    let coverage = run_seeds(test, seeds.clone(), |seed| {
+        Plan::with_controllers(seed).with_voters_in_log().mixed()
+    });
     let others = [Fault::Snapshot, Fault::Stranger, Fault::SwapDisks];
     assert_reached(&coverage, seeds, SEEDS, Mark::OF_VOTERS_IN_LOG, &others);
 }
 
 impl Plan {
-    /// The plan of a seed, with whole controllers that keep their voters in the log.
-    pub fn with_voters_in_log(seed: u64) -> Plan {
+    /// Returns the plan with controllers that keep their voters in the log.
+    pub fn with_voters_in_log(self) -> Plan {
         // Voters in the log follow candidates that they do not know, so strangers may change their state.
-        let plan = Plan::with_controllers(seed).with(Fault::Stranger, None);
+        let plan = self.with(Fault::Stranger, None);
         Plan {
             voters_in_log: true,
             old_node: false,

@@ -15,6 +15,7 @@ use kraftd::{
 
 use crate::simulation::{
     core::Core,
+    coverage::Mark,
     leaving::Leaving,
     world::{OLD_NODE, World},
 };
@@ -164,13 +165,13 @@ impl World {
         let (epoch, leader) = (raft.epoch(), raft.quorum_state().leader);
         if let (Role::Candidate(_), Some((before, leader))) = (raft.role(), followed)
             && epoch.0 == before.0 + 1
-            && self.plan.only_resets()
             && id != OLD_NODE
             && leader != OLD_NODE
+            && self.nodes[&leader].raft().is_some_and(Raft::is_leader)
         {
-            let leads = self.nodes[&leader].raft().is_some_and(Raft::is_leader);
+            self.coverage.reach(Mark::LiveLeaderChallenged);
             assert!(
-                !leads,
+                !self.plan.only_resets(),
                 "{id} stands for election, and leader {leader} is well"
             );
         }
@@ -225,7 +226,7 @@ impl World {
                 let since = known.filter(|(known, _)| *known == epoch);
                 let since = since.map_or(now, |(_, since)| since);
                 self.node(id).watch.leads_since = Some((epoch, since));
-                self.check_quorum(id, now, since);
+                self.check_quorum(id, now);
                 self.check_sessions(id, now);
             }
             None => self.node(id).watch.leads_since = None,
@@ -262,21 +263,25 @@ impl World {
 
     /// Checks that a leader resigns when it has not heard from a majority for one and a half fetch timeouts
     /// (KAFKA-15489).
-    fn check_quorum(&self, id: NodeId, now: Time, since: Time) {
-        let watch = &self.nodes[&id].watch;
-        let others = self.nodes.keys().filter(|other| **other != id);
-        let seen = others.map(|other| watch.fetched.get(other).map_or(since, |at| since.max(*at)));
-        let mut seen: Vec<Time> = seen.collect();
-        seen.sort_unstable_by(|a, b| b.cmp(a));
-        let Some(needed) = seen.len().div_ceil(2).checked_sub(1) else {
-            return;
-        };
-        let alone_ms = now.ms_since(seen[needed]);
+    fn check_quorum(&self, id: NodeId, now: Time) {
+        let alone_ms = self.majority_silence_ms(id, now);
         let limit_ms = self.plan.fetch_timeout_ms * 3 / 2;
         assert!(
             alone_ms <= limit_ms,
             "{id} still leads, and a majority was silent for {alone_ms} ms of {limit_ms}"
         );
+    }
+
+    /// Returns for how long a leader has not heard from a majority.
+    pub fn majority_silence_ms(&self, id: NodeId, now: Time) -> u64 {
+        let watch = &self.nodes[&id].watch;
+        let since = watch.leads_since.map_or(now, |(_, since)| since);
+        let others = self.nodes.keys().filter(|other| **other != id);
+        let seen = others.map(|other| watch.fetched.get(other).map_or(since, |at| since.max(*at)));
+        let mut seen: Vec<Time> = seen.collect();
+        seen.sort_unstable_by(|a, b| b.cmp(a));
+        let needed = seen.len().div_ceil(2).checked_sub(1);
+        needed.map_or(0, |needed| now.ms_since(seen[needed]))
     }
 
     /// Checks that the active controller fences brokers that have been silent for too long (KAFKA-18138).

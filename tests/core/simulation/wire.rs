@@ -199,8 +199,9 @@ impl World {
         if let Some(session) = node.heartbeats.remove(&token) {
             let now = node.now(time).time;
             node.record_heartbeat(session, now);
+            self.note_late_heartbeat(from, session, &response);
         }
-        if let Some((asker, _)) = node.askers.remove(&token) {
+        if let Some((asker, _)) = self.node(from).askers.remove(&token) {
             self.answer_to(from, asker, response);
         }
     }

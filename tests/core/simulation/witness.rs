@@ -16,6 +16,8 @@ use crate::simulation::{
 
 /// After one in this many changes of a node's state all of it is compared, otherwise only what has changed.
 const COMPARED_ONE_IN: u64 = 1_000;
+/// A leader that has not heard from a majority for longer than this must fence no broker early.
+const MAX_MAJORITY_SILENCE_MS: u64 = 1_000;
 
 impl World {
     /// Notes and checks what a node has become.
@@ -235,6 +237,11 @@ impl World {
             if self.has_died(id, session) {
                 if silent_ms < timeout_ms {
                     self.coverage.reach(early);
+                    let alone_ms = self.majority_silence_ms(id, now);
+                    assert!(
+                        early != Mark::FencedEarly || alone_ms <= MAX_MAJORITY_SILENCE_MS,
+                        "{id} fences broker {broker} early, and a majority was silent for {alone_ms} ms"
+                    );
                 }
                 continue;
             }
