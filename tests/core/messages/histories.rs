@@ -12,10 +12,10 @@ use kraftd::{
     },
     protocol::NodeId,
 };
-use proptest::{prelude::*, sample};
+use proptest::{bool::weighted, prelude::*, sample};
 use testing::metadata_world::throttles;
 
-use crate::messages::brokers::Cluster;
+use crate::messages::brokers::{Cluster, Connection, Setup};
 
 const BROKERS: i32 = 4;
 /// Each history is played to this many partitions at most.
@@ -32,6 +32,11 @@ pub enum Event {
     Stop(i32),
     Start(i32),
     Wait(u32),
+    /// This many milliseconds pass without heartbeats.
+    Advance(u64),
+    RestartProxy(i32, Connection),
+    LateHeartbeat(i32),
+    PauseController,
     CutOff(i32),
     /// The broker reads the metadata late, and with it new settings.
     FallBehind(i32),
@@ -113,7 +118,7 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 /// How eligible replicas are kept at first: always, not now, and not known yet. And whether replacements wait for the operator.
-fn setup() -> impl Strategy<Value = &'static str> {
+fn first_command() -> impl Strategy<Value = &'static str> {
     sample::select(vec![
         "",
         "update-feature eligible.leader.replicas.version=0 downgrade",
@@ -123,13 +128,34 @@ fn setup() -> impl Strategy<Value = &'static str> {
     ])
 }
 
-/// The setup, and all that happens then.
-pub type History = (&'static str, Vec<Event>);
+fn setup() -> impl Strategy<Value = Setup> {
+    let drawn = (first_command(), weighted(0.8), weighted(0.3), weighted(0.5));
+    drawn.prop_map(|(command, has_probes, has_racks, is_dynamic)| Setup {
+        command,
+        has_probes,
+        has_racks,
+        is_dynamic,
+    })
+}
 
+/// The setup, and all that happens then.
+pub type History = (Setup, Vec<Event>);
+
+/// Any setup and any events. One history in five has moves.
 pub fn history() -> impl Strategy<Value = History> {
+    let events = prop_oneof![80 => event().prop_map(|event| vec![event]), 1 => unseen_minimum(), 8 => death()];
+    let events = prop::collection::vec(events, 1..55).prop_map(|events| events.concat());
+    prop_oneof![4 => (setup(), events), 1 => history_with_moves()]
+}
+
+/// A history without probes or moves, which favours the planted bugs in elections.
+pub fn plain_history() -> impl Strategy<Value = History> {
     let events = prop_oneof![80 => event().prop_map(|event| vec![event]), 1 => unseen_minimum()];
     let events = prop::collection::vec(events, 1..70);
-    (setup(), events.prop_map(|events| events.concat()))
+    (
+        first_command().prop_map(Setup::plain),
+        events.prop_map(|events| events.concat()),
+    )
 }
 
 /// Like [`history`], with an operator who maintains, drains and rebalances brokers.
@@ -148,14 +174,15 @@ fn history_with_moves() -> impl Strategy<Value = History> {
         END_WISHES[3],
         END_WISHES[4],
     ]);
-    let step = Event::Command("advance 400ms");
+    let step = Event::Advance(400);
     let catch_up = (0..PARTITIONS).map(|partition| Event::ProposeIsr {
         partition,
         kept: u8::MAX,
     });
     let events = prop_oneof![
         12 => event().prop_map(|event| vec![event]),
-        4 => wish.prop_map(|line| vec![Event::Command(line), Event::Command("advance 400ms")]),
+        4 => wish.prop_map(|line| vec![Event::Command(line), Event::Advance(400)]),
+        1 => death(),
         2 => Just(vec![step]),
         2 => Just(catch_up.collect()),
     ];
@@ -187,7 +214,7 @@ fn fulfil_wishes(cluster: &mut Cluster) {
         for _ in 0..12 {
             cluster.wait(2);
             (0..PARTITIONS).for_each(|partition| cluster.propose_isr(partition, |_| true));
-            cluster.play("advance 400ms");
+            cluster.advance(400);
             if is_settled(cluster) {
                 return;
             }
@@ -225,6 +252,49 @@ fn unseen_minimum() -> impl Strategy<Value = Vec<Event>> {
     })
 }
 
+/// A broker ends or seems to, often soon after another fault, and may return before its session has ended.
+fn death() -> impl Strategy<Value = Vec<Event>> {
+    use Event::*;
+    (1..=BROKERS, 1..=BROKERS).prop_flat_map(|(id, other)| {
+        let allow_unclean = Command("alter-config topic/a unclean.leader.election.enable=true");
+        let shrink = ProposeIsr {
+            partition: 0,
+            kept: 0,
+        };
+        let replace_disk = TakeDisk {
+            broker: id,
+            is_replaced: true,
+        };
+        let before = sample::select(vec![
+            vec![],
+            vec![Kill(other)],
+            vec![CutOff(other), Wait(2)],
+            vec![PauseController],
+            vec![shrink.clone()],
+            vec![allow_unclean, shrink],
+            vec![RestartProxy(id, Connection::Closed), Wait(12)],
+        ]);
+        let connection = sample::select(vec![
+            Connection::Open,
+            Connection::Closed,
+            Connection::ClosedByController,
+        ]);
+        let end = prop_oneof![
+            4 => Just(Kill(id)),
+            1 => Just(Stop(id)),
+            2 => connection.prop_map(move |it| RestartProxy(id, it)),
+        ];
+        let after = sample::select(vec![
+            vec![],
+            vec![LateHeartbeat(id)],
+            vec![Command("restart-controller"), LateHeartbeat(id)],
+            vec![Start(id)],
+            vec![replace_disk, Start(id)],
+        ]);
+        (before, end, after).prop_map(|(before, end, after)| [before, vec![end], after].concat())
+    })
+}
+
 fn apply_event(cluster: &mut Cluster, event: Event) {
     match event {
         Event::Kill(id) => cluster.kill(id),
@@ -232,6 +302,10 @@ fn apply_event(cluster: &mut Cluster, event: Event) {
         Event::Stop(id) => cluster.stop(id),
         Event::Start(id) => cluster.start(id),
         Event::Wait(seconds) => cluster.wait(seconds),
+        Event::Advance(ms) => cluster.advance(ms),
+        Event::RestartProxy(id, connection) => cluster.restart_proxy(id, connection),
+        Event::LateHeartbeat(id) => cluster.deliver_late_heartbeat(id),
+        Event::PauseController => cluster.pause_controller(),
         Event::CutOff(id) => cluster.cut_off(id),
         Event::FallBehind(id) => cluster.fall_behind(id),
         Event::Reconnect => cluster.reconnect(),
@@ -272,6 +346,7 @@ fn apply_event(cluster: &mut Cluster, event: Event) {
             let in_sync = now.map_or(0, |(_, now)| now.isr.len());
             assert!(in_sync >= least, "too few in sync\n{}", cluster.script);
         }
+        Event::Command("restart-controller") => cluster.restart_controller(),
         Event::Command(line) => {
             let unregistered = line.strip_prefix("unregister ");
             let unregistered = unregistered.and_then(|id| id.parse().ok());
@@ -303,7 +378,7 @@ fn partitions(cluster: &Cluster) -> Vec<(TopicIdPartition, Partition<'_>)> {
 
 /// All registered brokers run, and the topic allows losses: a partition has a leader unless all of its brokers are gone.
 fn check_without_unregistered(cluster: &mut Cluster) {
-    cluster.play("restart-controller");
+    cluster.restart_controller();
     cluster.wait(2);
     let brokers = cluster.world.state().brokers.clone();
     for (key, partition) in partitions(cluster) {
@@ -338,7 +413,7 @@ fn recover(cluster: &mut Cluster) {
     cluster.wait(12);
     if cluster.allows_unclean_elections() {
         // A new controller looks at once for leaders that are missing.
-        cluster.play("restart-controller");
+        cluster.restart_controller();
         cluster.wait(2);
     }
     cluster.compare_with_kafka();
@@ -410,7 +485,7 @@ fn a_replica_that_was_reassigned_away_and_back_is_no_reason_to_stop_waiting() {
         Start(3),
         Command("unregister 1"),
     ];
-    play(("", with_its_messages));
+    play((Setup::plain(""), with_its_messages));
     let without_them = vec![
         FailDisk(2),
         FailDisk(1),
@@ -423,7 +498,10 @@ fn a_replica_that_was_reassigned_away_and_back_is_no_reason_to_stop_waiting() {
         reassign(1, 1),
         Start(3),
     ];
-    play(("cluster kraftd.elect.replaced.replicas=false", without_them));
+    play((
+        Setup::plain("cluster kraftd.elect.replaced.replicas=false"),
+        without_them,
+    ));
 }
 
 /// The operator elects a replica whose folder was moved. It stops before the complete one has caught up.
@@ -438,7 +516,10 @@ fn a_complete_replica_stays_eligible_when_a_replacement_is_elected() {
         Start(1),
         ElectUncleanly,
     ];
-    play(("", [&elected[..], &[Start(3), Stop(1)]].concat()));
+    play((
+        Setup::plain(""),
+        [&elected[..], &[Start(3), Stop(1)]].concat(),
+    ));
 }
 
 /// Kafka elects a broker that led before the ELR feature was turned off, although another one has led since.
@@ -468,12 +549,30 @@ fn an_outdated_last_leader_is_no_reason_to_stop_waiting() {
         },
         Command("update-feature eligible.leader.replicas.version=1"),
     ];
-    play(("cluster kraftd.elect.replaced.replicas=false", events));
+    play((
+        Setup::plain("cluster kraftd.elect.replaced.replicas=false"),
+        events,
+    ));
+}
+
+/// The dead broker is the last replica in sync of one partition, and a follower of another.
+#[test]
+fn no_high_watermark_waits_for_a_dead_follower() {
+    let setup = Setup {
+        has_probes: true,
+        ..Setup::default()
+    };
+    let mut cluster = Cluster::new(BROKERS, setup);
+    cluster.play("create-topic a replicas=1,2,3;2,3,1");
+    cluster.propose_isr(0, |_| false);
+    cluster.kill(1);
+    let is_active = cluster.world.state().brokers.is_active(NodeId(1));
+    assert!(!is_active, "no early fencing\n{}", cluster.script);
 }
 
 fn wanted() -> u32 {
     let wanted = env::var("HISTORIES").ok();
-    wanted.and_then(|count| count.parse().ok()).unwrap_or(300)
+    wanted.and_then(|count| count.parse().ok()).unwrap_or(220)
 }
 
 proptest! {

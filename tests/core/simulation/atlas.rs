@@ -128,6 +128,9 @@ const RULES: &[Rule] = &[
     rule(27, "no node is busy without a reason, and every request is answered in time", &[In("watch.rs", "fn watch_wake"), In("watch.rs", "fn watch_fetch"), In("observer.rs", "is kept busy with nothing"), In("watch.rs", "has not answered")]),
     rule(28, "memory is limited by the size of the data", &[In("watch.rs", "fn check_log_length"), Elsewhere("tests/hostile")]),
     rule(29, "Java's brokers reach the same state", &[In("observer.rs", "broker {me} exits"), Elsewhere("tests/java")]),
+    rule(30, "a session ends early only with a proof of death and without a doubt; unclean elections still wait for its timeout", &[In("witness.rs", "early, and a majority was silent"), Elsewhere("tests/core/messages/brokers/fencing.rs")]),
+    rule(31, "a broker that has stopped is not unfenced in the same epoch", &[In("images.rs", "unfenced after its controlled shutdown"), Elsewhere("tests/core/messages/brokers/fencing.rs")]),
+    rule(32, "a dead follower is fenced when the controller takes it out of an ISR, so that no high watermark waits for it", &[Elsewhere("tests/core/messages/brokers/replicas.rs")]),
 ];
 
 const INTRODUCTION: &str = "# Faults and invariants

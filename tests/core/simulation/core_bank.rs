@@ -9,6 +9,7 @@ use crate::simulation::{
     bank::{finds_with, plain, rotten},
     nemesis::Fault,
     plan::Plan,
+    processes::Reach,
     world::Outcome,
 };
 
@@ -223,5 +224,55 @@ fn finds_an_election_despite_a_healthy_leader() {
         };
         plan.faults.clear();
         plan.with(Fault::Reset, 300)
+    });
+}
+
+const LIVES: &str = "for dead, and it lives";
+
+fn probed(seed: u64, reach: Reach) -> Plan {
+    Plan {
+        reach: Some(reach),
+        ..Plan::with_processes(seed)
+    }
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_timeout_that_counts_as_a_refusal() {
+    finds("SilenceIsProof", LIVES, |seed| probed(seed, Reach::Direct));
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_proof_from_an_address_that_never_answered() {
+    finds("UnknownAddressTrusted", LIVES, |seed| {
+        probed(seed, Reach::Never)
+    });
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_refusal_that_outweighs_an_answer() {
+    finds("OneRefusalIsProof", LIVES, |seed| {
+        probed(seed, Reach::AlsoByProxy)
+    });
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_proof_from_a_shared_proxy() {
+    finds("SharedProxyTrusted", LIVES, |seed| {
+        probed(seed, Reach::ByOneProxy)
+    });
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_an_early_fencing_by_an_isolated_leader() {
+    finds("MajorityNotNeeded", "early, and a majority", |seed| Plan {
+        nodes: 3,
+        fetch_timeout_ms: 3_000,
+        append_linger_ms: None,
+        ..probed(seed, Reach::Direct).with(Fault::Partition, 2_000)
     });
 }

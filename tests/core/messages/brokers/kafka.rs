@@ -13,6 +13,7 @@ use kraftd::{
         topics::TopicIdPartition,
     },
     protocol::{NodeId, Uuid, records::MetadataRecord},
+    time::Time,
 };
 
 use super::Cluster;
@@ -29,6 +30,8 @@ pub(super) struct KafkaPartition {
     /// The eligible replicas or the last known leader may lack messages: the ELR feature was off while the partition had a leader,
     /// or a replica was reassigned away. Kafka keeps them all the same.
     has_stale_elr: bool,
+    /// The last event of a broker has left the partition without a leader, and has had no unclean election.
+    has_skipped_election: bool,
 }
 
 /// The arguments of `generateLeaderAndIsrUpdates`.
@@ -97,8 +100,13 @@ impl KafkaPartition {
     }
 
     /// Applies what a record about a broker makes Kafka do. `state` is that before the record.
-    fn on_record(&mut self, state: &State, record: &MetadataRecord, is_orderly: bool) {
-        let is_unclean = state.unclean_leader_election_enabled(&Default::default(), "a");
+    fn on_record(
+        &mut self,
+        state: &State,
+        record: &MetadataRecord,
+        is_orderly: bool,
+        is_unclean: bool,
+    ) {
         let mut update = Update {
             is_unclean,
             ..Default::default()
@@ -140,11 +148,13 @@ impl KafkaPartition {
             || update.added.is_some() && self.leader.is_none();
         if is_concerned {
             self.update(state, update);
+            self.has_skipped_election = !is_unclean && self.leader.is_none();
         }
     }
 
     /// Takes over the replicas of the real partition, and its leader and ISR if it has a leader.
     fn follow(&mut self, state: &State, real: &Partition) {
+        self.has_skipped_election &= self.replicas == real.replicas;
         self.replicas = real.replicas.to_vec();
         self.isr.retain(|id| real.replicas.contains(id));
         self.directories.retain(|id, _| real.replicas.contains(id));
@@ -165,6 +175,11 @@ impl KafkaPartition {
         self.has_stale_elr |= self.elr.iter().any(|id| !real.replicas.contains(id));
     }
 
+    /// Whether one of these brokers has a replica. Kafka has not fenced it yet, so it holds no unclean election.
+    fn awaits(&self, sessions: &BTreeMap<NodeId, Time>) -> bool {
+        self.replicas.iter().any(|id| sessions.contains_key(id))
+    }
+
     fn copy(&mut self, real: &Partition) {
         (self.leader, self.last_known_leader) = (real.leader, real.last_known_elr.first().copied());
         (self.isr, self.elr) = (real.isr.to_vec(), real.elr.to_vec());
@@ -180,8 +195,10 @@ impl Cluster {
             }
             _ => false,
         };
+        let allows_unclean = state.unclean_leader_election_enabled(&Default::default(), "a");
         for partition in self.kafka.values_mut() {
-            partition.on_record(state, record, is_orderly);
+            let is_unclean = allows_unclean && !partition.awaits(&self.awaited_sessions);
+            partition.on_record(state, record, is_orderly, is_unclean);
         }
     }
 
@@ -206,6 +223,12 @@ impl Cluster {
 
     /// Lets Kafka's copies follow the partitions after a command.
     pub(super) fn follow_in_kafka(&mut self) {
+        let (awaited, now) = (self.awaited_sessions.clone(), self.now());
+        self.awaited_sessions.retain(|_, end| now < *end);
+        let update = Update {
+            is_unclean: self.allows_unclean_elections(),
+            ..Default::default()
+        };
         let state = self.world.state();
         for (key, real) in Cluster::partitions(state) {
             let is_new = !self.kafka.contains_key(&key);
@@ -214,6 +237,11 @@ impl Cluster {
                 partition.copy(&real);
             }
             partition.follow(state, &real);
+            let has_waited =
+                partition.awaits(&awaited) && !partition.awaits(&self.awaited_sessions);
+            if has_waited && partition.has_skipped_election && partition.leader.is_none() {
+                partition.update(state, update);
+            }
         }
     }
 
@@ -223,6 +251,10 @@ impl Cluster {
             let Some(leader) = self.kafka[&key].leader.filter(|_| real.leader.is_none()) else {
                 continue;
             };
+            if self.awaited_sessions.contains_key(&leader) {
+                // Kafka would not have registered this process yet.
+                continue;
+            }
             let broker = &self.brokers[&leader.0];
             if !broker.reads_metadata() || !broker.serves(key) {
                 // Clients cannot use this leader, so the partition is offline with Kafka, too.
@@ -239,7 +271,9 @@ impl Cluster {
 
     /// Whether another replica has acknowledged messages that `leader` lacks, or may have some for all that a controller can know.
     fn can_waiting_save(&self, key: TopicIdPartition, real: &Partition, leader: NodeId) -> bool {
-        if self.may_lose_messages || self.allows_unclean_elections() {
+        let must_wait =
+            self.kafka[&key].awaits(&self.awaited_sessions) && !self.earlier_outages.contains(&key);
+        if self.may_lose_messages || self.allows_unclean_elections() && !must_wait {
             return !self.may_lose_messages && self.earlier_outages.contains(&key);
         }
         let state = self.world.state();

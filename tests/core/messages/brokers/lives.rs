@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Cluster, Late};
+use kraftd::protocol::NodeId;
+
+use super::{Cluster, Connection, Late, Port};
 
 impl Cluster {
     pub fn heartbeat(&mut self, id: i32, wish: &str) -> String {
@@ -14,6 +16,7 @@ impl Cluster {
         let offline = offline.map_or(String::new(), |disk| format!("offline={id}{disk}"));
         let applied = broker.late.as_ref().map(|late| late.applied);
         let applied = applied.map_or(String::new(), |offset| format!("offset={offset}"));
+        self.note_heartbeat(id, wish == "want-shutdown");
         self.play(&format!("heartbeat {id} {wish} {offline} {applied}"))
     }
 
@@ -23,7 +26,7 @@ impl Cluster {
             for id in self.running() {
                 self.heartbeat(id, "");
             }
-            self.play("advance 2s");
+            self.advance(2_000);
         }
     }
 
@@ -46,13 +49,19 @@ impl Cluster {
             .iter()
             .map(|disk| format!("{id}{disk}"))
             .collect();
-        let register = format!("register {id} dirs={} {how}", disks.join(","));
+        let rack = self.setup.rack_option(id);
+        let register = format!("register {id} dirs={}{rack} {how}", disks.join(","));
+        // If the host was down, the controller learns only now that the old process has ended.
+        if self.world.state().brokers.contains(NodeId(id)) {
+            self.refuse(id, Connection::Closed);
+        }
         for _ in 0..8 {
             let before = self.world.state().clone();
             if self.play(&register).starts_with("epoch") {
                 self.check_orderly_stop_is_believed(id, &before);
                 self.broker(id).marked_disks.clear();
                 self.broker(id).is_running = true;
+                self.connect(id);
                 self.heartbeat(id, "");
                 return;
             }
@@ -64,11 +73,19 @@ impl Cluster {
     pub fn kill(&mut self, id: i32) {
         if self.broker(id).is_running {
             self.note(&format!("{id} is killed"));
-            let broker = self.broker(id);
-            broker.is_running = false;
-            broker.old_metadata = None;
-            broker.late = None;
+            let is_reachable = !self.broker(id).is_cut_off();
+            self.end_process(id);
+            if is_reachable {
+                self.refuse(id, Connection::Closed);
+            }
         }
+    }
+
+    fn end_process(&mut self, id: i32) {
+        let broker = self.broker(id);
+        broker.is_running = false;
+        broker.old_metadata = None;
+        broker.late = None;
     }
 
     /// A broker ends without having written its newest messages to the disk.
@@ -76,8 +93,11 @@ impl Cluster {
         if !self.broker(id).is_running {
             return;
         }
-        self.kill(id);
-        self.note(&format!("{id} has lost its last {lost} messages"));
+        self.end_process(id);
+        self.set_port(id, Port::Silent);
+        self.note(&format!(
+            "{id} has lost power, and its last {lost} messages"
+        ));
         for replica in self.broker(id).replicas.values_mut() {
             for _ in 0..lost {
                 let last = replica.messages.get_max().copied();
@@ -104,6 +124,7 @@ impl Cluster {
                 broker
                     .marked_disks
                     .retain(|disk| Some(*disk) != broker.failed_disk);
+                self.set_port(id, Port::Refuses);
                 return;
             }
             // The others must know the new leaders.
@@ -111,7 +132,7 @@ impl Cluster {
             for other in self.running().into_iter().filter(|other| *other != id) {
                 self.heartbeat(other, "");
             }
-            self.play("advance 2s");
+            self.advance(2_000);
         }
         panic!("broker {id} is not allowed to stop\n{}", self.script);
     }
@@ -120,6 +141,7 @@ impl Cluster {
         if self.broker(id).reads_metadata() {
             self.note(&format!("{id} is cut off from the controllers"));
             self.broker(id).old_metadata = Some(self.world.state().clone());
+            self.set_port(id, Port::Silent);
         }
     }
 
@@ -142,6 +164,7 @@ impl Cluster {
         self.read_on();
         for id in self.running() {
             if let Some(old) = self.broker(id).old_metadata.take() {
+                self.connect(id);
                 self.catch_up(id, old, &BTreeMap::new());
             }
         }

@@ -4,9 +4,11 @@
 
 mod disks;
 mod elections;
+mod fencing;
 mod kafka;
 mod lives;
 mod replicas;
+mod sockets;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,15 +21,49 @@ use kraftd::{
         topics::TopicIdPartition,
     },
     protocol::{Epoch, NodeId, Offset, records::MetadataRecord},
+    time::Time,
 };
 
 use testing::kept_partition::KeptPartition;
 
-use self::kafka::KafkaPartition;
+pub use self::sockets::Connection;
+use self::{fencing::Seen, kafka::KafkaPartition, sockets::Port};
 use crate::messages::{metadata_world::World, script::Command};
 
 /// Messages by number. Followers share what they copy.
 type Messages = OrdSet<u32>;
+
+/// The kind of cluster that a history is played to.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Setup {
+    /// The first command, which sets versions or options. It may be empty.
+    pub command: &'static str,
+    /// The controller sees the connections and fetches of brokers, and reaches their listeners. So it can fence early.
+    pub has_probes: bool,
+    /// Brokers with odd and even ids are in different racks.
+    pub has_racks: bool,
+    /// The quorum keeps its voters in the log, if its metadata.version allows that.
+    pub is_dynamic: bool,
+}
+
+impl Setup {
+    /// Returns a static quorum without probes or racks.
+    pub fn plain(command: &'static str) -> Setup {
+        Setup {
+            command,
+            ..Setup::default()
+        }
+    }
+
+    /// Returns the option of `register` that names the rack of a broker.
+    fn rack_option(&self, id: i32) -> &'static str {
+        match id % 2 {
+            _ if !self.has_racks => "",
+            0 => " rack=even",
+            _ => " rack=odd",
+        }
+    }
+}
 
 /// A broker's copy of a partition.
 struct Replica {
@@ -51,6 +87,8 @@ struct Late {
 #[derive(Default)]
 pub struct Broker {
     pub is_running: bool,
+    port: Port,
+    seen: Seen,
     /// The disks that have the marker of an orderly stop.
     marked_disks: Vec<char>,
     /// It has started without the proof of an orderly stop, and has not read the metadata yet.
@@ -100,6 +138,7 @@ impl Broker {
 /// The controller, its brokers, and what was acknowledged.
 pub struct Cluster {
     pub world: World,
+    setup: Setup,
     pub brokers: BTreeMap<i32, Broker>,
     acknowledged: BTreeMap<TopicIdPartition, Messages>,
     last_message: u32,
@@ -117,29 +156,40 @@ pub struct Cluster {
     losses: BTreeSet<TopicIdPartition>,
     /// The epochs of those leaders. What a former leader acknowledges later is lost, too.
     lossy_epochs: BTreeMap<TopicIdPartition, Epoch>,
+    /// The brokers that may have left their ISRs early, and when Kafka would fence them at the latest.
+    awaited_sessions: BTreeMap<NodeId, Time>,
+    /// When the controller last continued after a pause.
+    paused_at: Option<Time>,
     /// All that happened, as a golden script with comments.
     pub script: String,
 }
 
 impl Cluster {
     /// Brokers 1 to `count`; the first two have two disks each.
-    pub fn new(count: i32, setup: &str) -> Cluster {
+    pub fn new(count: i32, setup: Setup) -> Cluster {
         let mut cluster = Cluster {
             world: World::default(),
+            setup,
             brokers: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
             last_message: 0,
             may_lose_messages: false,
-            elects_replacements: !setup.contains(ELECT_REPLACED_REPLICAS),
+            elects_replacements: !setup.command.contains(ELECT_REPLACED_REPLICAS),
             kafka: BTreeMap::new(),
             earlier_outages: BTreeSet::new(),
             added_in_outage: BTreeSet::new(),
             losses: BTreeSet::new(),
             lossy_epochs: BTreeMap::new(),
+            awaited_sessions: BTreeMap::new(),
+            paused_at: None,
             script: String::new(),
         };
-        if !setup.is_empty() {
-            cluster.play(setup);
+        if !setup.command.is_empty() {
+            cluster.play(setup.command);
+        }
+        if setup.is_dynamic && !setup.command.contains("metadata.version=3.6") {
+            let answer = cluster.play("update-feature kraft.version=1");
+            assert!(answer.contains("ok"), "{answer}");
         }
         for id in 1..=count {
             let disks = if id <= 2 { vec!['a', 'b'] } else { vec!['a'] };
@@ -152,6 +202,10 @@ impl Cluster {
             cluster.start(id);
         }
         cluster
+    }
+
+    fn now(&self) -> Time {
+        self.world.quorum.now.time
     }
 
     pub fn note(&mut self, event: &str) {
@@ -168,10 +222,13 @@ impl Cluster {
         let line = line.trim_end();
         self.script += &format!("{line}\n");
         let (before, end) = (self.world.state().clone(), self.world.state_end());
+        let began = self.now();
         let answer = self.world.play(&mut Command::parse(line));
         let answer = answer.unwrap_or_else(|mistake| mistake);
         assert!(!answer.contains("UNKNOWN_SERVER_ERROR"), "{}", self.script);
-        self.on_records(before.clone(), end);
+        self.on_records(before.clone(), end, began);
+        self.check_unclean_elections_wait(&before);
+        self.check_high_watermarks(&before, line);
         self.judge_elections(&before);
         self.note_outages(&before, line);
         self.follow_in_kafka();
@@ -182,7 +239,7 @@ impl Cluster {
     }
 
     /// Notes what the records from `end` on mean for brokers that read them later. `state` is that before them.
-    fn on_records(&mut self, mut state: State, end: Offset) {
+    fn on_records(&mut self, mut state: State, end: Offset, began: Time) {
         for (offset, record, _) in self.world.records_from(end) {
             if let MetadataRecord::BeginTransaction(_) = record {
                 let behind = self.brokers.values_mut();
@@ -197,6 +254,7 @@ impl Cluster {
                 let brokers = self.brokers.values_mut();
                 brokers.for_each(|broker| _ = broker.listed.insert(key));
             }
+            self.judge_fencing(&state, &record, began);
             self.tell_kafka(&state, &record);
             let replayed = state.replay(offset, &record);
             replayed.expect("a record of the log");

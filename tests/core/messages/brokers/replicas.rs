@@ -34,7 +34,8 @@ impl Cluster {
                     .iter()
                     .map(|disk| format!("{id}{disk}"))
                     .collect();
-                commands.push(format!("register {id} dirs={} same", disks.join(",")));
+                let rack = self.setup.rack_option(*id);
+                commands.push(format!("register {id} dirs={}{rack} same", disks.join(",")));
             }
             let is_replica = |key: &TopicIdPartition| {
                 let found = partitions.iter().find(|(known, _)| known == key);
@@ -163,6 +164,39 @@ impl Cluster {
             .is_some_and(|lossy| epoch < *lossy);
         if reachable.len() + 1 == in_sync.len() && is_enough && !is_deposed {
             self.acknowledged.entry(key).or_default().insert(message);
+        }
+    }
+
+    /// Checks that no leader waits for a dead follower that the controller has just taken out of the ISR.
+    ///
+    /// A leader holds back its high watermark for a follower outside the ISR that may join it: one that was caught up
+    /// within `replica.lag.time.max.ms`, has the same broker epoch, and is neither fenced nor stopping
+    /// (`Partition.maybeIncrementLeaderHW`). A later fencing does not change the partition, so the leader does not look
+    /// again, and producers wait until their requests time out.
+    pub(super) fn check_high_watermarks(&self, before: &State, command: &str) {
+        // A leader itself removes only followers that are no longer caught up.
+        if command.starts_with("alter-partition") {
+            return;
+        }
+        let state = self.world.state();
+        let may_join = |id: NodeId| {
+            let [old, new] = [before, state].map(|it| it.brokers.get(id).map(|it| it.epoch));
+            old == new && state.brokers.is_active(id)
+        };
+        for (key, new) in Cluster::partitions(state) {
+            // A new leader counts only its ISR as caught up.
+            let old = before.topics.partition(key);
+            let Some(old) = old.filter(|it| it.leader.is_some() && it.leader == new.leader) else {
+                continue;
+            };
+            let has_left = |id: &&NodeId| old.isr.contains(id) && !new.isr.contains(id);
+            for id in new.replicas.iter().filter(has_left) {
+                assert!(
+                    self.brokers[&id.0].is_running || !may_join(*id),
+                    "the high watermark waits for broker {id}, which is dead and not fenced: {new:?}\n{}",
+                    self.script
+                );
+            }
         }
     }
 
