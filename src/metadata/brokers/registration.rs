@@ -86,11 +86,15 @@ fn replace_process(
         && previous != BrokerEpoch::NONE
         && existing.is_none_or(|known| known.epoch == previous);
     cx.leader.forget_reports(id);
-    if let Some(known) =
-        existing.filter(|it| !it.fenced && cx.leader.deaths.is_dead((id, it.epoch)))
+    let timeout_ms = cx.options.session_timeout_ms;
+    if let Some(session) = existing.filter(|it| !it.fenced).map(|it| (id, it.epoch))
+        && cx.leader.deaths.is_dead(session)
+        && cx
+            .leader
+            .sessions
+            .is_valid(session, cx.now.time, timeout_ms)
     {
-        let timeout_ms = cx.options.session_timeout_ms;
-        cx.leader.on_fenced_early((id, known.epoch), timeout_ms);
+        cx.leader.on_fenced_early(session, timeout_ms);
     }
     let (incarnation, epoch) = (request.incarnation_id, cx.next_offset);
     let cleaned = " record(s) to clean up previous incarnations.";
