@@ -572,7 +572,7 @@ fn no_high_watermark_waits_for_a_dead_follower() {
 
 fn wanted() -> u32 {
     let wanted = env::var("HISTORIES").ok();
-    wanted.and_then(|count| count.parse().ok()).unwrap_or(220)
+    wanted.and_then(|count| count.parse().ok()).unwrap_or(300)
 }
 
 proptest! {
