@@ -8,6 +8,7 @@ mod controller {
     mod fencing;
     mod measurements;
     mod never_emits;
+    mod read_your_writes;
     mod steps;
     mod whole;
 }

@@ -29,6 +29,7 @@ use kraftd::{
         wire::{Reader, Writer},
     },
     raft::{self, DiskJob, Endpoint, SendError, SnapshotRead, Token, VoterSet},
+    security::Sender,
     time::{Now, Time},
 };
 
@@ -49,6 +50,8 @@ pub struct Quorum {
     pub settings: Settings,
     /// How long requests wait before a controller sees them, in milliseconds.
     pub queued_for_ms: u64,
+    /// The sender of the next requests.
+    pub sender: Sender,
     /// What a probe of each port finds. A probe of another port waits until that port is listed.
     pub ports: BTreeMap<u16, ProbeResult>,
     /// The probes without a result, and the nodes that have sent them.
@@ -163,6 +166,7 @@ impl Quorum {
             nodes: ids.map(|id| (id, node(id))).collect(),
             settings,
             queued_for_ms: 0,
+            sender: Sender::default(),
             ports: BTreeMap::new(),
             probes: Vec::new(),
             in_transit: VecDeque::new(),
@@ -339,7 +343,7 @@ impl Quorum {
             api_version: version,
             listener_name: LISTENER.to_owned(),
             received: Time(self.now.time.0.saturating_sub(self.queued_for_ms * 1000)),
-            sender: Default::default(),
+            sender: self.sender.clone(),
         };
         let now = self.now;
         let node = self.node_mut(to);
