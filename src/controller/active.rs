@@ -401,6 +401,7 @@ impl Controller {
             Task::FenceStaleBrokers => fencing::fence_stale,
             Task::WriteNoOp => |_, _| Outcome::atomic(vec![activation::no_op()], false),
             Task::BalanceLeaders => balance::return_all,
+            Task::FinishElections => periodic::finish_elections,
             Task::ElectMissingLeaders => periodic::elect_missing_leaders,
             Task::RemoveExpiredTokens => delegation_tokens::remove_expired,
             Task::HandOverLeaders => maintenance::hand_over,

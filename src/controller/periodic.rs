@@ -49,6 +49,8 @@ pub(super) enum Task {
     BalanceLeaders,
     /// Returns their partitions to brokers that were restarted gracefully.
     ReturnLeadersEarly,
+    /// Holds the clean elections that the previous controller has left. It runs once.
+    FinishElections,
     /// Elects leaders for partitions that have none. A replica that may lack messages is
     /// elected only if the topic allows it.
     ElectMissingLeaders,
@@ -96,21 +98,14 @@ impl Periodic {
         .into_iter()
         .filter(|(_, interval_ms)| *interval_ms > 0)
         .collect();
-        let first = |(task, interval_ms): (&Task, &u64)| match task {
-            // The previous controller may have failed in the middle of such elections.
-            Task::ElectMissingLeaders => (*task, now.time),
-            Task::FenceStaleBrokers
-            | Task::WriteNoOp
-            | Task::BalanceLeaders
-            | Task::ReturnLeadersEarly
-            | Task::HandOverLeaders
-            | Task::MoveReplicas
-            | Task::RemoveExpiredTokens => (*task, now.time.plus_ms(*interval_ms)),
-        };
-        Periodic {
-            due: interval_ms.iter().map(first).collect(),
-            interval_ms,
+        let first = |(task, interval_ms): (&Task, &u64)| (*task, now.time.plus_ms(*interval_ms));
+        let mut due: BTreeMap<Task, Time> = interval_ms.iter().map(first).collect();
+        due.insert(Task::FinishElections, now.time);
+        // The previous controller may have fenced a broker early. Unclean elections wait until its session would have ended.
+        if let Some(at) = due.get_mut(&Task::ElectMissingLeaders) {
+            *at = now.time.plus_ms(session_timeout_ms);
         }
+        Periodic { interval_ms, due }
     }
 
     pub(super) fn deadline(&self) -> Option<Time> {
@@ -125,14 +120,14 @@ impl Periodic {
 
     /// Schedules the next run of a task that has run. `again_soon` means that it has not finished its work.
     pub(super) fn done(&mut self, now: Now, task: Task, again_soon: bool) {
-        if let Some(interval_ms) = self.interval_ms.get(&task) {
-            let pause_ms = if again_soon {
-                AGAIN_SOON_MS
-            } else {
-                *interval_ms
-            };
-            self.due.insert(task, now.time.plus_ms(pause_ms));
-        }
+        let pause_ms = match again_soon {
+            true => Some(AGAIN_SOON_MS),
+            false => self.interval_ms.get(&task).copied(),
+        };
+        match pause_ms {
+            Some(pause_ms) => self.due.insert(task, now.time.plus_ms(pause_ms)),
+            None => self.due.remove(&task),
+        };
     }
 
     /// Starts or stops the tasks that fulfil wishes.

@@ -92,11 +92,8 @@ pub fn step(state: &State, cx: &mut Cx<'_>) -> Outcome<Option<PlanJob>> {
     let rate = goal.as_ref().and(state.wishes.throttle());
     let (changes, job) = match goal {
         Some(goal) => {
-            let active = state.brokers.iter().filter(|(_, it)| it.is_active());
-            cx.leader
-                .returning
-                .after_wish
-                .extend(active.map(|(id, _)| id));
+            let all = state.brokers.iter().map(|(id, _)| id);
+            cx.leader.returning.on_wish(state, all);
             mover.adopt(Basis::of(state, goal), is_disturbed);
             let changes = mover.advance(state, reassigner, &mut ledger);
             (changes, mover.ask_for_plan(state, cx.now.time))

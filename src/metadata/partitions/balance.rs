@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     metadata::{Cx, Outcome, State, brokers::Session, topics::Mark},
-    protocol::NodeId,
+    protocol::{BrokerEpoch, NodeId},
     time::Time,
     words::counted,
 };
@@ -31,8 +31,8 @@ const SETTLE_MS: u64 = 9_000;
 /// The brokers that may get their partitions early.
 #[derive(Default)]
 pub(crate) struct Returning {
-    /// The brokers whose partitions return when the operator's wish has ended.
-    pub after_wish: BTreeSet<NodeId>,
+    /// The processes whose partitions return when the operator's wish has ended, unless they are fenced after that.
+    after_wish: BTreeMap<NodeId, BrokerEpoch>,
     in_sync_since: BTreeMap<Session, Time>,
     /// The restarted brokers that have got their partitions.
     served: BTreeSet<Session>,
@@ -43,7 +43,7 @@ pub fn return_all(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     cx.leader
         .returning
         .after_wish
-        .retain(|id| has_wish(state, *id));
+        .retain(|id, _| has_wish(state, *id));
     return_to(state, cx, state.brokers.iter().map(|(id, _)| id))
 }
 
@@ -66,6 +66,12 @@ pub fn return_early(state: &State, cx: &mut Cx<'_>, restarted: &[Session]) -> Ou
 }
 
 impl Returning {
+    /// Notes that an operator's wish affects the leaderships of these brokers.
+    pub fn on_wish(&mut self, state: &State, ids: impl Iterator<Item = NodeId>) {
+        self.after_wish
+            .extend(ids.filter_map(|id| Some((id, state.brokers.get(id)?.epoch))));
+    }
+
     /// Notes which of the waiting brokers are in sync, and returns those that have been for long enough.
     fn settled(&mut self, state: &State, now: Time, restarted: &[Session]) -> Vec<Session> {
         self.served.retain(|it| restarted.contains(it));
@@ -73,8 +79,10 @@ impl Returning {
             .iter()
             .copied()
             .filter(|it| !self.served.contains(it));
-        let released = self.after_wish.iter().filter(|id| !has_wish(state, **id));
-        let released = released.filter_map(|id| Some((*id, state.brokers.get(*id)?.epoch)));
+        self.after_wish
+            .retain(|id, epoch| has_wish(state, *id) || is_active(state, (*id, *epoch)));
+        let wished = self.after_wish.iter().map(|(id, epoch)| (*id, *epoch));
+        let released = wished.filter(|(id, _)| !has_wish(state, *id));
         let in_sync = unserved.chain(released).filter(|it| is_in_sync(state, *it));
         let before = mem::take(&mut self.in_sync_since);
         self.in_sync_since = in_sync
@@ -94,11 +102,14 @@ fn has_wish(state: &State, id: NodeId) -> bool {
 }
 
 /// Whether the process is active, and in the ISR of each of its partitions that has a leader.
-fn is_in_sync(state: &State, (id, epoch): Session) -> bool {
+fn is_in_sync(state: &State, session: Session) -> bool {
+    let mut behind = state.topics.marked(Mark::OutOfSync(session.0));
+    is_active(state, session) && behind.all(|(_, it)| it.leader.is_none())
+}
+
+fn is_active(state: &State, (id, epoch): Session) -> bool {
     let broker = state.brokers.get(id);
-    let mut behind = state.topics.marked(Mark::OutOfSync(id));
     broker.is_some_and(|it| it.epoch == epoch && it.is_active())
-        && behind.all(|(_, it)| it.leader.is_none())
 }
 
 fn return_to(state: &State, cx: &Cx<'_>, ids: impl Iterator<Item = NodeId>) -> Outcome<bool> {

@@ -17,7 +17,7 @@ use crate::{
 /// Elects other leaders. The response is true if there may be more to do.
 pub fn hand_over(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let spared = state.wishes.spared();
-    cx.leader.returning.after_wish.extend(&spared);
+    cx.leader.returning.on_wish(state, spared.iter().copied());
     let changes = Changes::new(state, cx);
     let partitions = spared.into_iter().flat_map(|id| state.to_hand_over(id));
     let elected = elect(&changes, partitions, Some(Election::Preferred));

@@ -16,11 +16,22 @@ use crate::{
 /// (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
 pub(super) const MAX_ELECTIONS_PER_RUN: usize = 1_000;
 
+/// Holds the clean elections that the previous controller has left. When a broker is unfenced, they may take several batches. The
+/// response is true if there may be more to do.
+pub fn finish_elections(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
+    let changes = Changes::new(state, cx);
+    let elected = elect(
+        &changes,
+        state.topics.marked(Mark::Leaderless),
+        Some(Election::Online),
+    );
+    let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
+    let more = records.len() == MAX_ELECTIONS_PER_RUN;
+    Outcome::split(records, more)
+}
+
 /// Elects leaders for partitions without one. If the topic allows unclean elections, the new leader may lack
 /// messages. The response is true if there may be more to do.
-///
-/// When a broker is unfenced, the elections may take several batches. If a new controller takes over in between, it
-/// finds the remaining partitions here.
 pub fn elect_missing_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let changes = Changes::new(state, cx);
     let elected = elect(&changes, state.topics.marked(Mark::Leaderless), None);
