@@ -26,7 +26,7 @@ use kraftd::{
 };
 use testing::{class_archive, cluster::turn, kafka, limit::RunInTime};
 
-use self::{compare::Twins, draw::Scenario};
+use self::{compare::Twins, draw::Scenario, prices::Played};
 use crate::sandbox;
 
 /// One for each release. They have a crash beside a topic with one replica, a crash loop, and a late listener.
@@ -55,9 +55,13 @@ fn passes(seed: u64) -> bool {
             break;
         };
         print!("{twins}");
+        let played = Played {
+            scenario: &scenario,
+            folder: &folder.join(format!("{attempt}/kraftd")),
+        };
         let mut unexplained = Vec::new();
         for deficit in twins.deficits() {
-            match prices::name(&scenario, &deficit) {
+            match prices::name(&played, &deficit) {
                 Some(price) => println!("  The price `{price}` is paid in {deficit}."),
                 None => unexplained.push(deficit),
             }
