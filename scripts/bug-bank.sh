@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs the tests with known bugs built in, one after the other, and writes the seed that finds each bug into
 # docs/BUG-BANK.md. Bugs in the core are patches, applied to a copy of the source. All are compiled in, and a thread has
-# the bug that it is named after (gate.rs).
+# the bug that it is named after (gate.rs). Arguments choose tests by name, as those of `cargo test` do.
 set -eu
 cd "$(dirname "$0")/.."
 page=$PWD/docs/BUG-BANK.md
@@ -19,9 +19,10 @@ cat "$bugs/gate.rs" | tee -a src/core.rs >>src/lib.rs
 for patch in "$bugs"/*.patch; do
     patch -p1 -s -F0 <"$patch"
 done
+[ $# != 0 ] || set -- bank:: every_bug_is_found
 status=0
 KRAFTD_CORE_BUGS=1 cargo test --test core -- \
-    bank:: every_bug_is_found --include-ignored --nocapture --test-threads 1 >found.log 2>&1 || status=$?
+    "$@" --include-ignored --nocapture --test-threads 1 >found.log 2>&1 || status=$?
 grep -aE "is found by|was not found|fails without|^test result|^error" found.log
 grep -aoE "[A-Za-z0-9-]+ is found by seed [0-9]+" found.log | while read -r bug _ _ _ _ seed; do
     sed -i -E "s/^(\| \`$bug\`[^|]*\|[^|]*\|) [0-9?]+ /\1 $seed /" "$page"

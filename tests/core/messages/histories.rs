@@ -144,7 +144,7 @@ pub type History = (Setup, Vec<Event>);
 /// Any setup and any events. One history in five has moves.
 pub fn history() -> impl Strategy<Value = History> {
     let events = prop_oneof![80 => event().prop_map(|event| vec![event]), 1 => unseen_minimum(), 8 => death()];
-    let events = prop::collection::vec(events, 1..55).prop_map(|events| events.concat());
+    let events = prop::collection::vec(events, 1..70).prop_map(|events| events.concat());
     prop_oneof![4 => (setup(), events), 1 => history_with_moves()]
 }
 

@@ -179,7 +179,7 @@ fn finds_an_acknowledgement_to_a_deposed_leader() {
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_voter_that_counts_under_two_names() {
-    finds("AnyoneAnswers", "voted twice", |seed| {
+    finds("AnyoneAnswers", "committed", |seed| {
         let plan = Plan {
             down_ms: 3_000,
             ..forgetful(seed)

@@ -175,7 +175,8 @@ impl KafkaPartition {
         self.has_stale_elr |= self.elr.iter().any(|id| !real.replicas.contains(id));
     }
 
-    /// Whether one of these brokers has a replica. Kafka has not fenced it yet, so it holds no unclean election.
+    /// Whether one of these brokers has a replica. If that is in sync, Kafka holds no unclean election yet. That kraftd also
+    /// waits for one that is not in sync is an accepted difference.
     fn awaits(&self, sessions: &BTreeMap<NodeId, Time>) -> bool {
         self.replicas.iter().any(|id| sessions.contains_key(id))
     }
