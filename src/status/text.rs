@@ -162,7 +162,7 @@ fn late_detections(detections: &Detections) -> String {
     }
     let line = |(reason, ids): (&str, Vec<NodeId>)| {
         format!(
-            "After a crash, {} would be fenced only at the session timeout, as in Kafka: {reason}.\n",
+            "A crash of {} would be noticed only at the session timeout, as in Kafka: {reason}.\n",
             brokers(ids)
         )
     };
