@@ -49,6 +49,7 @@ pub struct Admin {
     elects: bool,
     /// Asks the controller to move replicas and leaders.
     wishes: bool,
+    many_throttles: bool,
     id: NodeId,
     /// Number of values generated so far for topic names and settings. None is used twice.
     values: u64,
@@ -94,6 +95,7 @@ impl Admin {
             unclean_topics: plan.unclean_topics,
             elects: !plan.rebalances(),
             wishes: plan.moves,
+            many_throttles: plan.many_throttles,
             id,
             values: 0,
             asked: None,
@@ -115,6 +117,7 @@ impl Admin {
         let known = (0..self.topics.len()).choose(rng);
         let (asked, version, request) = match (known, rng.random_range(0..24)) {
             (_, 14..17) if self.wishes => (Asked::Move, 1, moves::wish(rng, calm)),
+            (_, 1..22) if self.many_throttles && !calm => (Asked::Move, 1, moves::throttle(rng)),
             (Some(index), 0..7) => {
                 let topic = self.topics.swap_remove(index);
                 history.delete_asked(&topic.name);

@@ -241,12 +241,28 @@ fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
     run_case(Plan::with_moves(5_754), Mark::HeartbeatAfterShutdown);
 }
 
-/// In these seeds, a wish for a throttle arrives while the last moves end.
+/// A wish for a throttle is in the same batch as the end of the last moves. These seeds have met that by chance. A long,
+/// calm run with many such wishes meets it several times, also after the timing of the controller has changed.
 #[test]
 fn a_late_wish_for_a_throttle_is_removed() {
     for seed in [2_119, 2_556, 3_021, 3_341] {
-        run_case(Plan::with_moves(seed), Mark::ThrottleAfterMoves);
+        run(Plan::with_moves(seed));
     }
+    let likely = Plan {
+        many_throttles: true,
+        append_linger_ms: Some(20),
+        propose_every_ms: 30,
+        max_delay_us: 500,
+        max_sync_us: 100,
+        faults: Default::default(),
+        lose_one_in: None,
+        delay_one_in: None,
+        crash_one_in: None,
+        faults_until_ms: 300_000,
+        ends_at_ms: 320_000,
+        ..Plan::with_moves(2_556)
+    };
+    run_case(likely, Mark::ThrottleAfterMoves);
 }
 
 /// In this seed, both followers take longer to sync and fetch than their fetch timeout, so they rightly replace a healthy leader.

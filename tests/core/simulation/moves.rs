@@ -36,14 +36,20 @@ pub fn wish(rng: &mut ChaCha8Rng, calm: bool) -> Request {
         2..5 => vec![resource(broker, &[DRAIN], Some(RUNNING))],
         5..7 => vec![resource(None, &[REBALANCE], Some(ON))],
         7 => vec![resource(None, &[REBALANCE], None)],
-        8 => vec![resource(
-            None,
-            &[THROTTLE],
-            Some(["none", "1000"][rng.random_range(0..2)]),
-        )],
+        8 => return throttle(rng),
         9 => vec![resource(broker, &[MAINTENANCE, DRAIN], None)],
         _ => of_all().collect(),
     };
+    request(resources)
+}
+
+/// Returns a request that sets the rate of moves.
+pub fn throttle(rng: &mut ChaCha8Rng) -> Request {
+    let rate = ["none", "1000"][rng.random_range(0..2)];
+    request(vec![resource(None, &[THROTTLE], Some(rate))])
+}
+
+fn request(resources: Vec<AlterConfigsResource>) -> Request {
     IncrementalAlterConfigsRequest {
         resources,
         ..Default::default()

@@ -104,6 +104,8 @@ pub struct Plan {
     pub old_node: bool,
     /// The administrator also maintains, drains and rebalances brokers.
     pub moves: bool,
+    /// Most of its requests ask for a throttle.
+    pub many_throttles: bool,
     pub bug: Option<PlantedBug>,
 }
 
@@ -185,6 +187,7 @@ impl Plan {
             more_bootstrap: 0,
             unclean_topics: rng.random_bool(0.3),
             moves: false,
+            many_throttles: false,
             bug: None,
         }
         .limit_clock_skew()
