@@ -47,7 +47,8 @@ impl BusyCluster {
         let topic = requests::assigned(TOPIC, &replicas);
         let topic = requests::configured(topic, &[("min.insync.replicas", Some("2"))]);
         let forgotten = requests::assigned("forgotten", &[&[a], &[b], &[c]]);
-        let offsets = requests::assigned("__consumer_offsets", &[&[a, b, c]]);
+        // Brokers look for a group among `offsets.topic.num.partitions`, whatever the topic has.
+        let offsets = requests::assigned("__consumer_offsets", &replicas[..4]);
         cluster.ask_leader(7, &requests::create(vec![topic, forgotten, offsets], false), |answer| {
             matches!(answer, Response::CreateTopics(it) if it.topics.iter().all(|it| it.error_code.is_ok()))
         });
