@@ -379,7 +379,7 @@ fn partitions(cluster: &Cluster) -> Vec<(TopicIdPartition, Partition<'_>)> {
 /// All registered brokers run, and the topic allows losses: a partition has a leader unless all of its brokers are gone.
 fn check_without_unregistered(cluster: &mut Cluster) {
     cluster.restart_controller();
-    cluster.wait(2);
+    cluster.wait(10);
     let brokers = cluster.world.state().brokers.clone();
     for (key, partition) in partitions(cluster) {
         let has_broker = partition.replicas.iter().any(|id| brokers.is_active(*id));
@@ -412,9 +412,9 @@ fn recover(cluster: &mut Cluster) {
     }
     cluster.wait(12);
     if cluster.allows_unclean_elections() {
-        // A new controller looks at once for leaders that are missing.
+        // A new controller looks for missing leaders after one session.
         cluster.restart_controller();
-        cluster.wait(2);
+        cluster.wait(10);
     }
     cluster.compare_with_kafka();
     for (key, partition) in partitions(cluster) {
@@ -553,6 +553,34 @@ fn an_outdated_last_leader_is_no_reason_to_stop_waiting() {
         Setup::plain("cluster kraftd.elect.replaced.replicas=false"),
         events,
     ));
+}
+
+/// Kafka elects an outdated eligible replica when it fences the dead leader. A failover delays that by a whole session.
+#[test]
+fn a_failover_renews_the_session_of_a_dead_leader() {
+    use Event::*;
+    let events = vec![
+        CutOff(2),
+        FallBehind(1),
+        Command("alter-config topic/a min.insync.replicas=3"),
+        CutOff(3),
+        Wait(12),
+        Reconnect,
+        Command("alter-config topic/a unclean.leader.election.enable=true"),
+        Command("update-feature eligible.leader.replicas.version=0 downgrade"),
+        ProposeIsr {
+            partition: 0,
+            kept: 0,
+        },
+        Kill(1),
+        Command("restart-controller"),
+        Wait(12),
+    ];
+    let setup = Setup {
+        has_probes: true,
+        ..Setup::default()
+    };
+    play((setup, events));
 }
 
 /// The dead broker is the last replica in sync of one partition, and a follower of another.

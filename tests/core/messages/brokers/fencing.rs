@@ -56,7 +56,10 @@ impl Cluster {
     /// The new controller knows nothing of the processes, and gives each unfenced broker a full session.
     pub fn restart_controller(&mut self) {
         self.paused_at = None;
-        self.awaited_sessions.clear();
+        let end = self.now().plus_ms(SESSION_MS + SESSION_CHECK_MS);
+        self.first_check_at = Some(self.now().plus_ms(SESSION_MS));
+        // In Kafka, these brokers are still unfenced.
+        self.awaited_sessions.values_mut().for_each(|it| *it = end);
         for broker in self.brokers.values_mut() {
             broker.seen = Seen::default();
         }

@@ -158,6 +158,8 @@ pub struct Cluster {
     lossy_epochs: BTreeMap<TopicIdPartition, Epoch>,
     /// The brokers that may have left their ISRs early, and when Kafka would fence them at the latest.
     awaited_sessions: BTreeMap<NodeId, Time>,
+    /// When a new controller first checks for missing leaders.
+    first_check_at: Option<Time>,
     /// When the controller last continued after a pause.
     paused_at: Option<Time>,
     /// All that happened, as a golden script with comments.
@@ -181,6 +183,7 @@ impl Cluster {
             losses: BTreeSet::new(),
             lossy_epochs: BTreeMap::new(),
             awaited_sessions: BTreeMap::new(),
+            first_check_at: None,
             paused_at: None,
             script: String::new(),
         };
@@ -262,10 +265,14 @@ impl Cluster {
     }
 
     fn note_outages(&mut self, before: &State, command: &str) {
+        let now = self.now();
+        let is_checked = self.first_check_at.take_if(|at| *at <= now).is_some();
         for (key, partition) in Cluster::partitions(self.world.state()) {
+            if partition.leader.is_some() || is_checked {
+                self.earlier_outages.remove(&key);
+            }
             if partition.leader.is_some() || command == "restart-controller" {
                 self.added_in_outage.retain(|(other, _)| *other != key);
-                self.earlier_outages.remove(&key);
             } else if let Some(old) = before
                 .topics
                 .partition(key)
