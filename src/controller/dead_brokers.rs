@@ -96,8 +96,10 @@ impl Controller {
         let Some(leader) = self.active.as_ref().map(|it| &it.leader) else {
             return;
         };
+        let timeout_ms = self.options.metadata.session_timeout_ms;
         let previous = match leader.deaths.get(session) {
-            _ if leader.sessions.last_contact(session).is_none() => return,
+            // The timer fences a broker whose session has ended, as in Kafka.
+            _ if !leader.sessions.is_valid(session, now.time, timeout_ms) => return,
             Some(Death::Fenced { .. } | Death::Mistaken { .. }) => return,
             Some(Death::Doubted(doubt)) => Some(discriminant(&doubt)),
             None => None,

@@ -583,6 +583,36 @@ fn a_failover_renews_the_session_of_a_dead_leader() {
     play((setup, events));
 }
 
+/// The last doubt about the death of broker 3 ends just after its session. No unclean election may wait for that session.
+#[test]
+fn a_broker_whose_session_has_ended_is_not_fenced_early() {
+    use Event::*;
+    let events = vec![
+        Advance(400),
+        Command("alter-config broker/1 kraftd.maintenance=true"),
+        Advance(400),
+        Advance(400),
+        Advance(400),
+        CutPower { broker: 4, lost: 1 },
+        Wait(4),
+        Command("alter-config topic/a unclean.leader.election.enable=true"),
+        RecreateAll {
+            is_orderly: false,
+            keeps_files: false,
+        },
+        Advance(400),
+        Advance(400),
+        Start(2),
+        Start(1),
+        Start(3),
+    ];
+    let setup = Setup {
+        has_probes: true,
+        ..Setup::default()
+    };
+    play((setup, events));
+}
+
 /// The dead broker is the last replica in sync of one partition, and a follower of another.
 #[test]
 fn no_high_watermark_waits_for_a_dead_follower() {
