@@ -159,6 +159,13 @@ impl Life {
         let log = site.folder().join("broken.log");
         let mut node = Process::start("strace kraftd", fault.node(site, number), &log);
         let acknowledged = write_until_the_end(site, &mut node, fault.fillers);
+        if fault.is_of_history() && number == 1 {
+            // The thread of the history has the lowest priority, and a stop waits only a second for it.
+            wait_for("the first failed call", TIMEOUT, || {
+                let calls = fs::read_to_string(trace(site)).unwrap_or_default();
+                calls.contains("(INJECTED)").then_some(()).ok_or(calls)
+            });
+        }
         if node.ended().is_none() {
             node.signal_to_end();
         }
