@@ -18,6 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use nix::sys::signal::{SIGQUIT, SigSet};
 use rustix::{
     io::Errno,
     process::{
@@ -192,8 +193,9 @@ fn end_with_parent(parent: i32, signal: Signal) -> io::Result<()> {
 async fn watch(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
     let mut signals = StopSignals::listen()?;
     let mut child_ended = signal(SignalKind::child())?;
-    // SIGQUIT asks Java for its threads, and must not end this process. The handler stays after its stream is dropped.
-    drop(signal(SignalKind::quit())?);
+    // SIGQUIT asks Java for its threads, and must not end this process. A handler would be wrong: the child would have it
+    // until `exec`, so the supervisor would send it the signal. `tethered --exec` unblocks it for the command.
+    SigSet::from_iter([SIGQUIT]).thread_block()?;
     end_with_parent(parent, Signal::TERM)?;
     // Orphaned descendants become children of this process.
     set_child_subreaper(Some(getpid()))?;

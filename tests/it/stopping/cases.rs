@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use kraftd::server::signals;
 use rustix::{
     fs::{CWD, FileType, Mode, mknodat},
     process::{Pid, Signal, getuid, kill_process},
@@ -18,6 +19,7 @@ use testing::{
     limit::{RunInTime, WaitInTime},
     process::new_command,
 };
+use tokio::signal::unix::SignalKind;
 
 use crate::stopping::{
     broker,
@@ -90,7 +92,11 @@ fn sigquit_ends_no_process_of_a_node() {
     let _controllers = CONTROLLERS.map(|id| cluster.start(id));
     let mut node = cluster.start(BOTH);
     node.wait_for_line(broker::STARTED);
-    for (process, _) in cluster.running() {
+    for (process, words) in cluster.running() {
+        // The child of that process would inherit a handler until `exec`, and the supervisor would then signal it too early.
+        let is_above_broker = words.starts_with("kraftd\0tethered\0");
+        let has_handler = signals::handles(process, SignalKind::quit());
+        assert_eq!(has_handler, !is_above_broker, "{words}");
         kill_process(process, Signal::QUIT).expect("it runs");
     }
     node.wait_for_line("threads of the broker");
