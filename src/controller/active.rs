@@ -397,10 +397,16 @@ impl Controller {
 
     /// Returns whether the task has more to do.
     fn run_task(&mut self, now: Now, task: Task) -> Result<bool, ApiError> {
+        let uncommitted =
+            self.raft.end_offset().0 - self.raft.high_watermark().unwrap_or_default().0;
+        let is_backlogged = uncommitted as usize >= activation::MAX_QUESTIONS_PER_RUN;
         let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
             Task::FenceStaleBrokers => fencing::fence_stale,
             Task::WriteNoOp => |_, _| Outcome::atomic(vec![activation::no_op()], false),
             Task::BalanceLeaders => balance::return_all,
+            // Nothing waits for these records, so they must not delay others.
+            Task::AskForDirectories if is_backlogged => return Ok(true),
+            Task::AskForDirectories => activation::ask_for_directories,
             Task::FinishElections => periodic::finish_elections,
             Task::ElectMissingLeaders => periodic::elect_missing_leaders,
             Task::RemoveExpiredTokens => delegation_tokens::remove_expired,

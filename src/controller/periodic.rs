@@ -51,6 +51,8 @@ pub(super) enum Task {
     ReturnLeadersEarly,
     /// Holds the clean elections that the previous controller has left. It runs once.
     FinishElections,
+    /// Asks brokers for the directories that they have not reported. It runs once.
+    AskForDirectories,
     /// Elects leaders for partitions that have none. A replica that may lack messages is
     /// elected only if the topic allows it.
     ElectMissingLeaders,
@@ -101,6 +103,7 @@ impl Periodic {
         let first = |(task, interval_ms): (&Task, &u64)| (*task, now.time.plus_ms(*interval_ms));
         let mut due: BTreeMap<Task, Time> = interval_ms.iter().map(first).collect();
         due.insert(Task::FinishElections, now.time);
+        due.insert(Task::AskForDirectories, now.time);
         // The previous controller may have fenced a broker early. Unclean elections wait until its session would have ended.
         if let Some(at) = due.get_mut(&Task::ElectMissingLeaders) {
             *at = now.time.plus_ms(session_timeout_ms);

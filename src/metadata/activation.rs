@@ -2,9 +2,10 @@
 //! content, and abort a metadata transaction that the previous leader left open.
 
 use super::{
-    MAX_RECORDS_PER_USER_OP, Options, Outcome, State, broker_quirks,
+    Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State, broker_quirks,
     configs::{ConfigResource, MIN_INSYNC_REPLICAS},
     outcome::begin_transaction,
+    topics::Mark,
 };
 use crate::protocol::{
     features::{
@@ -16,6 +17,9 @@ use crate::protocol::{
         NoOpRecord,
     },
 };
+
+/// A leader that asked for all directories at once could be busy until it is deposed, and so would each successor.
+pub const MAX_QUESTIONS_PER_RUN: usize = 1_000;
 
 /// A state of the log that this node cannot continue from. Fatal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -68,7 +72,7 @@ pub fn records(state: &State, options: &Options) -> Result<Outcome<String>, Acti
         if state.transaction().is_none() && state.features.is_elr_enabled() {
             records.extend(broker_quirks::separator());
         }
-        records.extend(ask_for_reports(state.stable()));
+        records.extend(broker_quirks::ask_for_replacements(state.stable()));
         return Ok(Outcome::split(records, story));
     }
     let bootstrap = bootstrap(options);
@@ -90,17 +94,33 @@ pub fn records(state: &State, options: &Options) -> Result<Outcome<String>, Acti
     Ok(Outcome::atomic(records, story))
 }
 
-/// Returns the records that make brokers report what this controller does not know of their replicas.
-fn ask_for_reports(state: &State) -> Vec<MetadataRecord> {
-    let mut records: Vec<_> = broker_quirks::ask_for_replacements(state).collect();
-    // Java's controllers do not ask, so the log of one may lack directories of old replicas. Fenced brokers report them when
-    // they start.
-    for (id, broker) in state.brokers.iter() {
-        if broker.directories.len() > 1 && !broker.fenced {
-            records.extend(broker_quirks::ask_for_unreported(state, id));
+/// Makes brokers with several directories report the replicas that they have not reported yet. Java's controllers do not ask,
+/// so their logs may lack all of them. Fenced brokers report when they start. The response is true if there may be more to do.
+pub fn ask_for_directories(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
+    let last = cx.leader.last_asked_directory;
+    let brokers = state
+        .brokers
+        .iter()
+        .filter(|(_, it)| it.directories.len() > 1 && !it.fenced);
+    let mut records = Vec::new();
+    for (id, _) in brokers.filter(|(id, _)| last.is_none_or(|(last, _)| *id >= last)) {
+        let after = last.filter(|(last, _)| *last == id).map(|(_, key)| key);
+        let unreported = state
+            .topics
+            .marked_from(Mark::Unreported(id), after.unwrap_or_default());
+        for (key, partition) in unreported.filter(|(key, _)| Some(*key) != after) {
+            if records.len() == MAX_QUESTIONS_PER_RUN {
+                return Outcome::split(records, true);
+            }
+            records.push(
+                partition
+                    .list_directories(key, id, broker_quirks::asking)
+                    .into(),
+            );
+            cx.leader.last_asked_directory = Some((id, key));
         }
     }
-    records
+    Outcome::split(records, false)
 }
 
 /// Returns the first records of a new cluster that was formatted with nothing but a metadata.version: the default

@@ -8,7 +8,7 @@ use super::{
     topics::Mark,
 };
 use crate::protocol::{
-    NodeId, Uuid,
+    Uuid,
     features::ELIGIBLE_LEADER_REPLICAS_VERSION,
     records::{EndTransactionRecord, MetadataRecord},
 };
@@ -33,15 +33,6 @@ pub(super) fn asking(directory: Uuid) -> Uuid {
         MIGRATING | ASKED => UNASSIGNED,
         other => other,
     }
-}
-
-/// Returns the records that make a broker report the replicas that it has not reported yet.
-pub(super) fn ask_for_unreported(
-    state: &State,
-    id: NodeId,
-) -> impl Iterator<Item = MetadataRecord> {
-    let unreported = state.topics.marked(Mark::Unreported(id));
-    unreported.map(move |(key, partition)| partition.list_directories(key, id, asking).into())
 }
 
 /// Returns the records that make brokers report the replacements in partitions without a leader.

@@ -32,6 +32,8 @@ pub struct LeaderState {
     pub(super) returning: Returning,
     /// The partitions whose reassignment waited only for their leader at the last check, with its leader epoch.
     pub(super) leaders_of_reassignments: BTreeSet<(TopicIdPartition, Epoch)>,
+    /// The last replica for whose directory this leader has asked since its activation.
+    pub(super) last_asked_directory: Option<(NodeId, TopicIdPartition)>,
     /// What clients with a `controller_mutation_rate` have done lately.
     pub(super) mutations: MutationCounts,
 }

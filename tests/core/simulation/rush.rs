@@ -55,9 +55,10 @@ fn no_live_broker_is_fenced_under_overload() {
     let seeds = seeds(SEEDS);
     let partitions = for_each_seed(seeds.clone(), run);
     println!("{partitions:?} partitions");
-    let most = partitions.into_iter().max().unwrap_or_default();
+    // A quorum whose leaders are deposed one after the other creates far fewer.
+    let least = partitions.into_iter().min().unwrap_or_default();
     assert!(
-        most >= MANY || !must_reach_rare_cases(&seeds, SEEDS),
-        "only {most} partitions"
+        least >= MANY || !must_reach_rare_cases(&seeds, SEEDS),
+        "only {least} partitions"
     );
 }
