@@ -21,12 +21,12 @@ use kraftd::{
     metadata::brokers::listeners::Probe,
     metadata::{State, access::Rules},
     protocol::{
-        BrokerEpoch, NodeId, Offset, OffsetAndEpoch, Uuid,
+        BrokerEpoch, Offset, OffsetAndEpoch, Uuid,
         api::{ApiKey, Request, Response},
         record_batch::RecordBatch,
         records::AccessControlEntryRecord,
     },
-    raft::{DiskJob, SnapshotRead, Token},
+    raft::{DiskJob, Peer, SnapshotRead, Token},
     security::{Operation, PatternType, Permission, Principal, ResourceType, Sender},
     time::Now,
 };
@@ -267,7 +267,7 @@ impl Io for Rig {
         self.snapshots.push(batches.collect());
     }
 
-    fn send(&mut self, _: NodeId, _: RequestId, _: Request) {}
+    fn send(&mut self, _: Peer, _: RequestId, _: Request) {}
 
     fn reply(&mut self, token: Token, response: Response) {
         self.replies.insert(token, response);

@@ -25,7 +25,7 @@ use kraftd::{
         record_batch::RecordBatch,
         records::{ConfigRecord, MetadataRecord},
     },
-    raft::{DiskJob, SnapshotRead, Token},
+    raft::{DiskJob, Peer, SnapshotRead, Token},
     time::Now,
 };
 
@@ -180,7 +180,7 @@ impl Io for Idle {
         self.controller.on_log(self.now, event);
     }
 
-    fn send(&mut self, _: NodeId, _: RequestId, _: Request) {}
+    fn send(&mut self, _: Peer, _: RequestId, _: Request) {}
 
     fn reply(&mut self, _: Token, _: Response) {}
 

@@ -53,10 +53,7 @@ pub fn run(mut arguments: Arguments) -> Done {
         for_terminal(&report)
     };
     say!("{}", output.trim_end());
-    report
-        .is_committing()
-        .then_some(())
-        .ok_or(ExitCode::FAILURE)
+    report.is_working().then_some(()).ok_or(ExitCode::FAILURE)
 }
 
 fn of_node(file: &Path, identity: &Identity, timeout: Duration) -> Report {

@@ -20,6 +20,7 @@ use crate::{
         },
         quorum_answer::{LOST_RECORDS, NO_VOTER},
     },
+    raft::{Claim, RefusedLog, RefusedLogs},
     transport::PeerError,
 };
 
@@ -47,6 +48,10 @@ pub struct Probe {
     pub has_lost_records: bool,
     /// The directory id of the node, if it says that it is no voter. Only kraftd does.
     pub observer_directory_id: Option<String>,
+    /// What the node says about its history. Only kraftd does.
+    pub claim: Option<Claim>,
+    /// The nodes that it refuses for their logs, if it is the leader.
+    pub refused: RefusedLogs,
     /// The state of the quorum, if this voter is the leader.
     pub quorum: Option<ResponsePartitionData>,
 }
@@ -57,7 +62,7 @@ pub type Probed = Result<Probe, RequestError>;
 pub fn all(voters: &[Voter], cluster_id: Option<&str>, connector: &Connector) -> Vec<Probed> {
     enum Step {
         Resolved,
-        Done(Probed),
+        Done(Box<Probed>),
     }
     let (started, timeout) = (Instant::now(), connector.timeout);
     let (sender, steps) = mpsc::channel();
@@ -73,12 +78,12 @@ pub fn all(voters: &[Voter], cluster_id: Option<&str>, connector: &Connector) ->
             let probed = addresses
                 .and_then(|addresses| connector.connect_any(&voter.host, &addresses))
                 .and_then(|mut client| probe(&mut client, voter.id, cluster_id));
-            let _ignored = sender.send((index, Step::Done(probed)));
+            let _ignored = sender.send((index, Step::Done(Box::new(probed))));
         };
         if let Err(error) = thread::Builder::new().spawn(ask) {
             let reason = format!("cannot start a thread for the request: {error}");
             let failed = Err(RequestError::new(PeerError::Other, reason));
-            let _ignored = on_failure.send((index, Step::Done(failed)));
+            let _ignored = on_failure.send((index, Step::Done(Box::new(failed))));
         }
     }
     let timeout_ms = timeout.as_millis();
@@ -99,7 +104,7 @@ pub fn all(voters: &[Voter], cluster_id: Option<&str>, connector: &Connector) ->
                 probed[index] = Err(RequestError::new(PeerError::TimedOut, reason));
             }
             Ok((index, Step::Done(done))) => {
-                probed[index] = done;
+                probed[index] = *done;
                 waiting -= 1;
             }
             Err(_timed_out) => break,
@@ -112,7 +117,12 @@ pub fn all(voters: &[Voter], cluster_id: Option<&str>, connector: &Connector) ->
 fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed {
     // There is never a leader in epoch 0. So the response to a Fetch in this epoch contains
     // only the current leader and its epoch.
-    let find_leader = quorum::fetch_request(Epoch(0), OffsetAndEpoch::default(), cluster_id);
+    let mut find_leader = quorum::fetch_request(Epoch(0), OffsetAndEpoch::default(), cluster_id);
+    let empty = Claim {
+        node: NodeId::NONE,
+        ..Default::default()
+    };
+    Claim::put(Some(&empty), &mut find_leader);
     let requests: [(Request, i16); 3] = [
         (find_leader, FETCH_VERSION),
         (quorum::describe_request(), quorum::VERSION),
@@ -129,6 +139,9 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
         match client.receive(request.api_key(), *version)? {
             Response::Fetch(response) => probe.take_leader(response),
             Response::DescribeQuorum(response) => {
+                if let Some(topic) = response.topics.first() {
+                    probe.refused = RefusedLog::read(&topic.unknown_tagged_fields);
+                }
                 let mut partitions = response.topics.into_iter().flat_map(|it| it.partitions);
                 partitions
                     .next()
@@ -221,6 +234,7 @@ impl Probe {
     }
 
     fn take_leader(&mut self, response: FetchResponse) {
+        self.claim = Claim::read(&response.unknown_tagged_fields);
         self.is_foreign = response.error_code == ErrorCode::INCONSISTENT_CLUSTER_ID;
         let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
         if let Some(partition) = partitions.next() {

@@ -16,6 +16,7 @@ use crate::{
             fetch::{FetchPartition, FetchRequest, FetchTopic},
         },
     },
+    raft::RefusedLog,
     transport::PeerError,
 };
 
@@ -31,7 +32,7 @@ pub fn describe_request() -> Request {
     let topic = RequestTopicData {
         topic_name: METADATA_TOPIC.to_owned(),
         partitions: vec![RequestPartitionData::default()],
-        ..Default::default()
+        unknown_tagged_fields: RefusedLog::ask(),
     };
     let mut request = DescribeQuorumRequest {
         topics: vec![topic],

@@ -201,7 +201,7 @@ impl Controller {
     pub fn on_response(
         &mut self,
         now: Now,
-        from: NodeId,
+        from: raft::Peer,
         id: RequestId,
         outcome: Result<Response, SendError>,
     ) {
@@ -216,7 +216,9 @@ impl Controller {
                 self.raft.on_response(now, from, id, outcome);
             }
             RequestId::Registration(id) => {
-                if let Some(problem) = self.registration.on_response(now, id, outcome) {
+                if let Some(problem) = self.registration.on_response(now, id, outcome)
+                    && let Some(from) = from.node()
+                {
                     tracing::info!(
                         "registration of this controller with node {from} failed and will be retried: {problem}"
                     );
@@ -513,6 +515,8 @@ impl Controller {
         self.drain_raft(now);
         self.replay_committed(now);
         self.follow_voters();
+        let is_empty = self.is_active() && self.replayed.state().topics.count() == 0;
+        self.raft.set_may_have_topics(!is_empty);
         self.register(now);
         self.probe_brokers(now);
         self.release_leaving(now);

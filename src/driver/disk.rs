@@ -190,10 +190,11 @@ impl<L: Log> Disk<L> {
                 token,
                 response,
                 from,
+                end,
                 max_bytes,
             } => {
                 let batches = self.log.read(from, max_bytes)?;
-                let records = join(batches.iter(), max_bytes);
+                let records = join(batches.iter(), end, max_bytes);
                 return Ok(Some(Done::Reply(token, with_records(response, records))));
             }
             DiskJob::WriteSnapshotChunk {

@@ -7,7 +7,7 @@ use crate::{
         Epoch, NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
     },
-    raft::{self, DiskJob, SnapshotRead, Token},
+    raft::{self, DiskJob, Peer, SnapshotRead, Token},
 };
 
 /// The I/O of a node.
@@ -24,7 +24,7 @@ pub trait Io {
 
     fn write_snapshot(&mut self, id: OffsetAndEpoch, batches: SnapshotBatches);
 
-    fn send(&mut self, to: NodeId, id: RequestId, request: Request);
+    fn send(&mut self, to: Peer, id: RequestId, request: Request);
 
     fn reply(&mut self, token: Token, response: Response);
 
@@ -88,7 +88,7 @@ pub fn perform(effect: impl Into<Effect>, io: &mut impl Io) {
             raft::Effect::Fatal(reason) => io.fail(reason),
         },
         Effect::Register { to, id, request } => {
-            io.send(to, RequestId::Registration(id), request.into());
+            io.send(to.into(), RequestId::Registration(id), request.into());
         }
         Effect::WriteSnapshot { id, batches } => io.write_snapshot(id, batches),
         Effect::Probe(probe) => io.probe(probe),

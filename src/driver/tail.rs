@@ -50,9 +50,10 @@ impl Tail {
                 token,
                 response,
                 from,
+                end,
                 max_bytes,
             } => {
-                let records = self.read(*from, *max_bytes)?;
+                let records = self.read(*from, *end, *max_bytes)?;
                 return Some((*token, with_records(response.clone(), records)));
             }
             DiskJob::SaveQuorumState(_)
@@ -97,24 +98,28 @@ impl Tail {
 
     /// Returns whole batches, beginning with the one that holds `from`: at most `max_bytes`, but at least one
     /// batch. Returns `None` if that batch is not in the cache.
-    fn read(&self, from: Offset, max_bytes: usize) -> Option<Bytes> {
+    fn read(&self, from: Offset, end: Offset, max_bytes: usize) -> Option<Bytes> {
         let first = self
             .batches
             .partition_point(|batch| batch.end_offset() <= from);
         if self.batches.get(first)?.base_offset() > from {
             return None;
         }
-        Some(join(self.batches.range(first..), max_bytes))
+        Some(join(self.batches.range(first..), end, max_bytes))
     }
 }
 
-/// Joins the first batch and as many of the following ones as fit into `max_bytes`.
-pub(super) fn join<'a>(batches: impl Iterator<Item = &'a RecordBatch>, max_bytes: usize) -> Bytes {
+/// Joins the first batch and as many of the following ones before `end` as fit into `max_bytes`.
+pub(super) fn join<'a>(
+    batches: impl Iterator<Item = &'a RecordBatch>,
+    end: Offset,
+    max_bytes: usize,
+) -> Bytes {
     let mut length = 0;
     let fits = |batch: &&RecordBatch| {
         let is_first = length == 0;
         length += batch.bytes().len();
-        is_first || length <= max_bytes
+        is_first || (length <= max_bytes && batch.end_offset() <= end)
     };
     let fitting: Vec<&RecordBatch> = batches.take_while(fits).collect();
     match fitting[..] {
@@ -131,6 +136,8 @@ mod tests {
     use super::*;
     use crate::protocol::{Epoch, records::NoOpRecord};
 
+    const END: Offset = Offset(i64::MAX);
+
     fn batch(offset: i64) -> RecordBatch {
         let record = NoOpRecord::default().into();
         RecordBatch::of_records(Offset(offset), Epoch(1), 0, [(&record, 0)]).expect("encodes")
@@ -142,8 +149,11 @@ mod tests {
         tail.note_committed(Offset(1));
         let count = (2 * MAX_BYTES / size(&batch(0))) as i64;
         (0..count).for_each(|offset| tail.append(batch(offset)));
-        assert_eq!(tail.read(Offset(0), 1), None);
-        assert_eq!(tail.read(Offset(1), 1).as_ref(), Some(batch(1).bytes()));
+        assert_eq!(tail.read(Offset(0), END, 1), None);
+        assert_eq!(
+            tail.read(Offset(1), END, 1).as_ref(),
+            Some(batch(1).bytes())
+        );
         tail.note_committed(Offset(count));
         assert!(tail.bytes <= MAX_BYTES, "{}", tail.bytes);
     }
@@ -151,18 +161,22 @@ mod tests {
     #[test]
     fn reads_return_only_cached_batches() {
         let mut tail = Tail::default();
-        assert_eq!(tail.read(Offset(5), 100), None);
+        assert_eq!(tail.read(Offset(5), END, 100), None);
         (5..10).for_each(|offset| tail.append(batch(offset)));
-        assert_eq!(tail.read(Offset(4), 100), None);
+        assert_eq!(tail.read(Offset(4), END, 100), None);
         let size = batch(5).bytes().len();
-        assert_eq!(tail.read(Offset(5), 1).map(|bytes| bytes.len()), Some(size));
         assert_eq!(
-            tail.read(Offset(8), usize::MAX).map(|bytes| bytes.len()),
+            tail.read(Offset(5), END, 1).map(|bytes| bytes.len()),
+            Some(size)
+        );
+        assert_eq!(
+            tail.read(Offset(8), END, usize::MAX)
+                .map(|bytes| bytes.len()),
             Some(2 * size)
         );
-        assert_eq!(tail.read(Offset(10), 100), None);
+        assert_eq!(tail.read(Offset(10), END, 100), None);
         tail.truncate(Offset(6));
-        assert_eq!(tail.read(Offset(6), 100), None);
+        assert_eq!(tail.read(Offset(6), END, 100), None);
         assert_eq!(tail.bytes, super::size(&batch(5)));
     }
 }

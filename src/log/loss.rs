@@ -38,11 +38,11 @@ pub(super) fn irreplaceable(
     is_only_voter: bool,
     loss: Option<String>,
 ) -> LogError {
-    let loss = loss.unwrap_or_else(|| match &saved.standing {
-        Standing::Amnesiac(reason) => reason.clone(),
-        Standing::Sound | Standing::Blank => String::new(),
-    });
-    LogError::Refused(if loss == FOUNDED_AGAIN {
+    let loss = loss
+        .as_deref()
+        .or(saved.standing.loss())
+        .unwrap_or_default();
+    LogError::Refused(if saved.standing == Standing::FoundedAgain {
         format!("{FOUNDED_AGAIN}. {FOUNDED_AGAIN_REMEDY}")
     } else if is_only_voter || saved.voters.len() == 1 {
         format!(

@@ -13,7 +13,7 @@ use crate::{
         Offset, OffsetAndEpoch, ReplicaKey, control_records::ControlRecord,
         record_batch::RecordBatch,
     },
-    stored::{FOUNDED_AGAIN, QuorumState, Standing},
+    stored::{QuorumState, Standing},
 };
 
 /// How many voters `controller.quorum.voters` lists.
@@ -157,7 +157,7 @@ impl Found<'_> {
     }
 
     fn has_saved_loss(&self) -> bool {
-        matches!(self.saved.standing, Standing::Amnesiac(_))
+        self.saved.standing.loss().is_some()
     }
 
     /// Returns how the node restarts. `is_damaged` is whether this start has found a loss.
@@ -165,7 +165,7 @@ impl Found<'_> {
         if !is_damaged && !self.has_saved_loss() {
             return Restart::AsSameReplica;
         }
-        let has_given_up = self.saved.standing == Standing::Amnesiac(FOUNDED_AGAIN.to_owned());
+        let has_given_up = self.saved.standing == Standing::FoundedAgain;
         if has_given_up && !is_damaged && self.end.offset == Offset(0) {
             // It has founded nothing, and joins the older quorum.
             return Restart::AsNewReplica;

@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid},
-    stored::{QuorumState, Standing},
+    stored::{Origin, Parent, QuorumState, Standing},
 };
 
 const COPY_BYTES: usize = 4096;
@@ -41,6 +41,9 @@ const COPY_HEADER_BYTES: usize = 12;
 const MAX_REASON_CHARS: usize = 500;
 /// Maximum number of saved voters. It matters only whether there are one, two or more.
 const MAX_VOTERS: usize = 16;
+/// Up to format 4, this reason for a loss stood for [`Standing::FoundedAgain`].
+const FOUNDED_AGAIN_IN_FORMAT_4: &str =
+    "this node was formatted as the only voter, but an older quorum has the same cluster id";
 pub(super) const NAME: &str = "voter-state";
 
 /// The content of a slot.
@@ -80,6 +83,39 @@ struct Slot {
     /// Everything before this offset is committed. A leader that lacks some of it cannot make this node delete it.
     #[prost(int64, tag = "13")]
     committed_end: i64,
+    /// Empty if it is unknown.
+    #[prost(bytes = "vec", tag = "14")]
+    history_id: Vec<u8>,
+    /// See [`Origin::Alone`].
+    #[prost(bool, tag = "15")]
+    has_run_alone: bool,
+    /// See [`Standing::FoundedAgain`]. `loss` is then set, too.
+    #[prost(bool, tag = "16")]
+    is_founded_again: bool,
+    #[prost(message, repeated, tag = "17")]
+    newer_logs: Vec<NewerLog>,
+    #[prost(message, optional, tag = "18")]
+    parent: Option<ParentHistory>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ParentHistory {
+    #[prost(bytes = "vec", tag = "1")]
+    id: Vec<u8>,
+    #[prost(int32, tag = "2")]
+    epoch: i32,
+    #[prost(int64, tag = "3")]
+    end: i64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct NewerLog {
+    #[prost(sfixed32, tag = "1")]
+    node_id: i32,
+    #[prost(sfixed32, tag = "2")]
+    epoch: i32,
+    #[prost(sfixed64, tag = "3")]
+    end: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -243,6 +279,7 @@ impl VoterState {
             directory_id: id.0.to_vec(),
             was_sound: true,
             voters: mem::take(&mut self.slot.voters),
+            history_id: mem::take(&mut self.slot.history_id),
             ..Default::default()
         };
         self.set_acknowledged_end(end);
@@ -250,12 +287,26 @@ impl VoterState {
     }
 
     pub(super) fn quorum_state(&self) -> QuorumState {
+        let id = |bytes: &[u8]| bytes.try_into().map_or(Uuid::ZERO, Uuid);
+        let at = |epoch, end| OffsetAndEpoch {
+            epoch: Epoch(epoch),
+            offset: Offset(end),
+        };
+        let parent = self.slot.parent.as_ref().map(|it| Parent {
+            id: id(&it.id),
+            end: at(it.epoch, it.end),
+        });
+        let newer_logs = self.slot.newer_logs.iter();
+        let newer_logs = newer_logs.map(|it| (NodeId(it.node_id), at(it.epoch, it.end)));
         QuorumState {
             epoch: Epoch(self.slot.epoch),
             voted: self.slot.voted.as_ref().map(Replica::key),
             leader: self.slot.leader.map(NodeId),
             standing: self.standing(),
             voters: self.slot.voters.iter().map(Replica::key).collect(),
+            origin: Origin::new(id(&self.slot.history_id), self.slot.has_run_alone),
+            parent,
+            newer_logs: newer_logs.collect(),
         }
     }
 
@@ -304,6 +355,8 @@ impl VoterState {
 
     fn standing(&self) -> Standing {
         match (self.slot.loss.as_str(), self.slot.was_sound) {
+            _ if self.slot.is_founded_again => Standing::FoundedAgain,
+            (FOUNDED_AGAIN_IN_FORMAT_4, _) => Standing::FoundedAgain,
             ("", true) => Standing::Sound,
             ("", false) => Standing::Blank,
             (loss, _) => Standing::Amnesiac(loss.to_owned()),
@@ -327,6 +380,23 @@ impl VoterState {
         let voters = state.voters.iter().take(MAX_VOTERS);
         self.slot.voters = voters.map(Replica::of).collect();
         self.slot.leader = state.leader.map(|leader| leader.0);
+        self.slot.history_id = state
+            .origin
+            .id()
+            .map(|id| id.0.to_vec())
+            .unwrap_or_default();
+        self.slot.has_run_alone = state.origin.is_alone();
+        self.slot.parent = state.parent.map(|it| ParentHistory {
+            id: it.id.0.to_vec(),
+            epoch: it.end.epoch.0,
+            end: it.end.offset.0,
+        });
+        let newer_logs = state.newer_logs.iter().map(|(id, end)| NewerLog {
+            node_id: id.0,
+            epoch: end.epoch.0,
+            end: end.offset.0,
+        });
+        self.slot.newer_logs = newer_logs.collect();
         match &state.standing {
             Standing::Sound => {
                 if self.standing() != Standing::Sound {
@@ -339,14 +409,12 @@ impl VoterState {
                     self.slot.committed_end = 0;
                 }
                 self.slot.was_sound = true;
-                self.slot.loss.clear();
             }
-            Standing::Blank => {
-                self.slot.was_sound = false;
-                self.slot.loss.clear();
-            }
-            Standing::Amnesiac(reason) => self.slot.loss = shorten(reason),
+            Standing::Blank => self.slot.was_sound = false,
+            Standing::Amnesiac(_) | Standing::FoundedAgain => {}
         }
+        self.slot.loss = shorten(state.standing.loss().unwrap_or_default());
+        self.slot.is_founded_again = state.standing == Standing::FoundedAgain;
         self.save_acknowledged(end)
     }
 
@@ -547,6 +615,41 @@ mod tests {
         }
         let refused = VoterState::open(dir.path(), NodeId(1), old, true);
         assert!(matches!(refused, Err(LogError::Refused(_))));
+    }
+
+    #[test]
+    fn the_largest_state_fits() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let ids = |count: usize| (0..count as i32).map(|at| NodeId(i32::MAX - at));
+        let directory_id = Uuid([7; 16]);
+        let largest = QuorumState {
+            standing: Standing::Amnesiac("\u{10ffff}".repeat(MAX_REASON_CHARS)),
+            voters: ids(MAX_VOTERS)
+                .map(|id| ReplicaKey { id, directory_id })
+                .collect(),
+            origin: Origin::Alone(Uuid([5; 16])),
+            parent: Some(Parent {
+                id: Uuid([4; 16]),
+                end: end(i64::MAX),
+            }),
+            newer_logs: ids(crate::stored::MAX_NEWER_LOGS)
+                .map(|id| (id, end(i64::MAX)))
+                .collect(),
+            ..state(i32::MAX)
+        };
+        open(dir.path())
+            .save(&largest, end(i64::MAX))
+            .expect("saves");
+        assert_eq!(open(dir.path()).quorum_state(), largest);
+    }
+
+    #[test]
+    fn a_founder_that_gave_up_in_format_4_stays_so() {
+        let dir = tempfile::tempdir().expect("a folder");
+        open(dir.path())
+            .save_loss(FOUNDED_AGAIN_IN_FORMAT_4)
+            .expect("saves");
+        assert_eq!(open(dir.path()).standing(), Standing::FoundedAgain);
     }
 
     #[test]

@@ -64,6 +64,11 @@ pub fn named_leader(response: &Response) -> Option<NamedLeader> {
 }
 
 impl QuorumResponse {
+    /// Returns the result for the partition, unless the whole request was refused.
+    pub fn result(self) -> Option<PartitionResult> {
+        self.partition.filter(|_| self.error.is_ok())
+    }
+
     /// Returns `None` if the response is of another API.
     pub fn of(response: &Response) -> Option<QuorumResponse> {
         macro_rules! first {

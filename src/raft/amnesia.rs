@@ -138,7 +138,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    LogStatus, Raft,
+    LogStatus, Purpose, Raft,
     role::{LeaderEnd, Role},
 };
 use crate::{
@@ -210,7 +210,10 @@ pub(super) fn restored_standing(
     match &state.standing {
         Standing::Blank if !is_founder => Standing::Sound,
         Standing::Blank if led => joined_late(),
-        standing @ (Standing::Sound | Standing::Blank | Standing::Amnesiac(_)) => standing.clone(),
+        standing @ (Standing::Sound
+        | Standing::Blank
+        | Standing::Amnesiac(_)
+        | Standing::FoundedAgain) => standing.clone(),
     }
 }
 
@@ -221,10 +224,7 @@ fn joined_late() -> Standing {
 impl Raft {
     /// Returns why this voter must not vote, or `None` if it may.
     pub fn amnesia(&self) -> Option<&str> {
-        match &self.state.standing {
-            Standing::Sound | Standing::Blank => None,
-            Standing::Amnesiac(why) => Some(why),
-        }
+        self.state.standing.loss()
     }
 
     pub(super) fn is_blank(&self) -> bool {
@@ -271,6 +271,7 @@ impl Raft {
         match &self.state.standing {
             Standing::Sound => self.awaits_original_until().is_none(),
             Standing::Blank => end.offset == Offset(0),
+            Standing::FoundedAgain => false,
             // The other of two voters has every committed record: see "Quorums of two" above.
             Standing::Amnesiac(_) => {
                 let is_static = self.has_static_voters() && self.state.voters.is_empty();
@@ -365,7 +366,9 @@ impl Raft {
     pub(super) fn standing_after_election(&self) -> Standing {
         match &self.state.standing {
             Standing::Blank => Standing::Sound,
-            standing @ (Standing::Sound | Standing::Amnesiac(_)) => standing.clone(),
+            standing @ (Standing::Sound | Standing::Amnesiac(_) | Standing::FoundedAgain) => {
+                standing.clone()
+            }
         }
     }
 
@@ -377,7 +380,9 @@ impl Raft {
         match &self.state.standing {
             Standing::Blank if stood => Standing::Sound,
             Standing::Blank => joined_late(),
-            standing @ (Standing::Sound | Standing::Amnesiac(_)) => standing.clone(),
+            standing @ (Standing::Sound | Standing::Amnesiac(_) | Standing::FoundedAgain) => {
+                standing.clone()
+            }
         }
     }
 
@@ -393,7 +398,7 @@ impl Raft {
                     false => (true, self.log.end_id()),
                 };
                 let question = self.vote_request(peer, pre_vote, end);
-                self.send(peer, question);
+                self.send(peer, Purpose::AskEpoch, question);
             }
         }
     }
@@ -445,7 +450,7 @@ impl Raft {
             epoch: self.state.epoch,
         };
         let question = self.fetch_request(NodeId::NONE, beyond, 0);
-        self.send(leader, question);
+        self.send(leader, Purpose::Replicate, question);
         self.set_leader_end(LeaderEnd::Asked);
     }
 
@@ -558,7 +563,7 @@ impl Raft {
                 "it continues its recovery without the voters that do not respond",
             );
             let question = self.vote_request(leader, true, self.log.end_id());
-            self.send(leader, question);
+            self.send(leader, Purpose::AskEpoch, question);
         }
     }
 }

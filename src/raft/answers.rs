@@ -2,13 +2,14 @@
 //! goes to the handler in the file of its message.
 
 use super::{
-    Endpoint, Raft, RequestId, SendError,
-    role::{LeaderLoss, Role},
+    Endpoint, Peer, Purpose, Raft, RequestId, SendError,
+    identity::{Doubt, Message, Refusal, Verdict, report::Problem},
+    role::LeaderLoss,
 };
 use crate::{
     protocol::{
         ErrorCode, NodeId,
-        api::{ApiKey, Response},
+        api::Response,
         quorum_answer::{self, NamedLeader, PartitionResult, QuorumResponse},
     },
     time::Now,
@@ -20,123 +21,142 @@ impl Raft {
     pub fn on_response(
         &mut self,
         now: Now,
-        from: NodeId,
+        from: Peer,
         id: RequestId,
         outcome: Result<Response, SendError>,
     ) {
-        let awaited = self.requests.finished(from, id);
-        match outcome {
-            _ if from == self.options.node_id => self.on_original_answer(outcome),
-            Ok(response) => self.on_answer(now, from, awaited, response),
-            Err(error) if awaited => self.on_no_answer(now, from, error),
-            Err(_) => {}
+        let (purpose, awaited) = (id.purpose, self.requests.finished(from, id));
+        let response = outcome.as_ref().ok();
+        let verdict = match outcome {
+            Ok(_) | Err(SendError::UnsupportedVersion) => {
+                self.screen(now, &Message::of_answer(from, purpose, response))
+            }
+            Err(SendError::Disconnected | SendError::TimedOut) => Verdict::Accept,
+        };
+        let result = response
+            .and_then(QuorumResponse::of)
+            .and_then(QuorumResponse::result);
+        let result = result.filter(|_| verdict == Verdict::Accept);
+        match (purpose, outcome) {
+            (Purpose::FindOriginal, _) => self.on_original_answer(result),
+            (Purpose::FindVoter(_) | Purpose::AskVersions | Purpose::Membership, _)
+            | (_, Err(_))
+                if !awaited => {}
+            (Purpose::FindVoter(voter), _) => self.on_moved_voter_answer(now, from, voter, result),
+            _ if verdict != Verdict::Accept => {
+                self.on_uncounted_answer(now, from, awaited, verdict)
+            }
+            (_, Err(error)) => self.on_no_answer(now, from, purpose, error),
+            (_, Ok(response)) => self.on_answer(now, from, awaited, purpose, response),
         }
         self.after_input(now);
     }
 
-    /// Handles a response. If it is not `awaited`, the role that sent the request has ended, and only the epoch
-    /// and the leader in the response matter.
-    fn on_answer(&mut self, now: Now, from: NodeId, awaited: bool, response: Response) {
-        let api = response.api_key();
-        match &response {
-            Response::ApiVersions(response) if awaited => {
-                self.requests.forget_one(from);
-                return self.on_api_versions(now, from, response);
-            }
-            Response::AddRaftVoter(_)
-            | Response::RemoveRaftVoter(_)
-            | Response::UpdateRaftVoter(_)
-                if awaited =>
-            {
-                return self.on_membership_response(from, &response);
-            }
-            Response::ApiVersions(_)
-            | Response::AddRaftVoter(_)
-            | Response::RemoveRaftVoter(_)
-            | Response::UpdateRaftVoter(_) => return,
-            Response::Vote(_) if from.known().is_none() => {
-                if awaited {
-                    self.on_moved_voter_answer(now, from, &response);
-                }
-                return;
-            }
-            _ => {}
+    /// Handles a response from which this node must learn no epoch.
+    fn on_uncounted_answer(&mut self, now: Now, from: Peer, awaited: bool, verdict: Verdict) {
+        if awaited {
+            self.requests.back_off(from, now);
         }
-        let Some(answer) = QuorumResponse::of(&response) else {
-            panic!("raft sends no {} requests", api.name());
-        };
-        let partition = answer.partition.filter(|_| answer.error.is_ok());
-        if from.known().is_none() && self.is_leader() {
-            if self.looks_for_older_quorum() {
-                self.on_founder_answer(now, from, partition.map(|it| it.epoch));
-            }
+        let Some(from) = from.node() else {
             return;
-        }
-        let is_doubted = partition.is_some_and(|partition| match api {
-            ApiKey::FETCH | ApiKey::FETCH_SNAPSHOT | ApiKey::END_QUORUM_EPOCH => {
-                self.doubts_unaddressed_answer(now, from, partition)
-            }
-            _ => partition.error == ErrorCode::INVALID_VOTER_KEY && self.guards_its_history(),
-        });
-        if !self.has_static_voters()
-            && !is_doubted
-            && let Some(named) = quorum_answer::named_leader(&response)
-        {
-            self.learn_named_leader(from, named);
-        }
-        let before = self.state.clone();
-        let is_good = match partition {
-            Some(_) if is_doubted => {
-                if awaited {
-                    self.requests.back_off(from, now);
-                }
-                false
-            }
-            Some(partition) => self.on_common_answer(now, from, awaited, partition),
-            None => {
-                self.on_response_without_partition(now, from, awaited, api, answer.error);
-                false
-            }
         };
-        let error = partition.map(|partition| partition.error);
-        if error == Some(ErrorCode::INVALID_VOTER_KEY) {
+        if verdict != Verdict::DoNotCount(Doubt::Unaddressed) {
             self.forget_found_endpoint(from);
         }
-        match response {
-            _ if !awaited => {}
-            Response::FetchSnapshot(_) if is_snapshot_lost(error) => self.drop_download(),
-            Response::Fetch(_)
-                if error == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
-                    && self.state.leader == Some(from)
-                    && self.state == before =>
-            {
-                // The leader of this epoch says that it does not lead. It has resigned or restarted, or another
-                // node has its address.
-                self.on_leader_lost(
-                    now,
-                    LeaderLoss::Resigned {
-                        fetch_in_flight: false,
-                    },
-                );
+        if awaited {
+            self.on_joining_voter_refuses(from);
+        }
+        if let Verdict::DoNotCount(Doubt::Unaddressed) | Verdict::Refuse(Refusal::OtherHistory) =
+            verdict
+        {
+            self.on_not_leading(now, from);
+        }
+    }
+
+    /// If this is the leader, it has resigned or restarted, or another node has its address.
+    fn on_not_leading(&mut self, now: Now, node: NodeId) {
+        if self.state.leader == Some(node) {
+            let fetch_in_flight = false;
+            self.on_leader_lost(now, LeaderLoss::Resigned { fetch_in_flight });
+        }
+    }
+
+    /// Handles a response. If it is not `awaited`, the role that sent the request has ended, and only the epoch
+    /// and the leader in the response matter.
+    fn on_answer(
+        &mut self,
+        now: Now,
+        peer: Peer,
+        awaited: bool,
+        purpose: Purpose,
+        response: Response,
+    ) {
+        let before = (self.state.epoch, self.state.leader);
+        let answer = QuorumResponse::of(&response);
+        let result = answer.and_then(QuorumResponse::result);
+        if !self.has_static_voters()
+            && let Some(named) = quorum_answer::named_leader(&response)
+        {
+            self.learn_named_leader(peer, named);
+        }
+        let is_good = match (answer, result) {
+            (_, Some(result)) => self.on_common_answer(now, peer, awaited, result),
+            (Some(answer), None) => {
+                self.on_top_level_error(now, peer, awaited, &response, answer.error);
+                false
             }
-            Response::BeginQuorumEpoch(_) if !is_good => {
-                self.on_directory_unconfirmed(from, error == Some(ErrorCode::INVALID_VOTER_KEY));
-                self.on_joining_voter_refuses(from);
+            (None, None) => true,
+        };
+        let Some(from) = peer.node() else {
+            if awaited && is_good {
+                self.requests.back_off(peer, now);
+            }
+            return;
+        };
+        let error = result.map(|it| it.error);
+        let is_denied = error == Some(ErrorCode::INVALID_VOTER_KEY);
+        if is_denied {
+            self.forget_found_endpoint(from);
+        }
+        let is_unchanged = before == (self.state.epoch, self.state.leader);
+        match (purpose, response) {
+            _ if !awaited => {}
+            (_, Response::FetchSnapshot(_)) if is_snapshot_lost(error) => self.drop_download(),
+            (_, Response::Fetch(_))
+                if error == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER) && is_unchanged =>
+            {
+                self.on_not_leading(now, from);
+            }
+            (Purpose::Announce(asked), _) => {
+                if is_good || is_denied {
+                    self.on_directory_answer(from, asked, is_good);
+                }
+                match is_good {
+                    true => self.on_begin_quorum_epoch_response(now, from),
+                    false => self.on_joining_voter_refuses(from),
+                }
             }
             _ if !is_good => {}
-            Response::Fetch(response) => self.on_fetch_response(now, from, response),
-            Response::FetchSnapshot(response) => {
-                self.on_fetch_snapshot_response(now, from, response);
+            (Purpose::Replicate | Purpose::FindLeader, Response::Fetch(it)) => {
+                self.on_fetch_response(now, from, it)
             }
-            Response::Vote(response) => self.on_vote_response(now, from, &response),
-            Response::BeginQuorumEpoch(_) => self.on_begin_quorum_epoch_response(now, from),
-            Response::EndQuorumEpoch(_) => self.on_end_quorum_epoch_response(from),
-            other => unreachable!("{other:?} is not a response to a raft request"),
+            (Purpose::Replicate, Response::FetchSnapshot(it)) => {
+                self.on_fetch_snapshot_response(now, from, it)
+            }
+            (Purpose::Ballot, Response::Vote(it)) => self.on_vote_response(now, from, &it),
+            (Purpose::AskEpoch, _) => self.note_epoch(from),
+            (Purpose::Resign, _) => self.on_end_quorum_epoch_response(from),
+            (Purpose::Membership, response) => self.on_membership_response(from, &response),
+            (Purpose::AskVersions, Response::ApiVersions(it)) => {
+                self.requests.forget_one(from);
+                self.on_api_versions(now, from, &it);
+            }
+            (purpose, other) => unreachable!("{other:?} is no response to {purpose:?}"),
         }
     }
 
     /// Remembers where the leader is that a response names. A leader that answers as such is where it was asked.
-    fn learn_named_leader(&mut self, from: NodeId, named: NamedLeader) {
+    fn learn_named_leader(&mut self, from: Peer, named: NamedLeader) {
         let NamedLeader {
             leader,
             epoch,
@@ -158,14 +178,13 @@ impl Raft {
         self.learn_leader_address(leader, epoch, endpoint.as_slice());
     }
 
-    fn on_no_answer(&mut self, now: Now, from: NodeId, error: SendError) {
+    fn on_no_answer(&mut self, now: Now, from: Peer, purpose: Purpose, error: SendError) {
         self.requests.back_off(from, now);
-        if from.known().is_none() {
+        let Some(from) = from.node() else {
             // A bootstrap server has no part in elections.
             return;
-        }
+        };
         self.forget_found_endpoint(from);
-        self.on_directory_unconfirmed(from, false);
         self.on_joining_voter_silent(from);
         if error != SendError::UnsupportedVersion {
             self.on_voter_silent(from);
@@ -175,10 +194,10 @@ impl Raft {
             SendError::Disconnected if self.state.leader == Some(from) => {
                 self.on_leader_lost(now, LeaderLoss::Disconnected);
             }
-            SendError::UnsupportedVersion => match &self.role {
-                // It asks for no pre-vote, but to become a voter.
-                Role::Follower(_) if !self.is_voter() => self.on_joining_unsupported(now),
-                _ => self.on_pre_vote_unsupported(now, from),
+            SendError::UnsupportedVersion => match purpose {
+                Purpose::Ballot | Purpose::AskEpoch => self.on_pre_vote_unsupported(now, from),
+                Purpose::Membership if !self.is_voter() => self.on_joining_unsupported(now),
+                _ => {}
             },
             SendError::Disconnected | SendError::TimedOut => {}
         }
@@ -189,7 +208,7 @@ impl Raft {
     fn on_common_answer(
         &mut self,
         now: Now,
-        from: NodeId,
+        from: Peer,
         awaited: bool,
         answer: PartitionResult,
     ) -> bool {
@@ -200,8 +219,8 @@ impl Raft {
         } = answer;
         let before = (self.state.epoch, self.state.leader);
         let stale = epoch < self.state.epoch || error == ErrorCode::UNKNOWN_LEADER_EPOCH;
-        if error == ErrorCode::INCONSISTENT_VOTER_SET {
-            self.on_other_voter_set(from);
+        if let (ErrorCode::INCONSISTENT_VOTER_SET, Some(voter)) = (error, from.node()) {
+            self.on_other_voter_set(voter);
         }
         let answers_epoch = matches!(
             error,
@@ -225,21 +244,24 @@ impl Raft {
     }
 
     /// Handles a response that has a top-level error or no partition.
-    fn on_response_without_partition(
+    fn on_top_level_error(
         &mut self,
         now: Now,
-        from: NodeId,
+        from: Peer,
         awaited: bool,
-        api: ApiKey,
+        response: &Response,
         error: ErrorCode,
     ) {
-        match error {
-            ErrorCode::UNSUPPORTED_VERSION if awaited && api == ApiKey::VOTE => {
-                return self.on_pre_vote_unsupported(now, from);
-            }
-            ErrorCode::INCONSISTENT_CLUSTER_ID => self.on_foreign_voter(from),
-            error => self.log_unexpected_error(from, api.name(), error),
+        if let (Response::Vote(_), ErrorCode::UNSUPPORTED_VERSION, Some(voter)) =
+            (response, error, from.node())
+            && awaited
+        {
+            return self.on_pre_vote_unsupported(now, voter);
         }
+        self.log_once(
+            from.node(),
+            Problem::UnexpectedError(response.api_key().name(), error),
+        );
         if awaited {
             self.requests.back_off(from, now);
         }

@@ -41,7 +41,12 @@ impl Raft {
         }
         let response = match (&self.role, is_ours) {
             (_, false) => unknown_partitions(&request),
-            (Role::Leader(leader), true) => self.describe(now, leader, version),
+            (Role::Leader(leader), true) => {
+                let mut response = self.describe(now, leader, version);
+                let asked = &request.topics[0].unknown_tagged_fields;
+                response.topics[0].unknown_tagged_fields = self.list_refused(now, asked);
+                response
+            }
             (
                 Role::Unattached(_)
                 | Role::Prospective(_)

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{RequestId, Token};
+use super::{Peer, RequestId, Token};
 use crate::{
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch,
@@ -20,7 +20,7 @@ pub enum Effect {
     ReplyFetchSnapshot(SnapshotRead),
     /// Sends a request in the highest version that both sides support. The caller determines this version.
     Send {
-        to: NodeId,
+        to: Peer,
         id: RequestId,
         request: Request,
     },
@@ -50,12 +50,13 @@ pub enum DiskJob {
     Append(RecordBatch),
     /// Removes all records from `end` on. Must be durable before the next effect is performed.
     Truncate { end: Offset },
-    /// Sends a response, after filling `records` with whole batches from `from` on: up to `max_bytes`, but at
+    /// Sends a response, after filling `records` with whole batches between `from` and `end`: up to `max_bytes`, but at
     /// least one batch, and none of a later epoch than the response names.
     ReplyFetch {
         token: Token,
         response: FetchResponse,
         from: Offset,
+        end: Offset,
         max_bytes: usize,
     },
     /// Writes a chunk of a snapshot that is being downloaded. Position 0 restarts the file. The caller

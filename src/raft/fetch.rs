@@ -1,7 +1,10 @@
 //! Answers Fetch requests. The leader compares the logs, and then sends records or waits for new ones (long
 //! poll). Other voters refuse the request and name the leader.
 
-use super::{DiskJob, Effect, FetchPosition, Inbound, Raft, TOPIC, TOPIC_ID, Token, role::Role};
+use super::{
+    DiskJob, Effect, FetchPosition, Inbound, Raft, TOPIC, TOPIC_ID, Token, identity::Verdict,
+    role::Role,
+};
 use crate::{
     protocol::{
         Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
@@ -55,8 +58,8 @@ impl Raft {
         request: FetchRequest,
     ) {
         let replica_id = request.replica();
-        if self.is_foreign(Some(replica_id), request.cluster_id.as_deref()) {
-            return self.refuse_fetch(token, ErrorCode::INCONSISTENT_CLUSTER_ID);
+        if let Some(error) = inbound.refusal() {
+            return self.refuse_fetch(token, inbound, error);
         }
         let [
             FetchTopic {
@@ -67,22 +70,18 @@ impl Raft {
             },
         ] = request.topics.as_slice()
         else {
-            return self.refuse_fetch(token, ErrorCode::INVALID_REQUEST);
+            return self.refuse_fetch(token, inbound, ErrorCode::INVALID_REQUEST);
         };
         let is_ours = match inbound.version >= 13 {
             true => *topic_id == TOPIC_ID,
             false => topic == TOPIC,
         };
         let [partition @ FetchPartition { partition: 0, .. }] = partitions.as_slice() else {
-            return self.refuse_fetch(token, ErrorCode::INVALID_REQUEST);
+            return self.refuse_fetch(token, inbound, ErrorCode::INVALID_REQUEST);
         };
-        let is_namesake = replica_id == self.options.node_id;
-        if is_namesake {
-            self.on_duplicate_node_id();
-        }
         // This must be a top-level error: a Java broker stops if the partition has this error.
-        if !is_ours || is_namesake {
-            return self.refuse_fetch(token, ErrorCode::INVALID_REQUEST);
+        if !is_ours {
+            return self.refuse_fetch(token, inbound, ErrorCode::INVALID_REQUEST);
         }
         let malformed = request.max_wait_ms < 0
             || partition.fetch_offset.known().is_none()
@@ -91,14 +90,6 @@ impl Raft {
         if malformed {
             let response = self.fetch_response(inbound, ErrorCode::INVALID_REQUEST, None);
             return self.reply(token, response);
-        }
-        let end = OffsetAndEpoch {
-            offset: partition.fetch_offset,
-            epoch: partition.last_fetched_epoch,
-        };
-        if self.has_older_history(replica_id, end) {
-            self.on_older_history(replica_id, end.offset);
-            return self.refuse_fetch(token, ErrorCode::INVALID_REQUEST);
         }
         let replica = ReplicaKey {
             id: replica_id,
@@ -121,7 +112,7 @@ impl Raft {
             return self.reply(token, response);
         }
         let position = self.fetch_position(&fetch);
-        let counts = self.is_no_namesake(replica);
+        let counts = inbound.verdict == Verdict::Accept;
         if let (Role::Leader(leader), FetchPosition::Valid, false) =
             (&mut self.role, position, counts)
         {
@@ -176,7 +167,7 @@ impl Raft {
 
     /// Returns when to answer a replica whose log agrees with this one, if nothing else happens before.
     fn answer_due(&self, now: Now, fetch: &ReplicaFetch) -> Time {
-        if fetch.offset < self.log.end {
+        if fetch.offset < self.served_end() {
             return now.time;
         }
         if !self.has_risen_above(fetch.high_watermark) {
@@ -190,6 +181,15 @@ impl Raft {
         fetch.deadline.min(now.time.plus_ms(delay_ms))
     }
 
+    /// Returns the end of the records that replicas get. The only voter sends none that a power cut could take back. So a
+    /// replica with more records proves a loss (`identity/newer_logs.rs`).
+    fn served_end(&self) -> Offset {
+        match self.is_only_voter() {
+            true => self.durable_end,
+            false => self.log.end,
+        }
+    }
+
     fn has_risen_above(&self, known: Offset) -> bool {
         let own = self.leader_high_watermark();
         own.is_some_and(|high_watermark| high_watermark > known)
@@ -200,11 +200,12 @@ impl Raft {
         if let Role::Leader(leader) = &mut self.role {
             leader.progress.tell_high_watermark(fetch.replica);
         }
-        if position == FetchPosition::Valid && fetch.offset < self.log.end {
+        if position == FetchPosition::Valid && fetch.offset < self.served_end() {
             self.effects.push_back(Effect::Disk(DiskJob::ReplyFetch {
                 token,
                 response,
                 from: fetch.offset,
+                end: self.served_end(),
                 max_bytes: fetch.max_bytes,
             }));
         } else {
@@ -247,9 +248,10 @@ impl Raft {
         }
     }
 
-    fn refuse_fetch(&mut self, token: Token, error_code: ErrorCode) {
+    fn refuse_fetch(&mut self, token: Token, inbound: Inbound, error_code: ErrorCode) {
         let response = FetchResponse {
             error_code,
+            unknown_tagged_fields: self.claim_for(inbound),
             ..Default::default()
         };
         self.reply(token, response);
@@ -309,6 +311,7 @@ impl Raft {
                 partitions: vec![partition],
                 ..Default::default()
             }],
+            unknown_tagged_fields: self.claim_for(inbound),
             node_endpoints: self.node_endpoints(
                 inbound,
                 NODE_ENDPOINTS_SINCE,

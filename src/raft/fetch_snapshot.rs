@@ -3,6 +3,7 @@
 
 use super::{
     DiskJob, Effect, Inbound, Raft, SnapshotRead, TOPIC, Token,
+    identity::Verdict,
     role::{Download, Role},
 };
 use crate::{
@@ -31,8 +32,8 @@ impl Raft {
         inbound: Inbound,
         request: FetchSnapshotRequest,
     ) {
-        if self.is_foreign(Some(request.replica_id), request.cluster_id.as_deref()) {
-            return self.refuse_snapshot(token, ErrorCode::INCONSISTENT_CLUSTER_ID);
+        if let Some(error) = inbound.refusal() {
+            return self.refuse_snapshot(token, inbound, error);
         }
         let [
             RequestTopicSnapshot {
@@ -40,10 +41,10 @@ impl Raft {
             },
         ] = request.topics.as_slice()
         else {
-            return self.refuse_snapshot(token, ErrorCode::INVALID_REQUEST);
+            return self.refuse_snapshot(token, inbound, ErrorCode::INVALID_REQUEST);
         };
         let [partition] = partitions.as_slice() else {
-            return self.refuse_snapshot(token, ErrorCode::INVALID_REQUEST);
+            return self.refuse_snapshot(token, inbound, ErrorCode::INVALID_REQUEST);
         };
         if (name.as_str(), partition.partition) != (TOPIC, 0) {
             let answer = ResponsePartitionSnapshot {
@@ -65,7 +66,7 @@ impl Raft {
                     id: request.replica_id,
                     directory_id: partition.replica_directory_id,
                 };
-                if self.is_no_namesake(replica)
+                if inbound.verdict == Verdict::Accept
                     && let Role::Leader(leader) = &mut self.role
                 {
                     leader.progress.on_fetch_snapshot(now, replica);
@@ -138,6 +139,7 @@ impl Raft {
                 partitions: vec![partition],
                 ..Default::default()
             }],
+            unknown_tagged_fields: self.claim_for(inbound),
             node_endpoints: self.node_endpoints(inbound, 1, |node_id, endpoint| NodeEndpoint {
                 node_id,
                 host: endpoint.host.clone(),
@@ -148,9 +150,10 @@ impl Raft {
         }
     }
 
-    fn refuse_snapshot(&mut self, token: Token, error_code: ErrorCode) {
+    fn refuse_snapshot(&mut self, token: Token, inbound: Inbound, error_code: ErrorCode) {
         let response = FetchSnapshotResponse {
             error_code,
+            unknown_tagged_fields: self.claim_for(inbound),
             ..Default::default()
         };
         self.reply_snapshot(token, response);

@@ -3,38 +3,67 @@
 
 use std::hash::{Hash, Hasher};
 
-use super::{Raft, RequestId, fetch::ReplicaFetch, role::Role};
-use crate::{protocol::NodeId, time::Now};
+use super::{Peer, Raft, RequestId, fetch::ReplicaFetch, identity::Fetchers, role::Role};
+use crate::time::Now;
 
 impl Raft {
     /// Returns whether this voter waits for the response of `peer` to this request. From any other response it
     /// learns only the epoch and the leader.
-    pub fn awaits(&self, peer: NodeId, id: RequestId) -> bool {
+    pub fn awaits(&self, peer: Peer, id: RequestId) -> bool {
         self.requests.awaits(peer, id)
     }
 
     /// Hashes the state of this voter. Two voters with equal hashes behave alike from now on, as long as only
     /// expired timers fire.
     pub fn fingerprint(&self, now: Now, hasher: &mut impl Hasher) {
-        (
-            &self.state,
-            &self.log,
-            self.durable_end,
-            self.high_watermark,
-            self.committed_at_start,
-        )
-            .hash(hasher);
-        (&self.snapshots, self.installing, self.writing_chunk).hash(hasher);
-        (self.told_leader, self.shutting_down, self.failed).hash(hasher);
-        (self.next_early_election > now.time).hash(hasher);
-        self.peer_epochs.fingerprint(hasher);
-        (&self.history, self.options.directory_id).hash(hasher);
+        // A new field does not compile until it is listed here.
+        let Raft {
+            options,
+            history,
+            rng: _,
+            state,
+            role: _,
+            peer_epochs,
+            log,
+            durable_end,
+            snapshots,
+            installing,
+            writing_chunk,
+            high_watermark,
+            committed_at_start,
+            leader_address,
+            told_leader,
+            requests,
+            parked,
+            next_early_election,
+            early_elections: _,
+            failures,
+            moved,
+            may_have_topics,
+            shutting_down,
+            failed,
+            reported: _,
+            effects: _,
+            checked: _,
+        } = self;
+        (state, log, durable_end, high_watermark, committed_at_start).hash(hasher);
+        (snapshots, installing, writing_chunk).hash(hasher);
+        (told_leader, shutting_down, failed, may_have_topics).hash(hasher);
+        (*next_early_election > now.time).hash(hasher);
+        peer_epochs.fingerprint(hasher);
+        (history, options.directory_id).hash(hasher);
         self.fingerprint_role(now, hasher);
-        for peer in self.others() {
-            let ready_at = self.requests.ready_at(peer);
-            ready_at.map(|at| at <= now.time).hash(hasher);
+        let is_dynamic = !self.has_static_voters();
+        if is_dynamic {
+            (leader_address, failures.rounds > 0).hash(hasher);
+            moved.fingerprint(hasher);
         }
-        let parked = self.parked.values().map(ReplicaFetch::position);
+        let others = self.others().into_iter().map(Peer::Node);
+        for peer in others.chain(self.bootstrap_servers()) {
+            let is_ready = requests.ready_at(peer).map(|at| at <= now.time);
+            (is_ready, is_dynamic && requests.is_failing(peer)).hash(hasher);
+        }
+        let parked = parked.values().map(ReplicaFetch::position);
         let mut parked: Vec<_> = parked.collect();
         parked.sort_unstable();
         parked.hash(hasher);
@@ -47,12 +76,18 @@ impl Raft {
             Role::Prospective(prospective) => {
                 let yields = prospective.yield_until > now.time;
                 (yields, prospective.lost, prospective.awaits_leader).hash(hasher);
-                prospective.ballots.hash(hasher);
+                (&prospective.ballots, &prospective.strangers).hash(hasher);
             }
             Role::Candidate(candidate) => candidate.ballots.hash(hasher),
             Role::Leader(leader) => {
                 (leader.epoch_start, leader.progress.high_watermark()).hash(hasher);
-                leader.namesakes.hash(hasher);
+                let Fetchers {
+                    namesakes,
+                    history_ids,
+                    suspects,
+                } = &leader.fetchers;
+                namesakes.fingerprint(now, hasher);
+                (history_ids, suspects).hash(hasher);
                 leader.change.as_ref().map(|change| change.end).hash(hasher);
                 for (id, replica) in leader.progress.voters() {
                     let was_told =

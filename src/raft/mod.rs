@@ -34,13 +34,11 @@
 //!   follower), [`fetch_snapshot`], [`describe`]
 //! - [`answers`]: checks that all responses have in common
 //! - [`progress`]: the leader's view of its replicas, and the high watermark
-//! - [`namesakes`]: nodes that fetch under the id of a static voter
+//! - [`identity`]: whether a peer is who it seems, and shares this node's history
 //! - [`voters`]: the voters, and the requests that change them
 //! - [`seek`]: how a node that is not a voter finds the leader
-//! - [`moved`]: voters at new addresses, and copies of voters
-//! - [`origin`]: two histories with one cluster id
-//! - [`requests`] (requests in flight), [`foreign`] (nodes of other clusters), [`amnesia`] (voters
-//!   that have lost data), [`status`] (for `kraftd status`), [`invariants`]
+//! - [`requests`] (requests in flight), [`amnesia`] (voters that have lost data),
+//!   [`status`] (for `kraftd status`), [`invariants`]
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -51,8 +49,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::{
     protocol::{
-        Epoch, METADATA_TOPIC, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, api::Request,
-        record_batch::RecordBatch,
+        Epoch, ErrorCode, METADATA_TOPIC, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
+        api::Request, record_batch::RecordBatch,
     },
     stored::{QuorumState, Recovered, Standing},
     time::{Now, Time},
@@ -66,11 +64,8 @@ mod epochs;
 mod fetch;
 mod fetch_snapshot;
 mod fingerprint;
-mod foreign;
+mod identity;
 mod invariants;
-mod moved;
-mod namesakes;
-mod origin;
 mod progress;
 mod quorum_epoch;
 mod replicate;
@@ -88,8 +83,14 @@ pub use amnesia::Recovery;
 pub use effect::{DiskJob, Effect, SnapshotRead};
 pub use epochs::{FetchPosition, LogStatus};
 use fetch::ReplicaFetch;
+use identity::{Doubt, Message, Moved, Refusal, Verdict, report::Reported};
+pub use identity::{
+    claim::Claim,
+    report::{RefusedLog, RefusedLogs},
+};
 use invariants::PreviousState;
 use requests::Requests;
+pub use requests::{Peer, Purpose, RequestId};
 use role::LeaderLoss;
 pub use role::{Candidate, Follower, Leader, Prospective, Resigned, Role, Unattached};
 pub use status::{
@@ -152,18 +153,29 @@ pub struct Options {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
-/// What a response depends on, besides the request: its API version and the listener at which it arrived
-/// (`RaftRequest.Inbound`).
+/// What a response depends on, besides the request: its API version, the listener at which it arrived
+/// (`RaftRequest.Inbound`), and who has sent it.
 #[derive(Clone, Copy, Debug)]
 struct Inbound {
     version: i16,
     /// The position among the endpoints of this node. `None` if this node announces no endpoint for the listener.
     listener: Option<usize>,
+    has_claim: bool,
+    verdict: Verdict,
 }
 
-/// Identifies a sent request. Chosen by [`Raft`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RequestId(pub u64);
+impl Inbound {
+    /// Returns the top-level error if the sender is refused. A Java broker would stop if the partition had INVALID_REQUEST.
+    fn refusal(self) -> Option<ErrorCode> {
+        match self.verdict {
+            Verdict::Accept | Verdict::DoNotCount(_) => None,
+            Verdict::Refuse(Refusal::OtherCluster) => Some(ErrorCode::INCONSISTENT_CLUSTER_ID),
+            // Java treats this like a broken connection.
+            Verdict::Refuse(Refusal::AskElsewhere) => Some(ErrorCode::BROKER_NOT_AVAILABLE),
+            Verdict::Refuse(_) | Verdict::Stop(_) => Some(ErrorCode::INVALID_REQUEST),
+        }
+    }
+}
 
 /// Why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -213,16 +225,18 @@ pub struct Raft {
     /// The number of such elections since a leader last answered.
     early_elections: u32,
     failures: Failures,
-    moved: moved::Moved,
+    moved: Moved,
+    /// False only if the caller has said that the metadata has none.
+    may_have_topics: bool,
     shutting_down: bool,
     failed: bool,
-    foreign: foreign::Foreign,
+    reported: Reported,
     effects: VecDeque<Effect>,
     checked: PreviousState,
 }
 
 /// Where the leader of an epoch can be reached.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Hash)]
 struct LeaderAddress {
     epoch: Epoch,
     leader: NodeId,
@@ -317,10 +331,11 @@ impl Raft {
             next_early_election: now.time,
             early_elections: 0,
             failures: Failures::default(),
-            moved: moved::Moved::default(),
+            moved: Moved::default(),
+            may_have_topics: true,
             shutting_down: false,
             failed: false,
-            foreign: foreign::Foreign::default(),
+            reported: Reported::default(),
             effects: VecDeque::new(),
             checked: PreviousState::default(),
         };
@@ -341,7 +356,13 @@ impl Raft {
         let listener = self
             .own_endpoints()
             .position(|own| own.listener_name == listener_name);
-        let inbound = Inbound { version, listener };
+        let message = Message::of_request(&request, self.options.node_id);
+        let inbound = Inbound {
+            version,
+            listener,
+            has_claim: message.claim.is_some(),
+            verdict: self.screen(now, &message),
+        };
         match request {
             Request::Fetch(request) => self.on_fetch(now, token, inbound, request),
             Request::FetchSnapshot(request) => self.on_fetch_snapshot(now, token, inbound, request),
@@ -544,9 +565,10 @@ impl Raft {
         }
     }
 
-    fn send(&mut self, to: NodeId, request: impl Into<Request>) {
-        let id = self.requests.sent(to);
-        let request = request.into();
+    fn send(&mut self, to: impl Into<Peer>, purpose: Purpose, request: impl Into<Request>) {
+        let (to, mut request) = (to.into(), request.into());
+        let id = self.requests.sent(to, purpose);
+        Claim::put(Some(&self.claim()), &mut request);
         self.effects.push_back(Effect::Send { to, id, request });
     }
 
@@ -564,7 +586,8 @@ impl Raft {
             return;
         }
         let first = !std::mem::replace(&mut leader.announced, true);
-        if let Some(high_watermark) = leader.progress.high_watermark() {
+        self.name_history_if_due();
+        if let Some(high_watermark) = self.leader_high_watermark() {
             self.advance_high_watermark(high_watermark);
         }
         if first {
@@ -622,6 +645,22 @@ impl Raft {
     /// Returns the endpoints that this node announces, one for each controller listener.
     fn own_endpoints(&self) -> impl Iterator<Item = &Endpoint> {
         iter::once(&self.options.advertised).chain(&self.options.further_endpoints)
+    }
+
+    /// Returns the leader and epoch for the response to a request in `epoch`. A Java voter would adopt them from any node.
+    /// So it learns nothing from another replica than it has addressed, nor from a node that runs alone.
+    fn leader_to_tell(&self, inbound: Inbound, epoch: Epoch) -> (NodeId, Epoch) {
+        let is_unrelated = match inbound.verdict {
+            Verdict::DoNotCount(Doubt::OtherReplica) => true,
+            Verdict::DoNotCount(Doubt::UnknownVoter) => self.has_run_alone() && !inbound.has_claim,
+            Verdict::Accept | Verdict::DoNotCount(_) | Verdict::Refuse(_) | Verdict::Stop(_) => {
+                false
+            }
+        };
+        match is_unrelated {
+            true => (NodeId::NONE, epoch),
+            false => (self.state.leader.unwrap_or(NodeId::NONE), self.state.epoch),
+        }
     }
 
     /// Returns the `NodeEndpoints` of a response: the leader, if it is known and the version has this field.

@@ -311,13 +311,9 @@ impl Progress {
     }
 
     /// Returns the other voters, the most complete log first.
-    pub fn successors(&self) -> Vec<ReplicaKey> {
+    pub fn successors(&self) -> Vec<NodeId> {
         let mut voters: Vec<(NodeId, &Replica)> = self.voters().collect();
         voters.sort_by_key(|(_, replica)| std::cmp::Reverse(replica.end));
-        let key = |(id, replica): (NodeId, &Replica)| ReplicaKey {
-            id,
-            directory_id: replica.directory_id,
-        };
-        voters.into_iter().map(key).collect()
+        voters.into_iter().map(|(id, _)| id).collect()
     }
 }

@@ -2,13 +2,14 @@
 //! resignation. Also adopts the epochs and leaders that any message names.
 
 use super::{
-    Effect, Endpoint, Inbound, LeaderAddress, Raft, TOPIC, Token,
+    Effect, Endpoint, Inbound, LeaderAddress, Purpose, Raft, TOPIC, Token,
+    identity::{Doubt, Verdict},
     requests::pause_ms,
     role::{Leader, LeaderLoss, Role},
 };
 use crate::{
     protocol::{
-        Epoch, ErrorCode, NodeId, Offset, ReplicaKey, Uuid,
+        Epoch, ErrorCode, NodeId, ReplicaKey, Uuid,
         messages::{begin_quorum_epoch as begin, end_quorum_epoch as end},
     },
     time::{Now, Time},
@@ -34,16 +35,17 @@ impl Raft {
         inbound: Inbound,
         request: begin::BeginQuorumEpochRequest,
     ) {
-        let mut told = request.topics.iter().flat_map(|topic| &topic.partitions);
-        let from = told.next().map(|partition| partition.leader_id);
-        let response = if self.is_foreign(from, request.cluster_id.as_deref()) {
-            begin_error(ErrorCode::INCONSISTENT_CLUSTER_ID)
+        let response = if let Some(error) = inbound.refusal() {
+            begin::BeginQuorumEpochResponse {
+                unknown_tagged_fields: self.claim_for(inbound),
+                ..begin_error(error)
+            }
         } else if let [topic] = request.topics.as_slice()
             && let ([partition], TOPIC) = (topic.partitions.as_slice(), topic.topic_name.as_str())
             && partition.partition_index == 0
         {
-            let error = self.follow_announced_leader(now, &request, partition);
-            self.begin_response(inbound, error)
+            let error = self.follow_announced_leader(now, inbound.verdict, &request, partition);
+            self.begin_response(inbound, partition.leader_epoch, error)
         } else {
             begin_error(ErrorCode::INVALID_REQUEST)
         };
@@ -54,12 +56,13 @@ impl Raft {
     fn follow_announced_leader(
         &mut self,
         now: Now,
+        verdict: Verdict,
         request: &begin::BeginQuorumEpochRequest,
         partition: &begin::RequestPartitionData,
     ) -> ErrorCode {
         let (leader, epoch) = (partition.leader_id, partition.leader_epoch);
         let (receiver, directory_id) = (request.voter_id, partition.voter_directory_id);
-        if self.refuses_for_other_replica(now, receiver, directory_id, epoch) {
+        if verdict == Verdict::DoNotCount(Doubt::OtherReplica) {
             return ErrorCode::INVALID_VOTER_KEY;
         }
         let told = request.leader_endpoints.iter();
@@ -71,7 +74,7 @@ impl Raft {
             })
             .collect();
         self.learn_leader_address(leader, epoch, &told);
-        let error = self.on_leader_claim(now, leader, epoch);
+        let error = self.on_announced_leader(now, verdict, leader, epoch);
         if self.state.leader == Some(leader) && self.state.epoch == epoch {
             self.remember_leader_address(leader, epoch, &told);
             self.forget_found_endpoint(leader);
@@ -84,15 +87,21 @@ impl Raft {
         }
     }
 
-    /// Handles the claim of `leader` to lead `epoch`. Follows it unless the epoch is stale.
-    fn on_leader_claim(&mut self, now: Now, leader: NodeId, epoch: Epoch) -> ErrorCode {
+    /// Handles the news that `leader` leads `epoch`. Follows it unless the epoch is stale.
+    fn on_announced_leader(
+        &mut self,
+        now: Now,
+        verdict: Verdict,
+        leader: NodeId,
+        epoch: Epoch,
+    ) -> ErrorCode {
         if epoch < self.state.epoch {
             return ErrorCode::FENCED_LEADER_EPOCH;
         }
         if leader.known().is_none() {
             return ErrorCode::INVALID_REQUEST;
         }
-        if self.is_unknown_voter(leader) {
+        if verdict == Verdict::DoNotCount(Doubt::UnknownVoter) {
             return ErrorCode::INCONSISTENT_VOTER_SET;
         }
         match self.adopt(now, Some(leader), epoch) {
@@ -140,19 +149,22 @@ impl Raft {
     fn begin_response(
         &self,
         inbound: Inbound,
+        epoch: Epoch,
         error_code: ErrorCode,
     ) -> begin::BeginQuorumEpochResponse {
+        let (leader_id, leader_epoch) = self.leader_to_tell(inbound, epoch);
         begin::BeginQuorumEpochResponse {
             topics: vec![begin::ResponseTopicData {
                 topic_name: TOPIC.to_owned(),
                 partitions: vec![begin::ResponsePartitionData {
                     error_code,
-                    leader_id: self.state.leader.unwrap_or(NodeId::NONE),
-                    leader_epoch: self.state.epoch,
+                    leader_id,
+                    leader_epoch,
                     ..Default::default()
                 }],
                 ..Default::default()
             }],
+            unknown_tagged_fields: self.claim_for(inbound),
             node_endpoints: self.node_endpoints(inbound, 1, |node_id, endpoint| {
                 begin::NodeEndpoint {
                     node_id,
@@ -173,17 +185,12 @@ impl Raft {
             };
             let due = self.announcement_at(leader, peer);
             if due.is_some_and(|at| at <= now.time) {
-                let doubted = match &mut self.role {
-                    Role::Leader(leader) => leader.namesakes.ask(peer),
-                    _ => None,
-                };
+                let doubted = self.take_doubted_directory(peer);
                 let request = self.begin_request(ReplicaKey {
                     id: peer,
-                    directory_id: doubted
-                        .filter(|_| self.has_static_voters())
-                        .unwrap_or(self.directory_of(peer)),
+                    directory_id: doubted.unwrap_or(self.directory_of(peer)),
                 });
-                self.send(peer, request);
+                self.send(peer, Purpose::Announce(doubted), request);
             }
         }
     }
@@ -200,7 +207,7 @@ impl Raft {
     fn announcement_at(&self, leader: &Leader, peer: NodeId) -> Option<Time> {
         let period_ms = self.options.fetch_timeout_ms / 2;
         let ready_at = self.requests.ready_at(peer)?;
-        if leader.namesakes.has_doubts(peer) {
+        if leader.fetchers.namesakes.has_doubts(peer) {
             return Some(ready_at);
         }
         let replica = leader.progress.voters().find(|(id, _)| *id == peer);
@@ -239,9 +246,6 @@ impl Raft {
     pub(super) fn on_begin_quorum_epoch_response(&mut self, now: Now, from: NodeId) {
         if let Role::Leader(leader) = &mut self.role {
             leader.last_begin_ack.insert(from, now.time);
-            if leader.namesakes.on_accepted(from) {
-                leader.progress.forget_from(from, Offset::NONE);
-            }
         }
         self.complete_addition(now, from);
     }
@@ -253,34 +257,49 @@ impl Raft {
         inbound: Inbound,
         request: end::EndQuorumEpochRequest,
     ) {
-        let mut told = request.topics.iter().flat_map(|topic| &topic.partitions);
-        let from = told.next().map(|partition| partition.leader_id);
-        let response = if self.is_foreign(from, request.cluster_id.as_deref()) {
-            end_error(ErrorCode::INCONSISTENT_CLUSTER_ID)
+        let response = if let Some(error) = inbound.refusal() {
+            end::EndQuorumEpochResponse {
+                unknown_tagged_fields: self.claim_for(inbound),
+                ..end_error(error)
+            }
         } else if let [topic] = request.topics.as_slice()
             && let ([partition], TOPIC) = (topic.partitions.as_slice(), topic.topic_name.as_str())
             && partition.partition_index == 0
         {
-            let (leader, epoch) = (partition.leader_id, partition.leader_epoch);
-            let told = request.leader_endpoints.iter();
-            let told: Vec<Endpoint> = told
-                .map(|it| Endpoint {
-                    listener_name: it.name.clone(),
-                    host: it.host.clone(),
-                    port: it.port,
-                })
-                .collect();
-            self.learn_leader_address(leader, epoch, &told);
-            let error = self.on_leader_claim(now, leader, epoch);
-            if error.is_ok() {
-                self.on_leader_resigned(now, leader, partition);
-            }
-            self.end_response(inbound, error)
+            let error = self.follow_resigned_leader(now, inbound.verdict, &request, partition);
+            self.end_response(inbound, partition.leader_epoch, error)
         } else {
             end_error(ErrorCode::INVALID_REQUEST)
         };
         let response = response.into();
         self.effects.push_back(Effect::Reply { token, response });
+    }
+
+    fn follow_resigned_leader(
+        &mut self,
+        now: Now,
+        verdict: Verdict,
+        request: &end::EndQuorumEpochRequest,
+        partition: &end::RequestPartitionData,
+    ) -> ErrorCode {
+        if verdict == Verdict::DoNotCount(Doubt::OtherReplica) {
+            return ErrorCode::INVALID_VOTER_KEY;
+        }
+        let (leader, epoch) = (partition.leader_id, partition.leader_epoch);
+        let told = request.leader_endpoints.iter();
+        let told: Vec<Endpoint> = told
+            .map(|it| Endpoint {
+                listener_name: it.name.clone(),
+                host: it.host.clone(),
+                port: it.port,
+            })
+            .collect();
+        self.learn_leader_address(leader, epoch, &told);
+        let error = self.on_announced_leader(now, verdict, leader, epoch);
+        if error.is_ok() {
+            self.on_leader_resigned(now, leader, partition);
+        }
+        error
     }
 
     /// Handles the leader's resignation. This voter stands for election at once if it is the first of the
@@ -327,18 +346,25 @@ impl Raft {
         }
     }
 
-    fn end_response(&self, inbound: Inbound, error_code: ErrorCode) -> end::EndQuorumEpochResponse {
+    fn end_response(
+        &self,
+        inbound: Inbound,
+        epoch: Epoch,
+        error_code: ErrorCode,
+    ) -> end::EndQuorumEpochResponse {
+        let (leader_id, leader_epoch) = self.leader_to_tell(inbound, epoch);
         end::EndQuorumEpochResponse {
             topics: vec![end::ResponseTopicData {
                 topic_name: TOPIC.to_owned(),
                 partitions: vec![end::ResponsePartitionData {
                     error_code,
-                    leader_id: self.state.leader.unwrap_or(NodeId::NONE),
-                    leader_epoch: self.state.epoch,
+                    leader_id,
+                    leader_epoch,
                     ..Default::default()
                 }],
                 ..Default::default()
             }],
+            unknown_tagged_fields: self.claim_for(inbound),
             node_endpoints: self.node_endpoints(inbound, 1, |node_id, endpoint| {
                 end::NodeEndpoint {
                     node_id,
@@ -360,16 +386,16 @@ impl Raft {
         let request = self.end_request(&resigned.successors);
         for peer in unacked {
             if self.requests.ready(peer, now.time) {
-                self.send(peer, request.clone());
+                self.send(peer, Purpose::Resign, request.clone());
             }
         }
     }
 
-    fn end_request(&self, successors: &[ReplicaKey]) -> end::EndQuorumEpochRequest {
+    fn end_request(&self, successors: &[NodeId]) -> end::EndQuorumEpochRequest {
         let own = self.own_endpoints();
-        let candidates = successors.iter().map(|key| end::ReplicaInfo {
-            candidate_id: key.id,
-            candidate_directory_id: key.directory_id,
+        let candidates = successors.iter().map(|id| end::ReplicaInfo {
+            candidate_id: *id,
+            candidate_directory_id: self.directory_of(*id),
             ..Default::default()
         });
         end::EndQuorumEpochRequest {
@@ -379,7 +405,7 @@ impl Raft {
                 partitions: vec![end::RequestPartitionData {
                     leader_id: self.options.node_id,
                     leader_epoch: self.state.epoch,
-                    preferred_successors: successors.iter().map(|key| key.id).collect(),
+                    preferred_successors: successors.to_vec(),
                     preferred_candidates: candidates.collect(),
                     ..Default::default()
                 }],

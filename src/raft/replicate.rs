@@ -4,7 +4,7 @@
 use bytes::Bytes;
 
 use super::{
-    DiskJob, Effect, Raft, TOPIC, TOPIC_ID,
+    Claim, DiskJob, Effect, Purpose, Raft, TOPIC, TOPIC_ID,
     role::{Download, LeaderLoss, Role},
 };
 use crate::{
@@ -35,7 +35,7 @@ impl Raft {
         match follower.download {
             Some(download) => {
                 let request = self.fetch_snapshot_request(download);
-                self.send(leader, request);
+                self.send(leader, Purpose::Replicate, request);
             }
             None if self.needs_leader_end() => self.ask_for_leader_end(leader),
             None => {
@@ -49,7 +49,7 @@ impl Raft {
                 };
                 let end = self.log.end_id();
                 let request = self.fetch_request(replica_id, end, max_wait_ms as i32);
-                self.send(leader, request);
+                self.send(leader, Purpose::Replicate, request);
             }
         }
     }
@@ -112,7 +112,12 @@ impl Raft {
             // new leader a Fetch.
             Some(_) if self.durable_end < self.log.end => {}
             Some(partition) => {
-                self.on_fetched(now, from, partition);
+                self.on_fetched(
+                    now,
+                    from,
+                    partition,
+                    Claim::read(&response.unknown_tagged_fields),
+                );
                 self.recover_from_amnesia();
             }
             // The node was asked for the leader, and has not named a new one.
@@ -121,7 +126,13 @@ impl Raft {
     }
 
     /// Handles the partition in the leader's response to a Fetch.
-    fn on_fetched(&mut self, now: Now, leader: NodeId, partition: PartitionData) {
+    fn on_fetched(
+        &mut self,
+        now: Now,
+        leader: NodeId,
+        partition: PartitionData,
+        claim: Option<Claim>,
+    ) {
         let diverging = OffsetAndEpoch {
             epoch: partition.diverging_epoch.epoch,
             offset: partition.diverging_epoch.end_offset,
@@ -136,8 +147,9 @@ impl Raft {
         } else if is_set(diverging) {
             self.cut_log(diverging)
         } else if is_set(snapshot) {
-            self.begin_download(snapshot)
+            self.begin_download(snapshot, claim)
         } else {
+            self.save_leaders_claim(claim);
             if let Role::Follower(follower) = &mut self.role {
                 follower.leader_has_our_log = true;
             }
@@ -183,8 +195,7 @@ impl Raft {
             return false;
         }
         let end = self.log.truncation_point(diverging);
-        let is_other = end == Offset(0) && self.is_of_other_history(self.state.epoch);
-        if is_other || end < self.committed_end().max(self.log.start.offset) {
+        if end < self.committed_end().max(self.log.start.offset) {
             self.fail_for_lost_majority(&format!("asks to truncate the log to offset {end}"));
             return false;
         }
@@ -226,15 +237,14 @@ impl Raft {
         ));
     }
 
-    fn begin_download(&mut self, id: OffsetAndEpoch) -> bool {
+    fn begin_download(&mut self, id: OffsetAndEpoch, claim: Option<Claim>) -> bool {
         let committed = self.committed_end();
         let known = id.epoch.known().is_some() && id.offset.known().is_some();
         let is_to_come = id.epoch > self.state.epoch;
         let ours = self.log.end_of_epoch(id.epoch);
         let contained = ours.epoch == id.epoch && ours.offset >= id.offset;
         let replaces_committed = self.log.start.offset < id.offset && id.offset <= committed;
-        let conflicts = replaces_committed || self.is_of_other_history(id.epoch);
-        if known && !is_to_come && !contained && conflicts {
+        if known && !is_to_come && !contained && replaces_committed {
             self.fail_for_lost_majority(&format!(
                 "offers snapshot {id}, which conflicts with this node's log"
             ));
@@ -246,6 +256,7 @@ impl Raft {
             return false;
         }
         tracing::info!(%id, "fetching a snapshot");
+        self.save_leaders_claim(claim);
         if let Role::Follower(follower) = &mut self.role {
             follower.download = Some(Download { id, position: 0 });
         }

@@ -3,22 +3,88 @@
 
 use std::collections::BTreeMap;
 
-use super::RequestId;
 use crate::{
-    protocol::NodeId,
+    protocol::{NodeId, Uuid},
     time::{Now, Time},
 };
+
+/// The receiver of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Peer {
+    /// A voter, a leader, or a node that is being added.
+    Node(NodeId),
+    /// The entry of `controller.quorum.bootstrap.servers` with this index. Its node id is unknown.
+    Bootstrap(usize),
+    /// The address that the log has for this node, which has started at another one.
+    OldAddress,
+}
+
+impl Peer {
+    pub fn node(self) -> Option<NodeId> {
+        match self {
+            Peer::Node(id) => Some(id),
+            Peer::Bootstrap(_) | Peer::OldAddress => None,
+        }
+    }
+}
+
+impl From<NodeId> for Peer {
+    fn from(id: NodeId) -> Peer {
+        Peer::Node(id)
+    }
+}
+
+/// Identifies a sent request. Its outcome comes back with this id, and so with its purpose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RequestId {
+    pub number: u64,
+    pub purpose: Purpose,
+}
+
+/// Why a request was sent. Vote and Fetch requests each serve several purposes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Purpose {
+    /// To get a vote or pre-vote.
+    Ballot,
+    /// An amnesiac voter asks for the epoch of another.
+    AskEpoch,
+    /// To learn whether a bootstrap server is this voter.
+    FindVoter(NodeId),
+    /// To learn whether this replica still runs at its old address.
+    FindOriginal,
+    FindLeader,
+    /// To copy the leader's log or snapshot.
+    Replicate,
+    /// To announce this leader. The request may also ask a static voter whether it has this directory.
+    Announce(Option<Uuid>),
+    Resign,
+    /// To learn the levels of kraft.version of a new voter.
+    AskVersions,
+    /// To change what the voters say of this node.
+    Membership,
+}
+
+impl Purpose {
+    /// Returns whether only the addressed replica can accept the request.
+    pub(super) fn names_receiver(self) -> bool {
+        use Purpose::*;
+        match self {
+            Ballot | AskEpoch | FindVoter(_) | FindOriginal | Announce(_) => true,
+            FindLeader | Replicate | Resign | AskVersions | Membership => false,
+        }
+    }
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Requests {
     next_id: u64,
-    peers: BTreeMap<NodeId, Peer>,
+    peers: BTreeMap<Peer, Link>,
     retry_backoff_ms: u64,
     max_backoff_ms: u64,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Peer {
+struct Link {
     /// The request whose response the present role waits for.
     in_flight: Option<RequestId>,
     retry_at: Time,
@@ -36,35 +102,38 @@ impl Requests {
     }
 
     /// Returns whether a request can be sent to the peer now.
-    pub fn ready(&self, peer: NodeId, now: Time) -> bool {
+    pub fn ready(&self, peer: impl Into<Peer>, now: Time) -> bool {
         self.ready_at(peer).is_some_and(|at| at <= now)
     }
 
     /// Returns when a request can be sent to the peer, or `None` while one is in flight.
-    pub fn ready_at(&self, peer: NodeId) -> Option<Time> {
-        match self.peers.get(&peer) {
+    pub fn ready_at(&self, peer: impl Into<Peer>) -> Option<Time> {
+        match self.peers.get(&peer.into()) {
             None => Some(Time::default()),
             Some(peer) => peer.in_flight.is_none().then_some(peer.retry_at),
         }
     }
 
     /// Registers a new request to the peer and returns its id.
-    pub fn sent(&mut self, peer: NodeId) -> RequestId {
-        let id = RequestId(self.next_id);
+    pub fn sent(&mut self, peer: impl Into<Peer>, purpose: Purpose) -> RequestId {
+        let id = RequestId {
+            number: self.next_id,
+            purpose,
+        };
         self.next_id += 1;
-        self.peers.entry(peer).or_default().in_flight = Some(id);
+        self.peers.entry(peer.into()).or_default().in_flight = Some(id);
         id
     }
 
     /// Returns whether the present role waits for the response to this request.
-    pub fn awaits(&self, peer: NodeId, id: RequestId) -> bool {
-        let peer = self.peers.get(&peer);
+    pub fn awaits(&self, peer: impl Into<Peer>, id: RequestId) -> bool {
+        let peer = self.peers.get(&peer.into());
         peer.is_some_and(|peer| peer.in_flight == Some(id))
     }
 
     /// Removes a request that got a response or failed. Returns whether the present role was waiting for it.
-    pub fn finished(&mut self, peer: NodeId, id: RequestId) -> bool {
-        let Some(peer) = self.peers.get_mut(&peer) else {
+    pub fn finished(&mut self, peer: impl Into<Peer>, id: RequestId) -> bool {
+        let Some(peer) = self.peers.get_mut(&peer.into()) else {
             return false;
         };
         let awaited = peer.in_flight == Some(id);
@@ -75,27 +144,29 @@ impl Requests {
     }
 
     /// Returns whether the last request to the peer failed, or got no useful response.
-    pub fn is_failing(&self, peer: NodeId) -> bool {
-        self.peers.get(&peer).is_some_and(|peer| peer.failures > 0)
+    pub fn is_failing(&self, peer: impl Into<Peer>) -> bool {
+        self.peers
+            .get(&peer.into())
+            .is_some_and(|peer| peer.failures > 0)
     }
 
     /// Resets the backoff after a good response.
-    pub fn succeeded(&mut self, peer: NodeId) {
-        self.peers.entry(peer).or_default().failures = 0;
+    pub fn succeeded(&mut self, peer: impl Into<Peer>) {
+        self.peers.entry(peer.into()).or_default().failures = 0;
     }
 
     /// Delays the next request to the peer because it did not answer, or not usefully. The delay grows with
     /// each failure.
-    pub fn back_off(&mut self, peer: NodeId, now: Now) {
-        let peer = self.peers.entry(peer).or_default();
+    pub fn back_off(&mut self, peer: impl Into<Peer>, now: Now) {
+        let peer = self.peers.entry(peer.into()).or_default();
         let pause_ms = pause_ms(peer.failures, self.retry_backoff_ms, self.max_backoff_ms);
         peer.failures += 1;
         peer.retry_at = now.time.plus_ms(pause_ms);
     }
 
     /// Forgets the request to the peer and its backoff, so that the peer can be asked again at once.
-    pub fn forget_one(&mut self, peer: NodeId) {
-        self.peers.remove(&peer);
+    pub fn forget_one(&mut self, peer: impl Into<Peer>) {
+        self.peers.remove(&peer.into());
     }
 
     /// Forgets all requests and backoffs, because the role has changed.

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    namesakes::Namesakes,
+    identity::Fetchers,
     progress::Progress,
     voters::{Change, majority},
 };
 use crate::{
-    protocol::{NodeId, Offset, OffsetAndEpoch, ReplicaKey, features::VersionRange},
+    protocol::{NodeId, Offset, OffsetAndEpoch, features::VersionRange},
     time::Time,
 };
 
@@ -45,6 +45,8 @@ pub struct Prospective {
     /// The previous leader seems to be gone but may be alive. Until it has answered or failed to answer, voters
     /// that do not support pre-votes do not count.
     pub(super) awaits_leader: bool,
+    /// The voters that have shown another history in this round.
+    pub(super) strangers: BTreeSet<NodeId>,
 }
 
 impl Prospective {
@@ -144,7 +146,7 @@ pub struct Leader {
     /// The offset of this epoch's LeaderChange record.
     pub(super) epoch_start: Offset,
     pub(super) progress: Progress,
-    pub(super) namesakes: Namesakes,
+    pub(super) fetchers: Fetchers,
     /// Whether the LeaderChange record is committed. The controller is then told that this node leads.
     pub(super) announced: bool,
     /// When this node's disk last completed a write, or had nothing left to write.
@@ -162,7 +164,7 @@ pub struct Resigned {
     /// Voters that have not acknowledged EndQuorumEpoch.
     pub(super) unacked: BTreeSet<NodeId>,
     /// The voters that should stand for election, the most complete log first.
-    pub(super) successors: Vec<ReplicaKey>,
+    pub(super) successors: Vec<NodeId>,
 }
 
 impl Role {

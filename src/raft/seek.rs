@@ -1,7 +1,7 @@
 //! Finds the leader for a node that no leader tells about itself, since it is not a voter or does not know the voters.
 //! It sends a Fetch to one node after the other. Each answers with the leader that it knows.
 
-use super::{Raft, role::Role};
+use super::{Peer, Purpose, Raft, role::Role};
 use crate::{
     protocol::NodeId,
     time::{Now, Time},
@@ -14,7 +14,7 @@ impl Raft {
         if let Some((peer, _)) = due {
             // Without a node id, the request acknowledges nothing.
             let request = self.fetch_request(NodeId::NONE, self.log.end_id(), 0);
-            self.send(peer, request);
+            self.send(peer, Purpose::FindLeader, request);
         }
     }
 
@@ -24,7 +24,7 @@ impl Raft {
 
     /// Returns the next node to ask, and when. Asks one at a time. A node that could not help is asked again after the
     /// others, because it has a longer backoff.
-    fn next_search(&self) -> Option<(NodeId, Time)> {
+    fn next_search(&self) -> Option<(Peer, Time)> {
         if !self.seeks_leader() {
             return None;
         }
@@ -33,11 +33,14 @@ impl Raft {
             .others()
             .into_iter()
             .filter(|peer| Some(*peer) != leader);
-        let peers: Vec<NodeId> = self.bootstrap_ids().chain(others).collect();
+        let peers: Vec<Peer> = self
+            .bootstrap_servers()
+            .chain(others.map(Peer::Node))
+            .collect();
         let ready = peers
             .into_iter()
             .map(|peer| Some((self.requests.ready_at(peer)?, peer)));
-        let ready: Vec<(Time, NodeId)> = match self.looks_for_older_quorum() {
+        let ready: Vec<(Time, Peer)> = match self.looks_for_older_quorum() {
             // It has no time to wait for a node that is down.
             true => ready.flatten().collect(),
             false => ready.collect::<Option<_>>()?,

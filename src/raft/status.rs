@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     protocol::{Epoch, NodeId, Offset, ReplicaKey},
-    stored::Standing,
     time::{Now, Time},
 };
 
@@ -214,17 +213,17 @@ impl Raft {
                 Some(progress) => progress.high_watermark(),
                 None => self.high_watermark,
             },
-            standing: match &self.state.standing {
-                Standing::Sound => StandingStatus::Sound,
-                Standing::Blank => StandingStatus::Blank,
-                Standing::Amnesiac(why) => StandingStatus::Amnesiac {
-                    why: why.clone(),
+            standing: match self.amnesia() {
+                None if self.is_blank() => StandingStatus::Blank,
+                None => StandingStatus::Sound,
+                Some(why) => StandingStatus::Amnesiac {
+                    why: why.to_owned(),
                     recovery: self.recovery(),
                 },
             },
             granted,
             refused,
-            foreign_nodes: self.foreign.askers().map(foreign_node).collect(),
+            foreign_nodes: self.foreign_nodes(),
             voters_in_log: self.voters_in_log(),
             is_replaced: self.is_replaced(),
             voters: voters
@@ -259,13 +258,6 @@ impl Raft {
 
 fn votes(ballots: &Ballots) -> (Vec<NodeId>, Vec<NodeId>) {
     (ballots.granted().collect(), ballots.refused().collect())
-}
-
-fn foreign_node((id, cluster): (NodeId, &str)) -> ForeignNode {
-    ForeignNode {
-        id,
-        cluster_id: cluster.to_owned(),
-    }
 }
 
 fn progress_of(id: NodeId, replica: &Replica) -> ReplicaProgress {

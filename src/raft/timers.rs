@@ -105,6 +105,7 @@ impl Raft {
             return;
         }
         self.give_up_founding_if_late();
+        self.name_history_if_due();
         while !self.failed && self.act_when_due(now) {}
         self.expire_parked_fetches(now);
         self.expire_change(now);

@@ -2,7 +2,6 @@
 
 use super::{
     DiskJob, Effect, Raft,
-    namesakes::Namesakes,
     progress::Progress,
     role::{
         Ballots, Candidate, Follower, Leader, LeaderEnd, LeaderLoss, Prospective, Resigned, Role,
@@ -16,7 +15,7 @@ use crate::{
         control_records::{ControlRecord, LeaderChangeMessage, LeaderChangeVoter},
         record_batch::RecordBatch,
     },
-    stored::{QuorumState, Standing, first_epoch},
+    stored::{QuorumState, Standing},
     time::Now,
 };
 
@@ -31,9 +30,15 @@ impl Raft {
             // A leader does not lead its epoch again after a restart, and an epoch has no second leader.
             Some(leader) if leader == own => {
                 self.state = state;
+                // An epoch that it has led alone is not that of the other voters.
+                let unacked = self
+                    .others()
+                    .into_iter()
+                    .filter(|_| !self.has_run_alone())
+                    .collect();
                 self.role = Role::Resigned(Resigned {
                     election_at: self.election_deadline(now),
-                    unacked: self.others().into_iter().collect(),
+                    unacked,
                     successors: Progress::new(self.voters(), self.own_key(), now).successors(),
                 });
             }
@@ -77,7 +82,7 @@ impl Raft {
                 "this is the only voter, and it has lost records: {why}. Keep its directory, and run `kraftd recover \
                  FILE` with copies of the brokers' logs or a backup"
             ));
-        } else if self.is_blank() && self.looks_for_older_quorum() {
+        } else if self.looks_for_older_quorum() {
             self.postpone_election(now.time.plus_ms(self.options.election_timeout_ms));
         } else if only_voter {
             self.become_prospective(now, "it is the only voter");
@@ -154,6 +159,7 @@ impl Raft {
             yield_until: self.await_all_pre_votes_until(now),
             lost,
             awaits_leader,
+            strangers: Default::default(),
         });
         self.transition(self.state.clone(), role, why);
     }
@@ -165,14 +171,8 @@ impl Raft {
             return;
         };
         let state = QuorumState {
-            epoch: match self.log.end {
-                Offset(0) => next.max(first_epoch(now.wall_clock_ms)),
-                _ => next,
-            },
             voted: Some(self.own_key()),
-            leader: None,
-            standing: self.state.standing.clone(),
-            voters: self.state.voters.clone(),
+            ..self.state_in(next)
         };
         let role = Role::Candidate(Candidate {
             ballots: self.new_ballots(),
@@ -234,7 +234,7 @@ impl Raft {
             last_disk_progress: now.time,
             last_begin_ack: Default::default(),
             change: None,
-            namesakes: Namesakes::new(&granting),
+            fetchers: Default::default(),
         }));
         self.transition(state, role, "a majority voted for it");
         let voter = |voter_id| LeaderChangeVoter {
@@ -297,7 +297,7 @@ impl Raft {
 
     /// Logs when this voter becomes amnesiac, and why.
     fn tell_standing(&self, new: &Standing) {
-        if let Standing::Amnesiac(why) = new
+        if let Some(why) = new.loss()
             && *new != self.state.standing
         {
             tracing::info!(
@@ -316,8 +316,7 @@ impl Raft {
                 epoch,
                 voted: None,
                 leader: None,
-                standing: self.state.standing.clone(),
-                voters: self.state.voters.clone(),
+                ..self.state.clone()
             },
         }
     }

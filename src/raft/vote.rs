@@ -1,12 +1,13 @@
 //! Sends and answers Vote requests: pre-votes (KIP-996) and votes.
 
 use super::{
-    Effect, Inbound, Raft, TOPIC, Token,
+    Effect, Inbound, Purpose, Raft, TOPIC, Token,
+    identity::{Doubt, Verdict, report::Problem},
     role::{Ballots, LeaderLoss, Role},
 };
 use crate::{
     protocol::{
-        ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
+        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
         messages::vote::{
             NodeEndpoint, RequestPartitionData, RequestTopicData, ResponsePartitionData,
             ResponseTopicData, VoteRequest, VoteResponse,
@@ -31,11 +32,10 @@ impl Raft {
         request: VoteRequest,
     ) {
         let topics = request.topics.as_slice();
-        let mut asked = topics.iter().flat_map(|topic| &topic.partitions);
-        let from = asked.next().map(|partition| partition.replica_id);
-        let response = if self.is_foreign(from, request.cluster_id.as_deref()) {
+        let response = if let Some(error_code) = inbound.refusal() {
             VoteResponse {
-                error_code: ErrorCode::INCONSISTENT_CLUSTER_ID,
+                error_code,
+                unknown_tagged_fields: self.claim_for(inbound),
                 ..Default::default()
             }
         } else if let [
@@ -54,8 +54,8 @@ impl Raft {
                 TOPIC,
             ) = (partitions.as_slice(), topic_name.as_str())
         {
-            let answer = self.decide_vote(now, request.voter_id, partition);
-            self.vote_response(inbound, answer)
+            let answer = self.decide_vote(now, inbound.verdict, request.voter_id, partition);
+            self.vote_response(inbound, partition.replica_epoch, answer)
         } else {
             VoteResponse {
                 error_code: ErrorCode::INVALID_REQUEST,
@@ -67,10 +67,11 @@ impl Raft {
     }
 
     /// Decides whether to grant a vote or pre-vote. The order of the checks is Kafka's
-    /// (`KafkaRaftClient.handleVoteRequest`), except that a voter in the log checks the receiver first ([`super::origin`]).
+    /// (`KafkaRaftClient.handleVoteRequest`), except that a voter in the log checks the receiver first ([`super::identity`]).
     fn decide_vote(
         &mut self,
         now: Now,
+        verdict: Verdict,
         voter: NodeId,
         request: &RequestPartitionData,
     ) -> Result<bool, ErrorCode> {
@@ -91,8 +92,7 @@ impl Raft {
             id: request.replica_id,
             directory_id: request.replica_directory_id,
         };
-        let (directory_id, epoch) = (request.voter_directory_id, request.replica_epoch);
-        if self.refuses_for_other_replica(now, voter, directory_id, epoch) {
+        if verdict == Verdict::DoNotCount(Doubt::OtherReplica) {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
         if candidate == self.own_key() && voter == candidate.id && request.pre_vote {
@@ -104,10 +104,10 @@ impl Raft {
         if request.replica_id.known().is_none() || !self.is_credible(request.replica_epoch) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        if self.is_unknown_voter(request.replica_id) {
-            return match request.pre_vote {
-                true => Ok(false),
-                false => Err(ErrorCode::INCONSISTENT_VOTER_SET),
+        if let Verdict::DoNotCount(doubt) = verdict {
+            return match doubt == Doubt::UnknownVoter && !request.pre_vote {
+                true => Err(ErrorCode::INCONSISTENT_VOTER_SET),
+                false => Ok(false),
             };
         }
         if request.replica_epoch > self.state.epoch {
@@ -212,11 +212,17 @@ impl Raft {
         }
     }
 
-    fn vote_response(&self, inbound: Inbound, answer: Result<bool, ErrorCode>) -> VoteResponse {
+    fn vote_response(
+        &self,
+        inbound: Inbound,
+        epoch: Epoch,
+        answer: Result<bool, ErrorCode>,
+    ) -> VoteResponse {
+        let (leader_id, leader_epoch) = self.leader_to_tell(inbound, epoch);
         let partition = ResponsePartitionData {
             error_code: answer.err().unwrap_or(ErrorCode::NONE),
-            leader_id: self.state.leader.unwrap_or(NodeId::NONE),
-            leader_epoch: self.state.epoch,
+            leader_id,
+            leader_epoch,
             vote_granted: answer.unwrap_or(false),
             ..Default::default()
         };
@@ -226,6 +232,7 @@ impl Raft {
                 partitions: vec![partition],
                 ..Default::default()
             }],
+            unknown_tagged_fields: self.claim_for(inbound),
             node_endpoints: self.node_endpoints(inbound, 1, |node_id, endpoint| NodeEndpoint {
                 node_id,
                 host: endpoint.host.clone(),
@@ -248,7 +255,7 @@ impl Raft {
             };
             if !ballots.answered(peer) && self.requests.ready(peer, now.time) {
                 let request = self.vote_request(peer, pre_vote, self.log.end_id());
-                self.send(peer, request);
+                self.send(peer, Purpose::Ballot, request);
             }
         }
     }
@@ -309,6 +316,16 @@ impl Raft {
             Role::Unattached(_) | Role::Follower(_) | Role::Candidate(_) => {}
             Role::Leader(_) | Role::Resigned(_) => {}
         }
+    }
+
+    /// Handles the answer of a voter that this node is not in its voter set. That voter will not vote for this node.
+    pub(super) fn on_other_voter_set(&mut self, voter: NodeId) {
+        match &mut self.role {
+            Role::Prospective(prospective) => prospective.ballots.record(voter, false),
+            Role::Candidate(candidate) => candidate.ballots.record(voter, false),
+            Role::Unattached(_) | Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => {}
+        }
+        self.log_once(Some(voter), Problem::NotListed);
     }
 
     /// Handles a voter that did not answer. If it is the leader that closed its connection, the pre-votes no

@@ -18,6 +18,7 @@ use crate::{
         NodeId,
         api::{Request, Response},
     },
+    raft::Peer,
     raft::{self, SendError},
 };
 
@@ -29,7 +30,7 @@ pub enum Input {
         reply: oneshot::Sender<Answer>,
     },
     Response {
-        from: NodeId,
+        from: Peer,
         id: RequestId,
         outcome: Result<Response, SendError>,
     },

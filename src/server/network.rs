@@ -200,7 +200,7 @@ fn peer_addresses(config: &Config) -> Vec<PeerAddress> {
         .filter(|voter| voter.id != identity.node_id);
     others
         .map(|voter| PeerAddress {
-            id: voter.id,
+            id: voter.id.into(),
             host: voter.host.clone(),
             port: voter.port,
         })

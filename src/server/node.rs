@@ -31,7 +31,7 @@ use crate::{
         Epoch, NodeId, OffsetAndEpoch,
         api::{Request, Response},
     },
-    raft::{DiskJob, Endpoint, SnapshotRead, Token, VoterSet},
+    raft::{DiskJob, Endpoint, Peer, SnapshotRead, Token, VoterSet},
     time::Now,
 };
 
@@ -158,15 +158,18 @@ impl Node {
             return;
         }
         let (voters, own) = (raft.voters().clone(), raft.id());
-        self.peers
-            .retain(|id| id.known().is_none() || (voters.contains(id) && id != own));
+        self.peers.retain(|peer| match peer {
+            Peer::Node(id) => voters.contains(id),
+            Peer::Bootstrap(_) => true,
+            Peer::OldAddress => false,
+        });
         let others = voters.ids().filter(|id| *id != own);
-        others.for_each(|id| self.link(id));
+        others.for_each(|id| self.link(id.into()));
         self.linked_voters = voters;
     }
 
     /// Opens links to a peer at its present address.
-    fn link(&mut self, id: NodeId) {
+    fn link(&mut self, id: Peer) {
         let raft = self.driver.controller.raft();
         if let Some(Endpoint { host, port, .. }) = raft.peer_endpoint(id) {
             let (host, port) = (host.clone(), *port);
@@ -246,7 +249,7 @@ impl Io for Node {
         self.disk.snapshots.write(id, batches);
     }
 
-    fn send(&mut self, to: NodeId, id: RequestId, request: Request) {
+    fn send(&mut self, to: Peer, id: RequestId, request: Request) {
         if !self.driver.controller.raft().has_static_voters() {
             self.link(to);
         }

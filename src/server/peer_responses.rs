@@ -14,13 +14,14 @@ use crate::{
         api::{ApiKey, Request, Response},
         quorum_answer::QuorumResponse,
     },
+    raft::Peer,
     status::{PeerAnswer, PeerFailure, PeerStatus},
     transport::PeerError,
 };
 
 /// The responses of all peers. The links to the peers update it after each request.
 pub struct PeerResponses {
-    peers: Mutex<BTreeMap<NodeId, PeerStatus>>,
+    peers: Mutex<BTreeMap<Peer, PeerStatus>>,
 }
 
 impl PeerResponses {
@@ -31,7 +32,13 @@ impl PeerResponses {
     }
 
     /// Adds a peer, or forgets the responses from its earlier address.
-    pub fn expect(&self, id: NodeId, host: &str, port: u16) {
+    pub fn expect(&self, own: NodeId, peer: Peer, host: &str, port: u16) {
+        let id = match peer {
+            Peer::Node(id) => id,
+            // The JSON numbers them as `KafkaRaftClient` does.
+            Peer::Bootstrap(at) => NodeId(-2 - at as i32),
+            Peer::OldAddress => own,
+        };
         let status = PeerStatus {
             id,
             host: host.to_owned(),
@@ -39,14 +46,14 @@ impl PeerResponses {
             last_answers: BTreeMap::new(),
             last_failure: None,
         };
-        self.peers().insert(id, status);
+        self.peers().insert(peer, status);
     }
 
-    pub fn retain(&self, is_needed: impl Fn(NodeId) -> bool) {
+    pub fn retain(&self, is_needed: impl Fn(Peer) -> bool) {
         self.peers().retain(|id, _| is_needed(*id));
     }
 
-    pub fn answered(&self, peer: NodeId, at_ms: i64, request: &Request, response: &Response) {
+    pub fn answered(&self, peer: Peer, at_ms: i64, request: &Request, response: &Response) {
         if let Some(peer) = self.peers().get_mut(&peer) {
             let api = request.api_key().name();
             let (error, answer) = summarize(at_ms, request, response);
@@ -60,7 +67,7 @@ impl PeerResponses {
 
     pub fn failed(
         &self,
-        peer: NodeId,
+        peer: Peer,
         at_ms: i64,
         request: &Request,
         kind: PeerError,
@@ -83,7 +90,7 @@ impl PeerResponses {
         self.peers().values().cloned().collect()
     }
 
-    fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerStatus>> {
+    fn peers(&self) -> MutexGuard<'_, BTreeMap<Peer, PeerStatus>> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -106,10 +113,12 @@ fn log_rejection(peer: &PeerStatus, api: &str, error: ErrorCode) {
         _ => "",
     };
     let (id, address) = (peer.id, host_port(&peer.host, peer.port));
-    warn!(
-        "controller {id} at {address} rejected {api}: {error}, {}{remedy}",
-        error.message()
-    );
+    let meaning = match error {
+        // Kafka's text blames the client library.
+        ErrorCode::INVALID_REQUEST => "see its log for the cause",
+        _ => error.message(),
+    };
+    warn!("controller {id} at {address} rejected {api}: {error}, {meaning}{remedy}");
 }
 
 fn of_error(error: ErrorCode) -> QuorumResponse {

@@ -35,7 +35,6 @@ use crate::{
         directory::{self, MetadataDirectory},
         engine::EngineLog,
         ensemble::Ensemble,
-        lost_majority::recover_if_restored,
         meta_properties,
     },
     protocol::Uuid,
@@ -154,9 +153,7 @@ fn start_disk(
     replies: &Arc<Replies>,
 ) -> Result<(Uuid, DiskThread, Restored), StartError> {
     let identity = &config.identity;
-    let (dir, now_ms) = (&identity.metadata_log_dir, clock.now().wall_clock_ms);
-    recover_if_restored(dir, identity.voters.len() == 1, now_ms);
-    let directory = MetadataDirectory::open(dir)?;
+    let directory = MetadataDirectory::open(&identity.metadata_log_dir)?;
     let directory_id = ensemble.name_directories(meta_properties::random_uuid)?;
     let (path, node_id) = (directory.path().to_owned(), identity.node_id);
     let open = match identity.voters.len() {

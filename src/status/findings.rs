@@ -5,7 +5,9 @@ use std::path::Path;
 use rustix::process::Pid;
 
 use super::{
-    histories::{RECOVER, lost_majority, other_voters, two_leaders},
+    histories::{
+        lost_majority, other_voters, refused_logs, several_leaders, split_voters, two_leaders,
+    },
     node::NodeStatus,
     report::{Finding, FindingKind, NodeError, Report, VoterReport},
     socket::SOCKET_NAME,
@@ -35,8 +37,10 @@ const MAX_LAG_MS: i64 = 5000;
 
 /// Returns the problems in a report. `dir` is the metadata directory of the local node.
 pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
-    let mut found: Vec<Finding> = other_voters(report).into_iter().collect();
-    found.extend(two_leaders(report));
+    let mut found: Vec<Finding> = refused_logs(report);
+    found.extend(several_leaders(report).or_else(|| two_leaders(report)));
+    found.extend(other_voters(report));
+    found.extend(split_voters(report));
     found.extend(cannot_commit(report));
     found.extend(node_error(report, dir));
     if let Some(node) = &report.node {
@@ -48,10 +52,10 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
         found.extend(more_offline(health));
         found.extend(out_of_sync(&health.overview.counts));
         found.extend(health.replaced_leaders.iter().map(replaced_leader));
-        found.extend(fenced_brokers(health));
+        found.extend(fenced_brokers(health, report));
         found.extend(hindered_moves(health));
     }
-    for voter in &report.voters {
+    for voter in report.voters.iter().filter(|it| !report.is_refused(it.id)) {
         found.extend(unreachable_voter(voter, report));
         found.extend(wrong_cluster(voter, report));
         found.extend(new_directory(voter));
@@ -240,8 +244,11 @@ fn recovery_conditions(recovery: &Recovery, node: &NodeStatus) -> String {
 }
 
 fn recovery_remedy(recovery: &Recovery, report: &Report) -> String {
-    if lost_majority(report).is_some() {
-        return RECOVER.to_owned();
+    if let Some(finding) = lost_majority(report).or_else(|| split_voters(report)) {
+        return finding.remedy;
+    }
+    if report.node_id.is_some_and(|id| report.is_refused(id)) {
+        return "It cannot catch up while the leader refuses it.".to_owned();
     }
     let unavailable: Vec<NodeId> = report
         .voters
@@ -344,8 +351,11 @@ fn replaced_leader(leader: &ReplacedLeader) -> Finding {
     )
 }
 
-fn fenced_brokers(health: &Health) -> Option<Finding> {
-    let what = match &health.fenced_brokers[..] {
+fn fenced_brokers(health: &Health, report: &Report) -> Option<Finding> {
+    // A refused broker must not be drained.
+    let mut fenced = health.fenced_brokers.clone();
+    fenced.retain(|id| !report.is_refused(*id));
+    let what = match &fenced[..] {
         [] => return None,
         [id] => format!("Broker {id} is fenced and serves no clients."),
         several => format!(

@@ -10,6 +10,7 @@ use std::{
 
 use super::{
     findings::findings,
+    histories::other_leaders,
     node::{NodeStatus, PeerStatus},
     report::{Leader, NodeError, ReplicaReport, Report, VoterReport, VoterState},
     socket,
@@ -99,7 +100,8 @@ impl Reporter {
     fn report_on(&self, voters: &[Voter], timeout: Duration) -> Report {
         let identity = &self.identity;
         let dir = &identity.metadata_log_dir;
-        let (node, probes) = self.query(voters, timeout);
+        let asked = with_servers(voters, &identity.bootstrap_servers);
+        let (node, probes) = self.query(&asked, timeout);
         let (node, node_error) = match node {
             Some(Ok(node)) => (Some(node), None),
             Some(Err(error)) => (None, Some(node_error(&error, dir))),
@@ -115,7 +117,7 @@ impl Reporter {
             has_voters_in_log,
             node_id: identity.is_controller.then_some(identity.node_id),
             node_error,
-            ..Report::merge(voters, probes, node, self.cluster_id.clone())
+            ..Report::merge(voters, &asked, probes, node, self.cluster_id.clone())
         };
         report.findings = findings(&report, dir);
         report
@@ -129,7 +131,8 @@ impl Report {
         metadata: impl FnOnce() -> Option<Health>,
     ) -> Result<Report, RequestError> {
         let voters = target.voters()?;
-        let probes = probe::all(&voters, None, &target.connector);
+        let asked = with_servers(&voters, &target.servers);
+        let probes = probe::all(&asked, None, &target.connector);
         let mut answers = probes
             .iter()
             .flatten()
@@ -138,7 +141,7 @@ impl Report {
         let cluster_id = of_leader
             .or_else(|| answers.next())
             .and_then(|probe| probe.cluster_id.clone());
-        let mut report = Report::merge(&voters, probes, None, cluster_id);
+        let mut report = Report::merge(&voters, &asked, probes, None, cluster_id);
         let mut keys = report.leader.iter().flat_map(|leader| &leader.voters);
         report.has_voters_in_log = keys.any(|(_, directory_id)| directory_id.is_some());
         report.metadata = report.is_committing().then(metadata).flatten();
@@ -146,9 +149,10 @@ impl Report {
         Ok(report)
     }
 
-    /// Merges the responses of the voters and of the local node.
+    /// Merges the responses of the voters and of the local node. `probes` are those of the `asked` nodes.
     fn merge(
         voters: &[Voter],
+        asked: &[Voter],
         probes: Vec<Probed>,
         node: Option<NodeStatus>,
         cluster_id: Option<String>,
@@ -163,6 +167,12 @@ impl Report {
             probe.is_foreign || theirs.zip(cluster_id.as_ref()).is_some_and(|(a, b)| a != b)
         };
         let leader_id = view.as_ref().map(|view| view.leader.id);
+        let answers = asked
+            .iter()
+            .zip(&probes)
+            .filter_map(|(node, probed)| Some((node, probed.as_ref().ok()?)));
+        let answers: Vec<_> = answers.filter(|(_, probe)| !is_foreign(probe)).collect();
+        let other_leaders = other_leaders(leader_id, &answers);
         let reports = voters.iter().zip(probes).map(|(voter, probed)| {
             let is_foreign = probed.as_ref().is_ok_and(&is_foreign);
             let is_lost = |probe| !is_foreign && has_lost_records(probe, voter.id, node.as_ref());
@@ -192,6 +202,7 @@ impl Report {
             now_ms: now_ms(),
             file: "the configuration of the controllers".to_owned(),
             leader,
+            other_leaders,
             majority: raft::majority(voters.len()),
             usable: 0,
             voters: reports,
@@ -207,6 +218,20 @@ impl Report {
         report.usable = report.usable_voters().count();
         report
     }
+}
+
+/// Returns the voters, followed by the bootstrap servers at other addresses. These may lead quorums of their own.
+fn with_servers(voters: &[Voter], servers: &[(String, u16)]) -> Vec<Voter> {
+    let is_voter = |host: &str, port| voters.iter().any(|it| it.host == host && it.port == port);
+    let others = servers
+        .iter()
+        .filter(|(host, port)| !voters.is_empty() && !is_voter(host, *port));
+    let others = others.cloned().map(|(host, port)| Voter {
+        id: NodeId::NONE,
+        host,
+        port,
+    });
+    voters.iter().cloned().chain(others).collect()
 }
 
 /// Returns whether the node that has answered lacks the records of voter `id`. One that is no voter by its own account may
@@ -246,7 +271,10 @@ impl LeaderView {
     fn has_new_directory(&self, id: NodeId) -> bool {
         let as_voter = self.voters.get(&id).and_then(|voter| voter.last_fetch_ms);
         let mut observers = self.observers.iter();
-        observers.any(|observer| observer.id == id && observer.last_fetch_ms > as_voter)
+        let mut keys = self.leader.voters.iter();
+        let is_static = keys.any(|(_, directory_id)| directory_id.is_none());
+        !is_static
+            && observers.any(|observer| observer.id == id && observer.last_fetch_ms > as_voter)
     }
 }
 
@@ -255,10 +283,12 @@ fn remote_leader(voters: &[Voter], probes: &[Probed]) -> Option<LeaderView> {
     let answers = voters.iter().zip(probes);
     let answers = answers.filter_map(|(voter, probed)| {
         let probe = probed.as_ref().ok().filter(|probe| !probe.is_foreign)?;
-        let quorum = probe.quorum.as_ref();
-        quorum.filter(|quorum| quorum.leader_id == voter.id)
+        let quorum = probe.quorum.as_ref()?;
+        (quorum.leader_id == voter.id).then_some((quorum, probe))
     });
-    let quorum = answers.max_by_key(|quorum| quorum.leader_epoch)?;
+    // A node that runs alone may have any epoch.
+    let (quorum, probe) =
+        answers.max_by_key(|(it, _)| (it.current_voters.len() > 1, it.leader_epoch))?;
     let mut all = quorum.current_voters.iter();
     let own = all.find(|replica| replica.replica_id == quorum.leader_id);
     let key = |voter: &ReplicaState| {
@@ -269,6 +299,7 @@ fn remote_leader(voters: &[Voter], probes: &[Probed]) -> Option<LeaderView> {
     keys.sort_unstable();
     let leader = Leader {
         voters: keys,
+        refused_logs: probe.refused.clone(),
         crash_detection: detection::read(quorum),
         id: quorum.leader_id,
         epoch: quorum.leader_epoch,
@@ -300,6 +331,7 @@ fn local_leader(node: &NodeStatus) -> Option<LeaderView> {
         log_end_offset: quorum.log_end_offset,
         voters: Vec::new(),
         crash_detection: BTreeMap::new(),
+        refused_logs: BTreeMap::new(),
     };
     let (voters, observers) = (quorum.voters.iter(), quorum.observers.iter());
     Some(LeaderView::new(leader, voters.cloned(), observers.cloned()))
@@ -361,6 +393,7 @@ impl VoterReport {
             is_foreign,
             has_new_directory: false,
             has_lost_records: false,
+            claim: probe.claim,
             epoch: probe.epoch,
             leader_id: probe.leader,
             replica: ReplicaReport {
@@ -522,6 +555,7 @@ mod tests {
             file: String::new(),
             cluster_id: None,
             leader: None,
+            other_leaders: Vec::new(),
             majority: 1,
             usable: 0,
             voters: vec![late(false, ErrorCode::NONE, 0)],

@@ -9,6 +9,7 @@ use crate::{
     config::listeners::host_port,
     metadata::{brokers::detection::Detections, health::Health},
     protocol::{Epoch, NodeId, Offset},
+    raft::{Claim, RefusedLogs},
     transport::PeerError,
 };
 
@@ -21,6 +22,8 @@ pub struct Report {
     pub file: String,
     pub cluster_id: Option<String>,
     pub leader: Option<Leader>,
+    /// The leaders of other quorums with this cluster id, among the voters and the bootstrap servers.
+    pub other_leaders: Vec<OtherLeader>,
     /// The number of voters that form a majority.
     pub majority: usize,
     /// The number of available voters: those that respond and are not known to be unable to vote.
@@ -52,9 +55,17 @@ pub struct Leader {
     pub log_end_offset: Offset,
     /// Whether it would fence each broker at once after a crash. Empty if it has not said so.
     pub crash_detection: Detections,
+    /// The nodes that it refuses for their logs.
+    pub refused_logs: RefusedLogs,
     /// The voters that it counts, in order, with their directory ids if these are in the log. Empty for the local node.
     #[serde(skip)]
     pub voters: Vec<(NodeId, Option<String>)>,
+}
+
+#[derive(Serialize)]
+pub struct OtherLeader {
+    pub id: NodeId,
+    pub address: String,
 }
 
 #[derive(Serialize)]
@@ -86,6 +97,8 @@ pub struct VoterReport {
     pub has_new_directory: bool,
     /// Whether the node says that it does not have this voter's records: it has lost some, or has another directory.
     pub has_lost_records: bool,
+    #[serde(skip)]
+    pub claim: Option<Claim>,
     pub epoch: Option<Epoch>,
     pub leader_id: Option<NodeId>,
     #[serde(flatten)]
@@ -161,6 +174,9 @@ pub enum FindingKind {
     LostMajority,
     OtherVoters,
     TwoLeaders,
+    /// A refused node may have the only copy of the metadata.
+    NewerLog,
+    OtherHistory,
     NoLeader,
     NothingCommitted,
     LocalNode(NodeError),
@@ -213,7 +229,11 @@ impl Report {
             let is_there = voter.impostor.is_none() || works;
             let is_replica = is_there && !voter.is_foreign && !voter.has_new_directory;
             let cannot_elect = voter.has_lost_records && self.leader.is_none();
-            answers && is_replica && !cannot_elect && Some(voter.id) != impaired
+            answers
+                && is_replica
+                && !self.is_refused(voter.id)
+                && !cannot_elect
+                && Some(voter.id) != impaired
         };
         self.voters.iter().filter(usable)
     }
@@ -227,9 +247,26 @@ impl Report {
         has_committed && self.usable >= self.majority
     }
 
+    /// Whether the quorum commits, and nothing shows that another log may be the right one.
+    pub fn is_working(&self) -> bool {
+        let is_split =
+            |it: &Finding| matches!(it.kind, FindingKind::TwoLeaders | FindingKind::NewerLog);
+        self.is_committing() && !self.findings.iter().any(is_split)
+    }
+
+    /// Whether the leader refuses this node for its log.
+    pub(super) fn is_refused(&self, id: NodeId) -> bool {
+        self.leader
+            .as_ref()
+            .is_some_and(|it| it.refused_logs.contains_key(&id))
+    }
+
     /// Returns the newest epoch that any voter of the cluster knows.
     pub fn newest_epoch(&self) -> Option<Epoch> {
-        let ours = self.voters.iter().filter(|voter| !voter.is_foreign);
+        let ours = self
+            .voters
+            .iter()
+            .filter(|voter| !voter.is_foreign && !self.is_refused(voter.id));
         ours.filter_map(|voter| voter.epoch).max()
     }
 }

@@ -7,6 +7,6 @@ mod quorum_state;
 mod recovered;
 
 pub use kept_snapshot::KeptSnapshot;
-pub use origin::{FOUNDED_AGAIN, FOUNDED_AGAIN_REMEDY, are_far_apart, first_epoch};
-pub use quorum_state::{QuorumState, Standing};
+pub use origin::{MAX_NEWER_LOGS, NewerLogs, Origin, Parent};
+pub use quorum_state::{FOUNDED_AGAIN, FOUNDED_AGAIN_REMEDY, QuorumState, Standing};
 pub use recovered::Recovered;

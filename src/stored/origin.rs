@@ -1,31 +1,58 @@
-//! What raft and the log both know about two histories with one cluster id. `raft/origin.rs` has the rules.
+//! Which history a log belongs to. `raft/identity` has the rules.
 
-use crate::protocol::Epoch;
+use std::collections::BTreeMap;
 
-/// The reason in [`Standing::Amnesiac`](super::Standing::Amnesiac) of a node that must not found a quorum. It is saved, and a
-/// start compares it, so the text must not change.
-pub const FOUNDED_AGAIN: &str =
-    "this node was formatted as the only voter, but an older quorum has the same cluster id";
+use crate::protocol::{NodeId, OffsetAndEpoch, Uuid};
 
-/// What to do if that node has records of its own.
-pub const FOUNDED_AGAIN_REMEDY: &str = "The other controllers have the metadata. Move this node's directory away, format an \
-     empty one with --no-initial-controllers, and start the node again. If you want a new cluster, give it a new cluster id";
-
-/// The start of 2026, in milliseconds since 1970.
-const FIRST_DAY_MS: i64 = 1_767_225_600_000;
-/// First epochs repeat after this many seconds, which are 34 years. That leaves half of all epochs for elections.
-const FIRST_EPOCHS: i64 = 1 << 30;
-
-/// Returns the epoch at which a quorum begins that is founded at this time: the seconds since the start of 2026.
-pub fn first_epoch(wall_clock_ms: i64) -> Epoch {
-    let seconds = wall_clock_ms.saturating_sub(FIRST_DAY_MS).max(0) / 1000;
-    Epoch((seconds % FIRST_EPOCHS) as i32)
+/// The random id of a history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Origin {
+    /// The log is empty, or no leader has named its history yet.
+    #[default]
+    Unknown,
+    Shared(Uuid),
+    /// The node has run as the only static voter, and has not been in a quorum with others since.
+    Alone(Uuid),
 }
 
-/// Elections do not use up this many epochs while one replica is away: that takes more than a day at one a second.
-const MAX_MISSED_EPOCHS: i32 = 100_000;
+/// The history that a voter had before it ran alone, and where its log ended then.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Parent {
+    pub id: Uuid,
+    pub end: OffsetAndEpoch,
+}
 
-/// Returns whether epoch `later` is so far beyond `earlier` that its quorum was founded anew, or recovered.
-pub fn are_far_apart(earlier: Epoch, later: Epoch) -> bool {
-    later.0.saturating_sub(earlier.0) > MAX_MISSED_EPOCHS
+/// The replicas with records that the quorum lacks, and where their logs end.
+pub type NewerLogs = BTreeMap<NodeId, OffsetAndEpoch>;
+
+/// The most newer logs that fit into `voter-state`. One is enough for a recovery.
+pub const MAX_NEWER_LOGS: usize = 32;
+
+impl Origin {
+    /// [`Uuid::ZERO`] stands for no id.
+    pub fn new(id: Uuid, is_alone: bool) -> Origin {
+        match (id, is_alone) {
+            (Uuid::ZERO, _) => Origin::Unknown,
+            (id, false) => Origin::Shared(id),
+            (id, true) => Origin::Alone(id),
+        }
+    }
+
+    pub fn id(self) -> Option<Uuid> {
+        match self {
+            Origin::Unknown => None,
+            Origin::Shared(id) | Origin::Alone(id) => Some(id),
+        }
+    }
+
+    pub fn is_alone(self) -> bool {
+        matches!(self, Origin::Alone(_))
+    }
+
+    /// Returns whether both have an id, and not the same.
+    pub fn differs_from(self, other: Origin) -> bool {
+        self.id()
+            .zip(other.id())
+            .is_some_and(|(own, other)| own != other)
+    }
 }

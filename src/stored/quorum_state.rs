@@ -1,5 +1,6 @@
 //! What a voter must not forget, even if its log is damaged.
 
+use super::{NewerLogs, Origin, Parent};
 use crate::protocol::{Epoch, NodeId, ReplicaKey};
 
 /// The content of Kafka's file `quorum-state` (`QuorumStateData`), and whether the log can be trusted.
@@ -14,6 +15,9 @@ pub struct QuorumState {
     /// The newest committed voters that the log had while it was whole. Empty if they are static. After damage they decide how
     /// the node restarts.
     pub voters: Vec<ReplicaKey>,
+    pub origin: Origin,
+    pub parent: Option<Parent>,
+    pub newer_logs: NewerLogs,
 }
 
 /// Whether a voter's log holds everything that the voter has ever acknowledged. Raft is not safe otherwise: a voter
@@ -29,4 +33,26 @@ pub enum Standing {
     /// The log has lost records, for the given reason. The voter does not vote or stand for election until it has
     /// copied everything that was committed by a leader which was elected without it.
     Amnesiac(String),
+    /// The node was formatted as the only voter, and has learned that the quorum exists. It is treated as amnesiac, and
+    /// founds no quorum any more.
+    FoundedAgain,
+}
+
+/// Explains [`Standing::FoundedAgain`].
+pub const FOUNDED_AGAIN: &str =
+    "this node was formatted as the only voter, but an older quorum has the same cluster id";
+
+/// What to do if that node has records of its own.
+pub const FOUNDED_AGAIN_REMEDY: &str = "The other controllers have the metadata. Move this node's directory away, format an \
+     empty one with --no-initial-controllers, and start the node again. If you want a new cluster, give it a new cluster id";
+
+impl Standing {
+    /// Returns why the voter must not vote, or `None` if it may.
+    pub fn loss(&self) -> Option<&str> {
+        match self {
+            Standing::Sound | Standing::Blank => None,
+            Standing::Amnesiac(why) => Some(why),
+            Standing::FoundedAgain => Some(FOUNDED_AGAIN),
+        }
+    }
 }

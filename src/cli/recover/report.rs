@@ -80,17 +80,18 @@ pub fn histories(histories: &[Situation]) -> String {
         let log = history.best;
         let written = log.last_record_ms.and_then(time);
         format!(
-            "  {}: ends at offset {}, {}, last written {}\n",
+            "  {}: ends at offset {}, {}, {}, last written {}\n",
             log.dir.display(),
             log.end.offset,
+            counted(log.topics, "topic"),
             counted(log.brokers.len(), "registered broker"),
             written.as_deref().unwrap_or("at an unknown time")
         )
     };
     format!(
         "These logs have {} histories. Each has committed records that the others lack, and they cannot be merged:\n{}\
-         Empty voters have founded a new quorum, or a quorum has continued from an older log. The longest history, the last\n\
-         one, is usually the right one. `kraftd dump DIR` prints the records. A recovery loses those of the other histories.\n",
+         Empty voters have founded a new quorum, or a quorum has continued from an older log. The right one is usually the\n\
+         longest that has topics, which is listed last. `kraftd dump DIR` prints the records. A recovery loses those of the other histories.\n",
         histories.len(),
         histories.iter().map(line).collect::<String>()
     )

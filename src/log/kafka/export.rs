@@ -72,7 +72,9 @@ fn convert(
         Standing::Sound => {}
         Standing::Blank if recovered.end == Offset(0) => return Err(no_records(&path)),
         Standing::Blank => return Err(must_not_vote(&path, "it has not copied the whole log yet")),
-        Standing::Amnesiac(loss) => return Err(must_not_vote(&path, loss)),
+        lost @ (Standing::Amnesiac(_) | Standing::FoundedAgain) => {
+            return Err(must_not_vote(&path, lost.loss().unwrap_or_default()));
+        }
     }
     // The log stays open, because it holds the lock of the directory.
     let switch = Switch::new(&path, Replaced::Kraftd)?;

@@ -38,10 +38,7 @@ pub struct JavaLog {
 impl JavaLog {
     /// Returns why records are missing, or `None` if the log is whole.
     pub fn loss(&self) -> Option<&str> {
-        match &self.quorum_state.standing {
-            Standing::Amnesiac(loss) => Some(loss),
-            Standing::Sound | Standing::Blank => None,
-        }
+        self.quorum_state.standing.loss()
     }
 
     /// Reads the batches from `start` to `end`.

@@ -3,12 +3,14 @@
 use std::cmp::Reverse;
 
 use super::Survivor;
-use crate::{
-    protocol::{Epoch, Offset},
-    stored::are_far_apart,
-};
+use crate::protocol::{Epoch, Offset};
 
-/// Returns the best log of each history, the longest last. Of equal logs, the first one counts.
+/// A recovery skips more epochs than this, and so did a founder of format 4. Elections hardly do. A mistake only
+/// makes the operator choose between two logs of one history.
+const MAX_MISSED_EPOCHS: i32 = 100_000;
+
+/// Returns the best log of each history. Those with topics come last, and among them the longest. Of equal logs, the
+/// first one counts.
 pub fn best_of_each<'a>(logs: &[&'a Survivor]) -> Vec<&'a Survivor> {
     let mut logs: Vec<&Survivor> = logs.iter().copied().filter(|it| it.has_records()).collect();
     logs.sort_by_key(|log| Reverse(log.end));
@@ -18,8 +20,12 @@ pub fn best_of_each<'a>(logs: &[&'a Survivor]) -> Vec<&'a Survivor> {
             best.push(log);
         }
     }
-    best.sort_by_key(|log| log.end.offset);
+    best.sort_by_key(|log| (log.topics > 0, log.end.offset));
     best
+}
+
+fn are_far_apart(earlier: Epoch, later: Epoch) -> bool {
+    later.0.saturating_sub(earlier.0) > MAX_MISSED_EPOCHS
 }
 
 impl Survivor {
@@ -37,7 +43,7 @@ impl Survivor {
         };
         let epoch = other.epoch_before(end);
         let is_repeated = |(epoch, ms)| self.began_ms.get(epoch).is_some_and(|own| own != ms);
-        if other.began_ms.iter().any(is_repeated) {
+        if self.origin.differs_from(other.origin) || other.began_ms.iter().any(is_repeated) {
             false
         } else if end == Offset(0) {
             true
@@ -58,7 +64,10 @@ impl Survivor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::OffsetAndEpoch;
+    use crate::{
+        protocol::{OffsetAndEpoch, Uuid},
+        stored::Origin,
+    };
 
     /// A log with these epochs and their first offsets. It begins with a snapshot if the first offset is not 0.
     fn log(epochs: &[(i32, i64)], committed: i64, end: i64) -> Survivor {
@@ -100,6 +109,17 @@ mod tests {
         };
         assert_eq!(ends(&[began(1000, 300), began(1000, 20)]), [300]);
         assert_eq!(ends(&[began(1000, 300), began(2000, 20)]), [20, 300]);
+    }
+
+    #[test]
+    fn ids_tell_histories_apart_and_the_one_with_topics_comes_last() {
+        let named = |id, topics, end| Survivor {
+            origin: Origin::Shared(Uuid([id; 16])),
+            topics,
+            ..log(&[(1, 0)], end, end)
+        };
+        assert_eq!(ends(&[named(1, 1, 20), named(1, 0, 300)]), [300]);
+        assert_eq!(ends(&[named(1, 1, 20), named(2, 0, 300)]), [300, 20]);
     }
 
     #[test]

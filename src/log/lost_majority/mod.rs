@@ -10,7 +10,7 @@
 //! best one has every record that any of the others has and that can be committed. Brokers copy the log, too, and often
 //! have more of it than the surviving controllers.
 //!
-//! That holds within one history. Empty voters may have founded a second one, whose epochs are later. So [`best_of_each`]
+//! That holds within one history. Empty voters may have founded a second one. So [`best_of_each`]
 //! compares what the logs have committed, and the administrator chooses.
 //!
 //! # Why the lost voters do no harm
@@ -25,10 +25,8 @@
 
 mod histories;
 mod new_quorum;
-mod restored;
 mod survivor;
 
 pub use histories::best_of_each;
 pub use new_quorum::{NewQuorum, Restarted, next_epoch, restart_quorum};
-pub use restored::recover_if_restored;
 pub use survivor::Survivor;

@@ -17,12 +17,12 @@ use crate::{
         voter_state::VoterState,
     },
     protocol::{
-        Epoch, Offset, OffsetAndEpoch, ReplicaKey,
+        Epoch, OffsetAndEpoch, ReplicaKey, Uuid,
         control_records::ControlRecord,
         record_batch::RecordBatch,
         records::{AbortTransactionRecord, MetadataRecord, ProducerIdsRecord},
     },
-    stored::{QuorumState, Standing, first_epoch},
+    stored::{Origin, QuorumState, Standing},
 };
 
 /// The lost voters may have used this many epochs of which the survivors know nothing.
@@ -56,8 +56,6 @@ pub struct Restarted {
 /// Returns an epoch that is later than any that the lost voters can have used, or `None` if there is none.
 pub fn next_epoch(logs: &[&Survivor], now_ms: i64) -> Option<Epoch> {
     let newest = logs.iter().map(|log| log.epoch).max().unwrap_or_default();
-    // Empty voters may have founded a quorum whose log is not among these.
-    let newest = newest.max(first_epoch(now_ms));
     let last_record_ms = logs.iter().filter_map(|log| log.last_record_ms).max();
     let seconds = last_record_ms.map_or(0, |last| (now_ms - last).max(0) / 1000);
     let skipped = i32::try_from(seconds).ok()?.checked_add(SKIPPED_EPOCHS)?;
@@ -83,8 +81,7 @@ pub fn restart_quorum(
     let switch = Switch::new(directory.path(), Replaced::WithoutMajority)?;
     let kept = switch.replace(|new| {
         write_log(new, survivor, added)?;
-        let committed_end = survivor.committed_end.min(survivor.end.offset);
-        write_voter_state(new, end, committed_end, quorum)
+        write_voter_state(new, end, survivor, quorum)
     })?;
     Ok(Restarted { end, kept })
 }
@@ -143,25 +140,37 @@ fn write_log(new: &Path, survivor: &Survivor, added: Vec<RecordBatch>) -> Result
 fn write_voter_state(
     new: &Path,
     end: OffsetAndEpoch,
-    committed_end: Offset,
+    survivor: &Survivor,
     quorum: &NewQuorum,
 ) -> Result<(), LogError> {
     let is_dynamic = !quorum.first_records.is_empty();
     let state = QuorumState {
         epoch: quorum.epoch,
         standing: Standing::Sound,
+        origin: Origin::Shared(history_id(survivor)),
         voters: iter::once(quorum.own).filter(|_| is_dynamic).collect(),
         ..Default::default()
     };
     let mut voter_state = VoterState::open(new, quorum.own.id, quorum.own.directory_id, false)?;
-    voter_state.note_committed(committed_end);
+    voter_state.note_committed(survivor.committed_end.min(survivor.end.offset));
     voter_state.save(&state, end)
+}
+
+/// Returns the id of a log's history. A broker's log has none, but the recovered voters need one to refuse the voters of
+/// another history. It is made from the last record, so that all voters which recover from this log agree.
+fn history_id(survivor: &Survivor) -> Uuid {
+    let (ms, end) = (survivor.last_record_ms.unwrap_or(-1), survivor.end.offset.0);
+    let made = Uuid((i128::from(ms) << 64 | i128::from(end)).to_be_bytes());
+    survivor.origin.id().unwrap_or(made)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::records::{BeginTransactionRecord, EndTransactionRecord};
+    use crate::protocol::{
+        Offset,
+        records::{BeginTransactionRecord, EndTransactionRecord},
+    };
 
     /// Returns the types of the records that are added to a log with these ones.
     fn added_after(records: &[MetadataRecord]) -> Vec<&'static str> {

@@ -29,7 +29,7 @@ use crate::{
         record_batch::RecordBatch,
         records::MetadataRecord,
     },
-    stored::{QuorumState, Standing},
+    stored::{Origin, QuorumState},
 };
 
 /// `ZkMigrationState.MIGRATION` and `PRE_MIGRATION`.
@@ -44,6 +44,8 @@ pub struct Survivor {
     /// The replica that has written the directory, if a file there names it.
     pub owner: Option<ReplicaKey>,
     pub cluster_id: Option<String>,
+    /// Only the directories of kraftd have the id of their history.
+    pub origin: Origin,
     /// The newest epoch that the node knew.
     pub epoch: Epoch,
     /// Snapshot with which the log begins, or zero.
@@ -72,6 +74,7 @@ pub struct Survivor {
     pub is_migrating: bool,
     /// The registered brokers.
     pub brokers: BTreeSet<NodeId>,
+    pub topics: usize,
     /// The first producer id that no broker has got.
     pub(super) next_producer_id: i64,
     /// Whether the log ends within a metadata transaction.
@@ -132,6 +135,7 @@ impl Survivor {
         (self.start, self.end) = (snapshot, snapshot);
         (self.voters, self.ends_in_transaction) = (None, false);
         self.brokers.clear();
+        self.topics = 0;
         self.epochs.clear();
         if snapshot.offset > Offset(0) {
             self.last_record_ms = snapshot_file::timestamp_ms(&self.dir, snapshot);
@@ -163,6 +167,8 @@ impl Survivor {
                     MetadataRecord::UnregisterBroker(it) => {
                         self.brokers.remove(&it.broker_id);
                     }
+                    MetadataRecord::Topic(_) => self.topics += 1,
+                    MetadataRecord::RemoveTopic(_) => self.topics = self.topics.saturating_sub(1),
                     MetadataRecord::BeginTransaction(_) => self.ends_in_transaction = true,
                     MetadataRecord::EndTransaction(_) | MetadataRecord::AbortTransaction(_) => {
                         self.ends_in_transaction = false;
@@ -234,9 +240,11 @@ impl Survivor {
 
     fn take_state(&mut self, state: QuorumState) {
         self.epoch = state.epoch.max(self.end.epoch);
-        if let Standing::Amnesiac(loss) = state.standing {
-            self.loss = self.loss.take().or(Some(loss));
-        }
+        self.origin = state.origin;
+        self.loss = self
+            .loss
+            .take()
+            .or(state.standing.loss().map(str::to_owned));
     }
 }
 

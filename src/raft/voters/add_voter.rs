@@ -21,7 +21,7 @@ use crate::{
             api_versions::{ApiVersionsRequest, ApiVersionsResponse},
         },
     },
-    raft::{Raft, Token, role::Role},
+    raft::{Purpose, Raft, Token, role::Role},
     time::Now,
 };
 
@@ -102,18 +102,18 @@ impl Raft {
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
             ..Default::default()
         };
-        self.send(key.id, question);
+        self.send(key.id, Purpose::AskVersions, question);
         Ok(())
     }
 
     /// Checks a request to add or to remove a voter. The errors about the leader have no message in Kafka.
     pub(super) fn check_change_request(
-        &mut self,
+        &self,
         what: &str,
         cluster_id: Option<&str>,
         voter: ReplicaKey,
     ) -> Result<(), Refusal> {
-        if self.is_foreign(None, cluster_id) {
+        if self.is_other_cluster(cluster_id) {
             let message = format!(
                 "The given id \"{}\" doesn't match the cluster id \"{}\"",
                 cluster_id.unwrap_or_default(),
@@ -184,7 +184,7 @@ impl Raft {
             joining.kraft_versions = Some(kraft_versions);
         }
         let question = self.begin_request(key);
-        self.send(from, question);
+        self.send(from, Purpose::Announce(None), question);
     }
 
     /// Appends the new voter if this is its answer that it is the replica which the leader asked for.

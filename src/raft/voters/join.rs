@@ -17,7 +17,7 @@ use crate::{
             update_raft_voter::{self, KRaftVersionFeature, UpdateRaftVoterRequest},
         },
     },
-    raft::{Raft, role::Role},
+    raft::{Purpose, Raft, identity::report::Problem, role::Role},
     time::{Now, Time},
 };
 
@@ -41,8 +41,8 @@ impl Raft {
         }
         let own = self.own_voter();
         match self.voters().other_at(self.options.node_id, &own.endpoints) {
-            Some(other) if !self.is_voter() => self.on_address_taken(other),
-            _ => self.send(leader, request),
+            Some(other) if !self.is_voter() => self.log_once(Some(other), Problem::AddressTaken),
+            _ => self.send(leader, Purpose::Membership, request),
         }
     }
 

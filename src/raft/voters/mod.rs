@@ -31,7 +31,7 @@ pub(super) use change::{Change, default_refusal};
 pub(super) use history::History;
 pub use set::{Endpoint, Voter, VoterSet, majority};
 
-use super::{Raft, role::Role};
+use super::{Peer, Raft, role::Role};
 use crate::{
     protocol::{NodeId, Offset, Uuid, control_records::ControlRecord, features::VersionRange},
     time::Now,
@@ -39,9 +39,6 @@ use crate::{
 
 /// The levels of kraft.version that a node of this release supports.
 pub const KRAFT_VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
-
-/// Bootstrap servers have no node ids that are known. They get ids from here downwards, as in `KafkaRaftClient`.
-const FIRST_BOOTSTRAP_SERVER: i32 = -2;
 
 impl Raft {
     /// Returns the newest voters in the log, committed or not.
@@ -105,18 +102,17 @@ impl Raft {
         self.is_voter() && known != Some(&self.own_voter())
     }
 
-    /// Returns the ids under which the bootstrap servers are asked.
-    pub(super) fn bootstrap_ids(&self) -> impl Iterator<Item = NodeId> + use<> {
-        let count = self.options.bootstrap_servers.len() as i32;
-        (0..count).map(|at| NodeId(FIRST_BOOTSTRAP_SERVER - at))
+    pub(super) fn bootstrap_servers(&self) -> impl Iterator<Item = Peer> + use<> {
+        (0..self.options.bootstrap_servers.len()).map(Peer::Bootstrap)
     }
 
     /// Returns the endpoint at which this node sends requests to a peer, if the voters are not static.
-    pub fn peer_endpoint(&self, peer: NodeId) -> Option<&Endpoint> {
-        if peer.0 <= FIRST_BOOTSTRAP_SERVER {
-            let at = usize::try_from(FIRST_BOOTSTRAP_SERVER - peer.0).ok()?;
-            return self.options.bootstrap_servers.get(at);
-        }
+    pub fn peer_endpoint(&self, peer: Peer) -> Option<&Endpoint> {
+        let peer = match peer {
+            Peer::Node(id) => id,
+            Peer::Bootstrap(at) => return self.options.bootstrap_servers.get(at),
+            Peer::OldAddress => return self.endpoint_in_log(self.options.node_id),
+        };
         let listener_name = &self.options.advertised.listener_name;
         let told = self.leader_address.as_ref();
         let told = told.filter(|told| told.leader == peer && told.epoch == self.state.epoch);

@@ -27,10 +27,9 @@ impl Raft {
         inbound: Inbound,
         request: &UpdateRaftVoterRequest,
     ) {
-        let foreign = self.is_foreign(Some(request.voter_id), request.cluster_id.as_deref());
-        let judged = match foreign {
-            true => Err(ErrorCode::INCONSISTENT_CLUSTER_ID),
-            false => self.update_voter(now, request),
+        let judged = match inbound.refusal() {
+            Some(error) => Err(error),
+            None => self.update_voter(now, request),
         };
         let leader = self.leader_endpoint(inbound);
         let mut current_leader = CurrentLeader {

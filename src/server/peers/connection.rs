@@ -27,6 +27,7 @@ use crate::{
         schema::Message,
         wire::{Malformed, Reader},
     },
+    raft::Claim,
     security::sasl::{LogIn, Login},
     server::{metrics::Traffic, security::Stream},
     transport::random_text,
@@ -119,6 +120,12 @@ impl Connection {
         let version = self
             .version_for(request)
             .ok_or(Failure::UnsupportedVersion)?;
+        if let (Request::BeginQuorumEpoch(_) | Request::EndQuorumEpoch(_), 0) = (request, version) {
+            // Before Kafka 3.9, these have no tagged fields.
+            let mut request = request.clone();
+            Claim::put(None, &mut request);
+            return self.call(&request, version, client_id).await;
+        }
         self.call(request, version, client_id).await
     }
 

@@ -26,11 +26,11 @@ use super::{
 use crate::{
     controller::RequestId,
     protocol::{
-        ErrorCode, NodeId,
+        ErrorCode,
         api::{Request, Response},
         quorum_answer::QuorumResponse,
     },
-    raft::SendError,
+    raft::{Peer, SendError},
     server::{input::Input, listener, security::Stream},
 };
 
@@ -132,7 +132,7 @@ fn held(request: &Request) -> Duration {
 }
 
 /// Whether a response shows that it comes, or may come, from another node than `peer`.
-fn may_come_from_another_node(peer: NodeId, response: &Response) -> bool {
+fn may_come_from_another_node(peer: Peer, response: &Response) -> bool {
     let Some(QuorumResponse { error, partition }) = QuorumResponse::of(response) else {
         return false;
     };
@@ -146,9 +146,11 @@ fn may_come_from_another_node(peer: NodeId, response: &Response) -> bool {
         ErrorCode::NONE if only_leaders_serve => partition
             .leader
             .known()
-            .is_some_and(|leader| leader != peer),
+            .is_some_and(|leader| Peer::Node(leader) != peer),
         // A leader that has resigned also answers this. Connecting to it again does no harm.
-        ErrorCode::NOT_LEADER_OR_FOLLOWER if only_leaders_serve => partition.leader == peer,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER if only_leaders_serve => {
+            Peer::Node(partition.leader) == peer
+        }
         _ => false,
     }
 }
@@ -233,10 +235,10 @@ impl Link {
 
     /// Tells the core that the peer closed the connection for Fetch.
     fn disconnected(&self) {
-        if self.purpose == Purpose::Replication {
-            self.context.inbox.push(Input::Disconnected {
-                peer: self.address.id,
-            });
+        if self.purpose == Purpose::Replication
+            && let Peer::Node(peer) = self.address.id
+        {
+            self.context.inbox.push(Input::Disconnected { peer });
         }
     }
 
@@ -285,8 +287,7 @@ impl Link {
                 self.delay.on_response(begun.elapsed(), held);
                 peer_responses.answered(peer, now_ms, request, &response);
                 self.reached();
-                // Bootstrap servers have the ids below -1.
-                let has_not_helped = peer < NodeId::NONE
+                let has_not_helped = matches!(peer, Peer::Bootstrap(_))
                     && self.connected_at.elapsed() >= NEXT_BOOTSTRAP_ADDRESS_AFTER;
                 if has_not_helped || may_come_from_another_node(peer, &response) {
                     *connection = None;
@@ -457,13 +458,22 @@ mod tests {
 
     #[test]
     fn a_vote_is_not_sent_once_its_candidate_leads() {
-        let vote = outgoing(RequestId::Raft(raft::RequestId(1)), VoteRequest::default());
+        let vote = outgoing(
+            RequestId::Raft(raft::RequestId {
+                number: 1,
+                purpose: raft::Purpose::Ballot,
+            }),
+            VoteRequest::default(),
+        );
         let registration = outgoing(
             RequestId::Registration(2),
             ControllerRegistrationRequest::default(),
         );
         let begin = outgoing(
-            RequestId::Raft(raft::RequestId(3)),
+            RequestId::Raft(raft::RequestId {
+                number: 3,
+                purpose: raft::Purpose::Ballot,
+            }),
             BeginQuorumEpochRequest::default(),
         );
         let mut queue = VecDeque::from([registration]);
@@ -475,7 +485,13 @@ mod tests {
 
     #[test]
     fn a_request_is_not_sent_after_the_core_has_given_it_up() {
-        let vote = outgoing(RequestId::Raft(raft::RequestId(1)), VoteRequest::default());
+        let vote = outgoing(
+            RequestId::Raft(raft::RequestId {
+                number: 1,
+                purpose: raft::Purpose::Ballot,
+            }),
+            VoteRequest::default(),
+        );
         assert!(!vote.is_outdated(&VecDeque::new(), TIMEOUT));
         assert!(vote.is_outdated(&VecDeque::new(), Duration::ZERO));
     }

@@ -30,21 +30,24 @@ use crate::{
         NodeId,
         api::{ApiKey, Request},
     },
-    raft::SendError,
+    raft::{Peer, SendError},
     security::sasl::Login,
 };
 
 /// Where a peer listens.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerAddress {
-    pub id: NodeId,
+    pub id: Peer,
     pub host: String,
     pub port: u16,
 }
 
 impl fmt::Display for PeerAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} at {}:{}", self.id, self.host, self.port)
+        if let Peer::Node(id) = self.id {
+            write!(f, "{id} ")?;
+        }
+        write!(f, "at {}:{}", self.host, self.port)
     }
 }
 
@@ -67,7 +70,7 @@ pub struct LinkContext {
 pub struct Peers {
     runtime: Handle,
     context: Arc<LinkContext>,
-    links: BTreeMap<NodeId, Links>,
+    links: BTreeMap<Peer, Links>,
     /// What the links have found out. It outlasts them, because a peer may get an earlier address again.
     known: BTreeMap<PeerAddress, Arc<KnownPeer>>,
 }
@@ -100,9 +103,12 @@ impl Peers {
         if known.is_some_and(|known| known.address == address) {
             return;
         }
-        self.context
-            .peer_responses
-            .expect(address.id, &address.host, address.port);
+        self.context.peer_responses.expect(
+            self.context.own_id,
+            address.id,
+            &address.host,
+            address.port,
+        );
         let known = self.known.entry(address.clone());
         let known = known.or_insert_with(|| Arc::new(KnownPeer::new())).clone();
         let start = |purpose| {
@@ -121,13 +127,13 @@ impl Peers {
     }
 
     /// Closes the links to all peers except these, because the voters have changed.
-    pub fn retain(&mut self, is_needed: impl Fn(NodeId) -> bool) {
+    pub fn retain(&mut self, is_needed: impl Fn(Peer) -> bool) {
         self.links.retain(|id, _| is_needed(*id));
         self.known.retain(|address, _| is_needed(address.id));
         self.context.peer_responses.retain(is_needed);
     }
 
-    pub fn send(&self, to: NodeId, id: RequestId, request: Request) {
+    pub fn send(&self, to: Peer, id: RequestId, request: Request) {
         let Some(links) = self.links.get(&to) else {
             // The node has lost the address of a peer that is no voter.
             return self.context.inbox.push(Input::Response {

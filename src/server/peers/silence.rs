@@ -59,8 +59,10 @@ impl Watched {
                 matches!(error.kind(), HostUnreachable | NetworkUnreachable)
             };
             let is_silent = asked.map_or(true, |asked| asked.is_err_and(is_unreachable));
-            if is_silent && !self.is_answering() {
-                let peer = self.peer.id;
+            if is_silent
+                && !self.is_answering()
+                && let Some(peer) = self.peer.id.node()
+            {
                 context.inbox.push(Input::Silent { peer });
             }
         }
@@ -115,7 +117,7 @@ mod tests {
         let address = listener.local_addr().expect("an address");
         let watched = Watched {
             peer: PeerAddress {
-                id: NodeId(2),
+                id: NodeId(2).into(),
                 host: "localhost".to_owned(),
                 port: address.port(),
             },

@@ -41,6 +41,7 @@ fn read() -> DiskJob {
             ..Default::default()
         },
         from: Offset(0),
+        end: Offset(i64::MAX),
         max_bytes: 1,
     }
 }

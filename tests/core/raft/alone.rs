@@ -14,7 +14,7 @@ use kraftd::{
             vote::{self, VoteRequest},
         },
     },
-    raft::{self, DiskJob, Endpoint, Options, Raft, SnapshotRead, Token, VoterSet},
+    raft::{self, DiskJob, Endpoint, Options, Peer, Raft, SnapshotRead, Token, VoterSet},
     stored::{QuorumState, Recovered},
     time::{Now, Time},
 };
@@ -78,7 +78,7 @@ fn at(ms: u64) -> Now {
 /// What a voter has done since the test last looked. Its disk does nothing.
 #[derive(Default)]
 struct Outbox {
-    requests: Vec<(NodeId, RequestId, Request)>,
+    requests: Vec<(Peer, RequestId, Request)>,
     responses: Vec<Response>,
     appended: Vec<Offset>,
     failure: Option<String>,
@@ -105,7 +105,7 @@ impl Io for Outbox {
 
     fn write_snapshot(&mut self, _: OffsetAndEpoch, _: SnapshotBatches) {}
 
-    fn send(&mut self, to: NodeId, id: RequestId, request: Request) {
+    fn send(&mut self, to: Peer, id: RequestId, request: Request) {
         self.requests.push((to, id, request));
     }
 
@@ -374,7 +374,7 @@ fn a_voter_stops_with_an_error_after_the_highest_epoch() {
 /// Returns the next request that a follower sends to its leader, with its id.
 fn asked(raft: &mut Raft) -> Option<(raft::RequestId, Request)> {
     let requests = Outbox::of(raft).requests.into_iter();
-    let mut to_leader = requests.filter(|(to, _, _)| *to == LEADER);
+    let mut to_leader = requests.filter(|(to, _, _)| *to == LEADER.into());
     to_leader.find_map(|(_, id, request)| match id {
         RequestId::Raft(id) => Some((id, request)),
         RequestId::Registration(_) => None,
@@ -409,7 +409,7 @@ fn offered(snapshot: OffsetAndEpoch) -> (Raft, Option<(raft::RequestId, Request)
         }],
         ..Default::default()
     };
-    raft.on_response(at(1), LEADER, id, Ok(answer.into()));
+    raft.on_response(at(1), LEADER.into(), id, Ok(answer.into()));
     raft.on_timeout(at(100));
     let next = asked(&mut raft);
     (raft, next)
@@ -457,7 +457,7 @@ fn the_next_snapshot_chunk_is_fetched_after_the_disk_write() {
         }],
         ..Default::default()
     };
-    raft.on_response(at(101), LEADER, request_id, Ok(answer.into()));
+    raft.on_response(at(101), LEADER.into(), request_id, Ok(answer.into()));
     raft.on_timeout(at(200));
     assert!(
         asked(&mut raft).is_none(),

@@ -4,6 +4,7 @@
 //! Messages arrive in the order in which they were sent, at once and without time passing, unless their link is held.
 //! Before the next command, everything happens that needs no time.
 
+mod bank;
 mod messages;
 mod random;
 mod rim;
@@ -64,8 +65,12 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
         "await-leader" => world.await_leader(command.word()?),
         // set-back 60000: all wall clocks are set back by this many milliseconds.
         "set-back" => world.set_back_ms += command.word::<i64>()?,
-        // The wall clocks show a day in 2026, so a new quorum begins at a high epoch. By default they show 1970.
-        "today" => world.set_back_ms = -1_780_000_000_000,
+        // without-claims 1 2: from now on, only these nodes say nothing about their history, like Java.
+        "without-claims" => world.without_claims = nodes(command.words()?),
+        // alone 3: from their next starts on, only these nodes are configured as the only voter.
+        "alone" => world.alone = nodes(command.words()?),
+        // The controller of this node says that the metadata has no topics.
+        "no-topics" => world.with(node(command)?, |raft, _| raft.set_may_have_topics(false)),
         // slow-saves 1 700: the disk needs this many milliseconds to save the epoch and the vote.
         "slow-saves" => {
             let id = node(command)?;
@@ -167,18 +172,20 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
             let keeps_log = command.words::<String>()? == ["keep-log"];
             world.snapshot(id, keeps_log)?;
         }
-        // fetch 101 2 [offset=0 last-epoch=0 epoch=0 wait=500]: an observer fetches from a voter.
+        // fetch 101 2 [offset=0 last-epoch=0 epoch=0 wait=500 committed=3]: an observer fetches from a voter.
         "fetch" => {
             let (broker, voter) = (node(command)?, node(command)?);
-            let offset = Offset(command.value("offset")?.unwrap_or(0));
-            let last_epoch = Epoch(command.value("last-epoch")?.unwrap_or(0));
             let epoch = Epoch(command.value("epoch")?.unwrap_or(0));
             let wait_ms = command.value("wait")?.unwrap_or(0);
-            let end = OffsetAndEpoch {
-                offset,
-                epoch: last_epoch,
-            };
-            world.observe(broker, voter, epoch, end, wait_ms);
+            let high_watermark = command.value("committed")?.map(Offset);
+            world.observe(
+                broker,
+                voter,
+                epoch,
+                log_end(command)?,
+                high_watermark,
+                wait_ms,
+            );
         }
 
         // hold 1 2->3: messages of these nodes and links wait until they are delivered or dropped.
@@ -207,7 +214,7 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
         "ask-vote" => {
             let (from, to) = (node(command)?, node(command)?);
             let epoch = Epoch(command.value("epoch")?.unwrap_or(0));
-            world.ask_vote(from, to, epoch);
+            world.ask_vote(from, to, epoch, log_end(command)?);
         }
         // wrong-name 3 2 1: when node 3 connects to node 2, node 1 answers.
         "wrong-name" => {
@@ -329,5 +336,12 @@ fn links(world: &World, command: &mut Command) -> Result<Vec<(NodeId, NodeId)>, 
         world.links()
     } else {
         links
+    })
+}
+
+fn log_end(command: &mut Command) -> Result<OffsetAndEpoch, String> {
+    Ok(OffsetAndEpoch {
+        offset: Offset(command.value("offset")?.unwrap_or(0)),
+        epoch: Epoch(command.value("last-epoch")?.unwrap_or(0)),
     })
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kraftd::protocol::NodeId;
+use kraftd::{protocol::NodeId, raft::Raft};
 
 use crate::search::{
     quorum::Quorum,
@@ -28,7 +28,8 @@ impl Quorum {
         quorum.settle()?;
         for round in 1..=ROUNDS {
             for id in quorum.nodes.keys().copied().collect::<Vec<NodeId>>() {
-                if !quorum.leads(id) || round % LEADER_WAITS_ONE_IN == 0 {
+                let runs = quorum.nodes[&id].raft.is_some();
+                if runs && (!quorum.leads(id) || round % LEADER_WAITS_ONE_IN == 0) {
                     quorum.left.waits = 1;
                     quorum.take(&Step::Wait(id))?;
                     quorum.settle()?;
@@ -58,10 +59,10 @@ impl Quorum {
     }
 
     fn is_well(&mut self) -> Result<bool, String> {
-        let mut rafts = self.nodes.values().filter_map(|node| node.raft.as_ref());
-        let all_vote = rafts.all(|raft| raft.amnesia().is_none());
-        let leaders = self.nodes.keys().filter(|id| self.leads(**id));
-        let leaders: Vec<NodeId> = leaders.copied().collect();
+        let rafts = self.members().filter_map(|node| node.raft.as_ref());
+        let all_vote = rafts.filter_map(Raft::amnesia).next().is_none();
+        let ids = self.members().map(|node| node.id);
+        let leaders: Vec<NodeId> = ids.filter(|id| self.leads(*id)).collect();
         let [leader] = leaders[..] else {
             return Ok(false);
         };

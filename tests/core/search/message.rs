@@ -10,7 +10,7 @@ use kraftd::{
         NodeId,
         api::{Request, Response},
     },
-    raft::{RequestId, SendError},
+    raft::{Peer, RequestId, SendError},
 };
 
 /// A process that waits for a response, and the request that it has sent.
@@ -23,6 +23,8 @@ pub struct Asker {
     pub version: i16,
     /// The voter that it means to ask. A wrong name may lead to another one.
     pub called: NodeId,
+    /// What it calls that voter, which may be one of its bootstrap servers.
+    pub peer: Peer,
 }
 
 pub struct Message {
@@ -43,7 +45,7 @@ pub enum Content {
 impl Message {
     pub fn new(to: NodeId, asker: Asker, content: Content) -> Message {
         let mut hasher = DefaultHasher::new();
-        (to, asker.id, asker.called).hash(&mut hasher);
+        (to, asker.id, asker.peer, asker.request.purpose).hash(&mut hasher);
         match &content {
             Content::Request(request) => format!("{request:?}").hash(&mut hasher),
             Content::Answer(outcome) => format!("{outcome:?}").hash(&mut hasher),

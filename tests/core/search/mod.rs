@@ -1,5 +1,6 @@
 //! Searches the orders of events in small quorums one by one, instead of relying on chance. See docs/TESTING.md.
 
+mod apart;
 mod explore;
 mod healing;
 mod message;
@@ -7,6 +8,7 @@ mod node;
 mod quorum;
 mod spaces;
 mod step;
+mod voters;
 
 use std::{
     env,
@@ -14,7 +16,7 @@ use std::{
 };
 
 use explore::{Budget, explore};
-use spaces::{SPACES, Space};
+use spaces::{IDENTITY_SPACES, SPACES, Space};
 
 /// The environment variable that sets how long to search. A longer search goes on with larger spaces.
 const SECONDS: &str = "KRAFTD_SEARCH_SECONDS";
@@ -52,10 +54,24 @@ fn no_order_of_events_breaks_a_quorum() {
 }
 
 #[test]
+fn no_stranger_and_no_change_of_voters_breaks_a_quorum() {
+    let budget = Budget {
+        time: Duration::ZERO,
+        states: 1_000_000,
+    };
+    for space in IDENTITY_SPACES {
+        let report = explore("search", space.start(0), budget);
+        println!("{}: {report}", space.left);
+        assert_eq!(report.fault, None);
+        assert!(report.is_complete && report.states >= space.min_states);
+    }
+}
+
+#[test]
 #[ignore = "scripts/bug-bank.sh builds the bugs in"]
 fn every_bug_is_found() {
     let bugs = |space: &'static Space| space.bugs.iter().map(move |bug| (*bug, space));
-    for (bug, space) in SPACES.iter().flat_map(bugs) {
+    for (bug, space) in SPACES.iter().chain(IDENTITY_SPACES).flat_map(bugs) {
         let report = explore(bug, space.start(0), FOR_A_BUG);
         println!("{bug} is found by search: {report}");
         assert!(report.fault.is_some(), "{bug} was not found");

@@ -10,23 +10,27 @@ use kraftd::{
     driver::{self, Disk, Done, Io, Task},
     log::Log,
     protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
+        Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
         api::{Request, Response},
         messages::vote::{RequestPartitionData, RequestTopicData, VoteRequest},
         record_batch::RecordBatch,
         records::{FeatureLevelRecord, MetadataRecord},
     },
     raft::{
-        DiskJob, Endpoint, Options, Raft, RequestId, SendError, SnapshotRead, TOPIC, Token,
+        Claim, DiskJob, Options, Peer, Raft, RequestId, SendError, SnapshotRead, TOPIC, Token,
         VoterSet,
     },
     time::{Now, Time},
 };
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use testing::memory_log::{Damage, MemoryLog};
+use testing::{
+    memory_log::{Damage, MemoryLog},
+    voters::{api_versions, client_request, endpoint},
+};
 
 use crate::search::{
+    apart::Stranger,
     message::{Asker, Content, Message},
     quorum::{Event, Quorum},
 };
@@ -48,6 +52,10 @@ pub struct Node {
     pub disk: Disk<MemoryLog>,
     /// Number of times it was started.
     pub life: u32,
+    /// Number of disks that it had before this one.
+    old_disks: u8,
+    pub stranger: Option<Stranger>,
+    pub wall_clock_ms: i64,
     time: Time,
     /// Its disk writes nothing until `Step::Resume`.
     pub stalls: bool,
@@ -68,6 +76,9 @@ impl Node {
                 Time(0),
             ),
             life: 0,
+            old_disks: 0,
+            stranger: None,
+            wall_clock_ms: 1,
             time: Time(0),
             stalls: false,
             askers: BTreeMap::new(),
@@ -79,8 +90,21 @@ impl Node {
     fn now(&self) -> Now {
         Now {
             time: self.time,
-            wall_clock_ms: 0,
+            wall_clock_ms: self.wall_clock_ms,
         }
+    }
+
+    /// Returns this node with the directory id of its present disk.
+    pub fn key(&self) -> ReplicaKey {
+        ReplicaKey {
+            id: self.id,
+            directory_id: Uuid([self.old_disks << 4 | self.id.0 as u8; 16]),
+        }
+    }
+
+    pub fn replace_disk(&mut self) {
+        self.old_disks += 1;
+        self.disk.log = MemoryLog::formatted(self.key(), Vec::new());
     }
 
     pub fn jump(&mut self) {
@@ -102,6 +126,7 @@ impl Node {
         }
         let disk = &self.disk.log;
         (disk.saved_quorum_state(), disk.synced_end(), self.stalls).hash(&mut hasher);
+        (self.old_disks, self.stranger).hash(&mut hasher);
         for batch in disk.batches() {
             batch.epoch().hash(&mut hasher);
         }
@@ -111,18 +136,14 @@ impl Node {
 
 impl Quorum {
     pub fn start(&mut self, id: NodeId) -> Result<usize, String> {
-        let endpoint = || Endpoint {
-            listener_name: String::new(),
-            host: String::new(),
-            port: 9093,
-        };
-        let voters = self.nodes.keys().map(|id| (*id, endpoint()));
-        let voters = VoterSet::new(voters.collect());
+        let (all, is_dynamic) = (self.nodes.keys(), self.setting.is_dynamic);
+        let voters = all.clone().filter(|_| !is_dynamic);
+        let voters = VoterSet::new(voters.map(|id| (*id, endpoint(*id))).collect());
         let options = Options {
             node_id: id,
-            directory_id: Uuid::ZERO,
+            directory_id: self.nodes[&id].key().directory_id,
             cluster_id: String::new(),
-            advertised: endpoint(),
+            advertised: endpoint(id),
             further_endpoints: Vec::new(),
             election_timeout_ms: ELECTION_TIMEOUT_MS,
             fetch_timeout_ms: FETCH_TIMEOUT_MS,
@@ -133,7 +154,7 @@ impl Quorum {
             fetch_snapshot_max_bytes: 1,
             request_timeout_ms: 2_000,
             high_watermark_delay_ms: 0,
-            bootstrap_servers: Vec::new(),
+            bootstrap_servers: all.filter(|_| is_dynamic).map(|id| endpoint(*id)).collect(),
             auto_join: false,
         };
         let node = self.node(id);
@@ -141,7 +162,7 @@ impl Quorum {
         node.jump();
         let recovered = node.disk.log.open(id, voters.ids().count());
         let recovered = recovered.map_err(|error| format!("{id} does not start: {error}"))?;
-        let rng = ChaCha8Rng::seed_from_u64(0);
+        let rng = ChaCha8Rng::seed_from_u64((node.wall_clock_ms + i64::from(id.0)) as u64);
         node.raft = Some(Raft::new(options, voters, recovered, rng, node.now()));
         self.act(id, |_, _| {}, None)
     }
@@ -161,9 +182,10 @@ impl Quorum {
             (leader == Some(id)).then_some(Asker {
                 id: node.id,
                 life: node.life,
-                request: RequestId(0),
+                request: client_request(0),
                 version: 0,
                 called: id,
+                peer: id.into(),
             })
         });
         for follower in followers.collect::<Vec<_>>() {
@@ -224,14 +246,20 @@ impl Quorum {
             }],
             ..Default::default()
         };
+        self.ask_from_outside(to, request.into())
+    }
+
+    /// Gives a node a request whose response is of no interest.
+    pub fn ask_from_outside(&mut self, to: NodeId, request: Request) -> Result<usize, String> {
         let asker = Asker {
             id: STRANGER,
             life: 0,
-            request: RequestId(0),
+            request: client_request(0),
             version: 1,
             called: to,
+            peer: to.into(),
         };
-        self.put(to, asker, request.into(), None)
+        self.put(to, asker, request, None)
     }
 
     pub fn deliver(
@@ -241,7 +269,10 @@ impl Quorum {
         dies_after: Option<usize>,
     ) -> Result<usize, String> {
         let Asker {
-            called, request, ..
+            called,
+            peer,
+            request,
+            ..
         } = message.asker;
         match &message.content {
             Content::Request(_) if self.nodes[&to].raft.is_none() => {
@@ -249,10 +280,14 @@ impl Quorum {
                 self.answer(message.asker, failed);
                 Ok(0)
             }
+            Content::Request(Request::ApiVersions(_)) => {
+                self.answer(message.asker, Content::Answer(Ok(api_versions())));
+                Ok(0)
+            }
             Content::Request(request) => self.put(to, message.asker, request.clone(), dies_after),
             Content::Answer(outcome) => {
                 let outcome = outcome.clone();
-                let answer = |raft: &mut Raft, now| raft.on_response(now, called, request, outcome);
+                let answer = |raft: &mut Raft, now| raft.on_response(now, peer, request, outcome);
                 self.act(to, answer, dies_after)
             }
             Content::Closed => {
@@ -273,7 +308,9 @@ impl Quorum {
         let token = Token(node.next_token);
         node.next_token += 1;
         node.askers.insert(token, asker);
-        let ask = |raft: &mut Raft, now| raft.on_request(now, token, asker.version, "", request);
+        let ask = |raft: &mut Raft, now| {
+            raft.on_request(now, token, asker.version, "CONTROLLER", request)
+        };
         self.act(to, ask, dies_after)
     }
 
@@ -315,16 +352,28 @@ impl Quorum {
             if let Some(fault) = io.fault {
                 return Err(fault);
             }
+            if self.nodes[&id].stranger == Some(Stranger::Stopped) {
+                self.stop(id);
+                return Ok(0);
+            }
         }
         let raft = self.nodes[&id].raft.as_ref().expect(RUNS);
-        if raft.is_leader() {
+        if raft.is_leader() && self.nodes[&id].stranger.is_none() {
             self.note_leader(id, raft.epoch())?;
         }
         self.rehash(id);
         Ok(saves_before)
     }
 
-    fn send(&mut self, from: NodeId, to: NodeId, request: RequestId, content: Request) {
+    fn send(&mut self, from: NodeId, peer: Peer, request: RequestId, mut content: Request) {
+        let to = match peer {
+            Peer::Node(id) => id,
+            Peer::Bootstrap(at) => *self.nodes.keys().nth(at).expect("a voter"),
+            Peer::OldAddress => unreachable!("no node moves here"),
+        };
+        if !self.has_claims {
+            Claim::put(None, &mut content);
+        }
         let old = &self.setting.old;
         let is_old = old.contains(&from) || old.contains(&to);
         let (version, is_pre_vote) = match &content {
@@ -341,6 +390,7 @@ impl Quorum {
             request,
             version,
             called: to,
+            peer,
         };
         let error = match self.nodes[&to].raft {
             Some(_) => SendError::UnsupportedVersion,
@@ -365,7 +415,9 @@ struct NodeIo<'a> {
 impl Io for NodeIo<'_> {
     /// The disk does everything at once, except syncs: see [`Event::Written`].
     fn disk(&mut self, job: DiskJob) {
+        self.quorum.admit_if_elected(self.id);
         let node = self.quorum.node(self.id);
+        self.fault = node.check_apart(&job).err();
         let appends = matches!(job, DiskJob::Append(_));
         if let DiskJob::SaveQuorumState(_) = job {
             // What was appended before happens to be durable first.
@@ -391,7 +443,7 @@ impl Io for NodeIo<'_> {
         unreachable!("{NO_SNAPSHOTS}")
     }
 
-    fn send(&mut self, to: NodeId, id: controller::RequestId, request: Request) {
+    fn send(&mut self, to: Peer, id: controller::RequestId, request: Request) {
         let controller::RequestId::Raft(id) = id else {
             unreachable!("raft alone registers nowhere")
         };
@@ -405,10 +457,17 @@ impl Io for NodeIo<'_> {
     }
 
     fn on_commit(&mut self, end: Offset) {
-        self.fault = self.quorum.note_committed(self.id, end).err();
+        if self.quorum.nodes[&self.id].stranger.is_none() {
+            self.fault = self.quorum.note_committed(self.id, end).err();
+        }
     }
 
     fn fail(&mut self, reason: String) {
-        self.fault = Some(format!("{} stops: {reason}", self.id));
+        let is_left_behind = self.quorum.has_new_history && reason.contains("another history");
+        let node = self.quorum.node(self.id);
+        match node.stranger.is_some() || is_left_behind {
+            true => node.stranger = Some(Stranger::Stopped),
+            false => self.fault = Some(format!("{} stops: {reason}", self.id)),
+        }
     }
 }

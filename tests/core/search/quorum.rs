@@ -16,9 +16,10 @@ use kraftd::{
     raft::{Raft, SendError, majority},
     stored::Standing,
 };
-use testing::memory_log::MemoryLog;
+use testing::{memory_log::MemoryLog, voters::first_voters};
 
 use crate::search::{
+    apart::Stranger,
     message::{Asker, Content, Message},
     node::Node,
     step::{Left, Step},
@@ -28,6 +29,8 @@ use crate::search::{
 #[derive(Clone, Debug)]
 pub struct Setting {
     pub voters: i32,
+    /// The voters are in the log, and each is a bootstrap server.
+    pub is_dynamic: bool,
     /// Voters that speak the versions of Kafka 3.9.
     pub old: BTreeSet<NodeId>,
     /// Nothing happens that should depose the leader, so a second leader is a fault.
@@ -51,6 +54,10 @@ pub struct Quorum {
     /// reaches.
     pub(crate) names: BTreeMap<(NodeId, NodeId), NodeId>,
     history: Arc<History>,
+    /// Whether nodes tell each other the ids of their histories. Java does not.
+    pub has_claims: bool,
+    /// Whether a stranger was elected. A voter with uncommitted records of the old history may then stop.
+    pub has_new_history: bool,
     pub left: Left,
 }
 
@@ -70,20 +77,33 @@ struct History {
 }
 
 impl Quorum {
-    /// Creates a quorum with two committed records on every disk, in which only the followers' Fetches are in flight.
-    pub fn led_by(leader: NodeId, setting: Setting) -> Quorum {
-        let ids = (1..=setting.voters).map(NodeId);
-        let mut quorum = Quorum {
-            setting: Arc::new(setting),
-            nodes: ids.map(|id| (id, Arc::new(Node::new(id)))).collect(),
+    /// Creates a quorum of nodes that do not run.
+    pub fn of(nodes: impl IntoIterator<Item = Node>, setting: Arc<Setting>) -> Quorum {
+        Quorum {
+            setting,
+            nodes: nodes.into_iter().map(|it| (it.id, Arc::new(it))).collect(),
             events: VecDeque::new(),
             delayed: Vec::new(),
             cut: BTreeSet::new(),
             lost: Vec::new(),
             names: BTreeMap::new(),
             history: Arc::default(),
+            has_claims: true,
+            has_new_history: false,
             left: Left::NOTHING,
-        };
+        }
+    }
+
+    /// Creates a quorum with two committed batches on every disk, in which only the followers' Fetches are in flight.
+    pub fn led_by(leader: NodeId, setting: Setting) -> Quorum {
+        let mut nodes: Vec<Node> = (1..=setting.voters).map(NodeId).map(Node::new).collect();
+        if setting.is_dynamic {
+            let voters = first_voters(nodes.iter().map(Node::key));
+            for node in &mut nodes {
+                node.disk.log = MemoryLog::formatted(node.key(), voters.clone());
+            }
+        }
+        let mut quorum = Quorum::of(nodes, Arc::new(setting));
         for id in quorum.nodes.keys().copied().collect::<Vec<_>>() {
             quorum.run(&Step::Start(id));
         }
@@ -91,7 +111,8 @@ impl Quorum {
             quorum.run(&Step::Wait(leader));
         }
         quorum.run(&Step::Propose(leader));
-        assert_eq!(quorum.history.committed.len(), 2, "{leader} leads");
+        let records = if quorum.setting.is_dynamic { 4 } else { 2 };
+        assert_eq!(quorum.committed(), records, "{leader} leads");
         quorum
     }
 
@@ -165,6 +186,7 @@ impl Quorum {
         for node in self.nodes.values() {
             match &node.raft {
                 Some(raft) => self.beginnings_at(node, raft, &mut steps),
+                None if node.stranger == Some(Stranger::Stopped) => {}
                 None => steps.push(Step::Start(node.id)),
             }
         }
@@ -198,6 +220,12 @@ impl Quorum {
         may(left.lost_disks > 0, Step::LoseLastBatch(id));
         may(left.cuts > 0, Step::CutOff(id));
         may(left.strangers > 0, Step::AskedByStranger(id));
+        if left.runs_apart > 0 {
+            steps.extend(self.ways_apart().map(|apart| Step::RunApart(id, apart)));
+        }
+        if left.changes > 0 && raft.is_leader() {
+            steps.extend(self.changes(raft));
+        }
         if left.wrong_names > 0 {
             let others = || self.nodes.keys().copied().filter(|other| *other != id);
             let pairs = others().flat_map(|name| others().map(move |reached| (name, reached)));
@@ -270,13 +298,15 @@ impl Quorum {
             }
             Step::LoseDisk(id) => {
                 self.stop(*id);
-                self.node(*id).disk.log = MemoryLog::default();
+                self.node(*id).replace_disk();
                 self.rehash(*id);
             }
             Step::LoseLastBatch(id) => {
                 self.stop(*id);
                 self.lose_last_batch(*id);
             }
+            Step::RunApart(id, apart) => self.run_apart(*id, *apart),
+            Step::AddOrRemove(leader, id) => return self.add_or_remove(*leader, *id),
             Step::Propose(id) => return self.propose(*id),
             Step::CutOff(id) => {
                 let others: Vec<NodeId> = self.nodes.keys().copied().collect();
@@ -328,7 +358,7 @@ impl Quorum {
         let awaited = own.into_iter().filter(|asker| self.is_awaited(asker));
         for asker in awaited.collect::<Vec<Asker>>() {
             let fail = |raft: &mut Raft, now| {
-                raft.on_response(now, asker.called, asker.request, Err(SendError::TimedOut));
+                raft.on_response(now, asker.peer, asker.request, Err(SendError::TimedOut));
             };
             self.act(id, fail, None)?;
         }
@@ -389,10 +419,11 @@ impl Quorum {
             return Ok(());
         };
         let has = |node: &Node, end: Offset| {
-            let batch = node.disk.log.batches().get(committed.len() - 1);
+            let mut batches = node.disk.log.batches().iter();
+            let batch = batches.find(|it| it.end_offset().0 >= committed.len() as i64);
             end.0 >= committed.len() as i64 && batch.is_some_and(|batch| batch.epoch() == *last)
         };
-        for node in self.nodes.values() {
+        for node in self.members() {
             let leads = |raft: &&Raft| raft.is_leader() && raft.epoch() > *last;
             if node.raft.as_ref().filter(leads).is_some() && !has(node, node.disk.log.end()) {
                 return Err(format!(
@@ -402,11 +433,15 @@ impl Quorum {
                 ));
             }
         }
+        if self.setting.is_dynamic {
+            // Which majority can elect depends on the log of each candidate.
+            return Ok(());
+        }
         let lacks = |node: &&Arc<Node>| {
             let is_sound = node.disk.log.saved_quorum_state().standing == Standing::Sound;
             is_sound && !has(node, node.disk.log.synced_end())
         };
-        let lacking = self.nodes.values().filter(lacks).map(|node| node.id);
+        let lacking = self.members().filter(lacks).map(|node| node.id);
         let lacking: Vec<i32> = lacking.map(|id| id.0).collect();
         match lacking.len() >= majority(self.nodes.len()) {
             true => Err(format!(
@@ -415,6 +450,11 @@ impl Quorum {
             )),
             false => Ok(()),
         }
+    }
+
+    /// Returns the nodes that have not run apart.
+    pub fn members(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.nodes.values().filter(|node| node.stranger.is_none())
     }
 
     /// Returns the number of committed records.
@@ -426,13 +466,24 @@ impl Quorum {
         let node = self.nodes.get(&asker.id);
         let node = node.filter(|node| node.life == asker.life);
         let raft = node.and_then(|node| node.raft.as_ref());
-        raft.is_some_and(|raft| raft.awaits(asker.called, asker.request))
+        raft.is_some_and(|raft| raft.awaits(asker.peer, asker.request))
     }
 
-    /// Whether this state is beyond the last epoch, so that the search does not go on from it.
+    /// Whether this state is beyond the last epoch or a stated limit, so that the search does not go on from it.
     pub fn is_beyond(&self) -> bool {
-        let mut rafts = self.nodes.values().filter_map(|node| node.raft.as_ref());
-        rafts.any(|raft| raft.epoch() > self.setting.last_epoch)
+        let mut rafts = self.members().filter_map(|node| node.raft.as_ref());
+        rafts.any(|raft| raft.epoch() > self.setting.last_epoch) || self.has_perfect_double()
+    }
+
+    /// Whether a stranger leads the very epoch that its former disk has led, and sends no claim. Nothing in Kafka's Fetch
+    /// tells the two apart (docs/QUORUM.md).
+    fn has_perfect_double(&self) -> bool {
+        let strangers = self.nodes.values().filter(|it| it.stranger.is_some());
+        let mut leaders = strangers
+            .filter_map(|it| it.raft.as_ref())
+            .filter(|it| it.is_leader());
+        !self.has_claims
+            && leaders.any(|it| self.history.leaders.get(&it.epoch()) == Some(&it.id()))
     }
 
     pub(crate) fn rehash(&mut self, id: NodeId) {

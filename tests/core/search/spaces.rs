@@ -12,6 +12,7 @@ pub struct Space {
     /// Bugs that the search finds here, if they are built into the core (tests/core/simulation/core_bugs).
     pub bugs: &'static [&'static str],
     pub voters: i32,
+    pub is_dynamic: bool,
     /// Voters that speak the versions of Kafka 3.9.
     pub old: &'static [i32],
     /// What happens before the search begins.
@@ -27,6 +28,7 @@ const NOTHING: Left = Left::NOTHING;
 const PLAIN: Space = Space {
     bugs: &[],
     voters: 3,
+    is_dynamic: false,
     old: &[],
     before: |_| {},
     left: NOTHING,
@@ -126,6 +128,75 @@ pub const SPACES: &[Space] = &[
     },
 ];
 
+const RUNS_APART: Left = Left {
+    delays: 1,
+    waits: 2,
+    runs_apart: 1,
+    ..NOTHING
+};
+
+/// Spaces about who belongs to the quorum. They are small enough to be searched completely.
+pub const IDENTITY_SPACES: &[Space] = &[
+    Space {
+        bugs: &["AloneTrustsJava"],
+        before: |quorum| quorum.has_claims = false,
+        left: RUNS_APART,
+        min_states: 15_000,
+        ..PLAIN
+    },
+    Space {
+        bugs: &["ReceiverIgnored", "ResignationForAnyone", "AnswerOfAnyone"],
+        is_dynamic: true,
+        before: |quorum| quorum.has_claims = false,
+        left: RUNS_APART,
+        min_states: 20_000,
+        ..PLAIN
+    },
+    Space {
+        bugs: &[
+            "OtherHistoryAccepted",
+            "AloneKeepsItsId",
+            "OneStrangerStops",
+            "AnyLogRejoins",
+        ],
+        left: Left {
+            proposals: 1,
+            ..RUNS_APART
+        },
+        min_states: 70_000,
+        ..PLAIN
+    },
+    Space {
+        is_dynamic: true,
+        left: RUNS_APART,
+        min_states: 20_000,
+        ..PLAIN
+    },
+    Space {
+        is_dynamic: true,
+        left: Left {
+            delays: 1,
+            waits: 1,
+            changes: 2,
+            ..NOTHING
+        },
+        min_states: 4_000,
+        ..PLAIN
+    },
+    Space {
+        is_dynamic: true,
+        before: |quorum| quorum.run(&Step::LoseDisk(NodeId(3))),
+        left: Left {
+            delays: 1,
+            waits: 1,
+            changes: 2,
+            ..NOTHING
+        },
+        min_states: 3_500,
+        ..PLAIN
+    },
+];
+
 /// Voter 2 leads epoch 2 with the vote of 3. Voter 1 still leads epoch 1, and has not heard of it.
 fn deposed_without_knowing(quorum: &mut Quorum) {
     quorum.cut(NodeId(1), NodeId(2));
@@ -156,9 +227,10 @@ impl Space {
     pub fn start(&self, more: u8) -> Quorum {
         let setting = Setting {
             voters: self.voters,
+            is_dynamic: self.is_dynamic,
             old: self.old.iter().copied().map(NodeId).collect(),
             keeps_leader: self.left.broken_connections > 0,
-            last_epoch: Epoch(2 + i32::from(more)),
+            last_epoch: Epoch(2 + i32::from(more + 2 * self.left.runs_apart)),
         };
         let mut quorum = Quorum::led_by(NodeId(1), setting);
         (self.before)(&mut quorum);

@@ -4,6 +4,8 @@ use std::fmt;
 
 use kraftd::protocol::NodeId;
 
+use crate::search::apart::Apart;
+
 /// A step of the search. Events happen in the order in which they were caused, unless a step says otherwise.
 #[derive(Clone, Debug)]
 pub enum Step {
@@ -32,6 +34,10 @@ pub enum Step {
     LoseDisk(NodeId),
     /// The last batch is lost because a bit has flipped.
     LoseLastBatch(NodeId),
+    /// The node runs as the only voter for a while.
+    RunApart(NodeId, Apart),
+    /// The first node is asked to remove the second from the voters, or to add it.
+    AddOrRemove(NodeId, NodeId),
     Propose(NodeId),
     /// The node is cut off from all others until `Step::Connect`.
     CutOff(NodeId),
@@ -52,6 +58,8 @@ pub struct Left {
     pub waits: u8,
     pub crashes: u8,
     pub lost_disks: u8,
+    pub runs_apart: u8,
+    pub changes: u8,
     pub repeats: u8,
     pub cuts: u8,
     pub wrong_names: u8,
@@ -66,6 +74,8 @@ impl Left {
         waits: 0,
         crashes: 0,
         lost_disks: 0,
+        runs_apart: 0,
+        changes: 0,
         repeats: 0,
         cuts: 0,
         wrong_names: 0,
@@ -84,6 +94,8 @@ impl Left {
             Step::Wait(_) => &mut self.waits,
             Step::NextInterrupted(_) | Step::Kill(_) | Step::CutPower(_) => &mut self.crashes,
             Step::LoseDisk(_) | Step::LoseLastBatch(_) => &mut self.lost_disks,
+            Step::RunApart(..) => &mut self.runs_apart,
+            Step::AddOrRemove(..) => &mut self.changes,
             Step::Propose(_) => &mut self.proposals,
             Step::AskedByStranger(_) => &mut self.strangers,
             Step::Disconnect(..) => &mut self.broken_connections,
@@ -100,6 +112,8 @@ impl fmt::Display for Left {
             (self.waits, "timeouts"),
             (self.crashes, "crashes"),
             (self.lost_disks, "lost disks"),
+            (self.runs_apart, "voters that run apart"),
+            (self.changes, "changes of voters"),
             (self.repeats, "repeated messages"),
             (self.cuts, "nodes cut off"),
             (self.wrong_names, "names that lead elsewhere"),

@@ -14,7 +14,7 @@ use kraftd::{
     raft::{Raft, SendError, Token},
     time::{Now, Time},
 };
-use testing::memory_log::MemoryLog;
+use testing::{memory_log::MemoryLog, voters::peer_of};
 
 /// The cluster's id.
 pub const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAXQ";
@@ -100,6 +100,7 @@ impl Core {
         id: RequestId,
         outcome: Result<Response, SendError>,
     ) {
+        let from = peer_of(self.raft().id(), from);
         match (self, id) {
             (Core::Raft(raft), RequestId::Raft(id)) => raft.on_response(now, from, id, outcome),
             (Core::Raft(_), RequestId::Registration(_)) => panic!("raft registers nowhere"),

@@ -141,6 +141,9 @@ impl Observer {
 
     pub fn on_answer(&mut self, now: Time, from: NodeId, outcome: Result<Response, SendError>) {
         match outcome {
+            Ok(Response::Fetch(it)) if it.error_code == ErrorCode::BROKER_NOT_AVAILABLE => {
+                self.on_answer(now, from, Err(SendError::Disconnected))
+            }
             Ok(Response::Fetch(response)) => self.on_fetch(now, from, response),
             Ok(Response::FetchSnapshot(response)) => self.on_fetch_snapshot(response),
             Ok(other) => panic!("answered with {other:?}"),

@@ -13,12 +13,15 @@ use kraftd::{
         record_batch::RecordBatch,
         records::ConfigRecord,
     },
-    raft::{self, DiskJob, Raft, SnapshotRead, Token, VoterSet},
+    raft::{self, DiskJob, Peer, Raft, SnapshotRead, Token, VoterSet},
     time::Time,
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use testing::{memory_log::MemoryLog, voters::endpoint};
+use testing::{
+    memory_log::MemoryLog,
+    voters::{endpoint, name_of},
+};
 
 use crate::simulation::{
     bugs::{PlantedBug, READ_LATE_US},
@@ -578,8 +581,8 @@ impl Io for NodeIo<'_> {
         self.world.after(us, done);
     }
 
-    fn send(&mut self, to: NodeId, id: RequestId, request: Request) {
-        self.world.send(self.id, to, id, request);
+    fn send(&mut self, to: Peer, id: RequestId, request: Request) {
+        self.world.send(self.id, name_of(self.id, to), id, request);
     }
 
     fn reply(&mut self, token: Token, response: Response) {

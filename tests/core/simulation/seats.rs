@@ -8,10 +8,11 @@ use kraftd::{
         record_batch::RecordBatch,
         records::{FeatureLevelRecord, MetadataRecord},
     },
-    raft::{self, Raft, SendError},
+    raft::{Raft, SendError},
     time::Time,
 };
 use rand::{Rng, seq::IteratorRandom};
+use testing::voters::client_request;
 
 use crate::simulation::{
     admin::Admin,
@@ -200,7 +201,7 @@ impl World {
         let asker = Asker {
             node: id,
             life: 0,
-            id: RequestId::Raft(raft::RequestId(self.next_request)),
+            id: RequestId::Raft(client_request(self.next_request)),
             version,
         };
         seat.waits_for = Some(asker.id);

@@ -38,7 +38,11 @@ struct Memory {
 impl Memory {
     fn of(raft: &Raft) -> Memory {
         Memory {
-            state: raft.quorum_state().clone(),
+            // A leader notes a stranger that has more records than itself.
+            state: QuorumState {
+                newer_logs: Default::default(),
+                ..raft.quorum_state().clone()
+            },
             end: raft.end_offset(),
             high_watermark: raft.high_watermark(),
             role: raft.role().name(),

@@ -180,6 +180,7 @@ fn a_flipped_bit_is_always_detected() {
                 };
                 match recovered.quorum_state.standing {
                     Standing::Amnesiac(_) => noticed += 1,
+                    Standing::FoundedAgain => panic!("damage has made the node a founder"),
                     Standing::Sound | Standing::Blank => {
                         assert_eq!(batches, expected, "byte {at} of {victim}");
                         assert_eq!(recovered.quorum_state, state(3), "byte {at} of {victim}");

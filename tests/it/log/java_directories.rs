@@ -210,6 +210,7 @@ fn vote_of_java() -> QuorumState {
         leader: None,
         standing: Standing::Sound,
         voters: Vec::new(),
+        ..Default::default()
     }
 }
 

@@ -6,10 +6,13 @@ use std::{
     time::Duration,
 };
 
-use kraftd::protocol::{
-    NodeId,
-    api::{Request, Response},
-    messages::{describe_acls::DescribeAclsRequest, describe_quorum::ResponsePartitionData},
+use kraftd::{
+    log::lost_majority::Survivor,
+    protocol::{
+        Epoch, ErrorCode, NodeId, Offset, Uuid,
+        api::{Request, Response},
+        messages::{describe_acls::DescribeAclsRequest, describe_quorum::ResponsePartitionData},
+    },
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -68,6 +71,36 @@ const FORMAT_4: Archive = Archive {
     last_change: (394, 19),
 };
 
+/// The quorum of format 4 after an upgrade.
+const FORMAT_5: Archive = Archive {
+    name: "format-5",
+    end: 401,
+    ..FORMAT_4
+};
+
+#[test]
+fn a_quorum_starts_from_format_5() {
+    let quorum = Quorum::unpack(&FORMAT_5, VOTERS.map(|_| free_port()));
+    quorum.start_twice(|leader| {
+        let epoch = Epoch(31_119_724);
+        let mut fetch =
+            requests::fetch_request("4L6g3nShT-eMCtK--X86sw", epoch, Offset(5000), epoch);
+        let mut error_of = |id| {
+            fetch.replica_state.replica_id = NodeId(id);
+            leader
+                .call(17, fetch.clone())
+                .expect("a response")
+                .error_code
+        };
+        // The voters have stored that node 77 has this newer log.
+        assert_eq!(
+            [77, 78].map(&mut error_of),
+            [ErrorCode::INVALID_REQUEST, ErrorCode::NONE]
+        );
+    });
+    assert_eq!(quorum.history_id().to_string(), "B3OpxsrCRYC3QbVDjfCD3g");
+}
+
 #[test]
 fn a_quorum_starts_from_format_4() {
     let quorum = Quorum::unpack(&FORMAT_4, VOTERS.map(|_| free_port()));
@@ -88,6 +121,7 @@ fn a_quorum_starts_from_format_4() {
             .contains("from 100139 to 100199  (by User:ANONYMOUS")
     );
     quorum.start_twice(|_| assert_eq!(VOTERS.map(history), stored));
+    assert_ne!(quorum.history_id(), Uuid::ZERO);
 }
 
 #[test]
@@ -328,6 +362,13 @@ impl Quorum {
         let parse = |line| serde_json::from_str(line).expect("JSON");
         let lines = run_to_end("kraftd dump", dump);
         lines.lines().map(parse).collect()
+    }
+
+    /// Returns the history id that all voters have stored.
+    fn history_id(&self) -> Uuid {
+        let origins = VOTERS.map(|id| Survivor::read(&self.path(id, "")).expect("a log").origin);
+        assert_eq!(origins, [origins[0]; 3]);
+        origins[0].id().unwrap_or(Uuid::ZERO)
     }
 
     fn topic(&self, number: usize) -> String {

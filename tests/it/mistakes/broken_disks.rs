@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kraftd::{log::lost_majority::Survivor, protocol::api::Response};
+use kraftd::protocol::api::Response;
 
 use super::site::{Site, TIMEOUT};
 use testing::{
@@ -60,7 +60,6 @@ struct Fault {
     calls: &'static str,
     failure: Failure,
     files: Vec<PathBuf>,
-    of_snapshots: bool,
     fillers: usize,
     after_a_kill: bool,
 }
@@ -76,7 +75,6 @@ impl Fault {
             calls,
             failure,
             files: files.iter().map(PathBuf::from).collect(),
-            of_snapshots: false,
             fillers: 0,
             after_a_kill: false,
         }
@@ -84,8 +82,12 @@ impl Fault {
 
     /// Calls that concern a snapshot, complete or partial, with any end offset.
     fn of_a_snapshot(calls: &'static str, failure: Failure) -> Fault {
+        let names = (0..OFFSETS).flat_map(|offset| {
+            let name = format!("{offset:020}-0000000001.checkpoint");
+            [format!("{name}.part"), name]
+        });
         Fault {
-            of_snapshots: true,
+            files: names.map(PathBuf::from).collect(),
             ..Fault::any(calls, failure)
         }
     }
@@ -113,8 +115,7 @@ impl Fault {
         let mut command = new_command("strace");
         command.args(["-D", "-f", "-y", "--seccomp-bpf", "-o"]);
         command.arg(trace(site));
-        let snapshots = self.of_snapshots.then(|| next_snapshots(site));
-        for file in self.files.iter().chain(snapshots.iter().flatten()) {
+        for file in &self.files {
             command.arg("-P").arg(site.metadata().join(file));
         }
         let (calls, name) = (self.calls, self.failure.name);
@@ -124,20 +125,6 @@ impl Fault {
         command.arg(site.file()).env("KRAFTD_LOG", "off");
         command
     }
-}
-
-/// Returns the names that the snapshots of a node's next run can have. They contain its epoch, which is known only after a
-/// first run.
-fn next_snapshots(site: &Site) -> Vec<PathBuf> {
-    let running = site.start();
-    site.wait_until_it_leads();
-    drop(running);
-    let epoch = Survivor::read(&site.data()).expect("a log").epoch.0 + 1;
-    let names = (0..OFFSETS).flat_map(|offset| {
-        let name = format!("{offset:020}-{epoch:010}.checkpoint");
-        [format!("{name}.part"), name]
-    });
-    names.map(PathBuf::from).collect()
 }
 
 fn trace(site: &Site) -> PathBuf {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kraftd::protocol::{
     api::{Request, Response},
     header::{RequestHeader, ResponseHeader},
-    ids::{BrokerEpoch, Epoch, NodeId, Uuid},
+    ids::{BrokerEpoch, NodeId, Uuid},
     schema::Message,
     wire::Reader,
 };
@@ -47,8 +47,6 @@ pub struct World {
     pub cluster_id: String,
     port: u16,
     client: Option<Client>,
-    /// The first epoch of the quorum. The cases call it 1, as Java does.
-    first_epoch: Epoch,
     broker_epochs: BTreeMap<i32, Vec<BrokerEpoch>>,
     /// A topic that is created again gets another id.
     topic_ids: BTreeMap<String, Vec<Uuid>>,
@@ -60,10 +58,7 @@ pub struct World {
 
 impl World {
     pub fn new(cluster: &Cluster) -> World {
-        let client = Client::connect(cluster.controllers[0].port).ok();
-        let quorum = client.and_then(|mut client| describe_quorum(&mut client, NodeId(1)));
         World {
-            first_epoch: quorum.map_or(Epoch(1), |quorum| quorum.leader_epoch),
             cluster_id: cluster.cluster_id.clone(),
             port: cluster.controllers[0].port,
             client: None,
@@ -109,7 +104,6 @@ impl World {
 
     /// Sends a request and prints the answer so that it can be compared.
     pub fn ask(&mut self, version: i16, request: &Request) -> String {
-        let request = &self.with_own_epochs(request.clone());
         match self.client().exchange(version, request) {
             Ok(response) => self.print_response(request, response),
             Err(error) => {
@@ -117,30 +111,6 @@ impl World {
                 format!("no answer: {:?}", error.kind())
             }
         }
-    }
-
-    /// Counts the epochs in a request from the first one of this quorum.
-    fn with_own_epochs(&self, mut request: Request) -> Request {
-        let epochs: Vec<&mut Epoch> = match &mut request {
-            Request::UpdateRaftVoter(update) => vec![&mut update.current_leader_epoch],
-            Request::Fetch(fetch) => {
-                let partitions = fetch.topics.iter_mut().flat_map(|it| &mut it.partitions);
-                partitions
-                    .flat_map(|it| [&mut it.current_leader_epoch, &mut it.last_fetched_epoch])
-                    .collect()
-            }
-            Request::Vote(vote) => {
-                let partitions = vote.topics.iter_mut().flat_map(|it| &mut it.partitions);
-                partitions
-                    .flat_map(|it| [&mut it.replica_epoch, &mut it.last_offset_epoch])
-                    .collect()
-            }
-            _ => Vec::new(),
-        };
-        for epoch in epochs.into_iter().filter(|epoch| epoch.0 > 0) {
-            epoch.0 += self.first_epoch.0 - 1;
-        }
-        request
     }
 
     /// Prints an answer. Of an envelope, prints the answer inside.
@@ -207,7 +177,6 @@ impl World {
     /// Puts names in the place of what differs between two clusters that did the same.
     pub fn normalise(&self, text: &str) -> String {
         let mut text = text.replace(&self.cluster_id, "CLUSTER");
-        text = text.replace(&format!(" {:?}", self.first_epoch), " Epoch(1)");
         for (name, ids) in &self.topic_ids {
             for (nth, id) in ids.iter().enumerate() {
                 text = text.replace(&id.to_string(), &format!("TOPIC-{name}-{nth}"));

@@ -317,6 +317,7 @@ impl MemoryLog {
     fn become_new_replica(&mut self, end: OffsetAndEpoch) {
         self.saved = QuorumState {
             voters: mem::take(&mut self.saved.voters),
+            origin: self.saved.origin,
             ..Default::default()
         };
         self.acknowledged = end;

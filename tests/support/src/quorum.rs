@@ -28,7 +28,7 @@ use kraftd::{
         records::MetadataRecord,
         wire::{Reader, Writer},
     },
-    raft::{self, DiskJob, Endpoint, SendError, SnapshotRead, Token, VoterSet},
+    raft::{self, DiskJob, Endpoint, Peer, SendError, SnapshotRead, Token, VoterSet},
     security::Sender,
     time::{Now, Time},
 };
@@ -458,7 +458,7 @@ impl Quorum {
                     outcome
                 };
                 self.give(to, |controller, now| {
-                    controller.on_response(now, from, id, outcome)
+                    controller.on_response(now, from.into(), id, outcome)
                 });
             }
             Transit::Resume(id) => {
@@ -609,7 +609,8 @@ impl Io for NodeIo<'_> {
         }
     }
 
-    fn send(&mut self, to: NodeId, id: RequestId, request: Request) {
+    fn send(&mut self, to: Peer, id: RequestId, request: Request) {
+        let to = to.node().expect("these nodes have no bootstrap servers");
         self.quorum.in_transit.push_back(Transit::Request {
             from: self.id,
             to,

@@ -146,6 +146,18 @@ pub fn check<World>(
     );
 }
 
+/// Plays one script, such as `raft/amnesia`. Returns its first line with another outcome.
+pub fn first_difference(
+    name: &str,
+    play: impl FnMut(&mut Command) -> Result<String, String>,
+) -> Option<String> {
+    LazyLock::force(&LISTENER);
+    let path = repository(&format!("tests/core/scripts/{name}.txt"));
+    let script = fs::read_to_string(path).expect("a readable script");
+    let played = replay(&script, play).unwrap_or_else(|error| panic!("{name}:{error}"));
+    (played != script).then(|| difference(&script, &played))
+}
+
 /// Returns the script with the current outcomes of its commands.
 fn replay(
     script: &str,

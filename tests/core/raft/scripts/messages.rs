@@ -11,6 +11,7 @@ use kraftd::{
     },
     raft::{RequestId, SendError, TOPIC, TOPIC_ID},
 };
+use testing::voters::client_request;
 
 use super::world::{ADMINISTRATOR, World};
 
@@ -109,13 +110,13 @@ impl World {
         self.carry(Message {
             from: ADMINISTRATOR,
             to,
-            id: RequestId(0),
+            id: client_request(0),
             version,
             content: Content::Request(request),
         });
     }
 
-    pub fn ask_vote(&mut self, from: NodeId, to: NodeId, epoch: Epoch) {
+    pub fn ask_vote(&mut self, from: NodeId, to: NodeId, epoch: Epoch, end: OffsetAndEpoch) {
         let request = vote::VoteRequest {
             cluster_id: Some("AAAAAAAAAAAAAAAAAAAAXQ".to_owned()),
             voter_id: to,
@@ -124,8 +125,8 @@ impl World {
                 partitions: vec![vote::RequestPartitionData {
                     replica_epoch: epoch,
                     replica_id: from,
-                    last_offset_epoch: Epoch(0),
-                    last_offset: Offset(0),
+                    last_offset_epoch: end.epoch,
+                    last_offset: end.offset,
                     ..Default::default()
                 }],
                 ..Default::default()
@@ -135,7 +136,7 @@ impl World {
         self.carry(Message {
             from,
             to,
-            id: RequestId(0),
+            id: client_request(0),
             version: 1,
             content: Content::Request(request.into()),
         });
@@ -147,6 +148,7 @@ impl World {
         voter: NodeId,
         epoch: Epoch,
         end: OffsetAndEpoch,
+        high_watermark: Option<Offset>,
         wait_ms: i32,
     ) {
         let request = FetchRequest {
@@ -164,6 +166,7 @@ impl World {
                     fetch_offset: end.offset,
                     last_fetched_epoch: end.epoch,
                     replica_directory_id: Uuid([0xb0; 16]),
+                    high_watermark: high_watermark.unwrap_or(Offset(i64::MAX)),
                     ..Default::default()
                 }],
                 ..Default::default()
@@ -173,8 +176,8 @@ impl World {
         self.carry(Message {
             from: broker,
             to: voter,
-            id: RequestId(0),
-            version: 17,
+            id: client_request(0),
+            version: if high_watermark.is_some() { 18 } else { 17 },
             content: Content::Request(request.into()),
         });
     }

@@ -7,11 +7,11 @@ use kraftd::{
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
-        messages::api_versions::{ApiVersionsResponse, SupportedFeatureKey},
         wire::{Reader, Writer},
     },
-    raft::{DiskJob, Raft, RequestId, SendError, SnapshotRead, Token},
+    raft::{Claim, DiskJob, Peer, Raft, RequestId, SendError, SnapshotRead, Token},
 };
+use testing::voters::{api_versions, name_of, peer_of};
 
 use super::{
     messages::{Content, Message, Step},
@@ -33,7 +33,10 @@ impl Io for NodeIo<'_> {
         let (world, id) = (&mut *self.world, self.id);
         let mut syncs = false;
         match &job {
-            DiskJob::SaveQuorumState(state) => world.add_line(id, text::saved(state)),
+            DiskJob::SaveQuorumState(state) => {
+                let line = text::saved(world.nodes[&id].disk.log.saved_quorum_state(), state);
+                world.add_line(id, line);
+            }
             DiskJob::Append(batch) => {
                 let (base, end, epoch) = (batch.base_offset(), batch.end_offset(), batch.epoch());
                 world.add_line(id, format!("appends {base}..{end} of epoch {epoch}"));
@@ -78,11 +81,11 @@ impl Io for NodeIo<'_> {
         unreachable!("raft alone has no state")
     }
 
-    fn send(&mut self, to: NodeId, id: controller::RequestId, request: Request) {
+    fn send(&mut self, to: Peer, id: controller::RequestId, request: Request) {
         let controller::RequestId::Raft(id) = id else {
             unreachable!("raft alone registers nowhere")
         };
-        self.world.send(self.id, to, id, request);
+        self.world.send(self.id, name_of(self.id, to), id, request);
     }
 
     fn reply(&mut self, token: Token, response: Response) {
@@ -105,20 +108,6 @@ impl Io for NodeIo<'_> {
         self.world.add_line(self.id, format!("stops: {reason}"));
         self.world.kill(self.id);
     }
-}
-
-/// Returns the answer of the server around raft.
-fn api_versions() -> Response {
-    let kraft_version = SupportedFeatureKey {
-        name: "kraft.version".to_owned(),
-        max_version: 1,
-        ..Default::default()
-    };
-    ApiVersionsResponse {
-        supported_features: vec![kraft_version],
-        ..Default::default()
-    }
-    .into()
 }
 
 impl World {
@@ -205,7 +194,9 @@ impl World {
 
     /// Returns whether `from` has an address for `to` at which that node no longer runs.
     fn is_old_address(&self, from: NodeId, to: NodeId) -> bool {
-        let used = self.raft(from).and_then(|raft| raft.peer_endpoint(to));
+        let used = self
+            .raft(from)
+            .and_then(|raft| raft.peer_endpoint(peer_of(from, to)));
         let both = used.zip(self.nodes.get(&to));
         both.is_some_and(|(used, node)| used.host != node.host)
     }
@@ -291,9 +282,12 @@ impl World {
             self.lines.push(format!("{from} -> {to} {text}"));
         }
         match content {
-            Content::Request(request) => {
+            Content::Request(mut request) => {
                 let called = to;
                 let to = *self.wrong.get(&(from, to)).unwrap_or(&to);
+                if self.without_claims.iter().any(|id| [from, to].contains(id)) {
+                    Claim::put(None, &mut request);
+                }
                 if let Request::ApiVersions(_) = request
                     && self.node(to).raft.is_some()
                 {
@@ -330,7 +324,9 @@ impl World {
             }
             Content::Answer(outcome) if !is_late && self.nodes.contains_key(&to) => {
                 self.node(to).pending.remove(&id);
-                self.with(to, |raft, now| raft.on_response(now, from, id, outcome));
+                self.with(to, |raft, now| {
+                    raft.on_response(now, peer_of(to, from), id, outcome)
+                });
             }
             Content::Answer(_) => {}
         }

@@ -12,6 +12,7 @@ use kraftd::{
         api::{Request, Response},
         control_records::{ControlRecord, VotersRecord},
         messages::{fetch, fetch_snapshot},
+        quorum_answer::QuorumResponse,
         record_batch::RecordBatch,
         records::MetadataRecord,
     },
@@ -110,6 +111,13 @@ pub fn answer(outcome: &Result<Response, SendError>) -> String {
         Err(SendError::UnsupportedVersion) => return "a version it does not serve".to_owned(),
         Ok(response) => response,
     };
+    if let Some(QuorumResponse {
+        error,
+        partition: None,
+    }) = QuorumResponse::of(response)
+    {
+        return format!("{}: {}", response.api_key().name(), error.name());
+    }
     match response {
         Response::Vote(vote) => {
             let vote = &vote.topics[0].partitions[0];
@@ -141,9 +149,6 @@ pub fn answer(outcome: &Result<Response, SendError>) -> String {
         }
         Response::UpdateRaftVoter(update) => {
             format!("UpdateRaftVoter: {}", error_or(update.error_code, "ok"))
-        }
-        Response::Fetch(fetch) if !fetch.error_code.is_ok() => {
-            format!("Fetch: {}", fetch.error_code.name())
         }
         Response::Fetch(fetch) => fetched(fetch),
         Response::FetchSnapshot(chunk) => snapshot_piece(chunk),
@@ -208,7 +213,8 @@ fn snapshot_piece(response: &fetch_snapshot::FetchSnapshotResponse) -> String {
     )
 }
 
-pub fn saved(state: &QuorumState) -> String {
+/// The history is named only if it has changed.
+pub fn saved(before: &QuorumState, state: &QuorumState) -> String {
     let mut text = format!("saves epoch {}", state.epoch);
     if let Some(voted) = state.voted {
         let _ = write!(text, ", vote for {}", voted.id);
@@ -219,6 +225,7 @@ pub fn saved(state: &QuorumState) -> String {
     match &state.standing {
         Standing::Sound => {}
         Standing::Blank => text += ", blank",
+        Standing::FoundedAgain => text += ", founded again",
         Standing::Amnesiac(why) => {
             let _ = write!(text, ", amnesiac: {why}");
         }
@@ -226,6 +233,19 @@ pub fn saved(state: &QuorumState) -> String {
     if !state.voters.is_empty() {
         let ids: Vec<String> = state.voters.iter().map(|key| key.id.to_string()).collect();
         let _ = write!(text, ", voters {}", ids.join(" "));
+    }
+    if let Some(id) = state.origin.id()
+        && state.origin != before.origin
+    {
+        let alone = if state.origin.is_alone() {
+            " alone"
+        } else {
+            ""
+        };
+        let _ = write!(text, ", history {:02x}{alone}", id.0[0]);
+    }
+    for (id, end) in &state.newer_logs {
+        let _ = write!(text, ", {id} has {}", place(*end));
     }
     text
 }

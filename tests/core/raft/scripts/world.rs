@@ -55,6 +55,8 @@ pub struct World {
     pub(super) time: Time,
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub old: Vec<NodeId>,
+    /// Nodes that neither send nor read claims, like Java.
+    pub without_claims: Vec<NodeId>,
     /// Nodes that are configured as the only voter.
     pub alone: Vec<NodeId>,
     pub fetch_max_bytes: usize,
@@ -140,6 +142,7 @@ impl Default for World {
             time: Time(1_000_000_000),
             nodes: BTreeMap::new(),
             old: Vec::new(),
+            without_claims: Vec::new(),
             alone: Vec::new(),
             fetch_max_bytes: 8 << 20,
             high_watermark_delay_ms: 0,
@@ -372,7 +375,7 @@ impl World {
             self.node(id).pending.remove(&request);
             let outcome = Err(SendError::Disconnected);
             self.with(id, |raft, now| {
-                raft.on_response(now, peer, request, outcome)
+                raft.on_response(now, peer.into(), request, outcome)
             });
         }
         self.with(id, |raft, now| raft.on_disconnect(now, peer));

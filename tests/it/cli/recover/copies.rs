@@ -1,13 +1,11 @@
 //! Directories that were restored from a backup, copied for a test, or started at new addresses.
 
-use std::{fs, time::Duration};
-
-use testing::{limit::RunInTime, process::new_command};
+use std::fs;
 
 use super::quorum::{Quorum, VALUE, copy};
 use crate::{
     cli::home::{free_ports, text, wait_until},
-    mistakes::site::{OTHER_CLUSTER, Site},
+    mistakes::site::OTHER_CLUSTER,
 };
 
 /// The first producer id after one recovery.
@@ -104,34 +102,6 @@ fn whole_logs_from_a_backup_are_recovered() {
         quorum.records(2).contains(SKIPPED_IDS)
     });
     assert!(quorum.records(2).contains(VALUE));
-}
-
-#[test]
-fn the_only_voter_skips_producer_ids_on_a_copy_of_its_directory() {
-    let site = Site::formatted();
-    let run = || {
-        let _node = site.start();
-        site.wait_until_it_leads();
-        let mut dump = new_command(env!("CARGO_BIN_EXE_kraftd"));
-        dump.arg("dump").arg(site.data());
-        let mut records = String::new();
-        wait_until("the first records", || {
-            records = text(&dump.output_in_time().expect("kraftd runs").stdout);
-            records.contains("metadata.version")
-        });
-        records.matches(SKIPPED_IDS).count()
-    };
-    assert_eq!((run(), run()), (0, 0), "a restart is no restore");
-    // The clock of a file system may be coarse.
-    std::thread::sleep(Duration::from_millis(50));
-    let backup = site.folder().join("backup");
-    fs::rename(site.data(), &backup).expect("renames");
-    let restored = new_command("cp")
-        .arg("-a")
-        .args([backup, site.data()])
-        .status_in_time();
-    assert!(restored.expect("cp runs").success());
-    assert_eq!((run(), run()), (1, 1));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 mod advice;
 mod copies;
+mod histories;
 mod quorum;
 
 use std::fs;

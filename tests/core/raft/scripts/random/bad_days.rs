@@ -24,7 +24,6 @@ impl History {
     fn play_bad_day(&mut self) {
         let quorum = *["1 2 3", "1 2 3 4 5"].choose(&mut self.rng).expect("one");
         let is_dynamic = self.rng.random_bool(0.7);
-        self.play("today");
         self.play(&format!(
             "voters {quorum} kraft-version={}",
             u8::from(is_dynamic)
@@ -78,6 +77,9 @@ impl History {
         ids.shuffle(&mut self.rng);
         for id in &ids {
             self.play(&format!("restart {id}"));
+            if !kept.contains(id) {
+                self.play(&format!("no-topics {id}"));
+            }
             let ms = *[0, 30, 500, 4000].choose(&mut self.rng).expect("one");
             self.play(&format!("advance {ms}"));
         }

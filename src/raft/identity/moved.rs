@@ -7,29 +7,28 @@
 //! A voter at a new address may also be a copy of a volume, whose acknowledgements would count as those of the original. So
 //! it first sends such a request for itself to the address in the log, and stops if it is accepted.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    hash::{Hash, Hasher},
+};
 
-use super::{Endpoint, Raft, SendError, role::Role};
 use crate::{
-    protocol::{
-        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch,
-        api::Response,
-        quorum_answer::{PartitionResult, QuorumResponse},
-    },
+    protocol::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, quorum_answer::PartitionResult},
+    raft::{Endpoint, Peer, Purpose, Raft, role::Role},
     time::{Now, Time},
 };
 
 /// What a node knows about addresses that are not in the log.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Moved {
+pub(in crate::raft) struct Moved {
     /// The voter for whose pre-vote each bootstrap server was last asked.
-    asked: BTreeMap<NodeId, NodeId>,
+    asked: BTreeMap<Peer, NodeId>,
     found: BTreeMap<NodeId, Found>,
     original: Option<Original>,
 }
 
 /// Where a voter has answered. It counts while the log has the same address for it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Hash)]
 struct Found {
     in_log: Option<Endpoint>,
     at: Endpoint,
@@ -44,40 +43,40 @@ struct Original {
 }
 
 impl Raft {
-    fn endpoint_in_log(&self, voter: NodeId) -> Option<&Endpoint> {
+    pub(in crate::raft) fn endpoint_in_log(&self, voter: NodeId) -> Option<&Endpoint> {
         let listener_name = &self.options.advertised.listener_name;
         self.voters().endpoint(voter, listener_name)
     }
 
     /// Returns where a voter has answered, if that is not its address in the log.
-    pub(super) fn found_endpoint(&self, voter: NodeId) -> Option<&Endpoint> {
+    pub(in crate::raft) fn found_endpoint(&self, voter: NodeId) -> Option<&Endpoint> {
         let found = self.moved.found.get(&voter)?;
         (found.in_log.as_ref() == self.endpoint_in_log(voter)).then_some(&found.at)
     }
 
-    pub(super) fn forget_found_endpoint(&mut self, voter: NodeId) {
+    pub(in crate::raft) fn forget_found_endpoint(&mut self, voter: NodeId) {
         self.moved.found.remove(&voter);
     }
 
     /// Asks the bootstrap servers for voters that do not answer at their addresses.
-    pub(super) fn look_for_moved_voters(&mut self, now: Now) {
+    pub(in crate::raft) fn look_for_moved_voters(&mut self, now: Now) {
         for (server, voter) in self.questions_for_moved_voters() {
             if self.requests.ready(server, now.time) {
                 self.moved.asked.insert(server, voter);
                 let question = self.vote_request(voter, true, self.log.end_id());
-                self.send(server, question);
+                self.send(server, Purpose::FindVoter(voter), question);
             }
         }
     }
 
-    pub(super) fn next_look_for_moved_voters_at(&self) -> Option<Time> {
+    pub(in crate::raft) fn next_look_for_moved_voters_at(&self) -> Option<Time> {
         let questions = self.questions_for_moved_voters().into_iter();
         let ready = questions.filter_map(|(server, _)| self.requests.ready_at(server));
         ready.min()
     }
 
     /// Returns each bootstrap server that may be a missing voter, with the next voter to ask it for.
-    fn questions_for_moved_voters(&self) -> Vec<(NodeId, NodeId)> {
+    fn questions_for_moved_voters(&self) -> Vec<(Peer, NodeId)> {
         let Role::Prospective(prospective) = &self.role else {
             return Vec::new();
         };
@@ -87,9 +86,9 @@ impl Raft {
         let others = self.others().into_iter();
         let (answered, missing): (Vec<_>, Vec<_>) =
             others.partition(|voter| prospective.ballots.answered(*voter));
-        let question = |server: NodeId| {
+        let question = |server: Peer| {
             let address = self.peer_endpoint(server)?;
-            let is_there = |voter: &NodeId| self.peer_endpoint(*voter) == Some(address);
+            let is_there = |voter: &NodeId| self.peer_endpoint(Peer::Node(*voter)) == Some(address);
             if *address == self.options.advertised || answered.iter().any(is_there) {
                 return None;
             }
@@ -98,16 +97,21 @@ impl Raft {
             let next = elsewhere().find(|voter| Some(*voter) > last);
             Some((server, *next.or(elsewhere().next())?))
         };
-        self.bootstrap_ids().filter_map(question).collect()
+        self.bootstrap_servers().filter_map(question).collect()
     }
 
     /// Handles the answer of a bootstrap server that was asked for the pre-vote of a voter.
-    pub(super) fn on_moved_voter_answer(&mut self, now: Now, server: NodeId, answer: &Response) {
+    pub(in crate::raft) fn on_moved_voter_answer(
+        &mut self,
+        now: Now,
+        server: Peer,
+        voter: NodeId,
+        answer: Option<PartitionResult>,
+    ) {
         self.requests.back_off(server, now);
-        let is_voter = partition(answer)
+        let is_voter = answer
             .is_some_and(|it| matches!(it.error, ErrorCode::NONE | ErrorCode::FENCED_LEADER_EPOCH));
-        let voter = self.moved.asked.get(&server).copied().filter(|_| is_voter);
-        if let (Some(voter), Some(at)) = (voter, self.peer_endpoint(server).cloned()) {
+        if let (true, Some(at)) = (is_voter, self.peer_endpoint(server).cloned()) {
             tracing::info!(
                 "voter {voter} answers at {}:{}, and not at its address in the log",
                 at.host,
@@ -120,7 +124,7 @@ impl Raft {
     }
 
     /// Begins to look for the original of this replica, if the log has another address for it.
-    pub(super) fn begin_to_look_for_original(&mut self, now: Now) {
+    pub(in crate::raft) fn begin_to_look_for_original(&mut self, now: Now) {
         let in_log = self.endpoint_in_log(self.options.node_id);
         let has_moved = in_log.is_some_and(|it| *it != self.options.advertised);
         if has_moved && self.kraft_version() > 0 && self.is_voter() && self.log.end > Offset(0) {
@@ -132,26 +136,26 @@ impl Raft {
     }
 
     /// Returns until when this node waits for an answer of its original. Meanwhile it does nothing else.
-    pub(super) fn awaits_original_until(&self) -> Option<Time> {
+    pub(in crate::raft) fn awaits_original_until(&self) -> Option<Time> {
         self.moved.original.map(|original| original.until)
     }
 
     /// Asks the address in the log whether this replica runs there. Returns whether the answer is still awaited.
-    pub(super) fn look_for_original(&mut self, now: Now) -> bool {
+    pub(in crate::raft) fn look_for_original(&mut self, now: Now) -> bool {
         self.moved.original.take_if(|it| it.until <= now.time);
         let (Some(original), own) = (self.moved.original, self.options.node_id) else {
             return false;
         };
-        if self.requests.ready(own, now.time) {
+        if self.requests.ready(Peer::OldAddress, now.time) {
             let mut question = self.vote_request(own, true, OffsetAndEpoch::default());
             question.topics[0].partitions[0].replica_epoch = original.epoch;
-            self.send(own, question);
+            self.send(Peer::OldAddress, Purpose::FindOriginal, question);
         }
         true
     }
 
     /// Answers a request that this replica has sent to itself.
-    pub(super) fn answer_copy(&mut self) -> Result<bool, ErrorCode> {
+    pub(in crate::raft) fn answer_copy(&mut self) -> Result<bool, ErrorCode> {
         if self.moved.original.is_some() {
             // The old address is another name of this node.
             return Err(ErrorCode::INVALID_VOTER_KEY);
@@ -163,29 +167,31 @@ impl Raft {
         Ok(false)
     }
 
-    pub(super) fn on_original_answer(&mut self, outcome: Result<Response, SendError>) {
-        let Some(original) = self.moved.original.take() else {
-            return;
-        };
-        let Some(PartitionResult { error, epoch, .. }) = outcome.ok().as_ref().and_then(partition)
-        else {
-            return;
-        };
-        let own = self.options.node_id;
-        if error == ErrorCode::FENCED_LEADER_EPOCH && epoch > original.epoch {
+    /// Ends the search for the original, unless the node at its address must be asked again in a later epoch.
+    pub(in crate::raft) fn on_original_answer(&mut self, answer: Option<PartitionResult>) {
+        if let (Some(original), Some(PartitionResult { error, epoch, .. })) =
+            (self.moved.original.take(), answer)
+            && error == ErrorCode::FENCED_LEADER_EPOCH
+            && epoch > original.epoch
+        {
             self.moved.original = Some(Original { epoch, ..original });
-        } else if let (true, Some(at)) = (error.is_ok(), self.endpoint_in_log(own)) {
+        }
+    }
+
+    pub(super) fn stop_as_copy(&mut self) {
+        let own = self.options.node_id;
+        if let Some(Endpoint { host, port, .. }) = self.endpoint_in_log(own) {
             self.fail(format!(
-                "this directory is a copy: voter {own} runs at {}:{} with the same directory id. To move the voter, stop it \
-                 there, and copy its directory again. To make the copy a cluster of its own, run `kraftd recover FILE \
-                 --cluster-id NEW_ID`",
-                at.host, at.port
+                "this directory is a copy: voter {own} runs at {host}:{port} with the same directory id. To move the voter, stop \
+                 it there, and copy its directory again. To make the copy a cluster of its own, run `kraftd recover FILE \
+                 --cluster-id NEW_ID`"
             ));
         }
     }
 }
 
-fn partition(response: &Response) -> Option<PartitionResult> {
-    let answer = QuorumResponse::of(response)?;
-    answer.partition.filter(|_| answer.error.is_ok())
+impl Moved {
+    pub fn fingerprint(&self, hasher: &mut impl Hasher) {
+        (&self.asked, &self.found, self.original.map(|it| it.epoch)).hash(hasher);
+    }
 }
