@@ -65,6 +65,8 @@ pub fn refused_logs(report: &Report) -> Vec<Finding> {
     let (mut newer, mut others) = (Vec::new(), Vec::new());
     for (id, cause) in report.leader.iter().flat_map(|it| &it.refused_logs) {
         match cause {
+            // `several_leaders` reports it.
+            _ if report.other_leaders.iter().any(|it| it.id == *id) => {}
             RefusedLog::OtherHistory => others.push(*id),
             // The cluster has gone on without this node.
             RefusedLog::NewerAndSilent if has_topics && !is_registered(*id) => {}
@@ -73,7 +75,7 @@ pub fn refused_logs(report: &Report) -> Vec<Finding> {
     }
     let newer = nodes(&newer).map(|nodes| {
         let what = format!(
-            "The leader refuses {nodes}, whose metadata is newer than its own, or of another quorum with this cluster id. The \
+            "The leader refuses {nodes}, whose metadata is newer than its own, or of an older quorum with this cluster id. The \
              controllers may have been started from a backup, or with empty disks."
         );
         Finding::new(FindingKind::NewerLog, what, choose_a_log(report, &nodes, has_topics))
