@@ -407,11 +407,15 @@ impl Raft {
     /// Takes note that all records below `end` are on disk.
     pub fn on_durable(&mut self, now: Now, end: Offset) {
         assert!(end <= self.log.end, "{end} was never appended");
+        let served_end = self.served_end();
         self.durable_end = self.durable_end.max(end);
         match &mut self.role {
             Role::Leader(leader) => {
                 leader.last_disk_progress = now.time;
                 self.raise_high_watermark(now);
+                if self.served_end() > served_end {
+                    self.wake_parked_fetches(now);
+                }
             }
             Role::Follower(_) => self.on_follower_durable(),
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) | Role::Resigned(_) => {

@@ -72,6 +72,7 @@ impl Raft {
                  quorum has kraft.version 0, set controller.quorum.voters again"
             );
         }
+        self.begin_own_history_if_alone();
         self.give_up_founding_if_late();
         self.begin_to_look_for_original(now);
         // After a loss, the log may lack newer voters than those that were saved.

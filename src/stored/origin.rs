@@ -11,13 +11,14 @@ pub enum Origin {
     #[default]
     Unknown,
     Shared(Uuid),
-    /// The node has run as the only static voter, and has not been in a quorum with others since.
+    /// The node has run as the only static voter, and no other voter has copied its log since.
     Alone(Uuid),
 }
 
 /// The history that a voter had before it ran alone, and where its log ended then.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Parent {
+    /// [`Uuid::ZERO`] if that history had no id.
     pub id: Uuid,
     pub end: OffsetAndEpoch,
 }

@@ -5,7 +5,7 @@
 
 use super::{Message, Refusal, Verdict};
 use crate::{
-    protocol::{NodeId, Offset, OffsetAndEpoch},
+    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch},
     raft::Raft,
     stored::MAX_NEWER_LOGS,
 };
@@ -51,10 +51,10 @@ impl Raft {
     /// Returns whether the replica would truncate records that were committed. It may say so, or have them from an only voter.
     fn would_cut_committed_records(&self, fetch: &Message, end: OffsetAndEpoch) -> bool {
         let shared_end = self.log.end_of_epoch(end.epoch).offset;
-        let had_one_voter = match self.history.at(shared_end) {
-            Some(membership) => membership.voters.size() == 1,
-            None => self.has_static_voters() && self.is_only_voter(),
-        };
+        let epoch_start = self.log.end_of_epoch(Epoch(end.epoch.0 - 1)).offset;
+        let had_one_voter = self.has_one_voter_at(epoch_start)
+            && self.has_one_voter_at(shared_end)
+            && self.state.parent.is_none_or(|it| end.epoch > it.end.epoch);
         let committed_end = if had_one_voter {
             Some(end.offset)
         } else {
@@ -62,6 +62,12 @@ impl Raft {
         };
         // A later leader may have committed records that this one lacks.
         fetch.epoch <= self.state.epoch && committed_end > Some(shared_end)
+    }
+
+    /// Returns whether the log up to `end` names one voter. Static voters are known only as they are now.
+    pub(in crate::raft) fn has_one_voter_at(&self, end: Offset) -> bool {
+        let membership = self.history.at(end);
+        membership.map_or(self.is_only_static_voter(), |it| it.voters.size() == 1)
     }
 
     /// Keeps the evidence of a Fetch from `end`, or forgets it if the replica has another log now.

@@ -41,19 +41,30 @@ impl Raft {
         self.state.origin.is_alone()
     }
 
-    /// Names this node's history, if that is due.
+    /// Gives the only static voter a new id at its start, unless no other voter has its present one.
+    pub(in crate::raft) fn begin_own_history_if_alone(&mut self) {
+        if self.is_only_static_voter() && !self.has_run_alone() {
+            let (id, end) = (
+                self.state.origin.id().unwrap_or(Uuid::ZERO),
+                self.log.end_id(),
+            );
+            self.state.parent = Some(Parent { id, end });
+            self.state.origin = Origin::Alone(self.new_history_id());
+            self.save_state();
+        }
+    }
+
+    pub(super) fn is_only_static_voter(&self) -> bool {
+        self.has_static_voters() && self.is_only_voter()
+    }
+
+    /// Lets a leader that has committed a record with its quorum save their common id.
     pub(in crate::raft) fn name_history_if_due(&mut self) {
-        let is_alone = self.has_static_voters() && self.is_only_voter();
-        let has_committed = self.leader_high_watermark().is_some();
         let origin = match self.state.origin {
-            Origin::Unknown | Origin::Shared(_) if is_alone => {
-                let end = self.log.end_id();
-                self.state.parent = self.state.origin.id().map(|id| Parent { id, end });
-                Some(Origin::Alone(self.new_history_id()))
-            }
-            Origin::Alone(id) if !is_alone && has_committed => Some(Origin::Shared(id)),
-            Origin::Unknown if has_committed => self.agreed_history_id().map(Origin::Shared),
-            Origin::Unknown | Origin::Shared(_) | Origin::Alone(_) => None,
+            Origin::Shared(_) => None,
+            _ if self.leader_high_watermark().is_none() => None,
+            Origin::Alone(id) => (!self.is_only_static_voter()).then_some(Origin::Shared(id)),
+            Origin::Unknown => self.agreed_history_id().map(Origin::Shared),
         };
         if let Some(origin) = origin {
             self.state.origin = origin;
@@ -90,6 +101,14 @@ impl Raft {
     }
 
     pub(super) fn note_history_id(&mut self, replica: ReplicaKey, claim: &Claim) {
+        // The replica lists other voters, and may lead this history with them.
+        if let Origin::Alone(id) = self.state.origin
+            && claim.has_several_voters
+            && self.is_leader()
+        {
+            self.state.origin = Origin::Shared(id);
+            self.save_state();
+        }
         if self.state.origin == Origin::Unknown
             && self.voters().has(replica)
             && let Some(fetchers) = self.fetchers_mut()

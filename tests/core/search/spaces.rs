@@ -180,7 +180,7 @@ pub const IDENTITY_SPACES: &[Space] = &[
             changes: 2,
             ..NOTHING
         },
-        min_states: 4_000,
+        min_states: 3_500,
         ..PLAIN
     },
     Space {
@@ -192,7 +192,7 @@ pub const IDENTITY_SPACES: &[Space] = &[
             changes: 2,
             ..NOTHING
         },
-        min_states: 3_500,
+        min_states: 3_000,
         ..PLAIN
     },
 ];

@@ -17,6 +17,7 @@ const BUGS: &[(&str, &str)] = &[
     ("UnsyncedRecordsServed", "broker_of_the_only_voter"),
     ("CommittedRecordsCut", "broker_with_lost_commits"),
     ("BrokerStranded", "broker_asks_a_follower"),
+    ("SharedIdKept", "survivor_restarts_alone"),
     ("SilenceDenies", "static_voter_at_new_address"),
     ("NamesakeCounts", "broker_with_a_voters_id"),
 ];
