@@ -257,7 +257,16 @@ impl Raft {
     /// An amnesiac voter of a dynamic quorum acknowledges nothing. A leader would otherwise count on it for a change of
     /// voters, after which it cannot recover.
     pub(super) fn may_acknowledge(&self) -> bool {
+        if self.would_pass_for_static_voter() {
+            return false;
+        }
         self.may_vote() || (self.has_static_voters() && self.may_recover())
+    }
+
+    /// Returns whether this node is a new replica whose log lacks the move of the voters into it. Nodes with such logs count
+    /// by node id, and would take this one for the voter that has lost records.
+    pub(super) fn would_pass_for_static_voter(&self) -> bool {
+        self.kraft_version() == 0 && self.is_replaced()
     }
 
     /// Returns whether this voter can take part again in the present epoch, as far as its forgotten promises matter.
@@ -296,7 +305,10 @@ impl Raft {
             let saved = self.state.voters.iter().copied();
             self.history.newest().in_log().eq(saved)
         };
-        let is_current = || self.state.voters.is_empty() || self.has_all_committed();
+        // Voters never become static again. But a deposed leader may not know that they have moved.
+        let is_current = || {
+            self.state.voters.is_empty() || (self.has_all_committed() && self.kraft_version() > 0)
+        };
         if self.are_voters_committed() && self.may_vote() && !is_saved() && is_current() {
             self.save_newest_voters();
         }

@@ -71,6 +71,8 @@ impl Raft {
     /// election when every other voter has answered its questions ([`super::amnesia`]).
     fn is_told_about_leaders(&self) -> bool {
         let still_asks = || !self.recovery().unheard.is_empty();
-        self.has_static_voters() && (self.may_vote() || still_asks())
+        self.has_static_voters()
+            && !self.would_pass_for_static_voter()
+            && (self.may_vote() || still_asks())
     }
 }

@@ -74,6 +74,9 @@ impl Raft {
 
     /// Returns whether this node may be needed as a leader.
     pub(super) fn may_stand(&self) -> bool {
+        if self.would_pass_for_static_voter() {
+            return false;
+        }
         let committed = self.committed_end();
         self.has_static_voters() || self.history.may_need(self.own_key(), committed)
     }

@@ -18,6 +18,10 @@ const BUGS: &[(&str, &str)] = &[
     ("CommittedRecordsCut", "broker_with_lost_commits"),
     ("BrokerStranded", "broker_asks_a_follower"),
     ("SharedIdKept", "survivor_restarts_alone"),
+    (
+        "NewReplicaIsStatic",
+        "voters_upgraded_behind_a_deposed_leader",
+    ),
     ("SilenceDenies", "static_voter_at_new_address"),
     ("NamesakeCounts", "broker_with_a_voters_id"),
 ];

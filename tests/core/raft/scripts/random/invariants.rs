@@ -42,6 +42,8 @@ struct Participant {
     /// Whether it has the last committed record.
     has_all: bool,
     may_vote: bool,
+    /// The voters in its `voter-state`.
+    saved_voters: Vec<ReplicaKey>,
     /// See [`voters_in_log`].
     voters: Vec<ReplicaKey>,
 }
@@ -213,6 +215,7 @@ impl Invariants {
                 },
                 has_all: self.has_all(found.start.offset, &log),
                 may_vote: found.quorum_state.standing == Standing::Sound,
+                saved_voters: found.quorum_state.voters.clone(),
                 voters: voters_in_log(&found),
             }
         };
@@ -231,6 +234,7 @@ impl Invariants {
                 end: raft.log().end_id(),
                 has_all: self.has_all(raft.log().start.offset, &node.disk.log),
                 may_vote: raft.quorum_state().standing == Standing::Sound,
+                saved_voters: raft.quorum_state().voters.clone(),
                 voters: voters.filter(|_| raft.kraft_version() > 0).collect(),
             })
         };
@@ -264,9 +268,12 @@ fn check_addition(epoch: Epoch, before: &Leadership, now: &Leadership, nodes: &[
 
 /// Returns the nodes that would vote for a candidate, and the number of its voters.
 fn electors(world: &World, nodes: &[Participant], candidate: &Participant) -> (Vec<NodeId>, usize) {
-    let knows_static_voters = |node: &Participant| !world.nodes[&node.replica.id].joins;
+    let is_static_voter = |node: &Participant| {
+        let is_former_disk = |it: &ReplicaKey| it.id == node.replica.id && *it != node.replica;
+        !world.nodes[&node.replica.id].joins && !node.saved_voters.iter().any(is_former_disk)
+    };
     let is_asked = |node: &&Participant| match candidate.voters.is_empty() {
-        true => knows_static_voters(candidate) && knows_static_voters(node),
+        true => is_static_voter(candidate) && is_static_voter(node),
         false => candidate
             .voters
             .iter()

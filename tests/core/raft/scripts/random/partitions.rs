@@ -35,6 +35,12 @@ fn partitions_during_changes_of_voters_lose_nothing() {
     }
 }
 
+/// A new replica helped a deposed leader of static voters to commit.
+#[test]
+fn a_new_replica_is_no_static_voter() {
+    play_history(701_415);
+}
+
 pub fn play_history(seed: u64) {
     let mut history = History::new("partitions_during_changes_of_voters", seed);
     history.begin_with_spare_nodes();
