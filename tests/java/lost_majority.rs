@@ -1,7 +1,7 @@
 //! A quorum of three loses two disks, and `kraftd recover` lets it begin anew. The controller that is left was down before,
 //! so the broker has read metadata that it lacks.
 
-use std::{fs, path::PathBuf, thread, time::Duration};
+use std::{fs, path::PathBuf, time::Duration};
 
 use kraftd::protocol::api::Response;
 use testing::process::new_command;
@@ -98,6 +98,15 @@ fn start_controllers(cluster: &mut Cluster) {
     cluster.wait_until_caught_up(2);
 }
 
+fn wait_for_refusal(cluster: &Cluster) {
+    wait_for("the refusal of the broker", START_TIMEOUT, || {
+        let logs: String = cluster.controllers.iter().map(|it| it.log_text()).collect();
+        logs.contains("refused node 101: its metadata log has records that this quorum lacks")
+            .then_some(())
+            .ok_or(logs)
+    });
+}
+
 #[test]
 fn a_recovery_with_the_log_of_a_broker_loses_nothing() {
     let _turn = turn();
@@ -125,17 +134,10 @@ fn a_broker_keeps_its_log_when_the_only_voter_founds_a_new_quorum() {
     let mut cluster = Cluster::start(&Settings::new(Kind::Kraftd, 1, 1));
     create(&cluster, LATER_TOPIC);
     wait_for_partition(&cluster);
-    // Quorums that are founded in the same second share their first epoch.
-    thread::sleep(Duration::from_secs(1));
     cluster.controllers[0].kill();
     cluster.controllers[0].replace_disk(&cluster.cluster_id);
     cluster.controllers[0].start();
-    wait_for("the refusal of the broker", START_TIMEOUT, || {
-        let log = cluster.controllers[0].log_text();
-        log.contains("is of an older quorum")
-            .then_some(())
-            .ok_or(log)
-    });
+    wait_for_refusal(&cluster);
     cluster.controllers[0].stop(STOP_TIMEOUT);
     let copy = copy_log(
         &cluster,
@@ -156,9 +158,9 @@ fn a_broker_keeps_its_log_when_the_only_voter_founds_a_new_quorum() {
     assert!(ended.is_none() && partition(&cluster).exists(), "{ended:?}");
 }
 
-/// The broker ends, as docs/TROUBLESHOOTING.md says, and goes on with a new copy of the metadata.
+/// The broker is refused, as docs/TROUBLESHOOTING.md says, and goes on with a new copy of the metadata.
 #[test]
-fn a_broker_ahead_of_the_recovered_log_stops_and_copies_it() {
+fn a_broker_ahead_of_the_recovered_log_is_refused_until_it_copies_it() {
     let _turn = turn();
     let mut cluster = start();
     lose_majority(&mut cluster);
@@ -167,14 +169,8 @@ fn a_broker_ahead_of_the_recovered_log_stops_and_copies_it() {
     let copy = copy_log(&cluster, log, "log-of-controller");
     recover(&cluster, 1, &[copy]);
     start_controllers(&mut cluster);
+    wait_for_refusal(&cluster);
     let broker = &mut cluster.brokers[0];
-    let status = broker.process().wait_for_end(START_TIMEOUT);
-    assert!(!status.success(), "{status:?}");
-    let told = "below the current high watermark";
-    assert!(
-        broker.log_text().contains(told),
-        "it ended for another reason"
-    );
     broker.kill_if_running();
     fs::remove_dir_all(broker.metadata_folder()).expect("deletes");
     broker.start();

@@ -122,9 +122,9 @@ fn add_others(file: &Path, situation: &Situation) -> String {
 
 const BROKERS: &str = "\
 Brokers:
-- Running brokers continue. A broker that has read records that are now lost exits with \"The leader requested
-  truncation to offset ..., which is below the current high watermark\". Move __cluster_metadata-0 out of its log
-  directory and restart it.
+- Running brokers continue, unless they have read records that are now lost. `kraftd status` then says that the leader
+  refuses them, or they exit with \"The leader requested truncation to offset ...\". Move __cluster_metadata-0 out of the
+  log directory of such a broker, and restart it.
 - Do the same with a broker that has followed another history, and before you start a broker that is down now. Do not
   touch its other directories: they hold its messages.
 

@@ -12,6 +12,12 @@ const CAUGHT_UP: i64 = 1_000_000;
 /// What the table in the docs says, then the request that shows it.
 pub const CASES: &[(&str, Case)] = &[
     (
+        "A broker has a newer log than the leader",
+        ("fetch beyond the end", 17, |w| {
+            fetch_at(&w.cluster_id, 1, 1_000_000, 1)
+        }),
+    ),
+    (
         "principal in a format of its own",
         ("envelope from a principal of another format", 0, |_| {
             envelope::EnvelopeRequest {

@@ -1,7 +1,7 @@
 //! The life of a cluster: leaders, elections, reassignments, features, what is forwarded, the quorum; and its end.
 
 use kraftd::protocol::{
-    ids::{BrokerEpoch, NodeId, Uuid},
+    ids::{BrokerEpoch, Epoch, NodeId, Offset, Uuid},
     messages::*,
 };
 
@@ -363,8 +363,10 @@ pub const CASES: &[Case] = &[
     ("fetch with a future epoch", 17, |w| {
         fetch_at(&w.cluster_id, 99, 0, 0)
     }),
-    ("fetch beyond the end", 17, |w| {
-        fetch_at(&w.cluster_id, 1, 1_000_000, 1)
+    ("fetch beyond the end without a node id", 17, |w| {
+        let mut fetch = fetch_request(&w.cluster_id, Epoch(1), Offset(1_000_000), Epoch(1));
+        fetch.replica_state.replica_id = NodeId::NONE;
+        fetch.into()
     }),
     ("fetch with a negative offset", 17, |w| {
         fetch_at(&w.cluster_id, 1, -1, 0)
