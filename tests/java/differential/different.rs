@@ -12,6 +12,18 @@ const CAUGHT_UP: i64 = 1_000_000;
 /// What the table in the docs says, then the request that shows it.
 pub const CASES: &[(&str, Case)] = &[
     (
+        "names no leader to a Java voter",
+        ("vote of a stranger in an older epoch", 2, |w| {
+            vote(&w.cluster_id, 2, 0, false)
+        }),
+    ),
+    (
+        "names no leader to a Java voter",
+        ("pre-vote of a stranger", 2, |w| {
+            vote(&w.cluster_id, 2, 1, true)
+        }),
+    ),
+    (
         "A broker has a newer log than the leader",
         ("fetch beyond the end", 17, |w| {
             fetch_at(&w.cluster_id, 1, 1_000_000, 1)

@@ -382,10 +382,7 @@ pub const CASES: &[Case] = &[
     }),
     ("vote in another cluster", 2, |_| vote("other", 2, 1, true)),
     ("vote of an older epoch", 2, |w| {
-        vote(&w.cluster_id, 2, 0, false)
-    }),
-    ("pre-vote of a stranger", 2, |w| {
-        vote(&w.cluster_id, 2, 1, true)
+        vote(&w.cluster_id, 1, 0, false)
     }),
     ("add a voter to a static quorum", 1, |w| {
         add_raft_voter::AddRaftVoterRequest {
