@@ -10,9 +10,6 @@ use crate::{
     stored::MAX_NEWER_LOGS,
 };
 
-/// A leader writes at most this many records before one of them is committed.
-const FIRST_BATCH_END: Offset = Offset(3);
-
 /// A replica with records of a later epoch. Usually that means that this leader was deposed. But a deposed leader cannot
 /// commit what it appends afterwards.
 #[derive(Clone, Copy, Debug, Hash)]
@@ -37,15 +34,7 @@ impl Raft {
             .filter(|it| it.end == end);
         let is_beyond_epoch =
             suspect.is_some_and(|it| self.leader_high_watermark() > Some(it.leader_end));
-        // A voter finds this out itself, and stops.
-        let is_before_founding = matches!(self.log.epochs.first(), Some((first, Offset(0))) if end.epoch < *first)
-            && end.offset > FIRST_BATCH_END
-            && !self.voters().contains(replica);
-        is_known
-            || is_beyond_end
-            || is_beyond_epoch
-            || is_before_founding
-            || self.would_cut_committed_records(fetch, end)
+        is_known || is_beyond_end || is_beyond_epoch || self.would_cut_committed_records(fetch, end)
     }
 
     /// Returns whether the replica would truncate records that were committed. It may say so, or have them from an only voter.

@@ -173,13 +173,13 @@ fn finds_a_recovery_that_compares_only_the_log_length() {
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_an_acknowledgement_to_a_deposed_leader() {
-    finds("AcknowledgesAtOnce", "committed", forgetful);
+    finds("AcknowledgesAtOnce", "below its high watermark", forgetful);
 }
 
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_voter_that_counts_under_two_names() {
-    finds("AnyoneAnswers", "committed", |seed| {
+    finds("AnyoneAnswers", "voted twice", |seed| {
         let plan = Plan {
             down_ms: 3_000,
             ..forgetful(seed)

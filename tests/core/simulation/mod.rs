@@ -235,6 +235,14 @@ fn run_case(plan: Plan, case: Mark) {
     );
 }
 
+/// In these seeds, a broker has records of a first leader that has never committed any.
+#[test]
+fn a_broker_of_a_failed_first_leader_is_served() {
+    for seed in [702_870, 703_215, 703_879, 705_135, 709_233] {
+        run(Plan::of_seed(seed));
+    }
+}
+
 /// In this seed, a heartbeat from before a controlled shutdown arrives after it.
 #[test]
 fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
