@@ -36,9 +36,14 @@ pub fn run(arguments: &Arguments) -> Done {
         return Err(fail(DELEGATED));
     }
     let mut replica = cluster.read::<()>(Start::Newest)?;
-    let cluster_id = match replica.leader.cluster_id() {
-        Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => None,
-        answer => Some(answer.map_err(fail)?),
+    let (cluster_id, condition) = match replica.leader.cluster_id() {
+        Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
+            (None, "to users with the right ALTER")
+        }
+        Err(error) if error.code == ErrorCode::UNSUPPORTED_VERSION => {
+            (None, "from metadata.version 3.7 on")
+        }
+        answer => (Some(answer.map_err(fail)?), ""),
     };
     let bar = Bar::new("Writing and verifying");
     let written = inspect::backup::write(file, &replica.content, cluster_id.clone(), &|part| {
@@ -78,7 +83,7 @@ pub fn run(arguments: &Arguments) -> Done {
     );
     if cluster_id.is_none() {
         complain!(
-            "The backup lacks the cluster id, which controllers tell only users with the right ALTER. Keep a meta.properties with it."
+            "The backup lacks the cluster id, which controllers tell only {condition}. Keep a meta.properties with it."
         );
     }
     Ok(())

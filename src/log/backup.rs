@@ -24,7 +24,7 @@ const LABEL_TAG: u32 = 9093;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Label {
     pub id: OffsetAndEpoch,
-    /// `None` if the command was not allowed to ask for it.
+    /// `None` if the command could not ask for it.
     pub cluster_id: Option<String>,
 }
 

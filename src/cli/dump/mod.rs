@@ -24,7 +24,7 @@ use kraftd::{
         kafka::{self, segments},
         reader, snapshot_file,
     },
-    protocol::{Offset, record_batch::RecordBatch},
+    protocol::{Offset, control_records::ControlRecord, record_batch::RecordBatch},
     server::signals::StopSignals,
     transport::PeerError,
 };
@@ -201,10 +201,32 @@ fn dump_file(path: &Path, arguments: &Arguments, out: &mut impl Write) -> Result
             path.display()
         )));
     }
+    // A new segment of a Java log is empty.
+    if batches.peek().is_none() && path.extension().is_none_or(|it| it != "log") {
+        return Err(Ended::Failed(format!(
+            "{} is empty. Use another copy.",
+            path.display()
+        )));
+    }
     if let Some(Ok(first)) = batches.peek() {
         note_start(path, first.base_offset());
     }
-    dump_batches(path, batches, arguments, out)
+    let mut awaits_footer = false;
+    let batches = batches.inspect(|batch| {
+        let control = batch.iter().filter(|it| it.is_control());
+        for record in control.flat_map(RecordBatch::control_records).flatten() {
+            awaits_footer |= matches!(record, ControlRecord::SnapshotHeader(_));
+            awaits_footer &= !matches!(record, ControlRecord::SnapshotFooter(_));
+        }
+    });
+    dump_batches(path, batches, arguments, out)?;
+    match awaits_footer {
+        true => Err(Ended::Failed(format!(
+            "{} is incomplete: it ends before the footer of the snapshot. Use another copy.",
+            path.display()
+        ))),
+        false => Ok(()),
+    }
 }
 
 /// Prints the committed log of a running quorum. `path` is the address as the user typed it.

@@ -28,6 +28,7 @@ pub fn choice(arguments: &Arguments, histories: &[Situation]) -> String {
         },
         several => (report::histories(several), "Choose a history, and recover"),
     };
+    let found = found + report::old_brokers(histories);
     if let Some(obstacle) = histories.iter().find_map(Situation::obstacle) {
         return format!("{found}\n{obstacle}.");
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use kraftd::{
     log::{LogError, directory, lost_majority::Survivor},
-    protocol::{Offset, Uuid},
+    protocol::{Offset, Uuid, features::MetadataVersion},
     status::text::ago,
     words::{counted, listed},
 };
@@ -115,4 +115,17 @@ pub fn loss(situation: &Situation) -> String {
                  __cluster_metadata-0\nfrom each broker to this host, and add the copies after FILE.\n";
     }
     text
+}
+
+/// Warns if brokers may be old enough to delete partitions. The log does not name their release, but they must support its
+/// metadata.version.
+pub fn old_brokers(histories: &[Situation]) -> &'static str {
+    let mut versions = histories.iter().filter_map(|it| it.best.metadata_version);
+    match versions.any(|it| it < MetadataVersion::V3_8_IV0) {
+        true => {
+            "\nWarning: brokers up to Kafka 3.7.0 DELETE each partition that the recovered metadata does not assign to them.\n\
+                 If topics were created or replicas moved after the end of this log, first copy the brokers' log directories.\n"
+        }
+        false => "",
+    }
 }

@@ -354,6 +354,19 @@ fn a_backup_alone_restores_a_quorum() {
     let (bytes, cut) = (fs::read(&file).expect("reads"), file.with_extension("cut"));
     fs::write(&cut, &bytes[..bytes.len() - 9]).expect("writes");
     assert!(recover(&cut, &[]).contains("is damaged or incomplete"));
+    let first_batch = 12 + u32::from_be_bytes(bytes[8..12].try_into().expect("a length")) as usize;
+    for (length, cause) in [
+        (0, "is empty"),
+        (first_batch, "before the footer"),
+        (bytes.len() - 9, "incomplete batch"),
+    ] {
+        fs::write(&cut, &bytes[..length]).expect("writes");
+        let dumped = kraftd(&["dump"]).arg(&cut).output_in_time().expect("runs");
+        assert!(
+            !dumped.status.success() && text(&dumped.stderr).contains(cause),
+            "{dumped:?}"
+        );
+    }
     let report = recover(&file, &[]);
     assert!(
         report.contains(&format!("backup of cluster {}", cluster.cluster_id)),

@@ -142,3 +142,26 @@ fn status_names_lists_of_voters_that_differ() {
         text(&quorum.kraftd(&["status"], 0, &[]).stdout).contains("The voters differ: leader ")
     });
 }
+
+#[test]
+fn an_old_cluster_is_backed_up_and_its_recovery_warns_of_old_brokers() {
+    let mut quorum = Quorum::start(false);
+    quorum.kill_all();
+    let report =
+        |quorum: &Quorum, copies: &[&str]| text(&quorum.kraftd(&["recover"], 0, copies).stdout);
+    assert!(!report(&quorum, &[]).contains("DELETE"));
+    for at in 0..3 {
+        fs::remove_dir_all(quorum.data(at)).expect("deletes");
+        quorum.format(at, &["--release-version", "3.3"]);
+    }
+    (0..3).for_each(|at| quorum.start_node(at));
+    wait_until("a write", || quorum.write());
+    let backup = quorum.dir.path().join("backup").display().to_string();
+    let saved = quorum.kraftd(&["backup", &backup, "-c"], 0, &[]);
+    assert!(saved.status.success(), "{saved:?}");
+    quorum.kill_all();
+    quorum.lose_disk(0);
+    assert!(report(&quorum, &[&backup]).contains("brokers up to Kafka 3.7.0 DELETE"));
+    quorum.recover(0, &[&backup]);
+    assert!(quorum.has_value(0));
+}
