@@ -195,6 +195,7 @@ fn recover(root: &Path) {
         own: OLD,
         epoch: NEW_EPOCH,
         first_records: voter_records(&[OLD]).to_vec(),
+        changes: Vec::new(),
         now_ms: 7,
     };
     lost_majority::restart_quorum(root, &survivor, &quorum).expect("recovers");

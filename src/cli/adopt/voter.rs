@@ -256,6 +256,7 @@ fn make_only_voter(node: &Node, handover: &Handover, own: ReplicaKey) -> Outcome
         own,
         epoch: Epoch(log.epoch.0.saturating_add(1)),
         first_records: FirstVoters::parse(&voter, node.identity())?.with_leader(own.id),
+        changes: Vec::new(),
         now_ms: now_ms(),
     };
     lost_majority::restart_quorum(&dir, &log, &quorum)?;

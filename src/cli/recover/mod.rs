@@ -5,6 +5,7 @@
 //! so an administrator must have seen that report first.
 
 mod instructions;
+mod partitions;
 mod report;
 mod situation;
 
@@ -129,6 +130,12 @@ fn new_quorum(
     situation: &Situation,
     now_ms: i64,
 ) -> Result<NewQuorum, String> {
+    let changes = partitions::with_later_epochs(situation.best, now_ms).map_err(|error| {
+        format!(
+            "Nothing was changed. Cannot recover from {}: {error}",
+            situation.best.dir.display()
+        )
+    })?;
     let mut ensemble = situation.ensemble();
     let directory_id = ensemble.name_directories(random_uuid).map_err(text)?;
     let own = ReplicaKey {
@@ -148,6 +155,7 @@ fn new_quorum(
                             cluster",
         )?,
         first_records,
+        changes,
         now_ms,
     })
 }

@@ -28,6 +28,9 @@ use crate::{
 /// The lost voters may have used this many epochs of which the survivors know nothing.
 const SKIPPED_EPOCHS: i32 = 1_000_000;
 
+/// As many partitions fit into a batch, even with a thousand replicas each.
+const CHANGES_PER_BATCH: usize = 100;
+
 /// Batches that are read before they are written.
 const BATCHES_IN_MEMORY: usize = 64;
 
@@ -42,6 +45,8 @@ pub struct NewQuorum {
     pub epoch: Epoch,
     /// The first records of the epoch. They make this node the only voter. Empty if the voters are static.
     pub first_records: Vec<ControlRecord>,
+    /// Further metadata records, each with its version.
+    pub changes: Vec<(MetadataRecord, i16)>,
     pub now_ms: i64,
 }
 
@@ -57,9 +62,17 @@ pub struct Restarted {
 pub fn next_epoch(logs: &[&Survivor], now_ms: i64) -> Option<Epoch> {
     let newest = logs.iter().map(|log| log.epoch).max().unwrap_or_default();
     let last_record_ms = logs.iter().filter_map(|log| log.last_record_ms).max();
+    newest
+        .0
+        .checked_add(skipped_epochs(last_record_ms, now_ms)?)
+        .map(Epoch)
+}
+
+/// Returns how many epochs a recovery skips. The number grows with the age of the log, so that a second recovery from it
+/// also skips those of the first.
+pub fn skipped_epochs(last_record_ms: Option<i64>, now_ms: i64) -> Option<i32> {
     let seconds = last_record_ms.map_or(0, |last| (now_ms - last).max(0) / 1000);
-    let skipped = i32::try_from(seconds).ok()?.checked_add(SKIPPED_EPOCHS)?;
-    newest.0.checked_add(skipped).map(Epoch)
+    i32::try_from(seconds).ok()?.checked_add(SKIPPED_EPOCHS)
 }
 
 /// Replaces the log in `metadata_log_dir` by that of the survivor, which may be the same one. The node then votes as if it
@@ -106,6 +119,12 @@ fn added_batches(survivor: &Survivor, quorum: &NewQuorum) -> Vec<RecordBatch> {
         let batch = RecordBatch::of_records(next, epoch, now_ms, [(&abort, 0)]);
         added.push(batch.expect("this record has a fixed form"));
         next = next.plus(1);
+    }
+    for changes in quorum.changes.chunks(CHANGES_PER_BATCH) {
+        let records = changes.iter().map(|(record, version)| (record, *version));
+        let batch = RecordBatch::of_records(next, epoch, now_ms, records);
+        added.push(batch.expect("the log had such records"));
+        next = next.plus(changes.len() as i64);
     }
     let next_producer_id = survivor.next_producer_id;
     let producer_ids = MetadataRecord::from(ProducerIdsRecord {
@@ -182,6 +201,7 @@ mod tests {
             own: ReplicaKey::default(),
             epoch: Epoch(2),
             first_records: Vec::new(),
+            changes: Vec::new(),
             now_ms: 0,
         };
         let added = added_batches(&survivor, &quorum);

@@ -99,6 +99,19 @@ impl Survivor {
         self.end.offset > Offset(0)
     }
 
+    /// Passes all batches that make up the metadata to a function: those of the first snapshot, and then those of the log.
+    pub fn replay(&self, mut each: impl FnMut(RecordBatch) + Send) -> Result<(), LogError> {
+        if self.start.offset > Offset(0) {
+            let mut snapshot = match self.is_backup {
+                true => snapshot_file::batches_of(&self.dir)?,
+                false => snapshot_file::batches(&self.dir, self.start)?,
+            };
+            snapshot.try_for_each(|batch| batch.map(&mut each))?;
+        }
+        let read = thread::scope(|scope| scope.spawn(|| self.for_each_batch(each)).join());
+        read.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
     /// Passes the batches from `start` to `end` to a function. To be called in a thread that reads no other log.
     pub(super) fn for_each_batch(&self, each: impl FnMut(RecordBatch)) -> Result<(), LogError> {
         if self.is_backup {

@@ -378,6 +378,23 @@ fn a_backup_alone_restores_a_quorum() {
     recover(&file, &["--accept-loss-from", offset.trim()]);
     cluster.controllers[0].start();
     cluster.wait_for_leader(ELECTION_TIMEOUT);
+    let address = format!("127.0.0.1:{}", cluster.controllers[0].port);
+    let dumped = text(
+        &kraftd(&["dump", "--json", &address])
+            .output_in_time()
+            .expect("runs")
+            .stdout,
+    );
+    let partition = dumped
+        .lines()
+        .rfind(|it| it.contains("\"PARTITION_RECORD\""));
+    let partition: Value = serde_json::from_str(partition.expect("a partition")).expect("JSON");
+    for epoch in ["leaderEpoch", "partitionEpoch"] {
+        assert!(
+            partition["data"][epoch].as_i64() >= Some(1_000_000),
+            "{partition}"
+        );
+    }
     let after = fields(
         &remote(&cluster, "partition list --json"),
         "partitions",
