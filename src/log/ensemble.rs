@@ -10,7 +10,7 @@ use std::{
 use tracing::{info, warn};
 
 use super::{
-    LogError, directory,
+    LogError, adopted, directory,
     meta_properties::{self, MetaProperties},
 };
 use crate::protocol::{NodeId, Uuid};
@@ -115,14 +115,18 @@ impl Ensemble {
                 "Encountered I/O error in metadata log directory {shown}. Cannot continue. {error}"
             ));
         }
-        let strays = self.formatted.keys().filter(|other| *other != dir);
-        let mut strays = strays.map(|other| other.join(directory::NAME));
-        if let Some(stray) = strays.find(|stray| stray.exists()) {
+        // An adopted node has only a link in the place of the log.
+        let has_log = |it: &&PathBuf| {
+            [directory::NAME, adopted::NOTE]
+                .iter()
+                .any(|name| it.join(name).exists())
+        };
+        if let Some(other) = self.formatted.keys().filter(|it| *it != dir).find(has_log) {
             return refuse(format!(
                 "Found unexpected metadata location in data directory `{}` (the configured metadata directory is \
-                 {shown}). If the metadata log was moved, set metadata.log.dir to its new location. If it is a \
+                 {shown}). If this node has used that log, set metadata.log.dir to its parent directory. If it is a \
                  leftover, move it away.",
-                stray.display()
+                other.join(directory::NAME).display()
             ));
         }
         if let Some(empty) = self.unformatted.first() {

@@ -149,12 +149,12 @@ fn preflight(start: &Start) -> Result<CombinedNode, StartError> {
         file: file.to_owned(),
         source,
     })?;
+    let cluster_id = cluster_id(identity)?;
     match layout {
         Layout::Adopted(adoption) => adoption.check_finished(file)?,
         Layout::New { .. } => refuse_partitions_of_java(file, identity)?,
     }
     let dir = &role_files.controller.metadata_log_dir;
-    let cluster_id = cluster_id(identity)?;
     let lock = lock(dir)?;
     let lock = (!start.is_check).then_some(lock);
     refuse_running_broker(&role_files.broker)?;
@@ -208,7 +208,8 @@ fn lock(dir: &Path) -> Result<File, StartError> {
 /// Fails if the broker of an earlier start still runs. A broker may outlive its supervisor for a while.
 fn refuse_running_broker(broker: &RoleFile) -> Result<(), StartError> {
     for dir in broker.log_dirs.iter().map(Path::new) {
-        if directory::is_in_use(dir)? {
+        // The broker starts without a directory that has failed.
+        if directory::is_in_use(dir).unwrap_or_default() {
             return Err(StartError::BrokerStillRuns(directory::in_use(dir)));
         }
     }

@@ -76,6 +76,9 @@ impl<'a> Node<'a> {
         let ensemble = Ensemble::load(dir, &identity.log_dirs);
         let properties = ensemble.verify(identity.node_id, identity.has_voters_in_log())?;
         let (noted, log) = (Adoption::read(dir)?, Survivor::read(dir)?);
+        let noted = noted
+            .map(|it| update(it, arguments, identity, &log))
+            .transpose()?;
         Ok(Node {
             arguments,
             adoption: noted.map_or_else(|| plan(identity, &log, arguments.id_offset), Ok)?,
@@ -145,6 +148,7 @@ impl<'a> Node<'a> {
     /// Fails if kraftd could not run the node after its adoption.
     pub fn check_adoptable(&self) -> Outcome {
         self.check_is_of_java()?;
+        self.refuse_partitions_without_log()?;
         let kafka =
             JavaKafka::find(self.arguments.with_java_broker.as_deref())?.or_else(JavaKafka::nearby);
         let kafka = kafka.ok_or(
@@ -170,7 +174,7 @@ impl<'a> Node<'a> {
             )
             .into());
         }
-        let is_stopped = !self.is_running()?;
+        let is_stopped = !self.is_running();
         if let Some(loss) = self
             .log
             .loss
@@ -195,6 +199,22 @@ impl<'a> Node<'a> {
             .into());
         }
         Ok(())
+    }
+
+    /// With an empty log, the broker would set its partitions aside, or delete them.
+    fn refuse_partitions_without_log(&self) -> Outcome {
+        let dirs = self.identity().all_dirs();
+        let partition = dirs.iter().find_map(|dir| kafka::partition_of_java(dir));
+        match partition.filter(|_| !self.log.has_records()) {
+            None => Ok(()),
+            Some(partition) => Err(format!(
+                "{} holds messages, but {} has no metadata log. Nothing was changed. If the log is in another directory, set \
+                 metadata.log.dir to it. If it is lost and other voters have a leader, let this node catch up with Java first. \
+                 Otherwise do not start the node: its broker would drop all partitions.",
+                partition.display(),
+                self.dir().display()
+            ).into()),
+        }
     }
 
     /// Fails if `--undo` would refuse the log. With static voters, it would do so only after the others have stopped.
@@ -239,23 +259,25 @@ impl<'a> Node<'a> {
         })
     }
 
-    fn is_running(&self) -> Outcome<bool> {
+    fn is_running(&self) -> bool {
         let mut dirs = self.identity().all_dirs();
         dirs.push(self.adoption.controller_dir(self.dir()));
-        for dir in dirs {
-            if directory::is_in_use(&dir)? {
-                return Ok(true);
-            }
+        // A data directory may have failed. `Handover::lock` reports errors of the others.
+        if dirs
+            .iter()
+            .any(|dir| directory::is_in_use(dir).unwrap_or_default())
+        {
+            return true;
         }
         let mut servers = running_servers::all()
             .into_iter()
             .filter_map(|it| it.server);
-        Ok(servers.any(|server| server.uses(self.dir())))
+        servers.any(|server| server.uses(self.dir()))
     }
 
     /// Fails if the node runs.
     pub fn lock(&self) -> Outcome<Handover> {
-        if self.is_running()? {
+        if self.is_running() {
             let (id, dir) = (self.id(), self.dir().display());
             return Err(format!("Node {id} is running on {dir}. Nothing was changed. Stop it, and wait until it has exited.").into());
         }
@@ -324,6 +346,28 @@ impl<'a> Node<'a> {
             ),
         }
     }
+}
+
+/// Corrects a note from the time of static voters, if they have moved into the log since.
+fn update(
+    noted: Adoption,
+    arguments: &Arguments,
+    identity: &Identity,
+    log: &Survivor,
+) -> Outcome<Adoption> {
+    let Some(in_log) = log.voters.as_ref().filter(|_| !noted.has_voters_in_log) else {
+        return Ok(noted);
+    };
+    // The other nodes would not follow this one under its old id.
+    if arguments.undo && in_log.voters.len() > 1 && !identity.voters.is_empty() {
+        return Err("The voters have moved into the log since the adoption, but the file still lists them. Nothing was changed. \
+                    Replace controller.quorum.voters with controller.quorum.bootstrap.servers on all nodes, and restart them one \
+                    at a time. Then run this command again.".into());
+    }
+    Ok(Adoption {
+        has_voters_in_log: true,
+        ..noted
+    })
 }
 
 /// Chooses the id of the controller. All static voters come to the same offset, because their logs name the same brokers.

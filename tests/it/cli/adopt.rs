@@ -2,12 +2,23 @@
 
 use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Stdio};
 
-use kraftd::protocol::{
-    Epoch, NodeId, Offset,
-    record_batch::RecordBatch,
-    records::{FeatureLevelRecord, MetadataRecord, RegisterBrokerRecord, ZkMigrationStateRecord},
+use kraftd::{
+    log::lost_majority::Survivor,
+    protocol::{
+        Epoch, NodeId, Offset,
+        api::Response,
+        messages::{
+            unregister_broker::UnregisterBrokerRequest,
+            update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
+        },
+        record_batch::RecordBatch,
+        records::{
+            FeatureLevelRecord, MetadataRecord, RegisterBrokerRecord, ZkMigrationStateRecord,
+        },
+    },
 };
 use testing::{
+    client::Client,
     limit::{RunInTime, WaitInTime},
     process::new_command,
 };
@@ -74,6 +85,23 @@ impl Site {
             output.status.code() == Some(code) && said.contains(part),
             "{words:?}: {said}"
         );
+    }
+
+    /// Sets `log.dirs` to these folders of the home directory.
+    fn use_dirs(&self, names: [&str; 2]) {
+        let dirs = names.map(|name| self.node.home().join(name).display().to_string());
+        self.node.write(&format!("log.dirs={}\n", dirs.join(",")));
+    }
+
+    /// Starts the node, calls `meanwhile` when its broker runs, and stops it.
+    fn runs(&self, meanwhile: impl FnOnce()) {
+        self.says(&[START, "-daemon"], 0, "");
+        self.node
+            .wait_until("the broker", || self.node.log().contains("the broker runs"));
+        meanwhile();
+        let id = format!("--node-id={}", self.node.id);
+        let stopped = self.node.typed(&[KRAFTD, "stop", "--wait", "60", &id]);
+        assert!(stopped.status.success(), "{stopped:?}");
     }
 
     /// Checks that an adoption is refused, and leaves the directory to Java.
@@ -289,4 +317,86 @@ fn a_node_whose_log_is_still_open_is_refused() {
     drop(stopping.stdin.take());
     stopping.wait_in_time().expect("ends");
     site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+}
+
+#[test]
+fn partitions_never_get_an_empty_log() {
+    let site = Site::new(710, &[]);
+    fs::remove_file(site.path(&format!("__cluster_metadata-0/{SEGMENT}"))).expect("deletes");
+    site.refuses(&[], "has no metadata log");
+
+    let site = Site::new(711, &[]);
+    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    site.use_dirs(["new", "data"]);
+    site.says(
+        &[
+            KRAFTD,
+            "storage",
+            "format",
+            "-g",
+            "-t",
+            home::CLUSTER_ID,
+            "-c",
+        ],
+        0,
+        "",
+    );
+    for words in [&[START][..], &[KRAFTD, "adopt"], &[KRAFTD, "check"]] {
+        site.says(words, 1, "Found unexpected metadata location");
+    }
+}
+
+/// A link to itself stands in for the disk: each access fails.
+#[test]
+fn a_node_starts_with_a_failed_data_disk() {
+    let _peace = home::lock_shared();
+    for (id, is_adopted) in [(712, true), (713, false)] {
+        let site = Site::new(id, &[]);
+        symlink("failed", site.node.home().join("failed")).expect("links");
+        site.use_dirs(["data", "failed/data"]);
+        match is_adopted {
+            true => site.says(&[KRAFTD, "adopt"], 0, "Adopted node"),
+            false => fs::remove_dir_all(site.path("orders-0")).expect("deletes"),
+        }
+        site.runs(|| site.says(&[KRAFTD, "status", "--timeout", "5000"], 0, "the leader is"));
+    }
+}
+
+#[test]
+fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
+    let _peace = home::lock_shared();
+    let site = Site::new(714, &[]);
+    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    site.runs(|| {
+        let mut client = Client::connect(site.node.port).expect("connects");
+        // The broker in the log supports no features.
+        let unregister = UnregisterBrokerRequest {
+            broker_id: NodeId(site.node.id as i32),
+            ..Default::default()
+        };
+        let update = FeatureUpdateKey {
+            feature: "kraft.version".to_owned(),
+            max_version_level: 1,
+            upgrade_type: 1,
+            ..Default::default()
+        };
+        let upgrade = UpdateFeaturesRequest {
+            feature_updates: vec![update],
+            timeout_ms: 30_000,
+            ..Default::default()
+        };
+        site.node.wait_until("the upgrade", || {
+            client
+                .exchange(0, &unregister.clone().into())
+                .expect("a response");
+            let answer = client.exchange(2, &upgrade.clone().into());
+            matches!(answer, Ok(Response::UpdateFeatures(it)) if it.error_code.is_ok())
+        });
+    });
+    site.says(&[KRAFTD, "adopt", "--undo"], 0, "Gave node");
+    let voters = Survivor::read(&site.path(""))
+        .expect("a log")
+        .voters
+        .expect("voters in the log");
+    assert_eq!(voters.voters[0].voter_id, NodeId(site.node.id as i32));
 }

@@ -111,7 +111,7 @@ const MISTAKES: &[Mistake] = &[
             fs::create_dir(site.folder().join("data-2/__cluster_metadata-0")).expect("creates");
         },
         "Found unexpected metadata location in data directory `{dir}-2/__cluster_metadata-0` (the configured \
-         metadata directory is {dir}). If the metadata log was moved, set metadata.log.dir to its new location. If \
+         metadata directory is {dir}). If this node has used that log, set metadata.log.dir to its parent directory. If \
          it is a leftover, move it away.",
     ),
     (
