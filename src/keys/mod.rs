@@ -4,4 +4,5 @@
 pub mod broker_key_table;
 pub mod broker_keys;
 pub mod config_defs;
+pub mod kafka_3;
 pub mod own_keys;

@@ -72,10 +72,10 @@ impl MetadataVersion {
     const V3_7_IV2: MetadataVersion = MetadataVersion(17);
     pub const V3_8_IV0: MetadataVersion = MetadataVersion(20);
     const V3_9_IV0: MetadataVersion = MetadataVersion(21);
-    const V4_0_IV0: MetadataVersion = MetadataVersion(22);
+    pub const V4_0_IV0: MetadataVersion = MetadataVersion(22);
     const V4_0_IV1: MetadataVersion = MetadataVersion(23);
     const V4_0_IV2: MetadataVersion = MetadataVersion(24);
-    const V4_1_IV0: MetadataVersion = MetadataVersion(26);
+    pub const V4_1_IV0: MetadataVersion = MetadataVersion(26);
     const V4_2_IV0: MetadataVersion = MetadataVersion(28);
     const V4_2_IV1: MetadataVersion = MetadataVersion(29);
     const V4_3_IV0: MetadataVersion = MetadataVersion(30);

@@ -33,6 +33,7 @@ const RULES: &[Rule] = &[
     own_directories,
     heartbeats,
     same_settings,
+    settings_on_brokers_only,
 ];
 
 pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
@@ -458,6 +459,39 @@ fn same_settings(nodes: &[Node], _: &Names, findings: &mut Findings) {
                     first.file.display()
                 ),
             );
+        }
+    }
+}
+
+/// Settings that people put into the files of brokers, although the active controller decides by its own.
+const DECIDED_BY_CONTROLLERS: &[&str] = &[
+    "auto.leader.rebalance.enable",
+    "broker.session.timeout.ms",
+    "default.replication.factor",
+    "delete.topic.enable",
+    "leader.imbalance.check.interval.seconds",
+    "min.insync.replicas",
+    "num.partitions",
+    "remote.log.storage.system.enable",
+    "unclean.leader.election.enable",
+];
+
+/// Reports each such setting once, if a broker sets it and a controller has a different default.
+fn settings_on_brokers_only(nodes: &[Node], _: &Names, findings: &mut Findings) {
+    for key in DECIDED_BY_CONTROLLERS {
+        let Some(controller) = controllers(nodes).find(|it| !it.values.is_set(key)) else {
+            continue;
+        };
+        let default = controller.values.text(key).unwrap_or_default();
+        let brokers = nodes.iter().filter(|it| !it.is_controller);
+        let mut values = brokers.filter_map(|it| Some((it, it.values.text(key)?)));
+        if let Some((broker, value)) = values.find(|(_, it)| !it.eq_ignore_ascii_case(default)) {
+            let text = format!(
+                "{key}={value} is set here, but not in {}. The active controller uses its own value, which is {default}. Set it \
+                 on all controllers, too.",
+                controller.file.display()
+            );
+            findings.warning(broker.file, text);
         }
     }
 }

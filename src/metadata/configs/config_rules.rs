@@ -17,9 +17,13 @@ use crate::{
             CLEANUP_POLICY, CLIENT_METRICS_KEYS, ConfigKey, ConfigType, GROUP_KEYS, TOPIC_KEYS,
             Value, find,
         },
+        kafka_3,
     },
     metadata::{ApiError, Options, State, topics::topic_names},
-    protocol::{ErrorCode, NodeId},
+    protocol::{
+        ErrorCode, NodeId,
+        features::{METADATA_VERSION, MetadataVersion},
+    },
 };
 
 /// Log directories that get no new partitions (KIP-1066).
@@ -165,12 +169,12 @@ pub(super) fn check_cordoned_log_dirs(
 /// names them.
 fn parse_set(
     alteration: &Alteration,
-    table: &'static [ConfigKey],
+    key_of: impl Fn(&str) -> Option<&'static ConfigKey>,
     new: &Values,
     unknown: impl Fn(&str) -> ApiError,
 ) -> Result<BTreeMap<&'static str, Value>, ApiError> {
     let is_unknown = |name: &&String| {
-        find(table, name).is_none()
+        key_of(name).is_none()
             && alteration
                 .altered
                 .iter()
@@ -181,7 +185,7 @@ fn parse_set(
     }
     let mut parsed = BTreeMap::new();
     for (name, value) in new {
-        if let Some(key) = find(table, name) {
+        if let Some(key) = key_of(name) {
             let value = key.parse(value).or_else(invalid_config)?;
             parsed.insert(key.name, value);
         }
@@ -189,13 +193,43 @@ fn parse_set(
     Ok(parsed)
 }
 
+/// Returns the definition of a topic's key. Below metadata.version 4.0 it is that of Kafka 3, if all brokers can load that.
+fn topic_key(state: &State, name: &str) -> Option<&'static ConfigKey> {
+    let current = find(TOPIC_KEYS, name);
+    if state
+        .metadata_version()
+        .is_none_or(|it| it >= MetadataVersion::V4_0_IV0)
+    {
+        return current;
+    }
+    let mut supported = state.brokers.supported(METADATA_VERSION);
+    if name == kafka_3::SEGMENT_BYTES.name
+        && supported.all(|(_, it)| it.max < MetadataVersion::V4_1_IV0.0)
+    {
+        return Some(&kafka_3::SEGMENT_BYTES);
+    }
+    current.or(find(kafka_3::REMOVED_TOPIC_KEYS, name))
+}
+
 fn validate_topic(alteration: &Alteration, new: &Values) -> Result<(), ApiError> {
-    let mut values = parse_set(alteration, TOPIC_KEYS, new, |name| {
-        ApiError::new(
-            ErrorCode::INVALID_CONFIG,
-            format!("Unknown topic config name: {name}"),
-        )
-    })?;
+    let mut values = parse_set(
+        alteration,
+        |name| topic_key(alteration.state, name),
+        new,
+        |name| {
+            ApiError::new(
+                ErrorCode::INVALID_CONFIG,
+                format!("Unknown topic config name: {name}"),
+            )
+        },
+    )?;
+    if let Some((name, Value::Text(version))) = values.get_key_value(kafka_3::FORMAT_VERSION)
+        && !kafka_3::is_format_version(version)
+    {
+        return invalid_config(format!(
+            "Invalid value {version} for configuration {name}: Version {version} is not a valid version"
+        ));
+    }
     for key in TOPIC_KEYS.iter().filter(|key| new.get(key.name).is_none()) {
         let value = alteration.options.static_topic_config(key);
         values.extend(value.map(|value| (key.name, value)));
@@ -417,12 +451,17 @@ fn validate_group(alteration: &Alteration, new: &Values) -> Result<(), ApiError>
             ));
         }
     }
-    let values = parse_set(alteration, GROUP_KEYS, new, |name| {
-        ApiError::new(
-            ErrorCode::INVALID_CONFIG,
-            format!("Unknown group config name: {name}"),
-        )
-    })?;
+    let values = parse_set(
+        alteration,
+        |name| find(GROUP_KEYS, name),
+        new,
+        |name| {
+            ApiError::new(
+                ErrorCode::INVALID_CONFIG,
+                format!("Unknown group config name: {name}"),
+            )
+        },
+    )?;
     let whole = |name: &str| match values.get(name) {
         Some(Value::Whole(value)) => Some(*value),
         Some(Value::Boolean(_) | Value::Double(_) | Value::List(_) | Value::Text(_)) | None => None,
@@ -496,10 +535,15 @@ const MATCH_PARAMETERS: &[&str] = &[
 ];
 
 fn validate_client_metrics(alteration: &Alteration, new: &Values) -> Result<(), ApiError> {
-    let values = parse_set(alteration, CLIENT_METRICS_KEYS, new, |name| {
-        let message = format!("Unknown client metrics configuration: {name}");
-        ApiError::new(ErrorCode::INVALID_REQUEST, message)
-    })?;
+    let values = parse_set(
+        alteration,
+        |name| find(CLIENT_METRICS_KEYS, name),
+        new,
+        |name| {
+            let message = format!("Unknown client metrics configuration: {name}");
+            ApiError::new(ErrorCode::INVALID_REQUEST, message)
+        },
+    )?;
     if let Some(Value::Whole(interval)) = values.get("interval.ms")
         && !(100..=3_600_000).contains(interval)
     {

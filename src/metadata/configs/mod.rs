@@ -172,6 +172,11 @@ pub(super) fn elr_safety_records(state: &State, options: &Options) -> Vec<Metada
     let mut records = Vec::new();
     if state.configs.get(&all, MIN_INSYNC_REPLICAS).is_none() {
         let value = options.static_min_insync_replicas().to_string();
+        tracing::warn!(
+            "The ELR feature sets {MIN_INSYNC_REPLICAS}={value} for all brokers, which is the value of this controller. It \
+             overrides the brokers' files. If they have another value, set it with kafka-configs.sh --alter --entity-type \
+             brokers --entity-default --add-config {MIN_INSYNC_REPLICAS}=N."
+        );
         records.push(all.record(MIN_INSYNC_REPLICAS, Some(value)).into());
     }
     let single = state.configs.brokers_with(MIN_INSYNC_REPLICAS);

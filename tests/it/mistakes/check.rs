@@ -115,7 +115,7 @@ const MISTAKEN: &[(&str, &str)] = &[
         "seven.properties",
         "process.roles=broker\nnode.id=7\ncontroller.quorum.voters=1@hadoop102:{p1}\n\
          controller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://hadoop102:{p4}\n\
-         log.dirs={folder}/seven\n",
+         log.dirs={folder}/seven\nmin.insync.replicas=2\ndelete.topic.enable=TRUE\n",
     ),
 ];
 
