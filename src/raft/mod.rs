@@ -34,7 +34,7 @@
 //!   follower), [`fetch_snapshot`], [`describe`]
 //! - [`answers`]: checks that all responses have in common
 //! - [`progress`]: the leader's view of its replicas, and the high watermark
-//! - [`identity`]: whether a peer is who it seems, and shares this node's history
+//! - [`identity`]: whether a peer is the expected replica, and shares this node's history
 //! - [`voters`]: the voters, and the requests that change them
 //! - [`seek`]: how a node that is not a voter finds the leader
 //! - [`requests`] (requests in flight), [`amnesia`] (voters that have lost data),
@@ -154,7 +154,7 @@ pub struct Options {
 pub struct Token(pub u64);
 
 /// What a response depends on, besides the request: its API version, the listener at which it arrived
-/// (`RaftRequest.Inbound`), and who has sent it.
+/// (`RaftRequest.Inbound`), and the verdict on its sender.
 #[derive(Clone, Copy, Debug)]
 struct Inbound {
     version: i16,

@@ -28,7 +28,7 @@ use crate::{
 /// The lost voters may have used this many epochs of which the survivors know nothing.
 const SKIPPED_EPOCHS: i32 = 1_000_000;
 
-/// As many partitions fit into a batch, even with a thousand replicas each.
+/// Records in one batch. They fit even if each partition has a thousand replicas.
 const CHANGES_PER_BATCH: usize = 100;
 
 /// Batches that are read before they are written.

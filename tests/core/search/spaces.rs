@@ -135,7 +135,7 @@ const RUNS_APART: Left = Left {
     ..NOTHING
 };
 
-/// Spaces about who belongs to the quorum. They are small enough to be searched completely.
+/// Spaces with voters that run apart, join or leave. They are small enough to be searched completely.
 pub const IDENTITY_SPACES: &[Space] = &[
     Space {
         bugs: &["AloneTrustsJava"],
