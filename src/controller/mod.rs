@@ -65,7 +65,7 @@ use self::{
 };
 use crate::{
     metadata::{
-        self, ApiError, Cx, State,
+        self, ApiError, State,
         access::Rules,
         brokers::{detection, heartbeats::KnownBrokers, processes::Processes},
         health::Health,
@@ -436,6 +436,11 @@ impl Controller {
                 {
                     self.append_waiting(now);
                 }
+                if let Request::Fetch(fetch) = &request {
+                    let topics = &self.replayed.state().topics;
+                    self.raft
+                        .before_fetch(fetch, |id| topics.has_replica_on(id));
+                }
                 let wants_detections =
                     matches!(&request, Request::DescribeQuorum(it) if detection::is_asked(it));
                 self.raft
@@ -524,7 +529,8 @@ impl Controller {
         self.drain_raft(now);
         self.release_deferred(now);
         let voters = |end| self.raft.snapshot_voters(end);
-        if let Some((id, batches)) = self.snapshots.begin(now, &self.replayed, voters) {
+        let wanted = self.raft.wanted_snapshot_end();
+        if let Some((id, batches)) = self.snapshots.begin(now, &self.replayed, wanted, voters) {
             tracing::info!("writing snapshot {id}");
             self.effects
                 .push_back(Effect::WriteSnapshot { id, batches });
@@ -660,35 +666,6 @@ impl Controller {
         let ours = leader == Some(self.options.metadata.node_id);
         if ours && self.raft.is_leader() && self.raft.epoch() == epoch {
             self.activate(now, epoch);
-        }
-    }
-
-    /// Registers this controller with the active controller, which may be this one.
-    fn register(&mut self, now: Now) {
-        let leader = self.leader;
-        let begun = self
-            .registration
-            .begin(now, self.replayed.state().stable(), leader);
-        let (Some((id, request)), Some(leader)) = (begun, leader) else {
-            return;
-        };
-        if leader != self.options.metadata.node_id {
-            let to = leader;
-            return self.effects.push_back(Effect::Register { to, id, request });
-        }
-        let registered = self.operate(now, 0, None, |state: &State, cx: &mut Cx| {
-            metadata::controllers::register_controller(state, cx, &request)
-        });
-        let response = match registered {
-            Ok((response, _)) => response,
-            Err(error) => controller_registration::ControllerRegistrationResponse {
-                error_code: error.code,
-                error_message: Some(error.message),
-                ..Default::default()
-            },
-        };
-        if let Some(problem) = self.registration.on_response(now, id, Ok(response.into())) {
-            tracing::warn!("cannot register this controller: {problem}");
         }
     }
 }

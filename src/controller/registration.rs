@@ -1,13 +1,16 @@
 //! Registers this controller in the metadata. After every start, the registration is sent to the active controller
 //! until the state contains it (KIP-919, `ControllerRegistrationManager`).
 
+use super::{Controller, Effect};
 use crate::{
-    metadata::State,
+    metadata::{Cx, State, controllers},
     protocol::{
         ErrorCode, NodeId, Uuid,
         api::Response,
         features,
-        messages::controller_registration::{ControllerRegistrationRequest, Feature, Listener},
+        messages::controller_registration::{
+            ControllerRegistrationRequest, ControllerRegistrationResponse, Feature, Listener,
+        },
     },
     raft::SendError,
     time::{Now, Time},
@@ -16,6 +19,37 @@ use crate::{
 /// Shortest and longest pause after a registration that had no effect. The pause doubles each time.
 const MIN_BACKOFF_MS: u64 = 100;
 const MAX_BACKOFF_MS: u64 = 120_000;
+
+impl Controller {
+    /// Registers this controller with the active controller, which may be this one.
+    pub(super) fn register(&mut self, now: Now) {
+        let leader = self.leader;
+        let begun = self
+            .registration
+            .begin(now, self.replayed.state().stable(), leader);
+        let (Some((id, request)), Some(leader)) = (begun, leader) else {
+            return;
+        };
+        if leader != self.options.metadata.node_id {
+            let to = leader;
+            return self.effects.push_back(Effect::Register { to, id, request });
+        }
+        let registered = self.operate(now, 0, None, |state: &State, cx: &mut Cx| {
+            controllers::register_controller(state, cx, &request)
+        });
+        let response = match registered {
+            Ok((response, _)) => response,
+            Err(error) => ControllerRegistrationResponse {
+                error_code: error.code,
+                error_message: Some(error.message),
+                ..Default::default()
+            },
+        };
+        if let Some(problem) = self.registration.on_response(now, id, Ok(response.into())) {
+            tracing::warn!("cannot register this controller: {problem}");
+        }
+    }
+}
 
 /// The progress of this controller's registration.
 pub(super) struct Registration {

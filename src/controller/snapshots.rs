@@ -125,14 +125,17 @@ impl Snapshots {
 
     /// Begins a snapshot of the committed part of the log, if one is due. A snapshot ends at the end of a batch,
     /// outside metadata transactions. Only one is written at a time. `voters` returns the records about the voters at the
-    /// end of the snapshot.
+    /// end of the snapshot. A broker may wait for a snapshot that reaches `wanted_end`.
     pub(super) fn begin(
         &mut self,
         now: Now,
         replayed: &Replayed,
+        wanted_end: Option<Offset>,
         voters: impl FnOnce(Offset) -> Vec<ControlRecord>,
     ) -> Option<(OffsetAndEpoch, SnapshotBatches)> {
-        if !self.is_possible(replayed) || !self.is_due(now) {
+        let is_wanted =
+            self.retry_at.is_none() && wanted_end.is_some_and(|end| end <= replayed.end().offset);
+        if !self.is_possible(replayed) || !(is_wanted || self.is_due(now)) {
             return None;
         }
         let id = replayed.end();

@@ -158,7 +158,9 @@ impl Raft {
     fn answer_or_park(&mut self, now: Now, token: Token, mut fetch: ReplicaFetch) {
         let position = self.fetch_position(&fetch);
         fetch.deadline = self.answer_due(now, &fetch);
-        if position == FetchPosition::Valid && fetch.deadline > now.time {
+        let may_wait =
+            position == FetchPosition::Valid || self.waits_for_snapshot(fetch.replica.id);
+        if may_wait && fetch.deadline > now.time {
             self.parked.insert(token, fetch);
         } else {
             self.answer_fetch(token, fetch, position);
@@ -167,6 +169,9 @@ impl Raft {
 
     /// Returns when to answer a replica whose log agrees with this one, if nothing else happens before.
     fn answer_due(&self, now: Now, fetch: &ReplicaFetch) -> Time {
+        if self.waits_for_snapshot(fetch.replica.id) {
+            return fetch.deadline;
+        }
         if fetch.offset < self.served_end() {
             return now.time;
         }
@@ -196,6 +201,11 @@ impl Raft {
     }
 
     fn answer_fetch(&mut self, token: Token, fetch: ReplicaFetch, position: FetchPosition) {
+        if self.waits_for_snapshot(fetch.replica.id) {
+            // Without a high watermark, the broker does not take its empty log for the metadata.
+            let response = self.fetch_response(fetch.inbound, ErrorCode::NONE, None);
+            return self.reply(token, response);
+        }
         let response = self.fetch_response(fetch.inbound, ErrorCode::NONE, Some(position));
         if let Role::Leader(leader) = &mut self.role {
             leader.progress.tell_high_watermark(fetch.replica);

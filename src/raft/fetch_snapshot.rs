@@ -285,6 +285,7 @@ impl Raft {
         // It may be older than a snapshot that was installed meanwhile.
         if id.offset >= self.log.start.offset {
             self.snapshots.insert(id, bytes);
+            self.wake_parked_fetches(now);
         }
         self.after_input(now);
     }

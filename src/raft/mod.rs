@@ -32,6 +32,7 @@
 //! - [`epochs`]: start, end and epochs of the log
 //! - One file for each message: [`vote`], [`quorum_epoch`], [`fetch`] (leader), [`replicate`] (Fetch as a
 //!   follower), [`fetch_snapshot`], [`describe`]
+//! - [`empty_brokers`]: why some fetches wait for a new snapshot
 //! - [`answers`]: checks that all responses have in common
 //! - [`progress`]: the leader's view of its replicas, and the high watermark
 //! - [`identity`]: whether a peer is the expected replica, and shares this node's history
@@ -49,8 +50,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::{
     protocol::{
-        Epoch, ErrorCode, METADATA_TOPIC, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
-        api::Request, record_batch::RecordBatch,
+        Epoch, METADATA_TOPIC, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, api::Request,
+        record_batch::RecordBatch,
     },
     stored::{QuorumState, Recovered, Standing},
     time::{Now, Time},
@@ -60,11 +61,13 @@ mod amnesia;
 mod answers;
 mod describe;
 mod effect;
+mod empty_brokers;
 mod epochs;
 mod fetch;
 mod fetch_snapshot;
 mod fingerprint;
 mod identity;
+mod inbound;
 mod invariants;
 mod progress;
 mod quorum_epoch;
@@ -83,11 +86,12 @@ pub use amnesia::Recovery;
 pub use effect::{DiskJob, Effect, SnapshotRead};
 pub use epochs::{FetchPosition, LogStatus};
 use fetch::ReplicaFetch;
-use identity::{Doubt, Message, Moved, Refusal, Verdict, report::Reported};
+use identity::{Doubt, Message, Moved, Verdict, report::Reported};
 pub use identity::{
     claim::Claim,
     report::{RefusedLog, RefusedLogs},
 };
+use inbound::Inbound;
 use invariants::PreviousState;
 use requests::Requests;
 pub use requests::{Peer, Purpose, RequestId};
@@ -152,30 +156,6 @@ pub struct Options {
 /// Identifies a received request until it is answered. Chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
-
-/// What a response depends on, besides the request: its API version, the listener at which it arrived
-/// (`RaftRequest.Inbound`), and the verdict on its sender.
-#[derive(Clone, Copy, Debug)]
-struct Inbound {
-    version: i16,
-    /// The position among the endpoints of this node. `None` if this node announces no endpoint for the listener.
-    listener: Option<usize>,
-    has_claim: bool,
-    verdict: Verdict,
-}
-
-impl Inbound {
-    /// Returns the top-level error if the sender is refused. A Java broker would stop if the partition had INVALID_REQUEST.
-    fn refusal(self) -> Option<ErrorCode> {
-        match self.verdict {
-            Verdict::Accept | Verdict::DoNotCount(_) => None,
-            Verdict::Refuse(Refusal::OtherCluster) => Some(ErrorCode::INCONSISTENT_CLUSTER_ID),
-            // Java treats this like a broken connection.
-            Verdict::Refuse(Refusal::AskElsewhere) => Some(ErrorCode::BROKER_NOT_AVAILABLE),
-            Verdict::Refuse(_) | Verdict::Stop(_) => Some(ErrorCode::INVALID_REQUEST),
-        }
-    }
-}
 
 /// Why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

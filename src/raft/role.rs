@@ -155,6 +155,8 @@ pub struct Leader {
     pub(super) last_begin_ack: BTreeMap<NodeId, Time>,
     /// The change of the voters for which this leader waits.
     pub(super) change: Option<Change>,
+    /// For each broker with partitions and an empty log: the offset that its first snapshot must reach.
+    pub(super) snapshot_floors: BTreeMap<NodeId, Offset>,
 }
 
 /// Was the leader of this epoch, and has no leader until the next epoch.

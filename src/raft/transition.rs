@@ -235,6 +235,7 @@ impl Raft {
             last_disk_progress: now.time,
             last_begin_ack: Default::default(),
             change: None,
+            snapshot_floors: Default::default(),
             fetchers: Default::default(),
         }));
         self.transition(state, role, "a majority voted for it");

@@ -4,6 +4,7 @@ mod controller {
     mod access;
     mod api_document;
     mod departures;
+    mod empty_brokers;
     pub mod envelope;
     mod fencing;
     mod measurements;
