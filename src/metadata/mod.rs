@@ -27,6 +27,7 @@ pub mod overview;
 pub mod partitions;
 pub mod producer_ids;
 pub mod replaced_leaders;
+pub mod restore;
 pub mod topics;
 
 pub use leader_state::LeaderState;

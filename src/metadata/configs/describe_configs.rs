@@ -12,6 +12,7 @@ use crate::{
     keys::{
         broker_keys::{BROKER_KEYS, BrokerKey, UpdateMode},
         config_defs::{CLIENT_METRICS_KEYS, ConfigKey, ConfigType, GROUP_KEYS, TOPIC_KEYS, find},
+        kafka_3::REMOVED_TOPIC_KEYS,
     },
     metadata::{ApiError, Options, State, topics::topic_names},
     protocol::{
@@ -147,7 +148,9 @@ fn broker_type(name: &str) -> Option<ConfigType> {
 /// Returns whether the value of a key is a secret. As in DescribeConfigs, that of an unknown key may be one.
 pub fn is_sensitive(resource_type: ResourceType, name: &str) -> bool {
     match resource_type {
-        ResourceType::TOPIC => find(TOPIC_KEYS, name).is_none(),
+        ResourceType::TOPIC => find(TOPIC_KEYS, name)
+            .or(find(REMOVED_TOPIC_KEYS, name))
+            .is_none(),
         ResourceType::GROUP => find(GROUP_KEYS, name).is_none(),
         ResourceType::BROKER => broker_type(name).is_none_or(ConfigType::is_sensitive),
         ResourceType::CLIENT_METRICS => false,

@@ -173,7 +173,7 @@ pub(super) fn elr_safety_records(state: &State, options: &Options) -> Vec<Metada
     if state.configs.get(&all, MIN_INSYNC_REPLICAS).is_none() {
         let value = options.static_min_insync_replicas().to_string();
         tracing::warn!(
-            "The ELR feature sets {MIN_INSYNC_REPLICAS}={value} for all brokers, which is the value of this controller. It \
+            "Raising the ELR feature sets {MIN_INSYNC_REPLICAS}={value} for all brokers, which is the value of this controller. It \
              overrides the brokers' files. If they have another value, set it with kafka-configs.sh --alter --entity-type \
              brokers --entity-default --add-config {MIN_INSYNC_REPLICAS}=N."
         );

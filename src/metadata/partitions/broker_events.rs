@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Values of `fenced` in a BrokerRegistrationChange record.
-const FENCE: i8 = 1;
+pub(crate) const FENCE: i8 = 1;
 pub(crate) const UNFENCE: i8 = -1;
 const IN_CONTROLLED_SHUTDOWN: i8 = 1;
 

@@ -29,6 +29,7 @@ pub mod memory_log;
 pub mod metadata_log;
 mod metadata_processes;
 pub mod metadata_requests;
+mod metadata_restore;
 pub mod metadata_text;
 pub mod metadata_world;
 pub mod process;

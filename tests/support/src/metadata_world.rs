@@ -151,6 +151,7 @@ impl World {
             "advance" => self.advance(command)?,
             "restart-controller" => self.restart_controller(),
             "lose-last-batch" => self.lose_last_batch()?,
+            "restore" => self.restore(command)?,
             "create-topic" => self.create_topic(command)?,
             "create-partitions" => self.create_partitions(command)?,
             "delete-topic" => self.delete_topic(command)?,
