@@ -131,16 +131,20 @@ impl Cluster {
         Replica::read(&self.target, start, &|part| bar.set(part))
     }
 
-    /// Returns options with the `min.insync.replicas` in the node's file.
     pub fn options(&self) -> metadata::Options {
-        let values = self.node.as_ref().map(|(_, identity)| &identity.values);
-        let min_isr = values.and_then(|values| values.set_text(MIN_INSYNC_REPLICAS));
-        let min_isr = min_isr.map(|value| (MIN_INSYNC_REPLICAS.to_owned(), value.to_owned()));
-        metadata::Options {
-            node_id: NodeId::NONE,
-            static_configs: Arc::new(BTreeMap::from_iter(min_isr)),
-            ..Default::default()
-        }
+        options_of(self.node.as_ref().map(|(_, identity)| identity))
+    }
+}
+
+/// Returns options with the `min.insync.replicas` in a node's file.
+pub fn options_of(node: Option<&Identity>) -> metadata::Options {
+    let values = node.map(|it| &it.values);
+    let min_isr = values.and_then(|values| values.set_text(MIN_INSYNC_REPLICAS));
+    let min_isr = min_isr.map(|value| (MIN_INSYNC_REPLICAS.to_owned(), value.to_owned()));
+    metadata::Options {
+        node_id: NodeId::NONE,
+        static_configs: Arc::new(BTreeMap::from_iter(min_isr)),
+        ..Default::default()
     }
 }
 

@@ -1,10 +1,18 @@
 //! Finds the partitions that would go offline or refuse writes if some brokers stopped now.
 
+use std::time::Instant;
+
 use serde::Serialize;
 
+use super::Replica;
 use crate::{
-    metadata::{State, partitions::Partition},
-    protocol::{NodeId, messages::describe_quorum::ResponsePartitionData},
+    client::{connection::RequestError, quorum},
+    metadata::{
+        Options, State,
+        configs::{ConfigResource, MIN_INSYNC_REPLICAS},
+        partitions::Partition,
+    },
+    protocol::{ErrorCode, NodeId, messages::describe_quorum::ResponsePartitionData},
 };
 
 /// A broker fetches the metadata at least every 500 ms.
@@ -16,8 +24,11 @@ pub const MAX_SILENCE_MS: i64 = 2_000;
 pub struct Question<'a> {
     #[serde(rename = "brokers")]
     pub stopping: &'a [NodeId],
-    /// Other brokers that may have died, although they are not fenced yet. See [`Silence`].
+    /// Other brokers that may have died, although they are not fenced yet.
     pub silent_brokers: Vec<NodeId>,
+    /// Whether these brokers have had too little time to fetch.
+    #[serde(skip)]
+    pub may_hear_more: bool,
     /// The minimum of topics that do not set one, if it is known.
     pub default_min_isr: Option<usize>,
 }
@@ -45,16 +56,69 @@ pub enum Harm {
     UnderMinIsr,
 }
 
-/// Finds the active brokers that may have died. A broker counts as running only if it has fetched the metadata since the
-/// first call, and lately.
-#[derive(Default)]
-pub struct Silence {
-    /// The time of the first call, on the clock of the leader.
+/// Asks a running quorum about the same brokers again and again.
+pub struct Inquiry {
+    stopping: Vec<NodeId>,
+    /// The `min.insync.replicas` that the operator has named.
+    typed_min_isr: Option<usize>,
+    options: Options,
+    began: Instant,
+    /// The time of the first question, on the clock of the leader.
     first_ms: Option<i64>,
 }
 
-impl Silence {
-    pub fn brokers(&mut self, state: &State, quorum: &ResponsePartitionData) -> Vec<NodeId> {
+impl Inquiry {
+    pub fn new(stopping: Vec<NodeId>, typed_min_isr: Option<usize>, options: Options) -> Inquiry {
+        Inquiry {
+            stopping,
+            typed_min_isr,
+            options,
+            began: Instant::now(),
+            first_ms: None,
+        }
+    }
+
+    pub fn question(&mut self, replica: &mut Replica<()>) -> Result<Question<'_>, RequestError> {
+        let (quorum, state) = (replica.leader.describe_quorum(), replica.state());
+        let mut silent_brokers = match quorum.and_then(quorum::partition_of) {
+            Ok(quorum) => self.silent_brokers(state, &quorum),
+            Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
+                let reason = "This command needs the right DESCRIBE on the cluster, to see which brokers run.".to_owned();
+                return Err(RequestError { reason, ..error });
+            }
+            // The leader has changed a moment ago.
+            Err(_) => state.brokers.iter().map(|(id, _)| id).collect(),
+        };
+        silent_brokers.retain(|id| !self.stopping.contains(id));
+        Ok(Question {
+            stopping: &self.stopping,
+            may_hear_more: !silent_brokers.is_empty()
+                && self.began.elapsed().as_millis() < MAX_SILENCE_MS as u128,
+            silent_brokers,
+            default_min_isr: self.default_min_isr(state),
+        })
+    }
+
+    /// Returns the minimum of topics that do not set one, if it is known. As on brokers, the metadata comes before the files.
+    fn default_min_isr(&self, state: &State) -> Option<usize> {
+        let of = |resource: &ConfigResource| state.configs.get(resource, MIN_INSYNC_REPLICAS);
+        let known = || state.default_min_isr(&self.options);
+        let in_file = || {
+            self.options
+                .static_config(MIN_INSYNC_REPLICAS)
+                .map(|_| known())
+        };
+        let in_metadata = of(&ConfigResource::all_brokers()).map(|_| known());
+        // Any broker can become the leader, so the strictest one counts.
+        let brokers = state.configs.brokers_with(MIN_INSYNC_REPLICAS);
+        let strictest = brokers.filter_map(|it| of(it)?.trim().parse().ok()).max();
+        let default = in_metadata.or(self.typed_min_isr).or_else(in_file);
+        default.max(strictest.filter(|min_isr| *min_isr > 1))
+    }
+
+    /// Returns the active brokers that may have died. A broker counts as running only if it has fetched the metadata since the
+    /// first question, and lately.
+    fn silent_brokers(&mut self, state: &State, quorum: &ResponsePartitionData) -> Vec<NodeId> {
         let replicas = || quorum.observers.iter().chain(&quorum.current_voters);
         // The leader reports its own clock as the time of its own last fetch.
         let now_ms = replicas()

@@ -18,7 +18,7 @@
 //! # Why a crash does no harm
 //!
 //! The log and the link change places in one step, so exactly one identity has the log and the vote at any time. kraftd starts
-//! only if the note says that all is done. Every step looks at the disk first, and so can be repeated.
+//! only if the note says that all is done. Every step looks at the disk first, so either command can follow.
 
 use std::{
     fs,
@@ -129,17 +129,29 @@ impl Adoption {
         NodeId(voter.0.saturating_add(self.controller_id.0 - own.0))
     }
 
-    /// Fails if the node must not start, because a command was interrupted.
-    pub fn check_finished(&self, file: &Path) -> Result<(), LogError> {
-        let option = match self.stage {
-            Stage::Adopted => return Ok(()),
-            Stage::Adopting => "",
-            Stage::Returning => "--undo ",
-        };
+    /// Returns whether the node has lost the directory of its controller, given its `metadata.log.dir`.
+    pub fn has_lost_controller(&self, dir: &Path) -> bool {
+        self.stage == Stage::Adopted
+            && matches!(meta_properties::read(&self.controller_dir(dir)), Ok(None))
+    }
+
+    /// Fails if the node must not start, because a command was interrupted or the controller is lost.
+    pub fn check_finished(&self, dir: &Path, file: &Path) -> Result<(), LogError> {
         let file = shell_word(file.display());
-        Err(LogError::Refused(format!(
-            "`kraftd adopt {option}{file}` has not finished. Run it again"
-        )))
+        Err(LogError::Refused(match self.stage {
+            Stage::Adopted if self.has_lost_controller(dir) => format!(
+                "the controller's directory {} is missing or not formatted. If other voters have a leader, run `kraftd adopt {file}`. \
+                 Otherwise run `kraftd recover {file}` with the logs of other nodes, or with a backup",
+                self.controller_dir(dir).display()
+            ),
+            Stage::Adopted => return Ok(()),
+            Stage::Adopting => format!(
+                "`kraftd adopt {file}` has not finished. Run it again, with or without --undo"
+            ),
+            Stage::Returning => format!(
+                "`kraftd adopt --undo {file}` has not finished. Run it again, with or without --undo"
+            ),
+        }))
     }
 }
 
@@ -189,6 +201,13 @@ pub fn restore_link(dir: &Path) -> Result<(), LogError> {
     durable::sync_directory(dir)
 }
 
+fn remove_directory(dir: &Path) -> Result<(), LogError> {
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.map_err(LogError::io("cannot delete", dir)),
+    }
+}
+
 /// Whether this is the link to nowhere.
 fn is_link(path: &Path) -> bool {
     fs::read_link(path).is_ok_and(|target| target == Path::new(NOWHERE))
@@ -206,7 +225,7 @@ pub struct Handover {
 }
 
 impl Handover {
-    /// `dir` is the node's `metadata.log.dir`. Fails unless exactly one place has its log, or it has none yet.
+    /// `dir` is the node's `metadata.log.dir`. Fails if both places have a log.
     pub fn lock(
         dir: &Path,
         node: MetaProperties,
@@ -234,12 +253,6 @@ impl Handover {
         };
         if handover.is_moved() {
             restore_link(dir)?;
-        } else if is_link(&dir.join(NAME)) {
-            let log = controller_dir.join(NAME);
-            return Err(LogError::Refused(format!(
-                "the metadata log {} is missing. Restore it",
-                log.display()
-            )));
         }
         Ok(handover)
     }
@@ -254,20 +267,32 @@ impl Handover {
         log.symlink_metadata().is_ok() && !is_link(&log)
     }
 
-    /// Returns the voter that the controller's directory now belongs to.
+    /// Returns the voter that the controller's directory now belongs to, if it has the log.
     pub fn owner(&self) -> Result<Option<ReplicaKey>, LogError> {
         let found = meta_properties::read(&self.controller_dir())?;
-        Ok(found.map(|it| ReplicaKey {
+        Ok(found.filter(|_| self.is_moved()).map(|it| ReplicaKey {
             id: it.node_id,
             directory_id: it.directory_id.unwrap_or_default(),
         }))
     }
 
-    /// Moves the log into the controller's directory, and makes it that of the new id. It keeps Java's format.
+    /// Notes that an adoption or a return has begun. This must precede each change of the voters.
+    pub fn begin(&mut self, stage: Stage) -> Result<(), LogError> {
+        if self.adoption.stage == Stage::Returning && !self.is_moved() {
+            // An interrupted return may have deleted a part of it.
+            self.delete_controller_dir()?;
+        }
+        self.note(stage)
+    }
+
+    /// Moves the log into the controller's directory, and makes it that of the new id. A node without a log gets an empty one.
     pub fn take(&mut self) -> Result<(), LogError> {
-        self.note(Stage::Adopting)?;
+        self.begin(Stage::Adopting)?;
         let (controller_dir, log) = (self.controller_dir(), self.dir.join(NAME));
         if !self.is_moved() {
+            if is_link(&log) {
+                fs::remove_file(&log).map_err(LogError::io("cannot delete", &log))?;
+            }
             for dir in [&controller_dir, &log]
                 .into_iter()
                 .filter(|dir| !dir.exists())
@@ -292,6 +317,43 @@ impl Handover {
         self.rename(&controller, self.new_ids())
     }
 
+    /// Gives the broker a copy of the [taken](Handover::take) log in this directory, unless it has one. With an empty log, it
+    /// could act on an old snapshot of a Java leader, and drop its newer partitions.
+    pub fn copy_for_broker(&self, dir: &Path) -> Result<(), LogError> {
+        let (log, partial) = (
+            self.controller_dir().join(NAME),
+            dir.with_extension("partial"),
+        );
+        if dir.exists() || !kafka::is_java_log(&log)? {
+            return Ok(());
+        }
+        let copy = partial.join(NAME);
+        remove_directory(&partial)?;
+        [&partial, &copy]
+            .into_iter()
+            .try_for_each(|it| durable::create_directory(it))?;
+        for entry in fs::read_dir(&log).map_err(LogError::io("cannot list", &log))? {
+            let name = entry
+                .map_err(LogError::io("cannot list", &log))?
+                .file_name();
+            let file = log.join(&name);
+            if file.is_file() && name != state_files::QUORUM_STATE {
+                fs::copy(&file, copy.join(name)).map_err(LogError::io("cannot copy", &file))?;
+            }
+        }
+        durable::sync_files(&copy)?;
+        let directory_id = Some(meta_properties::random_uuid());
+        meta_properties::write(
+            &partial,
+            &MetaProperties {
+                directory_id,
+                ..self.node.clone()
+            },
+        )?;
+        fs::rename(&partial, dir).map_err(LogError::io("cannot rename", &partial))?;
+        durable::sync_directory(&self.controller_dir())
+    }
+
     /// Lets kraftd start the node.
     pub fn finish_adoption(mut self) -> Result<(), LogError> {
         self.note(Stage::Adopted)
@@ -309,26 +371,28 @@ impl Handover {
         }
     }
 
-    /// Makes the [exported](Handover::export) log that of the old id again. It stays in the controller's directory.
-    pub fn begin_return(&mut self) -> Result<(), LogError> {
-        self.note(Stage::Returning)?;
+    /// Makes the log that of the old id again. It stays in the controller's directory.
+    pub fn restore_id(&mut self) -> Result<(), LogError> {
+        self.begin(Stage::Returning)?;
         let old_ids = self.new_ids().into_iter().map(|(old, new)| (new, old));
         self.rename(&self.node, old_ids.collect())
     }
 
     /// Puts the log back where Java expects it, and deletes all that kraftd has added.
-    pub fn finish_return(self) -> Result<(), LogError> {
+    pub fn finish_return(mut self) -> Result<(), LogError> {
+        self.note(Stage::Returning)?;
         let (controller_dir, note) = (self.controller_dir(), self.dir.join(NOTE));
         if self.is_moved() {
             self.export()?;
             self.change_places(&controller_dir.join(NAME))?;
         }
-        match fs::remove_dir_all(&controller_dir) {
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            removed => removed.map_err(LogError::io("cannot delete", &controller_dir))?,
-        }
-        durable::sync_directory(&self.dir)?;
+        self.delete_controller_dir()?;
         fs::remove_file(&note).map_err(LogError::io("cannot delete", &note))?;
+        durable::sync_directory(&self.dir)
+    }
+
+    fn delete_controller_dir(&self) -> Result<(), LogError> {
+        remove_directory(&self.controller_dir())?;
         durable::sync_directory(&self.dir)
     }
 
@@ -368,18 +432,20 @@ impl Handover {
         identity: &MetaProperties,
         ids: Vec<(NodeId, NodeId)>,
     ) -> Result<(), LogError> {
-        if self
+        let (dir, is_dynamic) = (self.controller_dir(), self.adoption.has_voters_in_log);
+        let is_renamed = self
             .owner()?
-            .is_some_and(|owner| owner.id == identity.node_id)
-        {
+            .is_some_and(|owner| owner.id == identity.node_id);
+        // The opposite command may have changed only the vote. kraftd has not run since then.
+        if is_renamed && (is_dynamic || !kafka::is_java_log(&dir.join(NAME))?) {
             return Ok(());
         }
+        self.export()?;
         let other = |id: NodeId| {
             ids.iter()
                 .find(|(from, _)| *from == id)
                 .map_or(id, |(_, to)| *to)
         };
-        let (dir, is_dynamic) = (self.controller_dir(), self.adoption.has_voters_in_log);
         state_files::change_quorum_state(&dir.join(NAME), is_dynamic, |state| QuorumState {
             voted: state.voted.filter(|_| !is_dynamic).map(|voted| ReplicaKey {
                 id: other(voted.id),
@@ -388,6 +454,10 @@ impl Handover {
             leader: state.leader.filter(|_| !is_dynamic).map(other),
             ..state
         })?;
-        meta_properties::write(&dir, identity)
+        if is_renamed {
+            Ok(())
+        } else {
+            meta_properties::write(&dir, identity)
+        }
     }
 }

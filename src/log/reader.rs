@@ -38,7 +38,7 @@ pub struct LogReader {
 pub fn metadata_directory(dir: &Path) -> PathBuf {
     let adoption = Adoption::read(dir).ok().flatten();
     let of_controller = adoption.map(|it| it.controller_dir(dir).join(NAME));
-    let mut places = [Some(dir.join(NAME)), of_controller].into_iter().flatten();
+    let mut places = [of_controller, Some(dir.join(NAME))].into_iter().flatten();
     places
         .find(|place| place.is_dir())
         .unwrap_or_else(|| dir.to_owned())

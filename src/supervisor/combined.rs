@@ -151,7 +151,7 @@ fn preflight(start: &Start) -> Result<CombinedNode, StartError> {
     })?;
     let cluster_id = cluster_id(identity)?;
     match layout {
-        Layout::Adopted(adoption) => adoption.check_finished(file)?,
+        Layout::Adopted(adoption) => adoption.check_finished(&identity.metadata_log_dir, file)?,
         Layout::New { .. } => refuse_partitions_of_java(file, identity)?,
     }
     let dir = &role_files.controller.metadata_log_dir;
@@ -259,13 +259,29 @@ fn refuse_partitions_of_java(file: &Path, identity: &Identity) -> Result<(), Sta
 
 /// Returns sentences that say why kraftd does not start a node with this partition, and what to do.
 pub fn of_java(partition: &Path, file: &Path, metadata_log_dir: &Path) -> String {
+    let log = Survivor::read(metadata_log_dir).ok();
+    if log.as_ref().is_some_and(|it| !it.has_records()) {
+        return without_log(partition, file, metadata_log_dir);
+    }
     // The file may still list voters that have since moved into the log.
-    let has_static_voters = !Survivor::read(metadata_log_dir).is_ok_and(|log| log.voters.is_some());
+    let has_static_voters = log.is_none_or(|log| log.voters.is_none());
     format!(
         "{} was written by Java's Kafka with both roles in one process, and kraftd does not start such a node before it is \
          adopted. {}",
         partition.display(),
         way_in(file, has_static_voters)
+    )
+}
+
+/// Returns sentences that say what to do with a node that has this partition, but no metadata log.
+pub fn without_log(partition: &Path, file: &Path, metadata_log_dir: &Path) -> String {
+    let file = shell_word(file.display());
+    format!(
+        "{} holds messages, but {} has no metadata log. If the log is in another directory, set metadata.log.dir to it. If it \
+         is lost, start the other voters, and run `kraftd adopt {file}` when they have a leader. If their logs are lost, too, run \
+         `kraftd recover {file} BACKUP`.",
+        partition.display(),
+        metadata_log_dir.display()
     )
 }
 

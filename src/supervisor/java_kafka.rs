@@ -39,8 +39,8 @@ pub enum JavaKafkaError {
     },
     #[error(
         "{kafka}, whose broker supports metadata.version {supported} at most, but {dir} was formatted for {needed}. Nothing \
-         was changed. Use a newer Kafka. Or delete that directory, which has no metadata yet, and format it again with \
-         --release-version {supported}."
+         was changed. Use a newer Kafka. If that directory holds no partitions, you can instead delete it, and format it \
+         again with --release-version {supported}."
     )]
     OlderThanFormat {
         kafka: JavaKafka,

@@ -127,7 +127,6 @@ impl RoleFiles {
                     "the broker keeps the id of the node",
                 ));
                 controller.extend(voter_changes(&own));
-                broker.extend(voter_changes(&own));
                 let dir = own.metadata_log_dir.join(BROKER_DIR).display().to_string();
                 broker.push(set(
                     "metadata.log.dir",
@@ -137,6 +136,11 @@ impl RoleFiles {
                 identity.node_id
             }
         };
+        if own.voters.is_empty() {
+            broker.extend(voter_changes(&with_own_address(&own)?));
+        } else if own.node_id != identity.node_id {
+            broker.extend(voter_changes(&own));
+        }
         let role_file = |node_id: NodeId, what: &str, changes: &[Change], listeners| RoleFile {
             node_id,
             listeners,
@@ -320,7 +324,17 @@ fn subdirectories(identity: &Identity) -> Result<Vec<Change>, ConfigError> {
     Ok(changes)
 }
 
-/// Returns the changes that name the voters of an adopted controller.
+/// Adds a controller to its bootstrap servers. They may all be stale: in one Java process, the broker never needs them.
+fn with_own_address(controller: &Identity) -> Result<Identity, ConfigError> {
+    let Listener { host, port, .. } = controller.voter_endpoint(&[])?;
+    let (own, mut controller) = ((host, port), controller.clone());
+    if !controller.bootstrap_servers.contains(&own) {
+        controller.bootstrap_servers.push(own);
+    }
+    Ok(controller)
+}
+
+/// Returns the changes that name the voters of a controller.
 fn voter_changes(controller: &Identity) -> Vec<Change> {
     const VOTERS: &str = "controller.quorum.voters";
     let voters: Vec<String> = controller.voters.iter().map(Voter::to_string).collect();
@@ -329,10 +343,13 @@ fn voter_changes(controller: &Identity) -> Vec<Change> {
     }
     let servers = controller.bootstrap_servers.iter();
     let servers: Vec<String> = servers.map(|(host, port)| host_port(host, *port)).collect();
-    let why = "the voters are in the log";
     vec![
-        leave_out(VOTERS, why),
-        set(BOOTSTRAP_SERVERS, &servers.join(","), why),
+        leave_out(VOTERS, "the voters are in the log"),
+        set(
+            BOOTSTRAP_SERVERS,
+            &servers.join(","),
+            "these controllers know the voters",
+        ),
     ]
 }
 

@@ -1,5 +1,5 @@
 //! Power cuts while a Java node with both roles is adopted, and while it is given back. After each of them, at most one of the two
-//! programs can start, and a repeat of the command ends with all records and the vote.
+//! programs can start, and either command then ends with all records and the vote.
 
 use std::{env, fs, panic, path::Path, thread};
 
@@ -53,7 +53,7 @@ fn handover(dir: &Path) -> Handover {
 
 /// Takes the steps of `kraftd adopt` on the disk.
 fn adopt(dir: &Path) {
-    if noted(dir).is_none_or(|it| it.stage == Stage::Adopting) {
+    if noted(dir).is_none_or(|it| it.stage != Stage::Adopted) {
         let mut handover = handover(dir);
         handover.take().expect("moves the log");
         handover.finish_adoption().expect("notes that");
@@ -64,12 +64,15 @@ fn adopt(dir: &Path) {
 fn undo(dir: &Path) {
     let Some(adoption) = noted(dir) else { return };
     let mut handover = handover(dir);
-    if adoption.stage == Stage::Adopting {
+    if adoption.stage == Stage::Adopting
+        && handover.is_moved()
+        && handover.owner().expect("reads").is_none()
+    {
         handover.take().expect("moves the log");
     }
     if handover.is_moved() {
         handover.export().expect("exports");
-        handover.begin_return().expect("renames");
+        handover.restore_id().expect("renames");
     }
     handover.finish_return().expect("moves the log back");
 }
@@ -124,10 +127,15 @@ fn traced_adoption() {
 }
 
 #[test]
-fn after_a_power_cut_a_repeat_finishes_an_adoption_or_a_return() {
+fn after_a_power_cut_either_command_can_follow() {
     let _alone = lock_exclusive();
     let events = traced("adoption::traced_adoption", ("KRAFTD_CRASH_ADOPTION", "1"));
-    let kinds = outcomes(&events, &MARKS, DEFAULT_IMAGES, check);
+    outcomes(&events, &MARKS, DEFAULT_IMAGES, |dir, reached| {
+        check(dir, reached, true)
+    });
+    let kinds = outcomes(&events, &MARKS, DEFAULT_IMAGES, |dir, reached| {
+        check(dir, reached, false)
+    });
     println!(
         "{} disks that Java cannot start on, and {} that it can",
         kinds[0], kinds[1]
@@ -136,7 +144,7 @@ fn after_a_power_cut_a_repeat_finishes_an_adoption_or_a_return() {
 }
 
 /// Checks what a power cut has left after this mark. Returns whether Java could start on it.
-fn check(dir: &Path, reached: usize) -> bool {
+fn check(dir: &Path, reached: usize, adopts_first: bool) -> bool {
     let java_can_start = dir.join(LOG).is_dir();
     let kraftd_can_start = noted(dir).is_some_and(|it| it.stage == Stage::Adopted);
     assert!(!(java_can_start && kraftd_can_start), "two voters");
@@ -145,7 +153,7 @@ fn check(dir: &Path, reached: usize) -> bool {
         "Java would start without its log"
     );
     assert!(kraftd_can_start || reached != 1, "the adoption is lost");
-    if reached < 2 {
+    if adopts_first {
         adopt(dir);
         with_controller(dir, |mut log, state| {
             assert_eq!(

@@ -2,6 +2,7 @@
 
 mod cli {
     mod adopt;
+    mod adopt_interrupted;
     mod check_connections;
     mod cluster_command;
     mod combined;

@@ -1,8 +1,10 @@
 //! `kraftd adopt FILE`: takes over a stopped Java node with both roles, or gives it back. [`kraftd::log::adopted`] has the
 //! steps on the disk, and [`quorum`] those with the other voters.
 
+mod check;
 mod node;
 mod quorum;
+pub mod recovery;
 mod voter;
 
 use std::{error::Error, path::PathBuf, process::ExitCode};
@@ -10,20 +12,17 @@ use std::{error::Error, path::PathBuf, process::ExitCode};
 use kraftd::{
     console::say,
     log::adopted::{Handover, Stage},
+    supervisor::role_files::BROKER_DIR,
     words::shell_word,
 };
 
+pub use self::check::Verdict;
 use self::node::Node;
 use super::{fail, install_scripts};
 
-/// Parts of what `--check` prints. `kraftd cluster` looks for them in the output of its hosts, so they must not change.
-pub const ALREADY_ADOPTED: &str = "is already adopted";
-pub const ONE_AT_A_TIME: &str = "one node at a time";
-pub const BY_HAND: &str = "Do this by hand:";
-
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
-#[derive(clap::Args)]
+#[derive(clap::Args, Default)]
 pub struct Arguments {
     /// The configuration file of a node with process.roles=broker,controller.
     file: PathBuf,
@@ -33,6 +32,9 @@ pub struct Arguments {
     /// Say what the command would do, and whether the cluster can spare the node now. The node may be running. Changes nothing.
     #[arg(long)]
     check: bool,
+    /// With --check: print one JSON object instead of text.
+    #[arg(long, requires = "check")]
+    json: bool,
     /// How much to add to node.id for the id of the controller. Static voters must all use the same number. Default: the smallest
     /// multiple of 100 that leads to no id in use.
     #[arg(long, value_name = "N", conflicts_with = "undo", value_parser = clap::value_parser!(i32).range(1..))]
@@ -49,37 +51,76 @@ pub struct Arguments {
 }
 
 pub fn run(arguments: &Arguments) -> ExitCode {
-    let done = Node::read(arguments).and_then(|node| match arguments.undo {
-        true => undo(&node),
-        false => adopt(&node),
-    });
+    let done = Node::read(arguments).and_then(|node| change(&node));
     done.map_or_else(fail, |()| ExitCode::SUCCESS)
 }
 
-fn adopt(node: &Node) -> Outcome {
-    let (id, controller_id, file) = (node.id(), node.adoption.controller_id, node.file());
-    match node.noted {
-        Some(Stage::Adopted) => {
-            say!("Node {id} {ALREADY_ADOPTED}: its controller has the id {controller_id}.");
-            return Ok(());
-        }
-        Some(Stage::Returning) => return Ok(node.adoption.check_finished(&node.arguments.file)?),
-        Some(Stage::Adopting) | None => node
+fn change(node: &Node) -> Outcome {
+    let arguments = node.arguments;
+    match (arguments.undo, node.is_done()) {
+        (false, false) => node
             .check_adoptable()
             .and_then(|()| voter::refuse_observer(node))?,
+        (false, true) => {}
+        (true, false) => node.refuse_partitions_without_log()?,
+        (true, true) => node.check_is_of_java()?,
     }
-    say!(
-        "Broker {id} keeps its id, its directories and its partitions. The controller gets the id {controller_id}."
-    );
-    let Some(mut handover) = prepare(node)? else {
+    if arguments.json {
+        return Verdict::of(node).print(true);
+    }
+    say!("{}", intention(node));
+    if node.is_done() {
         return Ok(());
+    }
+    if arguments.check {
+        return Verdict::of(node).print(false);
+    }
+    let handover = node.lock()?;
+    node.refuse_running_voters()?;
+    match arguments.undo {
+        true => undo(node, handover),
+        false => adopt(node, handover),
+    }
+}
+
+/// Says what the command does, and how the nodes take turns.
+fn intention(node: &Node) -> String {
+    let (id, controller_id, file) = (node.id(), node.adoption.controller_id, node.file());
+    let turns = match node.adoption.has_voters_in_log {
+        true => "The voters are in the log, so the cluster changes one node at a time.",
+        false => "The voters are static, so all of them must be stopped, and all must be changed.",
     };
-    voter::remove(node, &handover, controller_id)?;
+    match (node.arguments.undo, node.is_done()) {
+        (false, false) => format!(
+            "Broker {id} keeps its id, its directories and its partitions. The controller gets the id {controller_id}.\n{turns}"
+        ),
+        (false, true) => {
+            format!("Node {id} is already adopted: its controller has the id {controller_id}.")
+        }
+        (true, false) => format!(
+            "Controller {controller_id} gets the id {id} back. Broker {id} keeps its partitions.\n{turns}"
+        ),
+        (true, true) => format!("Node {id} is not adopted. Java's Kafka can run it with {file}."),
+    }
+}
+
+fn adopt(node: &Node, mut handover: Handover) -> Outcome {
+    let (id, file) = (node.id(), node.file());
+    voter::remove(node, &mut handover, Stage::Adopting)?;
     handover.take()?;
+    let done = if node.log.has_records() {
+        "Moved the metadata log to"
+    } else {
+        "Created an empty metadata log in"
+    };
     say!(
-        "Moved the metadata log to {}. Java can no longer run this node.",
+        "{done} {}. Java can no longer run this node.",
         handover.controller_dir().display()
     );
+    if voter::needs_quorum(node) {
+        // Only then can the broker meet a Java leader.
+        handover.copy_for_broker(&handover.controller_dir().join(BROKER_DIR))?;
+    }
     voter::add(node, &handover)?;
     handover.finish_adoption()?;
     advise_on_brokers(node);
@@ -97,29 +138,19 @@ fn adopt(node: &Node) -> Outcome {
     Ok(())
 }
 
-fn undo(node: &Node) -> Outcome {
+fn undo(node: &Node, mut handover: Handover) -> Outcome {
     let (id, file) = (node.id(), node.file());
-    let Some(stage) = node.noted else {
-        node.check_is_of_java()?;
-        say!("Node {id} is not adopted. Java's Kafka can run it with {file}.");
-        return Ok(());
-    };
-    say!(
-        "Controller {} gets the id {id} back. Broker {id} keeps its partitions.",
-        node.adoption.controller_id
-    );
-    let Some(mut handover) = prepare(node)? else {
-        return Ok(());
-    };
-    if stage == Stage::Adopting {
-        // The old voter may have been removed. Only a log in the controller's directory can join again.
+    let is_half_taken = node.noted != Some(Stage::Returning) && handover.owner()?.is_none();
+    if is_half_taken && (handover.is_moved() || !voter::is_unchanged(node)?) {
+        // Only a log in the controller's directory can join again.
+        voter::remove(node, &mut handover, Stage::Adopting)?;
         handover.take()?;
     }
     if handover.is_moved() {
         // This may refuse the log, so it comes first.
         handover.export()?;
-        voter::remove(node, &handover, id)?;
-        handover.begin_return()?;
+        voter::remove(node, &mut handover, Stage::Returning)?;
+        handover.restore_id()?;
         voter::add(node, &handover)?;
     }
     handover.finish_return()?;
@@ -137,35 +168,16 @@ fn undo(node: &Node) -> Outcome {
     Ok(())
 }
 
-/// Says how the nodes take turns, and locks this one if it is its turn. Returns `None` if only a check was asked for.
-fn prepare(node: &Node) -> Outcome<Option<Handover>> {
-    say!(
-        "{}",
-        match node.adoption.has_voters_in_log {
-            true => format!("The voters are in the log, so the cluster changes {ONE_AT_A_TIME}."),
-            false =>
-                "The voters are static, so all of them must be stopped, and all must be changed."
-                    .to_owned(),
-        }
-    );
-    if node.arguments.check {
-        advise_on_brokers(node);
-        if let Some(advice) = node.advice_for_start() {
-            say!("{advice}");
-        }
-        node.check_exportable()?;
-        voter::check_can_stop(node)?;
-        say!("No obstacle was found, and nothing was changed.");
-        return Ok(None);
-    }
-    let handover = node.lock()?;
-    node.refuse_running_voters()?;
-    Ok(Some(handover))
-}
-
 /// Brokers name static voters by their ids, so they must follow the change.
 fn advise_on_brokers(node: &Node) {
     if !node.adoption.has_voters_in_log {
-        say!("{}", node.advice_for_brokers());
+        let step = node.step_for_brokers();
+        let step = step.unwrap_or_else(|| {
+            format!(
+                "A broker without a controller would need:\n  {}",
+                node.setting_for_brokers()
+            )
+        });
+        say!("Files with both roles stay as they are. {step}");
     }
 }

@@ -20,12 +20,14 @@ use kraftd::{
     protocol::{NodeId, features::MetadataVersion},
     server::security::Tls,
     status,
-    supervisor::{java_kafka::JavaKafka, layout::Layout, role_files::BROKER_DIR},
+    supervisor::{
+        combined::without_log, java_kafka::JavaKafka, layout::Layout, role_files::BROKER_DIR,
+    },
     transport::PeerError,
     words::listed,
 };
 
-use super::{Arguments, BY_HAND, Outcome};
+use super::{Arguments, Outcome, voter};
 use crate::cli::{
     advice_for_owner,
     running_servers::{self, Kind},
@@ -79,14 +81,42 @@ impl<'a> Node<'a> {
         let noted = noted
             .map(|it| update(it, arguments, identity, &log))
             .transpose()?;
-        Ok(Node {
+        let mut node = Node {
             arguments,
             adoption: noted.map_or_else(|| plan(identity, &log, arguments.id_offset), Ok)?,
-            noted: noted.map(|it| it.stage),
+            noted: noted.map(|it| {
+                if it.has_lost_controller(dir) {
+                    Stage::Adopting
+                } else {
+                    it.stage
+                }
+            }),
             config,
             properties,
             log,
-        })
+        };
+        // Without a log, only the quorum knows whether the file's list of voters still holds.
+        if !node.log.has_records() && !node.adoption.has_voters_in_log {
+            let running = voter::quorum(&node).metadata();
+            node.adoption.has_voters_in_log = running.is_ok_and(|it| !it.content.voters.is_empty());
+        }
+        Ok(node)
+    }
+
+    /// Returns the node as it will be with a recovered log. The old voters in that log give up their ids.
+    pub fn with_log(mut self, log: &Survivor) -> Outcome<Node<'a>> {
+        self.log = log.clone();
+        self.log.voters.iter_mut().for_each(|it| it.voters.clear());
+        if self.noted.is_none() {
+            self.adoption = plan(self.identity(), &self.log, self.arguments.id_offset)?;
+        }
+        self.adoption.has_voters_in_log = log.voters.is_some();
+        Ok(self)
+    }
+
+    /// Returns whether the node is already as the command would leave it.
+    pub fn is_done(&self) -> bool {
+        self.noted == (!self.arguments.undo).then_some(Stage::Adopted)
     }
 
     pub fn identity(&self) -> &Identity {
@@ -201,20 +231,23 @@ impl<'a> Node<'a> {
         Ok(())
     }
 
-    /// With an empty log, the broker would set its partitions aside, or delete them.
-    fn refuse_partitions_without_log(&self) -> Outcome {
+    /// An empty log is safe only if a leader will fill it. Otherwise the broker would drop its partitions.
+    pub fn refuse_partitions_without_log(&self) -> Outcome {
         let dirs = self.identity().all_dirs();
         let partition = dirs.iter().find_map(|dir| kafka::partition_of_java(dir));
-        match partition.filter(|_| !self.log.has_records()) {
-            None => Ok(()),
-            Some(partition) => Err(format!(
-                "{} holds messages, but {} has no metadata log. Nothing was changed. If the log is in another directory, set \
-                 metadata.log.dir to it. If it is lost and other voters have a leader, let this node catch up with Java first. \
-                 Otherwise do not start the node: its broker would drop all partitions.",
-                partition.display(),
-                self.dir().display()
-            ).into()),
-        }
+        let Some(partition) = partition.filter(|_| !self.log.has_records()) else {
+            return Ok(());
+        };
+        let reason = match voter::quorum(self).metadata() {
+            Ok(it) if !it.state().topics.has_replica_on(self.id()) => {
+                "The running quorum knows no partition of this broker.".to_owned()
+            }
+            Ok(_) if self.arguments.undo => "Java must not vote with an empty log.".to_owned(),
+            Ok(_) => return Ok(()),
+            Err(error) => format!("No leader has answered:\n{error}"),
+        };
+        let advice = without_log(&partition, &self.arguments.file, self.dir());
+        Err(format!("{advice}\nNothing was changed. {reason}").into())
     }
 
     /// Fails if `--undo` would refuse the log. With static voters, it would do so only after the others have stopped.
@@ -231,8 +264,8 @@ impl<'a> Node<'a> {
         Ok(())
     }
 
-    /// Returns a warning if the running node was started with settings that this command lacks, and so might the next start.
-    pub fn advice_for_start(&self) -> Option<String> {
+    /// Returns a manual step if the running node was started with settings that this command lacks, and so might the next start.
+    pub fn step_for_start(&self) -> Option<String> {
         let mut servers = running_servers::all()
             .into_iter()
             .filter_map(|it| it.server);
@@ -253,7 +286,7 @@ impl<'a> Node<'a> {
         lost.extend((server.overrides != self.arguments.overrides).then_some("--override"));
         (!lost.is_empty()).then(|| {
             format!(
-                "{BY_HAND} Java was started with {}. Give kraftd the same when you start it.",
+                "Do this by hand: Java was started with {}. Give kraftd the same when you start it.",
                 listed(&lost)
             )
         })
@@ -299,9 +332,12 @@ impl<'a> Node<'a> {
     /// node, until none of the two quorums has a majority.
     pub fn refuse_running_voters(&self) -> Outcome {
         // A command that has begun must be able to finish.
-        if self.adoption.has_voters_in_log
-            || matches!(self.noted, Some(Stage::Adopting | Stage::Returning))
-        {
+        let begun = if self.arguments.undo {
+            Stage::Returning
+        } else {
+            Stage::Adopting
+        };
+        if self.adoption.has_voters_in_log || self.noted == Some(begun) {
             return Ok(());
         }
         let (voters, _) = self.static_voters();
@@ -323,28 +359,30 @@ impl<'a> Node<'a> {
         Ok(())
     }
 
-    /// Returns what must change for the brokers of a static quorum that have no controller beside them.
-    pub fn advice_for_brokers(&self) -> String {
+    /// Returns how a broker without a controller must name the static voters.
+    pub fn setting_for_brokers(&self) -> String {
         let voters: Vec<String> = self
             .static_voters()
             .1
             .iter()
             .map(Voter::to_string)
             .collect();
+        format!("controller.quorum.voters={}", voters.join(","))
+    }
+
+    /// Returns a manual step if a static quorum has such brokers.
+    pub fn step_for_brokers(&self) -> Option<String> {
         let is_alone = |id: &NodeId| self.identity().voters.iter().all(|voter| voter.id != *id);
         let alone: Vec<NodeId> = self.log.brokers.iter().copied().filter(is_alone).collect();
-        let setting = format!("  controller.quorum.voters={}", voters.join(","));
-        match alone.is_empty() {
-            true => format!(
-                "Files with both roles stay as they are. A broker without a controller would need:\n{setting}"
-            ),
-            false => format!(
-                "Files with both roles stay as they are. {BY_HAND} stop each broker without a controller ({}), delete \
-                 {}/quorum-state in its directory, and start it with:\n{setting}",
+        (!self.adoption.has_voters_in_log && !alone.is_empty()).then(|| {
+            format!(
+                "Do this by hand: stop each broker without a controller ({}), delete {}/quorum-state in its directory, and \
+                 start it with:\n  {}",
                 listed(&alone),
-                directory::NAME
-            ),
-        }
+                directory::NAME,
+                self.setting_for_brokers()
+            )
+        })
     }
 }
 

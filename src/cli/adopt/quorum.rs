@@ -7,8 +7,9 @@ use std::{
 };
 
 use kraftd::{
-    client::{connection::Connector, quorum},
+    client::{connection::Connector, quorum, target::Target},
     config::Voter,
+    inspect::{ReadError, Replica, Start},
     protocol::{
         Epoch, ErrorCode, NodeId, Offset, ReplicaKey,
         api::{Request, Response},
@@ -27,9 +28,7 @@ const RECENT_MS: i64 = 3_000;
 const CHANGE_VERSION: i16 = 0;
 
 pub struct Quorum {
-    /// Addresses of controllers that may know the leader.
-    pub servers: Vec<(String, u16)>,
-    pub connector: Connector,
+    pub target: Target,
     pub timeout: Duration,
 }
 
@@ -50,10 +49,14 @@ pub enum Step {
 }
 
 impl Quorum {
+    pub fn metadata(&self) -> Result<Replica<()>, ReadError> {
+        Replica::read(&self.target, Start::Newest, &|_| ())
+    }
+
     pub fn view(&self) -> Result<View, String> {
         let ask = |(host, port): &(String, u16)| {
-            let leader = leader((host, *port), &self.connector)?;
-            let response = quorum::ask((&leader.host, leader.port), &self.connector).ok()?;
+            let leader = leader((host, *port), &self.target.connector)?;
+            let response = quorum::ask((&leader.host, leader.port), &self.target.connector).ok()?;
             let state = response.topics.first()?.partitions.first()?.clone();
             let is_committing = state.error_code.is_ok() && state.high_watermark.known().is_some();
             is_committing.then_some(View {
@@ -62,7 +65,7 @@ impl Quorum {
                 response,
             })
         };
-        self.servers.iter().find_map(ask).ok_or_else(|| {
+        self.target.servers.iter().find_map(ask).ok_or_else(|| {
             "no controller names a leader that describes the quorum. Start the other voters, and see `kraftd status`".to_owned()
         })
     }
@@ -106,6 +109,7 @@ impl Quorum {
     fn send(&self, leader: &Voter, request: &Request) -> Result<String, String> {
         let (code, message) =
             match self
+                .target
                 .connector
                 .ask((&leader.host, leader.port), request, CHANGE_VERSION)
             {

@@ -9,11 +9,11 @@ use std::{
 };
 
 use kraftd::{
-    client::connection::Connector,
+    client::{connection::Connector, target::Target},
     config::{Environment, listeners::host_port},
     console::say,
     log::{
-        adopted::Handover,
+        adopted::{Handover, Stage},
         lost_majority::{self, NewQuorum, Survivor},
     },
     protocol::{
@@ -29,7 +29,6 @@ use kraftd::{
         layout::Layout,
         role_files::RoleFiles,
     },
-    words::counted,
 };
 
 use super::{
@@ -37,44 +36,41 @@ use super::{
     node::Node,
     quorum::{ANSWER_TIMEOUT, Quorum, Step, View},
 };
-use crate::cli::{check, now_ms, storage::first_voters::FirstVoters};
+use crate::cli::{now_ms, storage::first_voters::FirstVoters};
 
 const REPEAT: &str = "Run the command again when that is fixed. It continues where it has stopped.";
 
-/// Fails if the quorum or a partition would suffer if the node stopped now.
-pub fn check_can_stop(node: &Node) -> Outcome {
-    if !needs_quorum(node) {
-        return Ok(());
-    }
+/// Fails if the quorum would be at risk if the node stopped now.
+pub fn check_can_stop(node: &Node) -> Result<(), String> {
     let quorum = quorum(node);
-    let not_now = |obstacle: String| format!("Do not stop node {} now: {obstacle}.", node.id());
-    let view = quorum.view().map_err(not_now)?;
-    if let Some(obstacle) = weakness(node, &view, &quorum.connector) {
-        return Err(not_now(obstacle).into());
-    }
-    let state =
-        check::committed_metadata((&view.leader.host, view.leader.port), &quorum.connector)?;
-    let partitions = state
-        .topics
-        .iter()
-        .flat_map(|(_, id)| state.topics.partitions(id));
-    let lacks_other = partitions.filter(|(_, it)| {
-        it.replicas
-            .iter()
-            .any(|id| *id != node.id() && !it.isr.contains(id))
-    });
-    match lacks_other.count() {
-        0 => Ok(()),
-        count => Err(not_now(format!(
-            "replicas on other brokers are not in sync in {}",
-            counted(count, "partition")
-        ))
-        .into()),
-    }
+    weakness(node, &quorum.view()?, &quorum.target.connector).map_or(Ok(()), Err)
 }
 
-/// Removes the voters that this node has been, before its directory becomes that of `next`.
-pub fn remove(node: &Node, handover: &Handover, next: NodeId) -> Outcome {
+/// Returns whether the node is still the voter that it was under Java, with its log.
+pub fn is_unchanged(node: &Node) -> Outcome<bool> {
+    let mut is_voter = true;
+    if needs_quorum(node) {
+        let asked = quorum(node).change(|view| {
+            is_voter = view.voters().any(|it| it.id == node.id());
+            Ok(Step::Done)
+        });
+        asked.map_err(|reason| {
+            format!(
+                "Cannot tell whether node {} is still a voter: {reason}. {REPEAT}",
+                node.id()
+            )
+        })?;
+    }
+    Ok(is_voter && node.log.has_records())
+}
+
+/// Removes the voters that this node has been, before this stage gives its directory another id.
+pub fn remove(node: &Node, handover: &mut Handover, stage: Stage) -> Outcome {
+    let next = if stage == Stage::Returning {
+        node.id()
+    } else {
+        node.adoption.controller_id
+    };
     // If it has that id, the removal is committed. The new voter may be added already, and the quorum may need it.
     if !needs_quorum(node) || handover.owner()?.is_some_and(|owner| owner.id == next) {
         return Ok(());
@@ -82,18 +78,19 @@ pub fn remove(node: &Node, handover: &Handover, next: NodeId) -> Outcome {
     let quorum = quorum(node);
     let mut removed = None;
     let changed = quorum.change(|view| {
-        if let Some(obstacle) = weakness(node, view, &quorum.connector) {
+        if let Some(obstacle) = weakness(node, view, &quorum.target.connector) {
             return Ok(Step::Wait(obstacle));
         }
         let Some(old) = view.voters().find(|it| is_own(node, it.id)) else {
             return Ok(Step::Done);
         };
-        if view.answers(old.id, &quorum.connector) {
+        if view.answers(old.id, &quorum.target.connector) {
             return Err(format!(
                 "voter {} is running elsewhere, or another process has its address",
                 old.id
             ));
         }
+        handover.begin(stage).map_err(|error| error.to_string())?;
         removed = Some(old.id);
         let request = RemoveRaftVoterRequest {
             cluster_id: Some(node.properties.cluster_id.clone()),
@@ -170,7 +167,7 @@ pub fn refuse_observer(node: &Node) -> Outcome {
 }
 
 /// Whether other voters must agree to a change. The only voter has appended every change of the voters itself.
-fn needs_quorum(node: &Node) -> bool {
+pub fn needs_quorum(node: &Node) -> bool {
     let is_only = matches!(voters_in_log(&node.log), [only] if is_own(node, only.voter_id));
     node.adoption.has_voters_in_log && !is_only
 }
@@ -202,19 +199,18 @@ fn weakness(node: &Node, view: &View, connector: &Connector) -> Option<String> {
     Some(format!("voter {weak} is down or behind"))
 }
 
-fn quorum(node: &Node) -> Quorum {
-    let controller = Layout::Adopted(node.adoption).controller(node.identity());
+pub fn quorum(node: &Node) -> Quorum {
     let in_log = voters_in_log(&node.log)
         .iter()
         .filter_map(|voter| voter.endpoints.first());
     let in_log = in_log.map(|endpoint| (endpoint.host.clone(), endpoint.port));
+    let mut target = Target::of(
+        node.identity(),
+        Connector::of(node.identity(), ANSWER_TIMEOUT),
+    );
+    target.servers.extend(in_log);
     Quorum {
-        servers: controller
-            .bootstrap_servers
-            .into_iter()
-            .chain(in_log)
-            .collect(),
-        connector: Connector::of(node.identity(), ANSWER_TIMEOUT),
+        target,
         timeout: Duration::from_secs(node.arguments.timeout),
     }
 }
@@ -246,7 +242,7 @@ fn make_only_voter(node: &Node, handover: &Handover, own: ReplicaKey) -> Outcome
     let log = Survivor::read(&dir)?;
     if voters_in_log(&log)
         .iter()
-        .any(|voter| voter.voter_id == own.id)
+        .any(|voter| voter.voter_id == own.id && voter.voter_directory_id == own.directory_id)
     {
         return Ok(());
     }

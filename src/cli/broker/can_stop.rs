@@ -8,17 +8,10 @@ use std::{
 };
 
 use kraftd::{
-    client::quorum,
     console::complain,
-    inspect::{
-        Replica,
-        can_stop::{Harm, MAX_SILENCE_MS, Obstacle, Question, Silence},
-    },
-    metadata::{
-        self, State,
-        configs::{ConfigResource, MIN_INSYNC_REPLICAS},
-    },
-    protocol::{ErrorCode, NodeId},
+    inspect::can_stop::{Harm, Inquiry, MAX_SILENCE_MS, Obstacle, Question},
+    metadata::{State, configs::MIN_INSYNC_REPLICAS},
+    protocol::NodeId,
     words::{brokers, counted, joined},
 };
 use serde_json::json;
@@ -61,14 +54,14 @@ pub fn run(arguments: &Arguments) -> Done {
     let has_time = || arguments.wait && arguments.timeout.is_none_or(|it| began.elapsed() < it);
     let mut replica = cluster.read_patiently::<()>(&has_time)?;
     check_known(replica.state(), &arguments.brokers)?;
-    let (mut silence, asked) = (Silence::default(), Instant::now());
+    let typed_min_isr = arguments.min_insync_replicas.map(usize::from);
+    let mut inquiry = Inquiry::new(arguments.brokers.clone(), typed_min_isr, cluster.options());
     let (mut most, bar) = (0, Bar::new("Waiting for replicas"));
     let question = loop {
-        let question = arguments.question(&mut replica, &mut silence, &cluster.options())?;
+        let question = inquiry.question(&mut replica).map_err(fail)?;
         let found = || question.obstacles(replica.state());
         let count = found().count();
-        let may_hear_more = !question.silent_brokers.is_empty()
-            && asked.elapsed().as_millis() < MAX_SILENCE_MS as u128;
+        let may_hear_more = question.may_hear_more;
         if count == 0 || !(may_hear_more || has_time() && found().all(|it| !it.is_permanent)) {
             break question;
         }
@@ -99,48 +92,6 @@ pub fn run(arguments: &Arguments) -> Done {
         })?;
     }
     can_stop.then_some(()).ok_or(ExitCode::FAILURE)
-}
-
-impl Arguments {
-    fn question(
-        &self,
-        replica: &mut Replica<()>,
-        silence: &mut Silence,
-        options: &metadata::Options,
-    ) -> Result<Question<'_>, ExitCode> {
-        let quorum = replica.leader.describe_quorum();
-        let (state, stopping) = (replica.state(), &self.brokers[..]);
-        let mut silent_brokers = match quorum.and_then(quorum::partition_of) {
-            Ok(quorum) => silence.brokers(state, &quorum),
-            Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-                return Err(fail(
-                    "This command needs the right DESCRIBE on the cluster, to see which brokers run.",
-                ));
-            }
-            // The leader has changed a moment ago.
-            Err(_) => state.brokers.iter().map(|(id, _)| id).collect(),
-        };
-        silent_brokers.retain(|id| !stopping.contains(id));
-        Ok(Question {
-            stopping,
-            silent_brokers,
-            default_min_isr: self.default_min_isr(state, options),
-        })
-    }
-
-    /// Returns the minimum of topics that do not set one, if it is known. As on brokers, the metadata comes before the files.
-    fn default_min_isr(&self, state: &State, options: &metadata::Options) -> Option<usize> {
-        let of = |resource: &ConfigResource| state.configs.get(resource, MIN_INSYNC_REPLICAS);
-        let known = || state.default_min_isr(options);
-        let in_file = || options.static_config(MIN_INSYNC_REPLICAS).map(|_| known());
-        let typed = self.min_insync_replicas.map(usize::from);
-        let in_metadata = of(&ConfigResource::all_brokers()).map(|_| known());
-        // Any broker can become the leader, so the strictest one counts.
-        let brokers = state.configs.brokers_with(MIN_INSYNC_REPLICAS);
-        let strictest = brokers.filter_map(|it| of(it)?.trim().parse().ok()).max();
-        let default = in_metadata.or(typed).or_else(in_file);
-        default.max(strictest.filter(|min_isr| *min_isr > 1))
-    }
 }
 
 fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io::Result<()> {

@@ -91,14 +91,6 @@ fn check(addresses: &[String], file: Option<&Path>, follow: bool) -> Result<Exit
     }
 }
 
-/// Copies the committed metadata from the quorum of a controller.
-pub fn committed_metadata(address: (&str, u16), connector: &Connector) -> Result<State, String> {
-    let (log, snapshot) = first_that_answers(&[address], connector, |address| {
-        RemoteLog::open(address, connector)
-    })?;
-    Ok(Copy::of(log, snapshot)?.state)
-}
-
 fn refuse(errors: &[String]) -> ExitCode {
     for error in errors {
         say!("error: {}.", error.trim_end_matches('.'));

@@ -265,7 +265,7 @@ fn controller_dir(
     let found = match Adoption::read(metadata_log_dir) {
         Ok(Some(adoption)) => {
             let finished = adoption
-                .check_finished(node.file)
+                .check_finished(metadata_log_dir, node.file)
                 .map_err(|why| format!("{why}."));
             finished.map(|()| adoption.controller_dir(metadata_log_dir))
         }

@@ -32,8 +32,8 @@ use kraftd::{
     words::counted,
 };
 
+pub use self::live_nodes::leader;
 use self::names::Names;
-pub use self::{live_nodes::leader, live_quorum::committed_metadata};
 use super::fail;
 
 #[derive(clap::Args)]

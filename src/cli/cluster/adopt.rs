@@ -12,7 +12,6 @@ use super::{
     host::{Host, StopOutcome},
     others, start_one, wait, wait_until_all_serve,
 };
-use crate::cli::adopt::{ALREADY_ADOPTED, BY_HAND, ONE_AT_A_TIME};
 
 /// How long a Java node may take to stop after the quorum has lost its majority. It would wait for five minutes for a controller's
 /// permission.
@@ -31,19 +30,22 @@ pub fn run(hosts: &[Host], timeout: Duration) -> Result<(), String> {
     let (running, stopped): (Vec<&Host>, Vec<&Host>) =
         hosts.iter().partition(|host| host.answers());
     for host in stopped.iter().chain(&running).copied() {
-        let (passed, said) = host.check_adoption()?;
-        is_rolling |= said.contains(ONE_AT_A_TIME);
-        // In a rolling change, the other nodes only have to be well when it is the turn of this one.
-        if !passed && !said.contains(ONE_AT_A_TIME) {
-            return Err(format!("{}: {said}\nNo node was stopped.", host.name));
-        }
-        if said.contains(BY_HAND) {
+        let verdict = host
+            .check_adoption()
+            .map_err(|error| format!("{error}\nNo node was stopped."))?;
+        is_rolling |= verdict.one_at_a_time;
+        if !verdict.manual_steps.is_empty() {
             return Err(format!(
-                "{}: {said}\nThis command cannot do that, so no node was stopped. See \"Nodes with both roles\" in docs/MIGRATION.md.",
-                host.name
+                "{}: {}\nThis command cannot do that, so no node was stopped. See \"Nodes with both roles\" in docs/MIGRATION.md.",
+                host.name,
+                verdict.manual_steps.join("\n")
             ));
         }
-        if !said.contains(ALREADY_ADOPTED) {
+        for warning in &verdict.warnings {
+            say!("{}: {warning}", host.name);
+        }
+        // Obstacles count only when it is the turn of this node.
+        if !verdict.is_adopted {
             waiting.push(host);
         }
     }
@@ -61,17 +63,17 @@ pub fn run(hosts: &[Host], timeout: Duration) -> Result<(), String> {
 
 /// Adopts one node while the others serve.
 fn one(host: &Host, timeout: Duration) -> Result<(), String> {
-    let mut checked = Ok((false, String::new()));
+    let mut checked = Ok(None);
     wait(
         "waiting until the cluster can spare a node",
         timeout,
         || {
-            checked = host.check_adoption();
-            checked.as_ref().is_ok_and(|(passed, _)| *passed)
+            checked = host.check_adoption().map(|it| it.obstacle);
+            checked == Ok(None)
         },
     );
-    if let (false, said) = checked? {
-        return Err(format!("{}: {said}", host.name));
+    if let Some(obstacle) = checked? {
+        return Err(format!("{}: {obstacle}", host.name));
     }
     say!("{}: stopping node {}", host.name, host.node_id());
     if host.stop_java("TERM", timeout)? == StopOutcome::StillRunning {

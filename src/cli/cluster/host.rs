@@ -27,7 +27,10 @@ use kraftd::{
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{ANSWER_TIMEOUT, quorum::Quorum};
-use crate::cli::stop::{NO_SERVER, STILL_RUNS};
+use crate::cli::{
+    adopt::Verdict,
+    stop::{NO_SERVER, STILL_RUNS},
+};
 
 /// How to access the hosts, and where kraftd is installed on them.
 pub struct Access<'a> {
@@ -179,11 +182,14 @@ impl<'a> Host<'a> {
         })
     }
 
-    /// Runs `kraftd adopt --check`. Returns whether it has passed, and its output.
-    pub fn check_adoption(&self) -> Result<(bool, String), String> {
-        let command = format!("{} --check 2>&1", self.adopt_command());
+    /// Runs `kraftd adopt --check`. Fails if the node cannot be adopted, however long one waits.
+    pub fn check_adoption(&self) -> Result<Verdict, String> {
+        let command = format!("{} --check --json", self.adopt_command());
         let output = execute(self.access, self.name, &command)?;
-        Ok((output.status.success(), all_output(&output)))
+        // The login may print something, too.
+        let mut lines = output.stdout.split(|byte| *byte == b'\n');
+        let verdict = lines.find_map(|line| serde_json::from_slice(line).ok());
+        verdict.ok_or_else(|| format!("{}: {}", self.name, all_output(&output)))
     }
 
     /// Runs `kraftd adopt`, and returns its output.

@@ -9,26 +9,27 @@ use kraftd::{
 
 use super::{Arguments, report, situation::Situation};
 
-/// Says what a recovery from each history would lose, and how to confirm it. There is at least one history.
-pub fn choice(arguments: &Arguments, histories: &[Situation]) -> String {
+/// Says what a recovery from each history would lose, and how to confirm it. `outlook` is that of the last history.
+pub fn choice(arguments: &Arguments, histories: &[Situation], outlook: &str) -> String {
     let (found, question) = match histories {
         [one] => match one.intact_voters().filter(|_| one.new_cluster_id.is_none()) {
             Some(intact) => (
                 format!(
                     "No recovery is needed: enough voters have intact logs to elect a leader ({}). Start them, each with its \
-                     own directory.\nWhen they have a leader, `kraftd status` says what to do about the others.\n",
+                     own directory.\nWhen they have a leader, `kraftd status` says what to do about the others.\n\
+                     The rest applies only if these directories come from a backup.\n",
                     listed(&intact)
                 ),
                 "Only if these directories were restored from a backup, first recover",
             ),
             None => (
                 report::loss(one),
-                "If you cannot find a more complete log, recover",
+                "If you cannot find more, and accept all of the above, recover",
             ),
         },
         several => (report::histories(several), "Choose a history, and recover"),
     };
-    let found = found + report::old_brokers(histories);
+    let found = found + outlook;
     if let Some(obstacle) = histories.iter().find_map(Situation::obstacle) {
         return format!("{found}\n{obstacle}.");
     }
@@ -36,6 +37,10 @@ pub fn choice(arguments: &Arguments, histories: &[Situation]) -> String {
     for copy in &arguments.copies {
         command += &format!(" {}", shell_word(copy.display()));
     }
+    for listing in &arguments.partitions {
+        command += &format!(" --partitions {}", shell_word(listing.display()));
+    }
+    command += &option(arguments.id_offset);
     if let Some(cluster_id) = &arguments.cluster_id {
         command += &format!(" --cluster-id {}", shell_word(cluster_id));
     }
@@ -48,12 +53,17 @@ pub fn choice(arguments: &Arguments, histories: &[Situation]) -> String {
     )
 }
 
-/// Says what was done, and what to do with the other controllers and with the brokers.
-pub fn after(file: &Path, situation: &Situation, restarted: &Restarted) -> String {
+/// Says what was done, and what to do with the other controllers and with the brokers. An adopted node has an `id_offset`.
+pub fn after(
+    file: &Path,
+    situation: &Situation,
+    restarted: &Restarted,
+    id_offset: Option<i32>,
+) -> String {
     let controllers = if situation.has_voters_in_log() {
-        add_others(file, situation)
+        add_others(file, situation, id_offset)
     } else {
-        share_log(file, situation, restarted)
+        share_log(file, situation, restarted, id_offset)
     };
     let brokers = match situation.new_cluster_id {
         Some(id) => format!(
@@ -72,19 +82,24 @@ pub fn after(file: &Path, situation: &Situation, restarted: &Restarted) -> Strin
 }
 
 /// Returns the steps for a static quorum. Its voters stay the same, and a majority of them must have the log.
-fn share_log(file: &Path, situation: &Situation, restarted: &Restarted) -> String {
+fn share_log(
+    file: &Path,
+    situation: &Situation,
+    restarted: &Restarted,
+    id_offset: Option<i32>,
+) -> String {
     let (have, lack) = situation.others();
     let missing = situation.needed_logs().saturating_sub(1 + have.len());
     let new_id = situation
         .new_cluster_id
         .map(|id| format!(" --cluster-id {}", shell_word(id)));
-    let new_id = new_id.unwrap_or_default();
+    let options = new_id.unwrap_or_default() + &option(id_offset);
     let share = format!(
         "Before you start any controller, copy this log to {missing} more of these voters: {}. A majority must have \
          it.\n   On this host:\n     scp -r {} HOST:/tmp/recovered\n   \
-         On the other host (skip the first command if its directory is already formatted):\n     \
-         kraftd storage format -t {} -c FILE\n     \
-         kraftd recover FILE /tmp/recovered{new_id} --accept-loss-from {}",
+         On the other host (the first command leaves formatted directories alone):\n     \
+         kraftd storage format -t {} -c FILE --ignore-formatted\n     \
+         kraftd recover FILE /tmp/recovered{options} --accept-loss-from {}",
         listed(&lack),
         shell_word(situation.metadata_log_dir().join(directory::NAME).display()),
         situation.cluster_id().unwrap_or("CLUSTER_ID"),
@@ -94,12 +109,16 @@ fn share_log(file: &Path, situation: &Situation, restarted: &Restarted) -> Strin
         "Start the controllers that have the log. `kraftd status {}` shows when they have elected a leader.",
         shell_word(file.display())
     );
-    let start_others = "On each other controller, move the old directory away and keep it. Format an empty one, and start the \
-         controller.";
+    let start_others = match id_offset {
+        Some(offset) => adopt_others(situation, offset, ""),
+        None => format!(
+            "On each other controller, {MOVE_AWAY} Format it with --ignore-formatted, and start the controller."
+        ),
+    };
     let steps = [
         (missing > 0).then_some(share),
         Some(start),
-        (lack.len() > missing).then(|| start_others.to_owned()),
+        (lack.len() > missing).then_some(start_others),
     ];
     let steps = steps.into_iter().flatten().zip(1..);
     steps
@@ -108,18 +127,43 @@ fn share_log(file: &Path, situation: &Situation, restarted: &Restarted) -> Strin
 }
 
 /// Returns the steps for a quorum whose voters are in the log. This node is the only voter, and the others are added.
-fn add_others(file: &Path, situation: &Situation) -> String {
+fn add_others(file: &Path, situation: &Situation, id_offset: Option<i32>) -> String {
+    let others = match id_offset {
+        Some(offset) => adopt_others(situation, offset, " --no-initial-controllers"),
+        None => format!(
+            "On each, {MOVE_AWAY} Then run:\n     \
+             kraftd storage format -t {} -c FILE --ignore-formatted --no-initial-controllers\n     \
+             kafka-server-start.sh -daemon FILE\n     \
+             kafka-metadata-quorum.sh --command-config FILE --bootstrap-controller HOST:PORT add-controller",
+            situation.cluster_id().unwrap_or("CLUSTER_ID"),
+        ),
+    };
     format!(
         "1. Start node {}. It is now the only voter. `kraftd status {}` shows when it is the leader.\n\
-         2. Add the other controllers one at a time. Each needs an empty directory, so move an old one away and \
-         keep it:\n     kraftd storage format -t {} -c FILE --no-initial-controllers\n     \
-         kafka-server-start.sh -daemon FILE\n     \
-         kafka-metadata-quorum.sh --command-config FILE --bootstrap-controller HOST:PORT add-controller\n",
+         2. Add the other controllers one at a time. {others}\n",
         situation.node_id(),
         shell_word(file.display()),
+    )
+}
+
+/// Returns the steps for the other adopted nodes.
+fn adopt_others(situation: &Situation, id_offset: i32, format_options: &str) -> String {
+    format!(
+        "On each other node, move the folder __cluster_metadata-N away, if there is one, and keep it. Then run:\n     \
+         kraftd storage format -t {} -c FILE --ignore-formatted{format_options}\n     \
+         kraftd adopt FILE --id-offset {id_offset}\n     \
+         kafka-server-start.sh -daemon FILE",
         situation.cluster_id().unwrap_or("CLUSTER_ID"),
     )
 }
+
+fn option(id_offset: Option<i32>) -> String {
+    id_offset.map_or(String::new(), |offset| format!(" --id-offset {offset}"))
+}
+
+/// The directory of a node with both roles also holds the messages.
+const MOVE_AWAY: &str =
+    "move the old directory away and keep it. If it has a folder `broker`, leave that in place.";
 
 const BROKERS: &str = "\
 Brokers:

@@ -18,16 +18,19 @@ use kraftd::{
     config::{CheckedFile, Identity},
     console::say,
     log::{
+        adopted::Handover,
+        directory,
         lost_majority::{self, NewQuorum, Survivor},
         meta_properties::random_uuid,
     },
+    metadata::restore::Plan,
     protocol::ReplicaKey,
     supervisor::layout::Layout,
 };
 
 use self::situation::Situation;
 use super::{
-    fail, now_ms,
+    adopt, fail, now_ms,
     storage::{first_voters::FirstVoters, format::cluster_id},
 };
 
@@ -40,6 +43,10 @@ pub struct Arguments {
     /// directory, or a file of `kraftd backup`.
     #[arg(value_name = "DIR")]
     copies: Vec<PathBuf>,
+    /// The output of `kraftd storage list-partitions` on each stopped broker. If the log is older than the brokers' disks, as
+    /// a backup is, these listings keep their messages.
+    #[arg(long, value_name = "LISTING", num_args = 1..)]
+    partitions: Vec<PathBuf>,
     /// Recover from the best of these logs, which must end at OFFSET. Everything that was committed from that offset on
     /// is lost. Without this option, the command only reports what it finds.
     #[arg(long, value_name = "OFFSET")]
@@ -47,6 +54,9 @@ pub struct Arguments {
     /// Make a copy of a cluster's directories a cluster of its own, with this id.
     #[arg(long, value_name = "ID", allow_hyphen_values = true, value_parser = cluster_id)]
     cluster_id: Option<String>,
+    /// For a node with both roles that must be adopted again: as for `kraftd adopt`.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    id_offset: Option<i32>,
 }
 
 pub fn run(arguments: &Arguments) -> ExitCode {
@@ -58,14 +68,14 @@ pub fn run(arguments: &Arguments) -> ExitCode {
 
 fn recover(arguments: &Arguments) -> Result<(), String> {
     let file = &arguments.file;
-    let CheckedFile { identity, .. } = CheckedFile::load(file).map_err(text)?;
-    if !identity.is_controller {
+    let node = CheckedFile::load(file).map_err(text)?.identity;
+    if !node.is_controller {
         return Err(format!(
             "{} configures a broker. Specify the file of a controller, followed by the directory of the broker",
             file.display()
         ));
     }
-    let identity = Layout::read(&identity).map_err(text)?.controller(&identity);
+    let identity = controller_of(&node, file)?;
     let now_ms = now_ms();
     let own = identity.metadata_log_dir.as_path();
     let copies = arguments.copies.iter().map(PathBuf::as_path);
@@ -75,30 +85,90 @@ fn recover(arguments: &Arguments) -> Result<(), String> {
         say!("{}", report::directory(dir, found, now_ms));
     }
     let logs: Vec<&Survivor> = found.iter().flatten().collect();
+    let listings = partitions::read_listings(&arguments.partitions, &logs)?;
+    for (path, listing) in arguments.partitions.iter().zip(&listings) {
+        say!("{}", report::listing(path, listing, now_ms));
+    }
     let new_id = arguments.cluster_id.as_deref();
     let histories = lost_majority::best_of_each(&logs).into_iter();
     let histories = histories.map(|best| Situation::new(&identity, &logs, best, new_id));
     let histories: Vec<Situation> = histories.collect();
-    if histories.is_empty() {
+    let Some(recommended) = histories.last() else {
         return Err(
             "None of these directories has a readable log. Copy __cluster_metadata-0 from other nodes, including \
              brokers, to this host, and add the copies to the command"
                 .to_owned(),
         );
-    }
-    let Some(offset) = arguments.accept_loss_from else {
-        say!("{}", instructions::choice(arguments, &histories));
-        return Ok(());
     };
-    let situation =
-        chosen(&histories, offset).map_err(|why| format!("Nothing was changed. {why}"))?;
-    let quorum = new_quorum(&identity, &logs, situation, now_ms)?;
-    if let Some(new_id) = new_id {
+    let situation = match arguments.accept_loss_from {
+        Some(offset) => {
+            chosen(&histories, offset).map_err(|why| format!("Nothing was changed. {why}"))?
+        }
+        None => recommended,
+    };
+    let plan = partitions::plan(situation.best, &listings, now_ms)?;
+    let outlook = partitions::outlook(situation, &listings, &plan);
+    if arguments.accept_loss_from.is_none() {
+        say!("{}", instructions::choice(arguments, &histories, &outlook));
+        return Ok(());
+    }
+    let next_steps = carry_out(arguments, &node, situation, plan, now_ms)?;
+    say!("{}", format!("{outlook}\n{next_steps}").trim_start());
+    Ok(())
+}
+
+/// Returns the controller of a node. A node whose adoption is not whole counts as not adopted.
+fn controller_of(node: &Identity, file: &Path) -> Result<Identity, String> {
+    Ok(match Layout::read(node).map_err(text)? {
+        Layout::Adopted(it) if it.check_finished(&node.metadata_log_dir, file).is_err() => {
+            node.clone()
+        }
+        layout => layout.controller(node),
+    })
+}
+
+/// Gives the node the chosen log, and returns what to do next.
+fn carry_out(
+    arguments: &Arguments,
+    node: &Identity,
+    chosen: &Situation,
+    plan: Plan,
+    now_ms: i64,
+) -> Result<String, String> {
+    let (file, mut best) = (&arguments.file, chosen.best.clone());
+    let id_offset =
+        |controller: &Identity| Some(controller.node_id.0 - node.node_id.0).filter(|it| *it != 0);
+    let mut handover = None;
+    if chosen.needs_adoption() {
+        let begun = adopt::recovery::begin(file, &best, arguments.id_offset).map_err(text)?;
+        // The adoption has moved the node's own log.
+        if !best.dir.exists() {
+            best.dir = begun.controller_dir().join(directory::NAME);
+        }
+        handover = Some(begun);
+    } else if arguments.id_offset.is_some() && arguments.id_offset != id_offset(chosen.identity) {
+        return Err(format!(
+            "Nothing was changed. This controller already has the id {}, so remove --id-offset",
+            chosen.node_id()
+        ));
+    }
+    let identity = Layout::read(node).map_err(text)?.controller(node);
+    let situation = Situation::new(&identity, chosen.logs, &best, chosen.new_cluster_id);
+    let quorum = new_quorum(&situation, plan, now_ms)?;
+    if let Some(new_id) = situation.new_cluster_id {
         situation.ensemble().set_cluster_id(new_id).map_err(text)?;
     }
-    let restarted = lost_majority::restart_quorum(own, situation.best, &quorum).map_err(text)?;
-    say!("{}", instructions::after(file, situation, &restarted));
-    Ok(())
+    let restarted =
+        lost_majority::restart_quorum(&identity.metadata_log_dir, &best, &quorum).map_err(text)?;
+    handover
+        .map_or(Ok(()), Handover::finish_adoption)
+        .map_err(text)?;
+    Ok(instructions::after(
+        file,
+        &situation,
+        &restarted,
+        id_offset(&identity),
+    ))
 }
 
 /// Returns the history whose best log ends at `offset`, or why it must not be recovered.
@@ -124,18 +194,8 @@ fn chosen<'a>(histories: &'a [Situation], offset: i64) -> Result<&'a Situation<'
     }
 }
 
-fn new_quorum(
-    identity: &Identity,
-    logs: &[&Survivor],
-    situation: &Situation,
-    now_ms: i64,
-) -> Result<NewQuorum, String> {
-    let changes = partitions::with_later_epochs(situation.best, now_ms).map_err(|error| {
-        format!(
-            "Nothing was changed. Cannot recover from {}: {error}",
-            situation.best.dir.display()
-        )
-    })?;
+fn new_quorum(situation: &Situation, plan: Plan, now_ms: i64) -> Result<NewQuorum, String> {
+    let Situation { identity, logs, .. } = situation;
     let mut ensemble = situation.ensemble();
     let directory_id = ensemble.name_directories(random_uuid).map_err(text)?;
     let own = ReplicaKey {
@@ -155,7 +215,7 @@ fn new_quorum(
                             cluster",
         )?,
         first_records,
-        changes,
+        changes: plan.records,
         now_ms,
     })
 }

@@ -1,52 +1,170 @@
-//! Moves the epochs of all partitions beyond those that the lost records can have had.
-//!
-//! Messages, committed offsets and clients keep leader epochs. Under a lower one, followers cannot catch up, and consumers
-//! ignore the leader. A PartitionChangeRecord only adds one, so each partition is written again.
+//! Reads the listings of brokers, and says what a recovery does to partitions and their messages.
 
-use std::error::Error;
-
-use kraftd::{
-    log::lost_majority::{Survivor, skipped_epochs},
-    metadata::State,
-    protocol::{record_batch::RecordBatch, records::MetadataRecord},
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::Read,
+    path::{Path, PathBuf},
 };
 
-type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
+use kraftd::{
+    controller::replay,
+    log::lost_majority::{Survivor, skipped_epochs},
+    metadata::{
+        State,
+        restore::{self, Evidence, Listing, Plan, RestoreError},
+    },
+    protocol::features::MetadataVersion,
+    words::{brokers, counted, escaped, listed},
+};
 
-const EXHAUSTED: &str =
-    "the epochs of a partition have reached their maximum. Check the clock of this host";
+use super::{situation::Situation, text};
+use crate::cli::output::MAX_ROWS;
 
-/// Returns the records to append to a log, each with its version.
-pub fn with_later_epochs(log: &Survivor, now_ms: i64) -> Outcome<Vec<(MetadataRecord, i16)>> {
-    let skipped = skipped_epochs(log.last_record_ms, now_ms).ok_or(EXHAUSTED)?;
-    let (state, mut changes) = (stable_state(log)?, Vec::new());
-    for mut record in state.snapshot_records() {
-        if let MetadataRecord::Partition(it) = &mut record {
-            for epoch in [&mut it.leader_epoch.0, &mut it.partition_epoch] {
-                *epoch = epoch.checked_add(skipped).ok_or(EXHAUSTED)?;
-            }
-            let version = state.record_version(&record);
-            changes.push((record, version));
+/// Enough for half a million partitions on one broker.
+const MAX_LISTING_BYTES: u64 = 256 << 20;
+
+const WITHOUT_EVIDENCE: &str = "
+WARNING: nothing here shows what the brokers have on their disks. If a replica was moved after the end of this log, its old
+broker may lead with an empty folder. The partition then loses ALL messages, including older ones. If a replica fell out of
+sync, the partition may lose the newer ones. Brokers set aside the folders of later topics. To prevent that, do one of these:
+- If brokers still have __cluster_metadata-0, copy it from each to this host, and add the copies after FILE.
+- Otherwise stop all brokers, run `kraftd storage list-partitions -c FILE > LISTING` on each, and add --partitions LISTING...
+";
+
+const OLD_BROKERS: &str = "
+Warning: brokers up to Kafka 3.7.0 DELETE each partition that the recovered metadata does not assign to them.
+If topics were created or replicas moved after the end of this log, first copy the brokers' log directories.
+";
+
+/// Reads one listing for each broker.
+pub fn read_listings(paths: &[PathBuf], logs: &[&Survivor]) -> Result<Vec<Listing>, String> {
+    let cluster_ids: Vec<&String> = logs
+        .iter()
+        .filter_map(|it| it.cluster_id.as_ref())
+        .collect();
+    let (mut listings, mut seen) = (Vec::new(), BTreeMap::new());
+    for path in paths {
+        let shown = path.display();
+        let listing = read_listing(path).map_err(|why| {
+            format!("Cannot read the listing {shown}: {why}. Specify the standard output of `kraftd storage list-partitions`")
+        })?;
+        if !cluster_ids.is_empty() && !cluster_ids.contains(&&listing.cluster_id) {
+            return Err(format!(
+                "{shown} lists a broker of cluster {}, not of {}",
+                escaped(&listing.cluster_id),
+                cluster_ids[0]
+            ));
         }
+        if let Some(other) = seen.insert(listing.broker, path.display()) {
+            return Err(format!(
+                "{other} and {shown} both list broker {}. Specify only the newer one",
+                listing.broker
+            ));
+        }
+        listings.push(listing);
     }
-    Ok(changes)
+    Ok(listings)
+}
+
+fn read_listing(path: &Path) -> Result<Listing, String> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(MAX_LISTING_BYTES + 1).read_to_end(&mut bytes))
+        .map_err(text)?;
+    match &bytes[..] {
+        [] => Err("it is empty".to_owned()),
+        all if all.len() as u64 > MAX_LISTING_BYTES => {
+            Err(format!("it is larger than {} MiB", MAX_LISTING_BYTES >> 20))
+        }
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            Err("it is saved as UTF-16, not as UTF-8".to_owned())
+        }
+        [0xef, 0xbb, 0xbf, json @ ..] | json => serde_json::from_slice(json).map_err(text),
+    }
+}
+
+/// Returns the changes that follow the log.
+pub fn plan(log: &Survivor, listings: &[Listing], now_ms: i64) -> Result<Plan, String> {
+    let evidence = match log.is_backup || !listings.is_empty() {
+        true => Evidence::Listings(listings),
+        false => Evidence::Log,
+    };
+    let planned = stable_state(log).and_then(|state| {
+        let skipped =
+            skipped_epochs(log.last_record_ms, now_ms).ok_or(RestoreError::EpochsExhausted);
+        skipped
+            .and_then(|skipped| restore::plan(&state, evidence, skipped))
+            .map_err(text)
+    });
+    planned.map_err(|why| {
+        format!(
+            "Nothing was changed. Cannot recover from {}: {why}",
+            log.dir.display()
+        )
+    })
 }
 
 /// Returns the metadata without an open transaction, which the recovery aborts.
-fn stable_state(log: &Survivor) -> Outcome<State> {
+fn stable_state(log: &Survivor) -> Result<State, String> {
     let (mut state, mut outcome) = (State::default(), Ok(()));
-    log.replay(|batch| {
-        if outcome.is_ok() && !batch.is_control() {
+    let each = |batch| {
+        if outcome.is_ok() {
             outcome = replay(&mut state, &batch);
         }
-    })?;
+    };
+    log.replay(each).map_err(text)?;
     outcome.map(|()| state.stable().clone())
 }
 
-fn replay(state: &mut State, batch: &RecordBatch) -> Outcome<()> {
-    for record in batch.each_metadata_record() {
-        let (offset, record) = record?;
-        state.replay(offset, &record)?;
+/// Says which messages the plan keeps, and which are at risk.
+pub fn outlook(situation: &Situation, listings: &[Listing], plan: &Plan) -> String {
+    let best = situation.best;
+    let mut text = match listings {
+        // The operator has accepted the risk on the voter from which this log comes.
+        [] if best.is_recovered => return String::new(),
+        [] if situation.has_log_of_broker() && !best.is_backup => String::new(),
+        [] => WITHOUT_EVIDENCE.to_owned(),
+        [..] => by_listings(plan),
+    };
+    // The log does not name the brokers' release, but they must support its metadata.version.
+    let may_be_old = best
+        .metadata_version
+        .is_some_and(|it| it < MetadataVersion::V3_8_IV0);
+    if may_be_old && (listings.is_empty() || !plan.unlisted.is_empty()) {
+        text += OLD_BROKERS;
     }
-    Ok(())
+    text
+}
+
+fn by_listings(plan: &Plan) -> String {
+    let mut text = format!(
+        "\nThe listings have {}. Each listed broker keeps its folders, and the newest log of each partition leads.\n\
+         If a broker has run since its listing, or was added later and has none, list it now.\n",
+        counted(plan.found, "partition")
+    );
+    if !plan.later_topics.is_empty() {
+        text += &format!(
+            "These later topics return without their settings, and keep all messages until you set their retention: {}.\n",
+            first_of(&plan.later_topics)
+        );
+    }
+    if !plan.missing.is_empty() {
+        text += &format!(
+            "WARNING: no listing has {}. They start empty, unless one of their old brokers without a listing has them.\n",
+            first_of(&plan.missing)
+        );
+    }
+    if !plan.unlisted.is_empty() {
+        text += &format!(
+            "WARNING: there is no listing of {}. When such a broker starts, it drops the messages that the others lack.\n",
+            brokers(&plan.unlisted)
+        );
+    }
+    text
+}
+
+fn first_of(names: &[String]) -> String {
+    let more = (names.len() > MAX_ROWS).then(|| format!("{} more", names.len() - MAX_ROWS));
+    listed(names.iter().take(MAX_ROWS).chain(&more))
 }

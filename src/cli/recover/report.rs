@@ -4,7 +4,8 @@ use std::path::Path;
 
 use kraftd::{
     log::{LogError, directory, lost_majority::Survivor},
-    protocol::{Offset, Uuid, features::MetadataVersion},
+    metadata::restore::Listing,
+    protocol::{Offset, Uuid},
     status::text::ago,
     words::{counted, listed},
 };
@@ -102,30 +103,22 @@ pub fn loss(situation: &Situation) -> String {
     let best = situation.best;
     let since = best.last_record_ms.and_then(time);
     let since = since.map_or(String::new(), |since| format!(", after {since}"));
-    let mut text = format!(
+    format!(
         "The best of these logs is in {}.\n\
-         Recovering from it loses everything that was committed from offset {} on{since}:\n\
-         changes to topics, partitions, configurations, users and ACLs. If partition leaders have changed since then,\n\
-         messages can be lost too.\n",
+         Recovering from it loses the metadata that was committed from offset {} on{since}:\n\
+         changes to topics, partitions, features, configurations, users and ACLs.\n",
         best.dir.display(),
         best.end.offset
-    );
-    if !situation.has_log_of_broker() {
-        text += "\nBrokers replicate this log, and often have more of it than the remaining controllers. Copy \
-                 __cluster_metadata-0\nfrom each broker to this host, and add the copies after FILE.\n";
-    }
-    text
+    )
 }
 
-/// Warns if brokers may be old enough to delete partitions. The log does not name their release, but they must support its
-/// metadata.version.
-pub fn old_brokers(histories: &[Situation]) -> &'static str {
-    let mut versions = histories.iter().filter_map(|it| it.best.metadata_version);
-    match versions.any(|it| it < MetadataVersion::V3_8_IV0) {
-        true => {
-            "\nWarning: brokers up to Kafka 3.7.0 DELETE each partition that the recovered metadata does not assign to them.\n\
-                 If topics were created or replicas moved after the end of this log, first copy the brokers' log directories.\n"
-        }
-        false => "",
-    }
+/// Describes the listing of a broker.
+pub fn listing(path: &Path, listing: &Listing, now_ms: i64) -> String {
+    let partitions = counted(listing.partitions.len(), "partition");
+    format!(
+        "{}\n  broker {}: {partitions}, listed {}\n",
+        path.display(),
+        listing.broker,
+        ago(now_ms, listing.listed_ms.max(0))
+    )
 }

@@ -18,8 +18,8 @@ use crate::cli::advice_for_owner;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Situation<'a> {
-    identity: &'a Identity,
-    logs: &'a [&'a Survivor],
+    pub identity: &'a Identity,
+    pub logs: &'a [&'a Survivor],
     pub best: &'a Survivor,
     /// The id that the cluster gets, because it is a copy.
     pub new_cluster_id: Option<&'a str>,
@@ -106,9 +106,17 @@ impl<'a> Situation<'a> {
     /// Returns whether one of the logs is that of a node that is no voter. A copy of a broker's log does not name the node.
     pub fn has_log_of_broker(&self) -> bool {
         let is_voter = |owner: ReplicaKey| self.voters.iter().any(|(key, _)| key.id == owner.id);
-        let logs = self.logs.iter().filter(|log| !log.is_backup);
+        let logs = self
+            .logs
+            .iter()
+            .filter(|log| !log.is_backup && log.has_records());
         let mut owners = logs.map(|log| log.owner);
         owners.any(|owner| !owner.is_some_and(is_voter))
+    }
+
+    /// Returns whether a broker in the log has the id of this node. Its controller then needs another one.
+    pub fn needs_adoption(&self) -> bool {
+        self.identity.is_broker && self.best.brokers.contains(&self.node_id())
     }
 
     /// Returns why the quorum must not be recovered now, and what to do instead.
@@ -122,7 +130,7 @@ impl<'a> Situation<'a> {
             ));
         }
         advice_for_owner(dir)
-            .or_else(|| self.broker_of_java())
+            .or_else(|| self.broker_of_java().filter(|_| !self.needs_adoption()))
             .or_else(|| self.other_cluster())
             .or_else(|| {
                 self.ensemble()

@@ -3,6 +3,7 @@
 mod export;
 pub mod first_voters;
 pub(super) mod format;
+mod list_partitions;
 mod scram;
 
 use std::{
@@ -55,6 +56,9 @@ pub enum Command {
     /// Convert the log of a stopped kraftd node for a Java controller.
     #[command(infer_long_args = true)]
     Export(ConfigFile),
+    /// Print the partition folders of a stopped broker as JSON, for `kraftd recover --partitions`.
+    #[command(infer_long_args = true)]
+    ListPartitions(ConfigFile),
 }
 
 pub fn run(command: Command) -> ExitCode {
@@ -68,6 +72,9 @@ pub fn run(command: Command) -> ExitCode {
             Ok(())
         }
         Command::Export(ConfigFile { config }) => export::run(&config),
+        Command::ListPartitions(ConfigFile { config }) => {
+            list_partitions::run(&config).map_err(|error| error.to_string())
+        }
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,

@@ -32,6 +32,7 @@
 mod export;
 mod import;
 pub(super) mod java_log;
+pub mod partition_folder;
 pub mod segments;
 pub(super) mod state_files;
 
@@ -77,10 +78,8 @@ pub fn is_java_log(dir: &Path) -> Result<bool, LogError> {
 pub fn partition_of_java(dir: &Path) -> Option<PathBuf> {
     let is_partition = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let number = name.rsplit_once('-').map(|(_, number)| number);
-        let is_named =
-            name != directory::NAME && number.is_some_and(|it| it.parse::<u32>().is_ok());
-        is_named && paths(path).any(|path| directory::is_java_segment(&path))
+        partition_folder::parse_name(&name).is_some()
+            && paths(path).any(|path| directory::is_java_segment(&path))
     };
     paths(dir).find(is_partition)
 }

@@ -37,6 +37,8 @@ const BATCHES_IN_MEMORY: usize = 64;
 /// Brokers may have got this many producer ids of which the survivors know nothing. A new producer with the id of another
 /// one could lose messages: a partition takes them for repeated ones.
 const SKIPPED_PRODUCER_IDS: i64 = 1_000_000_000;
+/// Further ones for each second of the log's age, so that a second recovery from it also skips those of the first.
+const SKIPPED_PRODUCER_IDS_PER_SECOND: i64 = 1_000_000;
 
 /// How the quorum continues.
 pub struct NewQuorum {
@@ -71,8 +73,13 @@ pub fn next_epoch(logs: &[&Survivor], now_ms: i64) -> Option<Epoch> {
 /// Returns how many epochs a recovery skips. The number grows with the age of the log, so that a second recovery from it
 /// also skips those of the first.
 pub fn skipped_epochs(last_record_ms: Option<i64>, now_ms: i64) -> Option<i32> {
-    let seconds = last_record_ms.map_or(0, |last| (now_ms - last).max(0) / 1000);
-    i32::try_from(seconds).ok()?.checked_add(SKIPPED_EPOCHS)
+    i32::try_from(age_s(last_record_ms, now_ms))
+        .ok()?
+        .checked_add(SKIPPED_EPOCHS)
+}
+
+fn age_s(last_record_ms: Option<i64>, now_ms: i64) -> i64 {
+    last_record_ms.map_or(0, |last| (now_ms - last).max(0) / 1000)
 }
 
 /// Replaces the log in `metadata_log_dir` by that of the survivor, which may be the same one. The node then votes as if it
@@ -126,9 +133,10 @@ fn added_batches(survivor: &Survivor, quorum: &NewQuorum) -> Vec<RecordBatch> {
         added.push(batch.expect("the log had such records"));
         next = next.plus(changes.len() as i64);
     }
-    let next_producer_id = survivor.next_producer_id;
+    let skipped = SKIPPED_PRODUCER_IDS
+        + SKIPPED_PRODUCER_IDS_PER_SECOND * age_s(survivor.last_record_ms, now_ms);
     let producer_ids = MetadataRecord::from(ProducerIdsRecord {
-        next_producer_id: next_producer_id.saturating_add(SKIPPED_PRODUCER_IDS),
+        next_producer_id: survivor.next_producer_id.saturating_add(skipped),
         ..Default::default()
     });
     let batch = RecordBatch::of_records(next, epoch, now_ms, [(&producer_ids, 0)]);

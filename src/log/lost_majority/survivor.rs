@@ -76,7 +76,7 @@ pub struct Survivor {
     pub brokers: BTreeSet<NodeId>,
     pub topics: usize,
     /// The first producer id that no broker has got.
-    pub(super) next_producer_id: i64,
+    pub next_producer_id: i64,
     /// Whether the log ends within a metadata transaction.
     pub(super) ends_in_transaction: bool,
     /// Why records are missing that the node had acknowledged, or `None` if the log is whole.

@@ -128,8 +128,16 @@ fn a_node_is_adopted_started_and_given_back() {
     let _peace = home::lock_shared();
     let site = Site::new(700, &[]);
     let (id, controller) = (site.node.id, site.node.id + 100);
-    for words in [&[START][..], &[KRAFTD, "check"]] {
-        site.says(words, 1, &format!("run `kraftd adopt {FILE}`"));
+    for (words, code) in [
+        (&[START][..], 1),
+        (&[KRAFTD, "check"], 1),
+        (&[KRAFTD, "split"], 0),
+    ] {
+        site.says(
+            words,
+            code,
+            &format!("Stop all nodes with both roles, and run `kraftd adopt {FILE}`"),
+        );
     }
     site.says(&[KRAFTD, "adopt", "--check"], 0, "nothing was changed");
     site.says(
@@ -393,10 +401,29 @@ fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
             matches!(answer, Ok(Response::UpdateFeatures(it)) if it.error_code.is_ok())
         });
     });
+    // In one Java process, the broker would not need this key.
+    site.node
+        .write("controller.quorum.bootstrap.servers=localhost:1\n");
     site.says(&[KRAFTD, "adopt", "--undo"], 0, "Gave node");
     let voters = Survivor::read(&site.path(""))
         .expect("a log")
         .voters
         .expect("voters in the log");
     assert_eq!(voters.voters[0].voter_id, NodeId(site.node.id as i32));
+
+    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    fs::remove_dir_all(site.node.home().join("logs")).expect("deletes");
+    site.runs(|| ());
+    let generated = site.path(&format!(
+        "__cluster_metadata-{}/broker.properties",
+        site.node.id + 100
+    ));
+    let generated = fs::read_to_string(generated).expect("reads");
+    assert!(
+        generated.contains(&format!(
+            "servers=localhost:1,localhost:{}\n",
+            site.node.port
+        )),
+        "{generated}"
+    );
 }

@@ -220,8 +220,8 @@ fn a_broker_that_is_too_old_for_the_cluster_is_refused() {
     );
     let data = site.home().join("data");
     let reason = format!(
-        "{start}, but {} was formatted for 4.3-IV0. Nothing was changed. Use a newer Kafka. Or delete that directory, which has \
-         no metadata yet, and format it again with --release-version 3.9-IV0.\n",
+        "{start}, but {} was formatted for 4.3-IV0. Nothing was changed. Use a newer Kafka. If that directory holds no \
+         partitions, you can instead delete it, and format it again with --release-version 3.9-IV0.\n",
         data.display()
     );
     site.refused(Some(&old), &reason);
@@ -314,7 +314,7 @@ fn a_directory_with_partitions_of_a_java_node_is_rejected() {
     fs::create_dir(&partition).expect("a partition");
     fs::write(partition.join("00000000000000000000.log"), "").expect("a segment");
     let before = listing(&data);
-    let reason = "/data/topic-0 was written by Java's Kafka with both roles in one process";
+    let reason = "/data/topic-0 holds messages, but";
     let output = site.typed(&[START, FILE], Some(&kafka));
     let said = text(&output.stderr);
     assert!(!output.status.success() && said.contains(reason), "{said}");

@@ -356,7 +356,7 @@ fn existing_data_is_reported() {
 #[track_caller]
 fn assert_migration_reported(site: &Site, formatted: &str) {
     let said = text(&site.split(&[]).stdout);
-    let way = "Stop all nodes with both roles, and run `kraftd adopt server.properties`";
+    let way = "start the other voters, and run `kraftd adopt server.properties`";
     assert!(said.contains(formatted) && said.contains(way), "{said}");
 }
 

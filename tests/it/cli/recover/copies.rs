@@ -8,8 +8,8 @@ use crate::{
     mistakes::site::OTHER_CLUSTER,
 };
 
-/// The first producer id after one recovery.
-const SKIPPED_IDS: &str = "1000000000";
+/// The least number of producer ids that a recovery skips.
+const SKIPPED_IDS: i64 = 1_000_000_000;
 
 impl Quorum {
     /// Gives a node another port in these files.
@@ -99,7 +99,7 @@ fn whole_logs_from_a_backup_are_recovered() {
     quorum.recover(1, &[&one]);
     (0..3).for_each(|at| quorum.start_node(at));
     wait_until("the skipped producer ids", || {
-        quorum.records(2).contains(SKIPPED_IDS)
+        quorum.next_producer_id(2) >= SKIPPED_IDS
     });
     assert!(quorum.records(2).contains(VALUE));
 }

@@ -4,7 +4,8 @@
 mod advice;
 mod copies;
 mod histories;
-mod quorum;
+mod listings;
+pub mod quorum;
 
 use std::fs;
 

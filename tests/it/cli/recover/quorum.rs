@@ -9,6 +9,7 @@ use std::{
 
 use kraftd::{
     client::connection::Connector,
+    log::lost_majority::Survivor,
     protocol::{
         api::Response,
         messages::incremental_alter_configs::{
@@ -209,6 +210,11 @@ impl Quorum {
             .arg(self.data(at))
             .output_in_time();
         text(&dump.expect("kraftd runs").stdout)
+    }
+
+    /// Returns the first producer id that a node's log has not given out.
+    pub fn next_producer_id(&self, at: usize) -> i64 {
+        Survivor::read(&self.data(at)).map_or(0, |log| log.next_producer_id)
     }
 
     /// Runs `recover` without and then with the decision that it names. Returns what it says to do next.

@@ -1,0 +1,117 @@
+//! `kraftd adopt --check`: whether a node can be adopted or given back now.
+
+use std::{thread, time::Duration};
+
+use kraftd::{
+    console::say, inspect::can_stop::Inquiry, log::adopted::Stage, protocol::NodeId, words::counted,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Outcome, node::Node, voter};
+use crate::cli::target::options_of;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The result of a check. `kraftd cluster` and scripts read its JSON, so the serialized names must not change.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Verdict {
+    pub node_id: NodeId,
+    pub controller_id: NodeId,
+    pub is_adopted: bool,
+    /// If not, all voters must stop together.
+    pub one_at_a_time: bool,
+    /// What the operator must do besides the command.
+    pub manual_steps: Vec<String>,
+    /// Harm that waiting does not prevent.
+    pub warnings: Vec<String>,
+    /// Why the node must not stop now.
+    pub obstacle: Option<String>,
+}
+
+impl Verdict {
+    pub fn of(node: &Node) -> Verdict {
+        let mut verdict = Verdict {
+            node_id: node.id(),
+            controller_id: node.adoption.controller_id,
+            is_adopted: node.noted == Some(Stage::Adopted),
+            one_at_a_time: node.adoption.has_voters_in_log,
+            manual_steps: Vec::new(),
+            warnings: Vec::new(),
+            obstacle: None,
+        };
+        if !node.is_done() {
+            verdict.manual_steps.extend(
+                node.step_for_brokers()
+                    .into_iter()
+                    .chain(node.step_for_start()),
+            );
+            match node.check_exportable().and_then(|()| can_stop(node)) {
+                Ok(warning) => verdict.warnings.extend(warning),
+                Err(obstacle) => verdict.obstacle = Some(obstacle.to_string()),
+            }
+        }
+        verdict
+    }
+
+    /// Prints the verdict, and fails if there is an obstacle.
+    pub fn print(self, as_json: bool) -> Outcome {
+        if as_json {
+            say!("{}", serde_json::to_string(&self)?);
+        } else {
+            self.manual_steps
+                .iter()
+                .chain(&self.warnings)
+                .for_each(|it| say!("{it}"));
+            if self.obstacle.is_none() {
+                say!("No obstacle was found, and nothing was changed.");
+            }
+        }
+        self.obstacle.map_or(Ok(()), |it| Err(it.into()))
+    }
+}
+
+/// Fails if the quorum or a partition needs the node now. Returns a warning if partitions will always need it.
+fn can_stop(node: &Node) -> Outcome<Option<String>> {
+    if !voter::needs_quorum(node) {
+        return Ok(None);
+    }
+    let id = node.id();
+    let not_now = |obstacle: String| format!("Do not stop node {id} now: {obstacle}.");
+    voter::check_can_stop(node).map_err(not_now)?;
+    let mut replica = voter::quorum(node).metadata()?;
+    let mut inquiry = Inquiry::new(vec![id], None, options_of(Some(node.identity())));
+    let (permanent, passing) = loop {
+        let question = inquiry.question(&mut replica)?;
+        let count = |is_permanent| {
+            question
+                .obstacles(replica.state())
+                .filter(|it| it.is_permanent == is_permanent)
+                .count()
+        };
+        let counts = (count(true), count(false));
+        if counts.1 == 0 || !question.may_hear_more {
+            break counts;
+        }
+        thread::sleep(POLL_INTERVAL);
+    };
+    let harm = |count: usize| {
+        format!(
+            "{} would go offline or refuse writes (see `kraftd broker can-stop {id}`)",
+            counted(count, "partition")
+        )
+    };
+    match passing {
+        0 => Ok((permanent > 0).then(|| {
+            format!(
+                "Warning: while node {id} is stopped, {}. Only more replicas prevent that.",
+                harm(permanent)
+            )
+        })),
+        _ => Err(not_now(format!(
+            "other replicas are not in sync, so {}",
+            harm(passing)
+        ))
+        .into()),
+    }
+}

@@ -1,0 +1,141 @@
+//! `kraftd storage list-partitions`: prints the partition folders of a stopped broker, for `kraftd recover`.
+
+use std::{
+    collections::BTreeMap,
+    error::Error,
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use kraftd::{
+    config::Identity,
+    console::{complain, say},
+    log::{
+        directory,
+        kafka::partition_folder,
+        meta_properties::{self, MetaProperties},
+    },
+    metadata::restore::{Folder, Listing},
+    protocol::{Offset, Uuid},
+    supervisor::role_files::BROKER_DIR,
+    words::counted,
+};
+
+use crate::cli::now_ms;
+
+type Outcome<T = ()> = Result<T, Box<dyn Error>>;
+
+pub fn run(file: &Path) -> Outcome {
+    let identity = Identity::load(file, &[])?;
+    if !identity.is_broker {
+        return Err(format!(
+            "{} configures a controller, which has no partitions. Specify the file of a broker.",
+            file.display()
+        )
+        .into());
+    }
+    let (mut owner, mut found) = (None, Found::default());
+    for dir in &identity.log_dirs {
+        let (dir, properties) = broker_dir(dir)?;
+        let this = (properties.node_id, properties.cluster_id);
+        if *owner.get_or_insert_with(|| this.clone()) != this {
+            return Err(format!(
+                "{} belongs to another node or cluster than the first log directory.",
+                dir.display()
+            )
+            .into());
+        }
+        if directory::is_in_use(&dir)? {
+            return Err(format!(
+                "Broker {} is running on {}. Stop it first: its partitions can still change.",
+                this.0,
+                dir.display()
+            )
+            .into());
+        }
+        let paths = fs::read_dir(&dir)
+            .and_then(|all| all.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>());
+        for path in paths.map_err(|error| format!("Cannot list {}: {error}.", dir.display()))? {
+            found.add(path, properties.directory_id)?;
+        }
+    }
+    let (broker, cluster_id) = owner.ok_or("The file names no log directory.")?;
+    let partitions = Vec::from_iter(found.folders.into_values().map(|(_, folder)| folder));
+    complain!(
+        "Broker {broker} has {}.",
+        counted(partitions.len(), "partition")
+    );
+    if let Some(first) = found.strays.iter().min() {
+        complain!(
+            "The listing leaves out {} that the broker has set aside, such as {}. If one has messages that you need, rename it to \
+             TOPIC-N, and run this command again.",
+            counted(found.strays.len(), "folder"),
+            first.display()
+        );
+    }
+    say!(
+        "{}",
+        serde_json::to_string(&Listing {
+            cluster_id,
+            broker,
+            listed_ms: now_ms(),
+            partitions
+        })?
+    );
+    Ok(())
+}
+
+/// Returns the broker's part of a log directory. A broker beside kraftd has a subdirectory, unless it was adopted.
+fn broker_dir(dir: &Path) -> Outcome<(PathBuf, MetaProperties)> {
+    const REMEDY: &str = "If this disk has partitions, mount or repair it. If it is new, format it. If it is lost, remove it from log.dirs.";
+    for place in [dir.join(BROKER_DIR), dir.to_owned()] {
+        if let Some(properties) =
+            meta_properties::read(&place).map_err(|error| format!("{error}. {REMEDY}"))?
+        {
+            return Ok((place, properties));
+        }
+    }
+    Err(format!("{} is not formatted. {REMEDY}", dir.display()).into())
+}
+
+#[derive(Default)]
+struct Found {
+    /// Each folder with its path, by name.
+    folders: BTreeMap<String, (PathBuf, Folder)>,
+    strays: Vec<PathBuf>,
+}
+
+impl Found {
+    fn add(&mut self, path: PathBuf, directory_id: Option<Uuid>) -> Outcome {
+        let name = path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
+        let Some((topic, partition)) =
+            partition_folder::parse_name(&name).filter(|_| path.is_dir())
+        else {
+            self.strays.extend(name.ends_with("-stray").then_some(path));
+            return Ok(());
+        };
+        let (end, shown) = (partition_folder::end(&path)?, path.display());
+        let topic_id = match partition_folder::topic_id(&path)? {
+            Some(id) => id,
+            None if end.offset == Offset(0) => return Ok(()),
+            None => return Err(format!("{shown} has messages, but no topic id. Copy partition.metadata from another folder of this topic.").into()),
+        };
+        if let Some((other, _)) = self.folders.get(&name) {
+            return Err(format!("{} and {shown} are the same partition. Move the one with fewer messages out of its log directory.", other.display()).into());
+        }
+        let folder = Folder {
+            topic: topic.to_owned(),
+            topic_id,
+            partition,
+            directory_id,
+            last_epoch: end.epoch,
+            end_offset: end.offset,
+        };
+        self.folders.insert(name, (path, folder));
+        Ok(())
+    }
+}
