@@ -7,7 +7,7 @@
 #   fuzz            each fuzz target for 20 seconds
 #   dependencies    licences and security advisories (deny.toml)
 #   build-packages  the tarball, the image and the Debian package
-#   java            the ignored tests with real Kafka, and new seeds of random commands
+#   java            the ignored tests with real Kafka, and new seeds of random commands and lives
 #   faults          new seeds of faults and signals for real processes, and silent leaders
 #   twins           new days with real brokers, under Java's controllers and under kraftd
 #   monitoring      the web page in a browser, and dashboards in Prometheus
@@ -55,6 +55,8 @@ dependencies() {
 java() {
     cargo test --locked --test java -- --ignored --skip with_the_tarball
     KRAFTD_SEEDS=$seed..$((seed + 3)) cargo test --locked --test java random_commands
+    KRAFTD_SEEDS=$seed..$((seed + 4)) cargo test --locked --test java lives::
+    KRAFTD_SEEDS=244 cargo test --locked --test it follows_an_interrupted
 }
 
 faults() {

@@ -2,22 +2,13 @@
 
 use std::{collections::BTreeSet, fs, process::Command, time::Instant};
 
-use testing::repository;
-
 use super::{
     cluster::turn,
-    hosts::Hosts,
     kafka,
-    lesson::{HOSTS, PROFILE, TIMEOUT, install_kraftd, java_kafka, server_properties},
+    lesson::{HOSTS, TIMEOUT},
     process::{Process, run_to_end, tail, wait_for},
+    site::{DATA, FILE, FIRST_VOTERS, KRAFTD, Site},
 };
-
-const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
-const FILE: &str = "/opt/module/kafka2/config/kraft/server.properties";
-const DATA: &str = "/opt/module/kafka2/data";
-const KRAFTD: &str = "/opt/module/kafka2/bin/kraftd";
-const FIRST_VOTERS: &str = "2@hadoop102:9093:AAAAAAAAAAAAAAAAAAACAA,3@hadoop103:9093:AAAAAAAAAAAAAAAAAAADAA,\
-                            4@hadoop104:9093:AAAAAAAAAAAAAAAAAAAEAA";
 
 #[test]
 fn static_voters_of_kafka_3_9_are_adopted_and_given_back() {
@@ -173,93 +164,10 @@ fn the_only_voter_in_a_log_is_adopted_and_given_back() {
     site.visit(&["java", "kraftd", "returned"]);
 }
 
-struct Site {
-    hosts: Hosts,
-    names: &'static [&'static str],
-}
-
 impl Site {
-    /// Starts Java nodes. If there is an option for `format`, the voters are in the log.
-    fn start(release: &str, names: &'static [&'static str], format_option: &str) -> Site {
-        kafka::classpath(release);
-        let site = Site {
-            hosts: Hosts::start(names, PROFILE),
-            names,
-        };
-        for host in names {
-            let module = site.hosts.opt(host).join("module");
-            java_kafka(&module.join("kafka"), release);
-            install_kraftd(&module);
-            let mut file = server_properties(host);
-            if !format_option.is_empty() {
-                let lines = file
-                    .lines()
-                    .filter(|line| !line.starts_with("controller.quorum.voters"));
-                file = lines.map(|line| format!("{line}\n")).collect();
-                file += &format!(
-                    "controller.quorum.bootstrap.servers={}\n\
-                     advertised.listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093\n",
-                    site.addresses(9093)
-                );
-            }
-            file += &format!(
-                "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS\n\
-                 offsets.topic.num.partitions=3\noffsets.topic.replication.factor={}\nlog.cleaner.enable=false\n",
-                names.len()
-            );
-            fs::write(module.join("kafka2/config/kraft/server.properties"), file).expect("writes");
-            let format = format!(
-                "/opt/module/kafka/bin/kafka-storage.sh format -t {CLUSTER_ID} -c {FILE} {format_option}"
-            );
-            site.hosts.ssh(host, &format);
-        }
-        site.start_java(names);
-        site
-    }
-
-    fn start_java(&self, hosts: &[&str]) {
-        for host in hosts {
-            let start = format!(
-                "setsid /opt/module/kafka/bin/kafka-server-start.sh {FILE} >/opt/java.out 2>&1 </dev/null &"
-            );
-            self.hosts
-                .ssh(host, &format!("rm -f /opt/java.out; {start}"));
-        }
-        for host in hosts {
-            let log = self.hosts.opt(host).join("java.out");
-            wait_for(&format!("Java on {host}"), TIMEOUT, || {
-                let text = fs::read_to_string(&log).unwrap_or_default();
-                text.contains("Kafka Server started")
-                    .then_some(())
-                    .ok_or_else(|| tail(&log))
-            });
-        }
-    }
-
-    fn addresses(&self, port: u16) -> String {
-        let each: Vec<String> = self
-            .names
-            .iter()
-            .map(|host| format!("{host}:{port}"))
-            .collect();
-        each.join(",")
-    }
-
     fn witness(&self, words: &[&str]) -> Command {
-        let (jars, program) = (
-            kafka::classpath(kafka::RELEASE),
-            repository("tests/java/oracles/Witness.java"),
-        );
-        let mut command =
-            self.hosts
-                .admin(&["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
-        command
-            .args(kafka::QUIET_JVM)
-            .args(["-cp", &jars])
-            .arg(program);
-        command
-            .args([self.addresses(9092), self.names.len().to_string()])
-            .args(words);
+        let mut command = self.application("Witness");
+        command.arg(self.names.len().to_string()).args(words);
         command
     }
 
@@ -298,22 +206,5 @@ impl Site {
             .ssh(host, &format!("{KRAFTD} adopt --undo {FILE}"));
         assert!(said.contains("Gave node"), "{said}");
         print!("{said}");
-    }
-
-    #[track_caller]
-    fn cluster(&self, action: &str) -> String {
-        let kraftd = self.hosts.opt(HOSTS[0]).join("module/kafka2/bin/kraftd");
-        let mut command = self.hosts.admin(&[&kraftd.to_string_lossy(), "cluster"]);
-        command.args(action.split(' '));
-        command.args([
-            "--hosts",
-            &self.names.join(","),
-            "--dir",
-            "/opt/module/kafka2",
-            "--config",
-            FILE,
-        ]);
-        command.args(["--timeout", &TIMEOUT.as_secs().to_string()]);
-        run_to_end(&format!("kraftd cluster {action}"), command)
     }
 }

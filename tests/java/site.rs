@@ -1,0 +1,141 @@
+//! Hosts that run Java nodes with both roles, as a tutorial sets them up, and have kraftd installed.
+
+use std::{fs, process::Command};
+
+use testing::{class_archive, repository};
+
+use super::{
+    hosts::Hosts,
+    kafka,
+    lesson::{PROFILE, TIMEOUT, install_kraftd, java_kafka, server_properties},
+    process::{run_to_end, tail, wait_for},
+};
+
+pub const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
+pub const FILE: &str = "/opt/module/kafka2/config/kraft/server.properties";
+pub const DATA: &str = "/opt/module/kafka2/data";
+pub const KRAFTD: &str = "/opt/module/kafka2/bin/kraftd";
+pub const FIRST_VOTERS: &str = "2@hadoop102:9093:AAAAAAAAAAAAAAAAAAACAA,3@hadoop103:9093:AAAAAAAAAAAAAAAAAAADAA,\
+                            4@hadoop104:9093:AAAAAAAAAAAAAAAAAAAEAA";
+
+pub struct Site {
+    pub hosts: Hosts,
+    pub names: &'static [&'static str],
+}
+
+impl Site {
+    /// Starts Java nodes. The options of `format` decide whether the voters are in the log.
+    pub fn start(release: &str, names: &'static [&'static str], format_options: &str) -> Site {
+        Site::start_with(release, names, format_options, "")
+    }
+
+    /// The same, with further lines in the files.
+    pub fn start_with(
+        release: &str,
+        names: &'static [&'static str],
+        format_options: &str,
+        lines: &str,
+    ) -> Site {
+        let archive = class_archive::option(release).unwrap_or_default();
+        let profile = format!(
+            "{PROFILE}KAFKA_JVM_PERFORMANCE_OPTS=\"$KAFKA_JVM_PERFORMANCE_OPTS {archive}\"\n"
+        );
+        let site = Site {
+            hosts: Hosts::start(names, &profile),
+            names,
+        };
+        for host in names {
+            let module = site.hosts.opt(host).join("module");
+            java_kafka(&module.join("kafka"), release);
+            install_kraftd(&module);
+            let mut file = server_properties(host);
+            if format_options.contains("--standalone")
+                || format_options.contains("--initial-controllers")
+            {
+                let lines = file
+                    .lines()
+                    .filter(|line| !line.starts_with("controller.quorum.voters"));
+                file = lines.map(|line| format!("{line}\n")).collect();
+                file += &format!(
+                    "controller.quorum.bootstrap.servers={}\n\
+                     advertised.listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093\n",
+                    site.addresses(9093)
+                );
+            }
+            file += &format!(
+                "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:ANONYMOUS\n\
+                 offsets.topic.num.partitions=3\noffsets.topic.replication.factor={}\nlog.cleaner.enable=false\n{lines}",
+                names.len()
+            );
+            fs::write(module.join("kafka2/config/kraft/server.properties"), file).expect("writes");
+            let format = format!(
+                "/opt/module/kafka/bin/kafka-storage.sh format -t {CLUSTER_ID} -c {FILE} {format_options}"
+            );
+            site.hosts.ssh(host, &format);
+        }
+        site.start_java(names);
+        site
+    }
+
+    pub fn start_java(&self, hosts: &[&str]) {
+        for host in hosts {
+            let start = format!(
+                "setsid /opt/module/kafka/bin/kafka-server-start.sh {FILE} >/opt/java.out 2>&1 </dev/null &"
+            );
+            self.hosts
+                .ssh(host, &format!("rm -f /opt/java.out; {start}"));
+        }
+        for host in hosts {
+            let log = self.hosts.opt(host).join("java.out");
+            wait_for(&format!("Java on {host}"), TIMEOUT, || {
+                let text = fs::read_to_string(&log).unwrap_or_default();
+                text.contains("Kafka Server started")
+                    .then_some(())
+                    .ok_or_else(|| tail(&log))
+            });
+        }
+    }
+
+    pub fn addresses(&self, port: u16) -> String {
+        let each: Vec<String> = self
+            .names
+            .iter()
+            .map(|host| format!("{host}:{port}"))
+            .collect();
+        each.join(",")
+    }
+
+    /// Returns the command for a program in `oracles`, with the brokers as its first argument.
+    pub fn application(&self, name: &str) -> Command {
+        let mut command =
+            self.hosts
+                .admin(&["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
+        command
+            .args(kafka::QUIET_JVM)
+            .args(["-cp", &kafka::classpath(kafka::RELEASE)]);
+        command
+            .arg(repository(&format!("tests/java/oracles/{name}.java")))
+            .arg(self.addresses(9092));
+        command
+    }
+
+    #[track_caller]
+    pub fn cluster(&self, action: &str) -> String {
+        let kraftd = self
+            .hosts
+            .opt(self.names[0])
+            .join("module/kafka2/bin/kraftd");
+        let mut command = self.hosts.admin(&[&kraftd.to_string_lossy(), "cluster"]);
+        command.args(action.split(' '));
+        command.args([
+            "--hosts",
+            &self.names.join(","),
+            "--dir",
+            "/opt/module/kafka2",
+            "--config",
+            FILE,
+        ]);
+        command.args(["--timeout", &TIMEOUT.as_secs().to_string()]);
+        run_to_end(&format!("kraftd cluster {action}"), command)
+    }
+}
