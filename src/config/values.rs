@@ -11,7 +11,8 @@ use std::{
 use super::{JavaOptions, Problem, Warning, unknown};
 use crate::keys::{
     broker_keys::{BROKER_KEYS, BrokerKey, REQUIRED},
-    config_defs::{ConfigKey, Value},
+    config_defs::{ConfigKey, Valid, Value},
+    kafka_3::NARROWED_BROKER_KEYS,
     own_keys::OWN_KEYS,
 };
 
@@ -240,6 +241,14 @@ impl Values {
         let Some(text) = self.set.get(key.name).map(String::as_str).or(key.default) else {
             return Ok(None);
         };
+        let has_broker = || {
+            self.set_text("process.roles")
+                .is_some_and(|it| it.contains("broker"))
+        };
+        let mut key = *key;
+        if NARROWED_BROKER_KEYS.contains(&key.name) && has_broker() {
+            key.valid = Valid::Anything;
+        }
         let parsed = key.parse(text).map_err(|message| {
             let problem = Problem::new(message).hint_at_typo_in(text);
             self.shown(key.name, problem)

@@ -1,4 +1,4 @@
-//! The topic keys that Kafka 4 has removed or narrowed, as `LogConfig` of Kafka 3.9 has them.
+//! The keys that Kafka 4 has removed or narrowed, as Kafka 3.9 has them.
 
 use super::config_defs::{ConfigKey, ConfigType, Valid};
 
@@ -21,6 +21,14 @@ pub const REMOVED_TOPIC_KEYS: &[ConfigKey] = &[
 
 /// Brokers of Kafka 4.1 and later cannot load a topic with less than 1 MiB.
 pub const SEGMENT_BYTES: ConfigKey = key("segment.bytes", ConfigType::Int, Valid::AtLeast(14));
+
+/// In a file with the broker role, the broker checks the ranges of these keys, because they depend on its release.
+pub const NARROWED_BROKER_KEYS: &[&str] = &[
+    "log.segment.bytes",
+    "metadata.log.segment.bytes",
+    "remote.log.manager.copier.thread.pool.size",
+    "remote.log.manager.expiration.thread.pool.size",
+];
 
 /// Each release up to 3.9, with the number of its internal versions.
 #[rustfmt::skip]

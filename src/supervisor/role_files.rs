@@ -17,6 +17,7 @@ use crate::{
         voters::BOOTSTRAP_SERVERS,
     },
     files,
+    keys::{broker_keys::BrokerKey, kafka_3::NARROWED_BROKER_KEYS},
     log::meta_properties::{self, MetaProperties},
     properties,
     protocol::NodeId,
@@ -138,8 +139,14 @@ impl RoleFiles {
         };
         if own.voters.is_empty() {
             broker.extend(voter_changes(&with_own_address(&own)?));
-        } else if own.node_id != identity.node_id {
-            broker.extend(voter_changes(&own));
+        } else {
+            broker.push(leave_out(
+                BOOTSTRAP_SERVERS,
+                "a broker would prefer them to the static voters",
+            ));
+            if own.node_id != identity.node_id {
+                broker.extend(voter_changes(&own));
+            }
         }
         let role_file = |node_id: NodeId, what: &str, changes: &[Change], listeners| RoleFile {
             node_id,
@@ -273,6 +280,13 @@ fn controller_changes(
         "the same as the only one of log.dirs",
     ));
     changes.push(leave_out(CORDONED, "only brokers use it"));
+    let is_refused = |key: &&str| {
+        BrokerKey::named(key)
+            .zip(identity.values.set_text(key))
+            .is_some_and(|(known, text)| known.key.parse(text).is_err())
+    };
+    let refused = NARROWED_BROKER_KEYS.iter().copied().filter(is_refused);
+    changes.extend(refused.map(|key| leave_out(key, "only Kafka 3 accepts this value")));
     changes.extend(early_start(identity, listeners)?);
     Ok(changes)
 }

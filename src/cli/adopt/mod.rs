@@ -63,7 +63,9 @@ fn change(node: &Node) -> Outcome {
             .and_then(|()| voter::refuse_observer(node))?,
         (false, true) => {}
         (true, false) => node.refuse_partitions_without_log()?,
-        (true, true) => node.check_is_of_java()?,
+        (true, true) => node
+            .check_is_of_java()
+            .and_then(|()| node.refuse_partitions_without_log())?,
     }
     if arguments.json {
         return Verdict::of(node).print(true);

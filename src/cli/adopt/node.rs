@@ -7,8 +7,9 @@ use std::{
 };
 
 use kraftd::{
-    client::{connection::Connector, probe},
+    client::{connection::Connector, probe, quorum::voters_of},
     config::{Config, Environment, Identity, Voter},
+    inspect::Replica,
     log::{
         adopted::{self, Adoption, Handover, Stage},
         directory,
@@ -95,12 +96,45 @@ impl<'a> Node<'a> {
             properties,
             log,
         };
-        // Without a log, only the quorum knows whether the file's list of voters still holds.
-        if !node.log.has_records() && !node.adoption.has_voters_in_log {
-            let running = voter::quorum(&node).metadata();
-            node.adoption.has_voters_in_log = running.is_ok_and(|it| !it.content.voters.is_empty());
+        if !node.log.has_records()
+            && let Ok(mut running) = voter::quorum(&node).metadata()
+        {
+            node.follow(&mut running)?;
+        }
+        let offset = node.adoption.controller_id.0 - node.id().0;
+        if arguments.id_offset.is_some_and(|typed| typed != offset) {
+            return Err(format!(
+                "The controller of this node has the id {}, so --id-offset can only be {offset}. Nothing was changed.",
+                node.adoption.controller_id
+            ).into());
         }
         Ok(node)
+    }
+
+    /// Takes from a running quorum what the node's log would say: where the voters are, and which ids are in use.
+    fn follow(&mut self, running: &mut Replica<()>) -> Outcome {
+        self.adoption.has_voters_in_log = !running.content.voters.is_empty();
+        if self.noted.is_some() {
+            return Ok(());
+        }
+        self.log.brokers = running.state().brokers.iter().map(|(id, _)| id).collect();
+        let (voters, identity) = (
+            voters_of(&running.leader.describe_quorum()?),
+            self.identity(),
+        );
+        let own = identity.voter_endpoint(&[])?;
+        let lowest = |voters: &[Voter]| voters.iter().map(|it| it.id).min();
+        let renamed = match self.adoption.has_voters_in_log {
+            true => voters
+                .iter()
+                .find(|it| it.host == own.host && it.port == own.port)
+                .map(|it| (self.id(), it.id)),
+            false => lowest(&identity.voters).zip(lowest(&voters)),
+        };
+        let offset = renamed.map(|(old, new)| new.0 - old.0).filter(|it| *it > 0);
+        self.adoption.controller_id =
+            plan(identity, &self.log, offset.or(self.arguments.id_offset))?.controller_id;
+        Ok(())
     }
 
     /// Returns the node as it will be with a recovered log. The old voters in that log give up their ids.
@@ -242,12 +276,12 @@ impl<'a> Node<'a> {
             Ok(it) if !it.state().topics.has_replica_on(self.id()) => {
                 "The running quorum knows no partition of this broker.".to_owned()
             }
-            Ok(_) if self.arguments.undo => "Java must not vote with an empty log.".to_owned(),
+            Ok(_) if self.arguments.undo => "Java must not vote with an empty log, so adopt the node and let it catch up before --undo.".to_owned(),
             Ok(_) => return Ok(()),
             Err(error) => format!("No leader has answered:\n{error}"),
         };
         let advice = without_log(&partition, &self.arguments.file, self.dir());
-        Err(format!("{advice}\nNothing was changed. {reason}").into())
+        Err(format!("Nothing was changed. {reason}\n{advice}").into())
     }
 
     /// Fails if `--undo` would refuse the log. With static voters, it would do so only after the others have stopped.

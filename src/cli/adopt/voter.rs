@@ -190,7 +190,8 @@ fn weakness(node: &Node, view: &View, connector: &Connector) -> Option<String> {
     // A new node is no voter yet, and takes nothing away.
     if others.len() < 2 && others.len() < view.voters().count() {
         return Some(
-            "the quorum has fewer than two other voters, so it needs this one for its majority. Add another one first".to_owned(),
+            "the quorum has fewer than two other voters, so it needs this one for its majority. Add another one first, or finish an \
+             interrupted `kraftd adopt` on its node".to_owned(),
         );
     }
     let weak = others

@@ -465,30 +465,42 @@ fn same_settings(nodes: &[Node], _: &Names, findings: &mut Findings) {
 
 /// Settings that people put into the files of brokers, although the active controller decides by its own.
 const DECIDED_BY_CONTROLLERS: &[&str] = &[
+    "alter.config.policy.class.name",
     "auto.leader.rebalance.enable",
     "broker.session.timeout.ms",
+    "create.topic.policy.class.name",
     "default.replication.factor",
+    "delegation.token.secret.key",
     "delete.topic.enable",
     "leader.imbalance.check.interval.seconds",
     "min.insync.replicas",
     "num.partitions",
     "remote.log.storage.system.enable",
     "unclean.leader.election.enable",
+    "unclean.leader.election.interval.ms",
 ];
 
-/// Reports each such setting once, if a broker sets it and a controller has a different default.
+/// Reports each such setting once, if a broker sets it and a controller has another value.
 fn settings_on_brokers_only(nodes: &[Node], _: &Names, findings: &mut Findings) {
     for key in DECIDED_BY_CONTROLLERS {
-        let Some(controller) = controllers(nodes).find(|it| !it.values.is_set(key)) else {
-            continue;
-        };
-        let default = controller.values.text(key).unwrap_or_default();
-        let brokers = nodes.iter().filter(|it| !it.is_controller);
-        let mut values = brokers.filter_map(|it| Some((it, it.values.text(key)?)));
-        if let Some((broker, value)) = values.find(|(_, it)| !it.eq_ignore_ascii_case(default)) {
+        let value = |node: &Node| node.values.text(key).unwrap_or_default().to_owned();
+        let brokers = nodes
+            .iter()
+            .filter(|it| !it.is_controller && it.values.is_set(key));
+        let mut pairs = brokers.flat_map(|broker| controllers(nodes).map(move |it| (broker, it)));
+        if let Some((broker, controller)) =
+            pairs.find(|(one, other)| !value(one).eq_ignore_ascii_case(&value(other)))
+        {
+            let [here, there] = [broker, controller].map(|it| match &*value(it) {
+                "" => "empty".to_owned(),
+                text => it.values.safe_to_print(key, text),
+            });
+            let remedy = match key.ends_with("policy.class.name") {
+                true => "Only a Java controller can run a policy.",
+                false => "Set it on all controllers, too.",
+            };
             let text = format!(
-                "{key}={value} is set here, but not in {}. The active controller uses its own value, which is {default}. Set it \
-                 on all controllers, too.",
+                "{key}={here} is set here, but not in {}. The active controller uses its own value, which is {there}. {remedy}",
                 controller.file.display()
             );
             findings.warning(broker.file, text);

@@ -24,7 +24,7 @@ pub fn choice(arguments: &Arguments, histories: &[Situation], outlook: &str) -> 
             ),
             None => (
                 report::loss(one),
-                "If you cannot find more, and accept all of the above, recover",
+                "If you cannot find more logs or listings, and accept all of the above, recover",
             ),
         },
         several => (report::histories(several), "Choose a history, and recover"),
@@ -172,5 +172,6 @@ Brokers:
   log directory of such a broker, and restart it.
 - Do the same with a broker that has followed another history, and before you start a broker that is down now. Do not
   touch its other directories: they hold its messages.
+- Then start all brokers. Each partition waits for one of them, so hold no unclean election before all have started.
 
 If a lost disk comes back, do not start a controller on it. Move __cluster_metadata-0 out of its log directory.";

@@ -106,7 +106,7 @@ fn recover(arguments: &Arguments) -> Result<(), String> {
         }
         None => recommended,
     };
-    let plan = partitions::plan(situation.best, &listings, now_ms)?;
+    let plan = partitions::plan(situation, &listings, now_ms)?;
     let outlook = partitions::outlook(situation, &listings, &plan);
     if arguments.accept_loss_from.is_none() {
         say!("{}", instructions::choice(arguments, &histories, &outlook));

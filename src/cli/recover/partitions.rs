@@ -12,6 +12,7 @@ use kraftd::{
     log::lost_majority::{Survivor, skipped_epochs},
     metadata::{
         State,
+        configs::{ResourceType, UNCLEAN_LEADER_ELECTION_ENABLE},
         restore::{self, Evidence, Listing, Plan, RestoreError},
     },
     protocol::features::MetadataVersion,
@@ -24,12 +25,12 @@ use crate::cli::output::MAX_ROWS;
 /// Enough for half a million partitions on one broker.
 const MAX_LISTING_BYTES: u64 = 256 << 20;
 
-const WITHOUT_EVIDENCE: &str = "
-WARNING: nothing here shows what the brokers have on their disks. If a replica was moved after the end of this log, its old
+const WITHOUT_EVIDENCE: &str = "\
+If a replica was moved after the end of this log, its old
 broker may lead with an empty folder. The partition then loses ALL messages, including older ones. If a replica fell out of
 sync, the partition may lose the newer ones. Brokers set aside the folders of later topics. To prevent that, do one of these:
 - If brokers still have __cluster_metadata-0, copy it from each to this host, and add the copies after FILE.
-- Otherwise stop all brokers, run `kraftd storage list-partitions -c FILE > LISTING` on each, and add --partitions LISTING...
+- If some have lost it, stop all brokers, run `kraftd storage list-partitions -c FILE > LISTING` on each, and add --partitions LISTING...
 ";
 
 const OLD_BROKERS: &str = "
@@ -85,7 +86,15 @@ fn read_listing(path: &Path) -> Result<Listing, String> {
 }
 
 /// Returns the changes that follow the log.
-pub fn plan(log: &Survivor, listings: &[Listing], now_ms: i64) -> Result<Plan, String> {
+pub fn plan(situation: &Situation, listings: &[Listing], now_ms: i64) -> Result<Plan, String> {
+    let (log, in_file) = (
+        situation.best,
+        situation
+            .identity
+            .values
+            .text(UNCLEAN_LEADER_ELECTION_ENABLE),
+    );
+    let is_unclean = in_file.is_some_and(|it| it.eq_ignore_ascii_case("true"));
     let evidence = match log.is_backup || !listings.is_empty() {
         true => Evidence::Listings(listings),
         false => Evidence::Log,
@@ -94,7 +103,7 @@ pub fn plan(log: &Survivor, listings: &[Listing], now_ms: i64) -> Result<Plan, S
         let skipped =
             skipped_epochs(log.last_record_ms, now_ms).ok_or(RestoreError::EpochsExhausted);
         skipped
-            .and_then(|skipped| restore::plan(&state, evidence, skipped))
+            .and_then(|skipped| restore::plan(&state, evidence, skipped, is_unclean))
             .map_err(text)
     });
     planned.map_err(|why| {
@@ -123,10 +132,19 @@ pub fn outlook(situation: &Situation, listings: &[Listing], plan: &Plan) -> Stri
     let mut text = match listings {
         // The operator has accepted the risk on the voter from which this log comes.
         [] if best.is_recovered => return String::new(),
-        [] if situation.has_log_of_broker() && !best.is_backup => String::new(),
-        [] => WITHOUT_EVIDENCE.to_owned(),
+        [] if best.is_backup => format!(
+            "\nWARNING: nothing here shows what the brokers have on their disks.\n{WITHOUT_EVIDENCE}"
+        ),
+        [] => match &situation.without_log(&plan.unlisted)[..] {
+            [] => String::new(),
+            ids => format!(
+                "\nWARNING: no log here is known to be that of {}, so the cluster may have gone on after these logs.\n{WITHOUT_EVIDENCE}",
+                brokers(ids)
+            ),
+        },
         [..] => by_listings(plan),
     };
+    text += &changed_settings(plan);
     // The log does not name the brokers' release, but they must support its metadata.version.
     let may_be_old = best
         .metadata_version
@@ -145,13 +163,15 @@ fn by_listings(plan: &Plan) -> String {
     );
     if !plan.later_topics.is_empty() {
         text += &format!(
-            "These later topics return without their settings, and keep all messages until you set their retention: {}.\n",
+            "These topics were created after the end of this log: {}. They keep all messages, but their settings are lost.\n\
+             Set cleanup.policy again before you limit their retention, and also min.insync.replicas.\n",
             first_of(&plan.later_topics)
         );
     }
     if !plan.missing.is_empty() {
         text += &format!(
-            "WARNING: no listing has {}. They start empty, unless one of their old brokers without a listing has them.\n",
+            "WARNING: no listing has {}. Such a partition waits for one of its old brokers, and may be empty.\n\
+             If you had deleted its topic, delete it again.\n",
             first_of(&plan.missing)
         );
     }
@@ -159,6 +179,28 @@ fn by_listings(plan: &Plan) -> String {
         text += &format!(
             "WARNING: there is no listing of {}. When such a broker starts, it drops the messages that the others lack.\n",
             brokers(&plan.unlisted)
+        );
+    }
+    text
+}
+
+fn changed_settings(plan: &Plan) -> String {
+    let mut text = String::new();
+    if plan.ends_wishes {
+        text += "The recovery ends each maintenance, drain and rebalance in this log.\n";
+    }
+    let owners = plan.unclean_settings.iter().map(|it| {
+        match (ResourceType(it.resource_type), escaped(&it.resource_name)) {
+            (ResourceType::TOPIC, name) => format!("topic {name}"),
+            (_, name) if name.is_empty() => "all brokers".to_owned(),
+            (_, name) => format!("broker {name}"),
+        }
+    });
+    if !plan.unclean_settings.is_empty() {
+        text += &format!(
+            "The recovery sets {UNCLEAN_LEADER_ELECTION_ENABLE}=false for {}, or the first broker to start would lead.\n\
+             Turn it on again with kafka-configs.sh when all replicas are in sync.\n",
+            listed(owners)
         );
     }
     text

@@ -34,7 +34,7 @@ fn log_lines(log: &Survivor, now_ms: i64) -> Vec<String> {
         Some(owner) => format!("node {}", owner.id),
         None if log.is_backup => match &log.cluster_id {
             Some(id) => format!("backup of cluster {id}"),
-            None => "backup without a cluster id: make sure that it is of this cluster".to_owned(),
+            None => "backup without a cluster id (make sure that it is of this cluster)".to_owned(),
         },
         None => "node id unknown".to_owned(),
     };

@@ -103,15 +103,25 @@ impl<'a> Situation<'a> {
         ids.filter(|id| *id != self.node_id()).partition(has_log)
     }
 
-    /// Returns whether one of the logs is that of a node that is no voter. A copy of a broker's log does not name the node.
-    pub fn has_log_of_broker(&self) -> bool {
-        let is_voter = |owner: ReplicaKey| self.voters.iter().any(|(key, _)| key.id == owner.id);
+    /// Returns those of these brokers whose logs may be missing. A copy that does not name its node counts for any one.
+    pub fn without_log(&self, brokers: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let logs = self
             .logs
             .iter()
             .filter(|log| !log.is_backup && log.has_records());
-        let mut owners = logs.map(|log| log.owner);
-        owners.any(|owner| !owner.is_some_and(is_voter))
+        let owners: Vec<Option<NodeId>> = logs.map(|log| log.owner.map(|it| it.id)).collect();
+        let missing = Vec::from_iter(
+            brokers
+                .iter()
+                .copied()
+                .filter(|id| !owners.contains(&Some(*id))),
+        );
+        let unnamed = owners.iter().filter(|it| it.is_none()).count();
+        if missing.len() > unnamed {
+            missing
+        } else {
+            Vec::new()
+        }
     }
 
     /// Returns whether a broker in the log has the id of this node. Its controller then needs another one.
@@ -188,6 +198,15 @@ impl<'a> Situation<'a> {
 
     /// Returns the voters with intact logs, if they can elect a leader that has every committed record of all logs.
     pub fn intact_voters(&self) -> Option<Vec<NodeId>> {
+        // This node may have lost its adoption with its log. The ids in its file are then those of brokers.
+        if self.needs_adoption()
+            && !self
+                .logs
+                .iter()
+                .any(|it| it.has_records() && it.dir.starts_with(self.metadata_log_dir()))
+        {
+            return None;
+        }
         let is_voter = |owner: ReplicaKey| self.voters.iter().any(|(key, _)| key.matches(owner));
         let is_intact = |log: &&Survivor| {
             log.has_records() && log.loss.is_none() && log.owner.is_some_and(is_voter)

@@ -12,12 +12,12 @@ use kraftd::{
     console::{complain, say},
     log::{
         directory,
-        kafka::partition_folder,
+        kafka::{partition_folder, segments},
         meta_properties::{self, MetaProperties},
     },
     metadata::restore::{Folder, Listing},
     protocol::{Offset, Uuid},
-    supervisor::role_files::BROKER_DIR,
+    supervisor::{layout::Layout, role_files::BROKER_DIR},
     words::counted,
 };
 
@@ -59,6 +59,7 @@ pub fn run(file: &Path) -> Outcome {
             found.add(path, properties.directory_id)?;
         }
     }
+    refuse_metadata_log(&identity)?;
     let (broker, cluster_id) = owner.ok_or("The file names no log directory.")?;
     let partitions = Vec::from_iter(found.folders.into_values().map(|(_, folder)| folder));
     complain!(
@@ -67,8 +68,8 @@ pub fn run(file: &Path) -> Outcome {
     );
     if let Some(first) = found.strays.iter().min() {
         complain!(
-            "The listing leaves out {} that the broker has set aside, such as {}. If one has messages that you need, rename it to \
-             TOPIC-N, and run this command again.",
+            "The listing leaves out {} that the broker has set aside, such as {}. If one has messages that you need, keep a \
+             copy of it elsewhere. Then rename it to TOPIC-N, and run this command again.",
             counted(found.strays.len(), "folder"),
             first.display()
         );
@@ -83,6 +84,24 @@ pub fn run(file: &Path) -> Outcome {
         })?
     );
     Ok(())
+}
+
+/// A broker that starts with its old log uses the metadata in that, and reports no error.
+fn refuse_metadata_log(identity: &Identity) -> Outcome {
+    let dir = Layout::read(identity)?
+        .controller(identity)
+        .metadata_log_dir;
+    let mut logs = [&dir.join(BROKER_DIR), &identity.metadata_log_dir]
+        .map(|it| it.join(directory::NAME))
+        .into_iter();
+    match logs.find(|log| segments::list(log).is_ok_and(|it| !it.is_empty())) {
+        None => Ok(()),
+        Some(log) => Err(format!(
+            "The broker must not start with its old metadata log, {}. Move it out of the log directory, and run this command \
+             again. That log may be newer than your backup, so give it to `kraftd recover`, too.",
+            log.display()
+        ).into()),
+    }
 }
 
 /// Returns the broker's part of a log directory. A broker beside kraftd has a subdirectory, unless it was adopted.
@@ -134,6 +153,7 @@ impl Found {
             directory_id,
             last_epoch: end.epoch,
             end_offset: end.offset,
+            recoveries: Folder::recoveries_in(&partition_folder::read_epochs(&path)?),
         };
         self.folders.insert(name, (path, folder));
         Ok(())

@@ -10,10 +10,8 @@ use std::{
 use bytes::Buf;
 use crc32c::Crc32cReader;
 
-use super::{
-    segments::{self, Segment},
-    state_files,
-};
+use super::segments::{self, Segment};
+pub use super::state_files::read_epochs;
 use crate::{
     files,
     log::LogError,
@@ -55,9 +53,7 @@ pub fn end(folder: &Path) -> Result<OffsetAndEpoch, LogError> {
     }
     // The log has never had a message, or retention has deleted all.
     let offset = segments.last().map_or(Offset(0), |it| it.base);
-    let newest = state_files::read_epochs(folder)?
-        .pop()
-        .filter(|_| offset > Offset(0));
+    let newest = read_epochs(folder)?.pop().filter(|_| offset > Offset(0));
     Ok(OffsetAndEpoch {
         offset,
         epoch: newest.map_or(Epoch::NONE, |(epoch, _)| epoch),

@@ -133,7 +133,7 @@ pub(in crate::log) fn change_quorum_state(
 }
 
 /// Reads where each epoch began. Java can rebuild the file, so a damaged one counts as empty.
-pub(super) fn read_epochs(dir: &Path) -> Result<Epochs, LogError> {
+pub fn read_epochs(dir: &Path) -> Result<Epochs, LogError> {
     let text = read(dir, EPOCHS)?.unwrap_or_default();
     let parse = |line: &str| {
         let (epoch, start) = line.split_once(' ')?;

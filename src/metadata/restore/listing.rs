@@ -4,7 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::RestoreError;
 use crate::protocol::{Epoch, NodeId, Offset, Uuid};
+
+/// A recovery skips more leader epochs than this. Elections hardly do.
+const RECOVERY_GAP: i32 = 500_000;
 
 /// What one broker has. Operators store its JSON, so the serialized names must not change.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -29,6 +33,51 @@ pub struct Folder {
     /// The leader epoch of the last message.
     pub last_epoch: Epoch,
     pub end_offset: Offset,
+    /// The first epoch after each earlier recovery, and where it began.
+    #[serde(default)]
+    pub recoveries: Vec<(Epoch, Offset)>,
+}
+
+impl Folder {
+    /// Returns [`Folder::recoveries`], given all epochs of the log with their first offsets.
+    pub fn recoveries_in(epochs: &[(Epoch, Offset)]) -> Vec<(Epoch, Offset)> {
+        let previous = [Epoch(0)]
+            .into_iter()
+            .chain(epochs.iter().map(|(epoch, _)| *epoch));
+        let leaps = previous
+            .zip(epochs)
+            .filter(|(previous, (epoch, _))| is_leap(*previous, *epoch));
+        leaps.map(|(_, it)| *it).collect()
+    }
+}
+
+fn is_leap(from: Epoch, to: Epoch) -> bool {
+    to.0.saturating_sub(from.0) > RECOVERY_GAP
+}
+
+/// Fails if an earlier recovery chose a log without the messages of another folder. Its later epoch then proves nothing.
+pub(super) fn refuse_two_logs(holders: &Holders) -> Result<(), RestoreError> {
+    for (newer, new) in holders {
+        for (older, old) in holders
+            .iter()
+            .filter(|(_, old)| is_leap(old.last_epoch, new.last_epoch))
+        {
+            let leap = new
+                .recoveries
+                .iter()
+                .find(|(epoch, _)| is_leap(old.last_epoch, *epoch));
+            if let Some((_, offset)) = leap.filter(|(_, offset)| *offset < old.end_offset) {
+                let name = format!("{}-{}", new.topic, new.partition);
+                return Err(RestoreError::TwoLogs {
+                    name,
+                    offset: *offset,
+                    newer: *newer,
+                    older: *older,
+                });
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The folders of one partition, by broker.

@@ -8,6 +8,7 @@
 
 mod listing;
 mod replicas;
+mod settings;
 
 use std::collections::BTreeSet;
 
@@ -24,11 +25,11 @@ use super::{
 };
 use crate::{
     protocol::{
-        Epoch, NodeId, Uuid,
+        Epoch, NodeId, Offset, Uuid,
         features::MetadataVersion,
         records::{
-            BrokerRegistrationChangeRecord, MetadataRecord, PartitionRecord, RemoveTopicRecord,
-            TopicRecord,
+            BrokerRegistrationChangeRecord, ConfigRecord, MetadataRecord, PartitionRecord,
+            RemoveTopicRecord, TopicRecord,
         },
     },
     words::{brokers, escaped},
@@ -36,6 +37,9 @@ use crate::{
 
 /// Limit of the partitions that are in neither the metadata nor a listing, but have a lower number than a listed one.
 const MAX_GAPS: usize = 100_000;
+
+/// The topics that brokers create with compaction.
+const COMPACTED: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
 /// What is known of the time after the end of the recovered log.
 #[derive(Clone, Copy)]
@@ -60,6 +64,17 @@ pub enum RestoreError {
          brokers again", escaped(.0), .1
     )]
     InvalidFolders(String, &'static str),
+    #[error(
+        "partition {name} went on from offset {offset} on broker {newer} after an earlier recovery. Broker {older} has other messages \
+         from that offset on, and would drop them. Choose the old or the new messages. Move all folders with the others out of \
+         their log directories, keep them, and list these brokers again"
+    )]
+    TwoLogs {
+        name: String,
+        offset: Offset,
+        newer: NodeId,
+        older: NodeId,
+    },
 }
 
 /// The records to append to a recovered log, and what they do.
@@ -67,18 +82,28 @@ pub enum RestoreError {
 pub struct Plan {
     /// Each record with its version.
     pub records: Vec<(MetadataRecord, i16)>,
-    /// Topics that only the listings have.
+    /// Topics that only the listings have, and whose settings are lost.
     pub later_topics: Vec<String>,
     /// The number of partitions that have a folder.
     pub found: usize,
     /// Partitions without a folder, as `TOPIC-N`.
     pub missing: Vec<String>,
-    /// Brokers that are registered or have replicas, and have no listing.
+    /// Brokers that are registered or have replicas, and have no listing. With [`Evidence::Log`], the unfenced ones.
     pub unlisted: BTreeSet<NodeId>,
+    /// Whether the plan ends a maintenance, a drain or a rebalance.
+    pub ends_wishes: bool,
+    /// The settings of unclean elections that it turns off.
+    pub unclean_settings: Vec<ConfigRecord>,
 }
 
-/// Plans the recovery of this metadata. The epochs of each partition grow by `skipped_epochs`.
-pub fn plan(state: &State, evidence: Evidence, skipped_epochs: i32) -> Result<Plan, RestoreError> {
+/// Plans the recovery of this metadata. The epochs of each partition grow by `skipped_epochs`. `is_unclean_in_file` is the
+/// controller's own `unclean.leader.election.enable`.
+pub fn plan(
+    state: &State,
+    evidence: Evidence,
+    skipped_epochs: i32,
+    is_unclean_in_file: bool,
+) -> Result<Plan, RestoreError> {
     let mut planner = Planner {
         state: state.clone(),
         version: state.metadata_version().unwrap_or(MetadataVersion::MINIMUM),
@@ -88,8 +113,13 @@ pub fn plan(state: &State, evidence: Evidence, skipped_epochs: i32) -> Result<Pl
         plan: Plan::default(),
     };
     match evidence {
-        Evidence::Listings(listings) => planner.follow(listings)?,
+        Evidence::Listings(listings) => {
+            planner.follow(listings)?;
+            planner.change_settings(is_unclean_in_file);
+        }
         Evidence::Log => {
+            let unfenced = state.brokers.iter().filter(|(_, it)| !it.fenced);
+            planner.plan.unlisted = unfenced.map(|(id, _)| id).collect();
             for (_, key, partition) in state.topics.by_name() {
                 planner.write_partition(partition.record(
                     key.topic_id,
@@ -157,6 +187,16 @@ impl Planner {
         Ok(())
     }
 
+    fn change_settings(&mut self, is_unclean_in_file: bool) {
+        let ended = settings::end_wishes(&self.state);
+        let unclean = settings::forbid_unclean_elections(&self.state, is_unclean_in_file);
+        (self.plan.ends_wishes, self.plan.unclean_settings) = (!ended.is_empty(), unclean.clone());
+        ended
+            .into_iter()
+            .chain(unclean)
+            .for_each(|it| self.write(it.into()));
+    }
+
     /// Returns the id of the topic that has this name now. Nothing proves which of several is the newest.
     fn present_id(&self, name: &str, namesakes: &Namesakes) -> Result<Uuid, RestoreError> {
         let holders =
@@ -165,12 +205,11 @@ impl Planner {
             .iter()
             .map(|(id, it)| (*id, holders(it)))
             .collect();
-        if let Some(id) = self
-            .state
-            .topics
-            .id(name)
-            .filter(|id| !namesakes.contains_key(id))
-        {
+        // Only a broker that was fenced can have an older topic than the metadata.
+        let was_fenced = |id: &NodeId| self.state.brokers.get(*id).is_some_and(|it| it.fenced);
+        let may_be_older = places.iter().flat_map(|(_, ids)| ids).all(was_fenced);
+        let known = self.state.topics.id(name);
+        if let Some(id) = known.filter(|id| may_be_older && !namesakes.contains_key(id)) {
             let partitions = self.state.topics.partitions(id);
             let complete = partitions.flat_map(|(_, it)| it.isr.iter().chain(it.elr).copied());
             places.push((
@@ -182,9 +221,14 @@ impl Planner {
         if let [(id, _)] = places[..] {
             return Ok(id);
         }
-        let places = places
-            .iter()
-            .map(|(id, ids)| format!("id {id} on {}", brokers(ids)));
+        let places = places.iter().map(|(id, ids)| {
+            let mark = if known == Some(*id) {
+                " (the one in the recovered metadata)"
+            } else {
+                ""
+            };
+            format!("id {id}{mark} on {}", brokers(ids))
+        });
         Err(RestoreError::TwoTopics {
             name: escaped(name),
             places: Vec::from_iter(places).join("; "),
@@ -217,12 +261,12 @@ impl Planner {
             }
             .into(),
         );
-        let settings: &[_] = match name {
-            "__consumer_offsets" | "__transaction_state" => &[
+        let settings: &[_] = match COMPACTED.contains(&name) {
+            true => &[
                 ("cleanup.policy", "compact"),
                 ("segment.bytes", "104857600"),
             ],
-            _ => &[
+            false => &[
                 ("cleanup.policy", "delete"),
                 ("retention.bytes", "-1"),
                 ("retention.ms", "-1"),
@@ -238,7 +282,9 @@ impl Planner {
             self.state.advance(&record);
             self.write(record);
         }
-        self.plan.later_topics.push(name.to_owned());
+        self.plan
+            .later_topics
+            .extend((!COMPACTED.contains(&name)).then(|| name.to_owned()));
         Ok(())
     }
 
@@ -273,6 +319,7 @@ impl Planner {
             );
             let mut old = state.topics.partition(key).unwrap_or_default();
             let choice = if let Some(holders) = holders {
+                listing::refuse_two_logs(holders)?;
                 self.plan.found += 1;
                 old.leader_epoch = holders
                     .values()

@@ -332,6 +332,7 @@ fn partitions_never_get_an_empty_log() {
     let site = Site::new(710, &[]);
     fs::remove_file(site.path(&format!("__cluster_metadata-0/{SEGMENT}"))).expect("deletes");
     site.refuses(&[], "has no metadata log");
+    site.refuses(&["--undo"], "has no metadata log");
 
     let site = Site::new(711, &[]);
     site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
@@ -425,5 +426,49 @@ fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
             site.node.port
         )),
         "{generated}"
+    );
+}
+
+#[test]
+fn a_node_starts_with_a_file_that_kafka_3_runs() {
+    let _peace = home::lock_shared();
+    let site = Site::new(715, &[]);
+    site.node
+        .write("log.segment.bytes=1024\ncontroller.quorum.bootstrap.servers=localhost:1\n");
+    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    site.says(&[KRAFTD, "adopt", "--id-offset=1000"], 1, "can only be 100");
+    site.runs(|| ());
+    let generated = site.path(&format!(
+        "__cluster_metadata-{}/broker.properties",
+        site.node.id + 100
+    ));
+    let generated = fs::read_to_string(generated).expect("reads");
+    assert!(
+        generated.contains("\nlog.segment.bytes=1024\n") && !generated.contains("localhost:1\n"),
+        "{generated}"
+    );
+}
+
+#[test]
+fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
+    let other = RegisterBrokerRecord {
+        broker_id: NodeId(7),
+        fenced: false,
+        ..Default::default()
+    };
+    let (site, lost) = (Site::new(716, &[other.into()]), Site::new(716, &[]));
+    fs::remove_dir_all(lost.path("__cluster_metadata-0")).expect("deletes");
+    let report = lost.node.typed(&[
+        KRAFTD,
+        "recover",
+        FILE,
+        &site.path("").display().to_string(),
+    ]);
+    let report = text(&report.stdout);
+    // After an adoption, the id in the file is that of the broker. So this need not be the log of a voter.
+    assert!(
+        report.contains("known to be that of broker 7,")
+            && !report.contains("No recovery is needed"),
+        "{report}"
     );
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use testing::{limit::RunInTime, process::new_command, seeds};
 
 use crate::cli::{
-    home::{fake_kafka, wait_until},
+    home::{fake_kafka, text, wait_until},
     recover::quorum::Quorum,
 };
 
@@ -71,6 +71,22 @@ fn a_check_says_in_json_why_the_node_must_not_stop() {
     assert!(
         !checked.status.success() && verdict["obstacle"].is_string(),
         "{checked:?}"
+    );
+}
+
+#[test]
+fn a_new_disk_takes_the_id_of_the_voter_at_its_address() {
+    let site = Site::start();
+    assert!(
+        site.run(&["env"], false, &["--id-offset=1000"])
+            .status
+            .success()
+    );
+    site.quorum.lose_disk(0);
+    let adopted = site.run(&["env"], false, &[]);
+    assert!(
+        text(&adopted.stdout).contains("Added voter 1001."),
+        "{adopted:?}"
     );
 }
 

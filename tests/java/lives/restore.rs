@@ -22,11 +22,21 @@ impl Operator {
         hosts.iter().for_each(|host| self.stop(host, "KILL"));
         let mut command = format!("kraftd recover FILE {}", self.shared("backup").display());
         for host in hosts {
-            command += &self.collect(host, evidence);
+            if evidence == Evidence::Logs {
+                command += &self.copy_log(host);
+            }
             self.run(
                 host,
                 &format!("rm -rf {METADATA_DISK} {DATA}/__cluster_metadata-*"),
             );
+            if evidence == Evidence::Listings {
+                let listing = self.shared(&format!("{host}.json")).display().to_string();
+                self.run(
+                    host,
+                    &format!("kraftd storage list-partitions -c FILE > {listing}"),
+                );
+                command += &format!(" --partitions {listing}");
+            }
         }
         let (first, mut others) = (hosts[0], &hosts[1..]);
         self.format(first);
@@ -75,29 +85,19 @@ impl Operator {
         self.is_adopted = true;
     }
 
-    /// Copies the evidence from a host, and returns the arguments that name it.
-    fn collect(&self, host: &str, evidence: Evidence) -> String {
-        let copy = self
-            .shared(&format!("evidence-of-{host}"))
-            .display()
-            .to_string();
+    /// Copies the metadata log of a host's broker, and returns the argument that names it.
+    fn copy_log(&self, host: &str) -> String {
+        let copy = self.shared(&format!("log-of-{host}")).display().to_string();
         let dir = self
             .settings(host)
             .remove("metadata.log.dir")
             .unwrap_or(DATA.to_owned());
-        let (line, option) = match evidence {
-            Evidence::None => return String::new(),
-            Evidence::Logs if self.is_adopted => {
-                (format!("cp -r {dir}/__cluster_metadata-*/broker"), "")
-            }
-            Evidence::Logs => (format!("cp -r {dir}/__cluster_metadata-0"), ""),
-            Evidence::Listings => (
-                "kraftd storage list-partitions -c FILE >".to_owned(),
-                "--partitions",
-            ),
-        };
-        self.run(host, &format!("rm -rf {copy}; {line} {copy}"));
-        format!(" {option} {copy}")
+        let log = if self.is_adopted { "*/broker" } else { "0" };
+        self.run(
+            host,
+            &format!("rm -rf {copy}; cp -r {dir}/__cluster_metadata-{log} {copy}"),
+        );
+        format!(" {copy}")
     }
 }
 

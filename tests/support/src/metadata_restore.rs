@@ -16,7 +16,8 @@ const SKIPPED_EPOCHS: i32 = 1000;
 
 impl World {
     /// `restore 1=t-0/1a/5/100,... 2=`: the listing of broker 1 has partition t-0 in directory 1a. Its last epoch is 5, and its end
-    /// offset 100. `t+` is another topic with the name t. `restore by-log` believes the ISRs.
+    /// offset 100. With `5@20`, that epoch began at offset 20.
+    /// `t+` is another topic with the name t. `restore by-log` believes the ISRs.
     pub(crate) fn restore(&mut self, command: &mut Command) -> Result<String, String> {
         let mut listings = Vec::new();
         for (id, folders) in command.settings() {
@@ -37,7 +38,12 @@ impl World {
         } else {
             Evidence::Listings(&listings)
         };
-        let plan = match restore::plan(self.state(), evidence, SKIPPED_EPOCHS) {
+        let plan = match restore::plan(
+            self.state(),
+            evidence,
+            SKIPPED_EPOCHS,
+            command.flag("unclean-in-file"),
+        ) {
             Ok(plan) => plan,
             Err(error) => return Ok(format!("{error}\n")),
         };
@@ -67,6 +73,7 @@ impl World {
         let [name, directory, epoch, end] = Vec::from_iter(text.split('/')).try_into().ok()?;
         let (topic, partition) = name.split_once('-')?;
         let made_up = Uuid([topic.bytes().fold(0, u8::wrapping_add); 16]);
+        let (epoch, start) = epoch.split_once('@').unwrap_or((epoch, "0"));
         Some(Folder {
             topic: topic.trim_end_matches('+').to_owned(),
             topic_id: self.state().topics.id(topic).unwrap_or(made_up),
@@ -74,6 +81,10 @@ impl World {
             directory_id: directory.parse().ok().map(|Directory(id)| id),
             last_epoch: Epoch(epoch.parse().ok()?),
             end_offset: Offset(end.parse().ok()?),
+            recoveries: Folder::recoveries_in(&[(
+                Epoch(epoch.parse().ok()?),
+                Offset(start.parse().ok()?),
+            )]),
         })
     }
 }

@@ -113,7 +113,7 @@ fn a_listing_has_the_end_of_each_log() {
         "a/t-5.1f-delete",
         "b/t-0.1f-future",
         "a/t-6.1f-stray",
-        "a/__cluster_metadata-0",
+        "a/__cluster_metadata-111",
         "a/lost+found",
     ] {
         broker.add(folder, SEGMENT, &whole);
@@ -136,6 +136,8 @@ fn a_listing_has_the_end_of_each_log() {
 fn a_listing_that_could_mislead_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let broker = Broker::new(dir.path());
+    broker.add("a/__cluster_metadata-0", SEGMENT, &messages());
+    broker.refuses("must not start with its old metadata log");
     broker.write(&format!("b/t-0/{SEGMENT}"), messages());
     broker.refuses("has messages, but no topic id");
     broker.add("a/t-0", SEGMENT, &[]);
@@ -196,7 +198,7 @@ fn a_backup_is_restored_with_a_listing_or_with_a_warning() {
     thread::sleep(Duration::from_secs(1));
     let said = quorum.recover(1, &[&backup, "--partitions", &listing]);
     assert!(
-        said.contains("their retention: later.") && !said.contains("WARNING"),
+        said.contains("end of this log: later.") && !said.contains("WARNING"),
         "{said}"
     );
     assert!(quorum.records(1).contains("later"));
