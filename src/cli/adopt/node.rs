@@ -117,7 +117,8 @@ impl<'a> Node<'a> {
         if self.noted.is_some() {
             return Ok(());
         }
-        self.log.brokers = running.state().brokers.iter().map(|(id, _)| id).collect();
+        let mut log = self.log.clone();
+        log.brokers = running.state().brokers.iter().map(|(id, _)| id).collect();
         let (voters, identity) = (
             voters_of(&running.leader.describe_quorum()?),
             self.identity(),
@@ -133,7 +134,7 @@ impl<'a> Node<'a> {
         };
         let offset = renamed.map(|(old, new)| new.0 - old.0).filter(|it| *it > 0);
         self.adoption.controller_id =
-            plan(identity, &self.log, offset.or(self.arguments.id_offset))?.controller_id;
+            plan(identity, &log, offset.or(self.arguments.id_offset))?.controller_id;
         Ok(())
     }
 

@@ -29,7 +29,10 @@ pub fn choice(arguments: &Arguments, histories: &[Situation], outlook: &str) -> 
         },
         several => (report::histories(several), "Choose a history, and recover"),
     };
-    let found = found + outlook;
+    let mut found = found + outlook;
+    if histories.iter().any(Situation::needs_adoption) {
+        found += "\nThe recovery also adopts this node. If most voters still have their logs, start them instead: you need no recovery.\n";
+    }
     if let Some(obstacle) = histories.iter().find_map(Situation::obstacle) {
         return format!("{found}\n{obstacle}.");
     }

@@ -29,7 +29,7 @@ const WITHOUT_EVIDENCE: &str = "\
 If a replica was moved after the end of this log, its old
 broker may lead with an empty folder. The partition then loses ALL messages, including older ones. If a replica fell out of
 sync, the partition may lose the newer ones. Brokers set aside the folders of later topics. To prevent that, do one of these:
-- If brokers still have __cluster_metadata-0, copy it from each to this host, and add the copies after FILE.
+- If brokers still have __cluster_metadata-0, copy it and meta.properties from each, and add the copies after FILE.
 - If some have lost it, stop all brokers, run `kraftd storage list-partitions -c FILE > LISTING` on each, and add --partitions LISTING...
 ";
 
@@ -138,7 +138,7 @@ pub fn outlook(situation: &Situation, listings: &[Listing], plan: &Plan) -> Stri
         [] => match &situation.without_log(&plan.unlisted)[..] {
             [] => String::new(),
             ids => format!(
-                "\nWARNING: no log here is known to be that of {}, so the cluster may have gone on after these logs.\n{WITHOUT_EVIDENCE}",
+                "\nWARNING: no log here is from {}, according to meta.properties. The cluster may have had newer metadata.\n{WITHOUT_EVIDENCE}",
                 brokers(ids)
             ),
         },
@@ -187,7 +187,7 @@ fn by_listings(plan: &Plan) -> String {
 fn changed_settings(plan: &Plan) -> String {
     let mut text = String::new();
     if plan.ends_wishes {
-        text += "The recovery ends each maintenance, drain and rebalance in this log.\n";
+        text += "The recovery ends each maintenance, drain and rebalance that is under way in this log.\n";
     }
     let owners = plan.unclean_settings.iter().map(|it| {
         match (ResourceType(it.resource_type), escaped(&it.resource_name)) {

@@ -103,25 +103,14 @@ impl<'a> Situation<'a> {
         ids.filter(|id| *id != self.node_id()).partition(has_log)
     }
 
-    /// Returns those of these brokers whose logs may be missing. A copy that does not name its node counts for any one.
+    /// Returns the brokers that none of the logs names as its node.
     pub fn without_log(&self, brokers: &BTreeSet<NodeId>) -> Vec<NodeId> {
-        let logs = self
-            .logs
-            .iter()
-            .filter(|log| !log.is_backup && log.has_records());
-        let owners: Vec<Option<NodeId>> = logs.map(|log| log.owner.map(|it| it.id)).collect();
-        let missing = Vec::from_iter(
-            brokers
+        let has_log = |id: &NodeId| {
+            self.logs
                 .iter()
-                .copied()
-                .filter(|id| !owners.contains(&Some(*id))),
-        );
-        let unnamed = owners.iter().filter(|it| it.is_none()).count();
-        if missing.len() > unnamed {
-            missing
-        } else {
-            Vec::new()
-        }
+                .any(|log| log.has_records() && log.owner.is_some_and(|it| it.id == *id))
+        };
+        brokers.iter().copied().filter(|id| !has_log(id)).collect()
     }
 
     /// Returns whether a broker in the log has the id of this node. Its controller then needs another one.
@@ -200,6 +189,7 @@ impl<'a> Situation<'a> {
     pub fn intact_voters(&self) -> Option<Vec<NodeId>> {
         // This node may have lost its adoption with its log. The ids in its file are then those of brokers.
         if self.needs_adoption()
+            && !self.has_voters_in_log()
             && !self
                 .logs
                 .iter()

@@ -66,8 +66,8 @@ pub enum RestoreError {
     InvalidFolders(String, &'static str),
     #[error(
         "partition {name} went on from offset {offset} on broker {newer} after an earlier recovery. Broker {older} has other messages \
-         from that offset on, and would drop them. Choose the old or the new messages. Move all folders with the others out of \
-         their log directories, keep them, and list these brokers again"
+         from that offset on, and would drop them. Decide which messages you want. On each broker with the unwanted ones, move \
+         the folder {name} out of the log directory, and keep it. Then list these brokers again"
     )]
     TwoLogs {
         name: String,
@@ -88,7 +88,7 @@ pub struct Plan {
     pub found: usize,
     /// Partitions without a folder, as `TOPIC-N`.
     pub missing: Vec<String>,
-    /// Brokers that are registered or have replicas, and have no listing. With [`Evidence::Log`], the unfenced ones.
+    /// Brokers that may have messages, and have no listing.
     pub unlisted: BTreeSet<NodeId>,
     /// Whether the plan ends a maintenance, a drain or a rebalance.
     pub ends_wishes: bool,
@@ -118,8 +118,12 @@ pub fn plan(
             planner.change_settings(is_unclean_in_file);
         }
         Evidence::Log => {
-            let unfenced = state.brokers.iter().filter(|(_, it)| !it.fenced);
-            planner.plan.unlisted = unfenced.map(|(id, _)| id).collect();
+            // In a copy of a stopped cluster, all brokers are fenced.
+            let in_use = state
+                .brokers
+                .iter()
+                .filter(|(id, it)| !it.fenced || state.topics.has_replica_on(*id));
+            planner.plan.unlisted = in_use.map(|(id, _)| id).collect();
             for (_, key, partition) in state.topics.by_name() {
                 planner.write_partition(partition.record(
                     key.topic_id,

@@ -7,6 +7,7 @@ use kraftd::{
     protocol::{
         Epoch, NodeId, Offset,
         api::Response,
+        control_records::ControlRecord,
         messages::{
             unregister_broker::UnregisterBrokerRequest,
             update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
@@ -457,6 +458,14 @@ fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
         ..Default::default()
     };
     let (site, lost) = (Site::new(716, &[other.into()]), Site::new(716, &[]));
+    // Only a recovery begins an epoch without this record.
+    let elected = [ControlRecord::LeaderChange(Default::default())];
+    let elected =
+        RecordBatch::of_control_records(Offset(3), Epoch(2), 8, &elected).expect("encodes");
+    site.write(
+        "__cluster_metadata-0/00000000000000000003.log",
+        elected.bytes(),
+    );
     fs::remove_dir_all(lost.path("__cluster_metadata-0")).expect("deletes");
     let report = lost.node.typed(&[
         KRAFTD,
@@ -467,7 +476,7 @@ fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
     let report = text(&report.stdout);
     // After an adoption, the id in the file is that of the broker. So this need not be the log of a voter.
     assert!(
-        report.contains("known to be that of broker 7,")
+        report.contains("no log here is from broker 7,")
             && !report.contains("No recovery is needed"),
         "{report}"
     );

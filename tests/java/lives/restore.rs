@@ -92,10 +92,14 @@ impl Operator {
             .settings(host)
             .remove("metadata.log.dir")
             .unwrap_or(DATA.to_owned());
-        let log = if self.is_adopted { "*/broker" } else { "0" };
+        let below = if self.is_adopted {
+            "__cluster_metadata-*/broker"
+        } else {
+            ""
+        };
         self.run(
             host,
-            &format!("rm -rf {copy}; cp -r {dir}/__cluster_metadata-{log} {copy}"),
+            &format!("rm -rf {copy}; mkdir {copy}; cd {dir}/{below} && cp -r __cluster_metadata-0 meta.properties {copy}"),
         );
         format!(" {copy}")
     }
