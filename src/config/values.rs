@@ -207,6 +207,14 @@ impl Values {
         }
     }
 
+    /// Returns the keys whose values are outside the narrower ranges of Kafka 4.
+    pub fn only_for_kafka_3(&self) -> impl Iterator<Item = &'static str> {
+        NARROWED_BROKER_KEYS.iter().copied().filter(|key| {
+            let set = BrokerKey::named(key).zip(self.set_text(key));
+            set.is_some_and(|(known, text)| known.key.parse(text).is_err())
+        })
+    }
+
     /// Returns a value as it may be printed.
     pub fn printed(&self, key: &str, value: impl fmt::Display) -> String {
         if self.secret.contains(key) {

@@ -17,7 +17,6 @@ use crate::{
         voters::BOOTSTRAP_SERVERS,
     },
     files,
-    keys::{broker_keys::BrokerKey, kafka_3::NARROWED_BROKER_KEYS},
     log::meta_properties::{self, MetaProperties},
     properties,
     protocol::NodeId,
@@ -280,12 +279,7 @@ fn controller_changes(
         "the same as the only one of log.dirs",
     ));
     changes.push(leave_out(CORDONED, "only brokers use it"));
-    let is_refused = |key: &&str| {
-        BrokerKey::named(key)
-            .zip(identity.values.set_text(key))
-            .is_some_and(|(known, text)| known.key.parse(text).is_err())
-    };
-    let refused = NARROWED_BROKER_KEYS.iter().copied().filter(is_refused);
+    let refused = identity.values.only_for_kafka_3();
     changes.extend(refused.map(|key| leave_out(key, "only Kafka 3 accepts this value")));
     changes.extend(early_start(identity, listeners)?);
     Ok(changes)
