@@ -79,7 +79,7 @@ fn can_stop(node: &Node) -> Outcome<Option<String>> {
     let id = node.id();
     let not_now = |obstacle: String| format!("Do not stop node {id} now: {obstacle}.");
     voter::check_can_stop(node).map_err(not_now)?;
-    let mut replica = voter::quorum(node).metadata()?;
+    let mut replica = node.quorum().metadata()?;
     let mut inquiry = Inquiry::new(vec![id], None, options_of(Some(node.identity())));
     let (permanent, passing) = loop {
         let question = inquiry.question(&mut replica)?;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use kraftd::{
-    client::{connection::Connector, probe, quorum::voters_of},
+    client::{connection::Connector, probe, quorum::voters_of, target::Target},
     config::{Config, Environment, Identity, Voter},
     inspect::Replica,
     log::{
@@ -28,7 +28,10 @@ use kraftd::{
     words::listed,
 };
 
-use super::{Arguments, Outcome, voter};
+use super::{
+    Arguments, Outcome,
+    quorum::{ANSWER_TIMEOUT, Quorum},
+};
 use crate::cli::{
     advice_for_owner,
     running_servers::{self, Kind},
@@ -97,7 +100,7 @@ impl<'a> Node<'a> {
             log,
         };
         if !node.log.has_records()
-            && let Ok(mut running) = voter::quorum(&node).metadata()
+            && let Ok(mut running) = node.quorum().metadata()
         {
             node.follow(&mut running)?;
         }
@@ -152,6 +155,23 @@ impl<'a> Node<'a> {
     /// Returns whether the node is already as the command would leave it.
     pub fn is_done(&self) -> bool {
         self.noted == (!self.arguments.undo).then_some(Stage::Adopted)
+    }
+
+    /// Returns the quorum at the addresses in the node's file and in its log.
+    pub fn quorum(&self) -> Quorum {
+        let voters = self.log.voters.iter().flat_map(|record| &record.voters);
+        let in_log = voters.filter_map(|voter| voter.endpoints.first());
+        let mut target = Target::of(
+            self.identity(),
+            Connector::of(self.identity(), ANSWER_TIMEOUT),
+        );
+        target
+            .servers
+            .extend(in_log.map(|it| (it.host.clone(), it.port)));
+        Quorum {
+            target,
+            timeout: Duration::from_secs(self.arguments.timeout),
+        }
     }
 
     pub fn identity(&self) -> &Identity {
@@ -273,7 +293,7 @@ impl<'a> Node<'a> {
         let Some(partition) = partition.filter(|_| !self.log.has_records()) else {
             return Ok(());
         };
-        let reason = match voter::quorum(self).metadata() {
+        let reason = match self.quorum().metadata() {
             Ok(it) if !it.state().topics.has_replica_on(self.id()) => {
                 "The running quorum knows no partition of this broker.".to_owned()
             }

@@ -5,11 +5,10 @@ use std::{
     fs::File,
     path::PathBuf,
     process::{Child, Stdio},
-    time::Duration,
 };
 
 use kraftd::{
-    client::{connection::Connector, target::Target},
+    client::connection::Connector,
     config::{Environment, listeners::host_port},
     console::say,
     log::{
@@ -34,7 +33,7 @@ use kraftd::{
 use super::{
     Outcome,
     node::Node,
-    quorum::{ANSWER_TIMEOUT, Quorum, Step, View},
+    quorum::{ANSWER_TIMEOUT, Step, View},
 };
 use crate::cli::{now_ms, storage::first_voters::FirstVoters};
 
@@ -42,7 +41,7 @@ const REPEAT: &str = "Run the command again when that is fixed. It continues whe
 
 /// Fails if the quorum would be at risk if the node stopped now.
 pub fn check_can_stop(node: &Node) -> Result<(), String> {
-    let quorum = quorum(node);
+    let quorum = node.quorum();
     weakness(node, &quorum.view()?, &quorum.target.connector).map_or(Ok(()), Err)
 }
 
@@ -50,7 +49,7 @@ pub fn check_can_stop(node: &Node) -> Result<(), String> {
 pub fn is_unchanged(node: &Node) -> Outcome<bool> {
     let mut is_voter = true;
     if needs_quorum(node) {
-        let asked = quorum(node).change(|view| {
+        let asked = node.quorum().change(|view| {
             is_voter = view.voters().any(|it| it.id == node.id());
             Ok(Step::Done)
         });
@@ -75,7 +74,7 @@ pub fn remove(node: &Node, handover: &mut Handover, stage: Stage) -> Outcome {
     if !needs_quorum(node) || handover.owner()?.is_some_and(|owner| owner.id == next) {
         return Ok(());
     }
-    let quorum = quorum(node);
+    let quorum = node.quorum();
     let mut removed = None;
     let changed = quorum.change(|view| {
         if let Some(obstacle) = weakness(node, view, &quorum.target.connector) {
@@ -119,7 +118,7 @@ pub fn add(node: &Node, handover: &Handover) -> Outcome {
         return make_only_voter(node, handover, key);
     }
     let mut controller = Controller::start(node, handover, key.id)?;
-    let changed = quorum(node).change(|view| {
+    let changed = node.quorum().change(|view| {
         controller.check()?;
         // A controller that starts with an empty log takes a new directory id.
         let key = handover
@@ -198,22 +197,6 @@ fn weakness(node: &Node, view: &View, connector: &Connector) -> Option<String> {
         .iter()
         .find(|id| !view.has_kept_up(**id) || !view.answers(**id, connector))?;
     Some(format!("voter {weak} is down or behind"))
-}
-
-pub fn quorum(node: &Node) -> Quorum {
-    let in_log = voters_in_log(&node.log)
-        .iter()
-        .filter_map(|voter| voter.endpoints.first());
-    let in_log = in_log.map(|endpoint| (endpoint.host.clone(), endpoint.port));
-    let mut target = Target::of(
-        node.identity(),
-        Connector::of(node.identity(), ANSWER_TIMEOUT),
-    );
-    target.servers.extend(in_log);
-    Quorum {
-        target,
-        timeout: Duration::from_secs(node.arguments.timeout),
-    }
 }
 
 /// Returns the addresses of the controller. If its file names no host, the one that the quorum has used so far stays.
