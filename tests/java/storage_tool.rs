@@ -612,8 +612,10 @@ fn masked(said: Said, folder: &Path) -> Said {
     if lines.iter().any(tells_of_directory) {
         lines.sort();
     }
-    // `export` is a command of kraftd only.
-    let stderr = stderr.replace(&folder, "DIR").replace(", 'export')", ")");
+    // Only kraftd has these commands.
+    let stderr = stderr
+        .replace(&folder, "DIR")
+        .replace(", 'export', 'list-partitions')", ")");
     let stderr = match stderr.split_once("kafka-storage:") {
         Some((_, error)) => error.split_whitespace().collect::<Vec<_>>().join(" "),
         None => {
