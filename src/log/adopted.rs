@@ -261,6 +261,17 @@ impl Handover {
         self.adoption.controller_dir(&self.dir)
     }
 
+    /// Fails if the log was moved, and is gone. Java would vote with an empty one.
+    pub fn refuse_lost_log(&self) -> Result<(), LogError> {
+        if self.is_moved() || !is_link(&self.dir.join(NAME)) {
+            return Ok(());
+        }
+        Err(LogError::Refused(format!(
+            "the metadata log {} is missing. Restore it, or let the node catch up under kraftd first",
+            self.controller_dir().join(NAME).display()
+        )))
+    }
+
     /// Whether the log is in the controller's directory.
     pub fn is_moved(&self) -> bool {
         let log = self.controller_dir().join(NAME);

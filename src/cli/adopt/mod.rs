@@ -142,6 +142,7 @@ fn adopt(node: &Node, mut handover: Handover) -> Outcome {
 
 fn undo(node: &Node, mut handover: Handover) -> Outcome {
     let (id, file) = (node.id(), node.file());
+    handover.refuse_lost_log()?;
     let is_half_taken = node.noted != Some(Stage::Returning) && handover.owner()?.is_none();
     if is_half_taken && (handover.is_moved() || !voter::is_unchanged(node)?) {
         // Only a log in the controller's directory can join again.

@@ -481,3 +481,16 @@ fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
         "{report}"
     );
 }
+
+#[test]
+fn a_node_without_partitions_is_not_given_back_without_its_log() {
+    let site = Site::new(717, &[]);
+    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    for name in [
+        "orders-0",
+        &format!("__cluster_metadata-{}", site.node.id + 100),
+    ] {
+        fs::remove_dir_all(site.path(name)).expect("deletes");
+    }
+    site.says(&[KRAFTD, "adopt", "--undo"], 1, "is missing");
+}
