@@ -1,9 +1,14 @@
 //! Collects the records of the active controller for the log. They are first replayed on a clone of the newest
 //! state, so a record that cannot be applied is refused before it is in any log.
 //!
-//! A metadata transaction starts a batch of its own, unless its operation must be atomic. Nodes of Kafka 3.6 to 3.9 may
-//! write a snapshot of the state before a transaction, and cannot continue from the middle of a batch (KAFKA-17713).
-//! Atomic operations have transactions only with features that those nodes lack.
+//! Two faults of Java's nodes decide where a metadata transaction begins in its batch:
+//!
+//! - A controller cannot start from a snapshot that ends right before a transaction (`OffsetControlManager.endLoadSnapshot`).
+//!   Snapshots end with a batch, so a NoOp record goes first.
+//! - Nodes of Kafka 3.6 to 3.9 may also write a snapshot before a transaction in the middle of a batch, and cannot continue
+//!   from there (KAFKA-17713). While the metadata.version admits such nodes, the transaction goes first.
+//!
+//! An atomic operation has a transaction only at its end, and only with features of Kafka 4.
 
 use std::collections::VecDeque;
 
@@ -12,8 +17,9 @@ use crate::{
     metadata::{ApiError, MAX_RECORDS_PER_USER_OP, State},
     protocol::{
         Epoch, ErrorCode, Offset,
+        features::MetadataVersion,
         record_batch::{BatchBuilder, MAX_BATCH_BYTES, RecordBatch},
-        records::MetadataRecord,
+        records::{MetadataRecord, NoOpRecord},
     },
     time::{Now, Time},
 };
@@ -63,8 +69,11 @@ impl Draft {
 
     /// Appends a record. After an error, the draft must be dropped.
     pub(super) fn push(&mut self, record: &MetadataRecord) -> Result<(), ApiError> {
-        if !self.atomic && begins_transaction(record) {
+        if !self.atomic && record.begins_transaction() {
             self.end_batch();
+            if self.state.metadata_version() >= Some(MetadataVersion::V4_0_IV0) {
+                self.push(&NoOpRecord::default().into())?;
+            }
         }
         let (offset, version) = (
             self.batcher.next_offset(),
@@ -200,11 +209,8 @@ impl Accumulator {
 fn merged(now: Now, staged: &[Staged]) -> Option<RecordBatch> {
     let batches = || staged.iter().map(|staged| &staged.batch);
     let count: usize = batches().map(|batch| batch.count() as usize).sum();
-    let stays_apart = |batch: &RecordBatch| {
-        let first = batch.each_metadata_record().next();
-        matches!(first, Some(Ok((_, record))) if begins_transaction(&record))
-    };
-    if staged.len() < 2 || count > MAX_RECORDS_PER_BATCH || batches().skip(1).any(stays_apart) {
+    let stay_apart = batches().skip(1).any(RecordBatch::begins_transaction);
+    if staged.len() < 2 || count > MAX_RECORDS_PER_BATCH || stay_apart {
         return None;
     }
     let mut builder = BatchBuilder::default();
@@ -216,10 +222,6 @@ fn merged(now: Now, staged: &[Staged]) -> Option<RecordBatch> {
     (batch.bytes().len() <= MAX_BATCH_BYTES).then_some(batch)
 }
 
-fn begins_transaction(record: &MetadataRecord) -> bool {
-    matches!(record, MetadataRecord::BeginTransaction(_))
-}
-
 fn internal_error(error: impl ToString) -> ApiError {
     ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, error.to_string())
 }
@@ -227,9 +229,7 @@ fn internal_error(error: impl ToString) -> ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::records::{
-        BeginTransactionRecord, ConfigRecord, EndTransactionRecord, NoOpRecord,
-    };
+    use crate::protocol::records::{BeginTransactionRecord, ConfigRecord, EndTransactionRecord};
 
     fn no_ops(count: usize) -> Vec<MetadataRecord> {
         vec![NoOpRecord::default().into(); count]

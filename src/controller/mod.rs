@@ -608,6 +608,7 @@ impl Controller {
                 .as_mut()
                 .and_then(|active| active.accumulator.committed(end))
         };
+        self.snapshots.look_ahead(&self.replayed);
         match self.replayed.commit(high_watermark, predicted) {
             Ok(bytes) => self.snapshots.committed(bytes),
             Err(reason) => self.fail(reason),

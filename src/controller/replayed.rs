@@ -132,6 +132,11 @@ impl Replayed {
         health
     }
 
+    /// Returns the first batch that is not replayed yet.
+    pub(super) fn next_batch(&self) -> Option<&RecordBatch> {
+        self.unreplayed.front()
+    }
+
     /// Returns the size of the batches that are not replayed yet.
     pub(super) fn unreplayed_bytes(&self) -> usize {
         self.unreplayed_bytes

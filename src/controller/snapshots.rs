@@ -90,6 +90,9 @@ pub(super) struct Snapshots {
     bytes_since: u64,
     /// When the newest snapshot was begun, or when this process started.
     since: Time,
+    /// Whether a metadata transaction begins right after the newest snapshot. A Java controller cannot start from such a
+    /// snapshot, so another one is due.
+    precedes_transaction: bool,
 }
 
 impl Snapshots {
@@ -108,6 +111,7 @@ impl Snapshots {
             drop_at: None,
             bytes_since: 0,
             since: now.time,
+            precedes_transaction: false,
         }
     }
 
@@ -117,6 +121,15 @@ impl Snapshots {
         let newest = self.kept.values().next_back();
         let bytes = newest.map_or(0, |kept| kept.bytes);
         (bytes, now.time.ms_since(self.since))
+    }
+
+    /// Must be called before more batches are replayed.
+    pub(super) fn look_ahead(&mut self, replayed: &Replayed) {
+        if self.bytes_since == 0 {
+            self.precedes_transaction = replayed
+                .next_batch()
+                .is_some_and(RecordBatch::begins_transaction);
+        }
     }
 
     pub(super) fn committed(&mut self, bytes: u64) {
@@ -159,7 +172,8 @@ impl Snapshots {
 
     fn is_due(&self, now: Now) -> bool {
         let is_large = self.bytes_since >= self.options.max_bytes_between_snapshots;
-        (is_large && self.retry_at.is_none()) || self.by_time().is_some_and(|due| due <= now.time)
+        ((is_large || self.precedes_transaction) && self.retry_at.is_none())
+            || self.by_time().is_some_and(|due| due <= now.time)
     }
 
     fn is_possible(&self, replayed: &Replayed) -> bool {

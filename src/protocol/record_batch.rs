@@ -324,6 +324,12 @@ impl RecordBatch {
         })
     }
 
+    /// Whether the first record begins a metadata transaction.
+    pub fn begins_transaction(&self) -> bool {
+        let first = (!self.is_control()).then(|| self.each_metadata_record().next());
+        matches!(first, Some(Some(Ok((_, record)))) if record.begins_transaction())
+    }
+
     /// Returns the type of each metadata record, without decoding it. Records that cannot be read are left out.
     pub fn record_keys(&self) -> impl Iterator<Item = u32> {
         self.parts().filter_map(|part| {

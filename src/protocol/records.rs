@@ -133,6 +133,12 @@ metadata_records! {
     29 UnregisterController UnregisterControllerRecord;
 }
 
+impl MetadataRecord {
+    pub fn begins_transaction(&self) -> bool {
+        matches!(self, MetadataRecord::BeginTransaction(_))
+    }
+}
+
 impl BrokerEndpoint {
     /// Returns `HOST:PORT`.
     pub fn address(&self) -> String {

@@ -11,6 +11,7 @@ mod controller {
     mod never_emits;
     mod read_your_writes;
     mod steps;
+    mod transactions;
     mod whole;
 }
 

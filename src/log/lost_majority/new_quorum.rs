@@ -127,7 +127,11 @@ fn added_batches(survivor: &Survivor, quorum: &NewQuorum) -> Vec<RecordBatch> {
         added.push(batch.expect("this record has a fixed form"));
         next = next.plus(1);
     }
-    for changes in quorum.changes.chunks(CHANGES_PER_BATCH) {
+    // Nodes of Kafka 3 need each transaction at the start of a batch (KAFKA-17713).
+    let parts = quorum
+        .changes
+        .chunk_by(|_, (next, _)| !next.begins_transaction());
+    for changes in parts.flat_map(|part| part.chunks(CHANGES_PER_BATCH)) {
         let records = changes.iter().map(|(record, version)| (record, *version));
         let batch = RecordBatch::of_records(next, epoch, now_ms, records);
         added.push(batch.expect("the log had such records"));
