@@ -3,8 +3,6 @@
 
 use std::{
     fs,
-    io::{Read, Seek, SeekFrom},
-    path::Path,
     process::Stdio,
     thread,
     time::{Duration, Instant},
@@ -108,7 +106,7 @@ fn main() {
             quantile(&times, 0.99)
         );
     }
-    // The last command has asked the controller to plan.
+    // The last command has given the controller a plan. It surveys the moves every ten seconds.
     let (began, heartbeat) = (
         Instant::now(),
         requests::heartbeat((101, epochs[1]), i64::MAX, false, false).into(),
@@ -118,9 +116,9 @@ fn main() {
         let sent = Instant::now();
         broker.exchange(1, &heartbeat).expect("an answer");
         slowest = slowest.max(sent.elapsed());
-        has_logged(&leader.log(), "moves for the rebalance")
+        began.elapsed() > Duration::from_secs(12)
     });
-    let (what, seconds) = ("the controller plans", began.elapsed().as_secs_f64());
+    let (what, seconds) = ("the controller moves", began.elapsed().as_secs_f64());
     println!(
         "{what:<36}{seconds:>9.2}{:>29.2}{:>9.2}",
         quantile(&times, 0.5),
@@ -131,14 +129,6 @@ fn main() {
 
 fn start_broker(cluster: &Cluster, id: i32) -> BrokerEpoch {
     cluster.fake_broker_in(id, Some(format!("rack-{}", id % RACKS)))
-}
-
-/// Whether one of the last lines of a log has this text.
-fn has_logged(log: &Path, text: &str) -> bool {
-    let (mut file, mut tail) = (fs::File::open(log).expect("a log"), Vec::new());
-    let _short = file.seek(SeekFrom::End(-(64 << 10)));
-    file.read_to_end(&mut tail).expect("reads");
-    String::from_utf8_lossy(&tail).contains(text)
 }
 
 /// Commits one change after the other, and returns their sorted times.

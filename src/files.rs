@@ -6,21 +6,23 @@ use std::{
     path::Path,
 };
 
+use serde::de::DeserializeOwned;
+
 /// The largest files of this kind, truststores with all public authorities, have about 250 KB.
 const MAX_BYTES: u64 = 1 << 20;
 
 /// Reads a file of up to 1 MiB.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?
-        .take(MAX_BYTES + 1)
-        .read_to_end(&mut bytes)?;
-    match bytes.len() as u64 > MAX_BYTES {
-        true => Err(io::Error::new(
-            ErrorKind::FileTooLarge,
-            "it is larger than 1 MiB, the limit for a configuration file",
-        )),
-        false => Ok(bytes),
+    read_at_most(path, MAX_BYTES, "a configuration file")
+}
+
+/// Reads a file of JSON, with or without a byte order mark.
+pub fn read_json<T: DeserializeOwned>(path: &Path, max_bytes: u64) -> io::Result<T> {
+    let invalid = |cause| Err(io::Error::new(ErrorKind::InvalidData, cause));
+    match &read_at_most(path, max_bytes, "such a file")?[..] {
+        [] => invalid("it is empty"),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => invalid("it is saved as UTF-16, not as UTF-8"),
+        [0xef, 0xbb, 0xbf, json @ ..] | json => Ok(serde_json::from_slice(json)?),
     }
 }
 
@@ -28,4 +30,19 @@ pub fn read(path: &Path) -> io::Result<Vec<u8>> {
 pub fn read_text(path: &Path) -> io::Result<String> {
     String::from_utf8(read(path)?)
         .map_err(|_| io::Error::new(ErrorKind::InvalidData, "it is not saved as UTF-8"))
+}
+
+fn read_at_most(path: &Path, max_bytes: u64, kind: &str) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?
+        .take(max_bytes + 1)
+        .read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > max_bytes {
+        let cause = format!(
+            "it is larger than {} MiB, the limit for {kind}",
+            max_bytes >> 20
+        );
+        return Err(io::Error::new(ErrorKind::FileTooLarge, cause));
+    }
+    Ok(bytes)
 }

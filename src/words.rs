@@ -2,6 +2,17 @@
 
 use std::fmt::{Display, Write};
 
+/// Returns a size such as `1.50 GB`.
+pub fn bytes(count: u64) -> String {
+    match count.checked_ilog(1000).unwrap_or(0) {
+        0 => format!("{count} B"),
+        power => {
+            let prefix = ["k", "M", "G", "T", "P", "E"][power as usize - 1];
+            format!("{:.2} {prefix}B", count as f64 / 1000u64.pow(power) as f64)
+        }
+    }
+}
+
 /// Returns the number with its noun: `1 partition`, `2 partitions`. The plural of the noun must end in `s`.
 pub fn counted(number: impl Display, noun: &str) -> String {
     let number = number.to_string();
@@ -46,6 +57,28 @@ pub fn escaped(text: &str) -> String {
         None if !text.is_empty() && text.chars().all(is_plain) => text.to_owned(),
         None => format!("{text:?}"),
     }
+}
+
+/// Returns the value of a setting. If it is a URL, its user and its password are hidden, and so is a query that may be secret.
+pub fn without_credentials(key: &str, value: &str) -> String {
+    if !key.ends_with(".url") {
+        return value.to_owned();
+    }
+    let (scheme, rest) = value.split_at(value.find("://").map_or(0, |at| at + 3));
+    // A password may contain any character that was not escaped.
+    let (user, rest) = match rest.rsplit_once('@') {
+        Some((before, _)) if before.contains('?') => ("[hidden]", ""),
+        Some((_, rest)) => ("[hidden]@", rest),
+        None => ("", rest),
+    };
+    let is_secret = |query: &str| {
+        ["pass", "pwd", "secret", "token", "key", "sig", "code"]
+            .iter()
+            .any(|word| query.to_lowercase().contains(word))
+    };
+    let with_secret = rest.split_once('?').filter(|(_, query)| is_secret(query));
+    let (place, query) = with_secret.map_or((rest, ""), |(place, _)| (place, "?[hidden]"));
+    format!("{scheme}{user}{place}{query}")
 }
 
 /// Returns a path or another argument as it has to be typed in a shell. It gets quotes only if it needs them.

@@ -15,7 +15,7 @@ use kraftd::{
 use serde_json::json;
 
 use super::{
-    broker, fail, now_ms,
+    broker_ids, fail, now_ms,
     output::{self, Done},
     target::{self, Cluster},
 };
@@ -26,7 +26,7 @@ pub struct Arguments {
     #[arg(long = "topic", value_name = "NAME", value_delimiter = ',')]
     topics: Vec<String>,
     /// Only changes that concern these brokers.
-    #[arg(long = "broker", value_name = "ID", value_delimiter = ',', value_parser = broker::id)]
+    #[arg(long = "broker", value_name = "ID", value_delimiter = ',', value_parser = broker_ids::parse)]
     brokers: Vec<NodeId>,
     /// Only changes of the last 90m, 12h or 2d, or since a time in UTC: 2026-03-01 or "2026-03-01 14:30".
     #[arg(long, value_name = "TIME", value_parser = since_ms)]

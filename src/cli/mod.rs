@@ -3,6 +3,7 @@
 mod adopt;
 mod backup;
 mod broker;
+mod broker_ids;
 mod chaos;
 mod check;
 mod cluster;
@@ -75,8 +76,8 @@ enum Command {
     /// List the brokers, ask whether one can stop, or maintain or drain one.
     #[command(subcommand)]
     Broker(broker::Command),
-    /// Even out the replicas and preferred leaders over the brokers.
-    Rebalance(moves::Arguments),
+    /// Spread the partitions over racks and brokers, or change the replication factor of topics.
+    Rebalance(moves::Rebalance),
     /// List partitions, such as those that are offline or under-replicated.
     #[command(subcommand)]
     Partition(partition::Command),

@@ -18,7 +18,7 @@ use kraftd::{
 use serde_json::json;
 
 use super::{
-    broker, fail, now_ms,
+    broker_ids, fail, now_ms,
     output::{self, Done},
     target,
 };
@@ -47,7 +47,7 @@ pub struct Arguments {
     #[arg(long = "topic", value_name = "NAME", value_delimiter = ',')]
     topics: Vec<String>,
     /// Only partitions with a replica on one of these brokers.
-    #[arg(long = "broker", value_name = "ID", value_delimiter = ',', value_parser = broker::id)]
+    #[arg(long = "broker", value_name = "ID", value_delimiter = ',', value_parser = broker_ids::parse)]
     brokers: Vec<NodeId>,
     /// Print one JSON object instead of a table.
     #[arg(long)]
@@ -60,7 +60,7 @@ pub fn run(Command::List(arguments): &Command) -> Done {
     let cluster = arguments.target.cluster("partition list")?;
     let replica = cluster.read::<Since>(Start::Oldest)?;
     let state = replica.state();
-    broker::check_known(state, &arguments.brokers)?;
+    broker_ids::check_known(state, &arguments.brokers)?;
     if let Some(topic) = arguments
         .topics
         .iter()
@@ -83,7 +83,7 @@ pub fn run(Command::List(arguments): &Command) -> Done {
         conditions: conditions.into_iter().flatten().collect(),
         topics: &arguments.topics,
         brokers: &arguments.brokers,
-        default_min_isr: state.default_min_isr(&cluster.options()),
+        minimum: state.minimum(Some(&cluster.options()), None),
     };
     if arguments.json {
         let head = json!({"nowMs": now_ms(), "knownSinceMs": replica.snapshot_ms});

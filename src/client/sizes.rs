@@ -1,15 +1,25 @@
-//! Asks brokers for the sizes of their replicas, and for their free space.
+//! Asks brokers for the sizes of their replicas, and for the use of their disks.
 
 use std::{collections::BTreeMap, thread};
 
 use super::connection::{Connector, RequestError};
 use crate::{
+    metadata::{
+        State,
+        moves::{
+            plan::space::{Disk, Usage},
+            planned_move::Move,
+        },
+        topics::{Mark, TopicIdPartition},
+    },
     protocol::{
         NodeId,
         api::Response,
         messages::{
             describe_cluster::{DescribeClusterBroker, DescribeClusterRequest},
-            describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult},
+            describe_log_dirs::{
+                DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
+            },
         },
     },
     transport::PeerError,
@@ -20,83 +30,195 @@ const LOG_DIRS_VERSION: i16 = 4;
 /// How many brokers are asked at the same time.
 const AT_ONCE: usize = 16;
 
+/// The running brokers of a cluster, on one listener.
+pub struct Brokers {
+    pub cluster_id: String,
+    brokers: Vec<DescribeClusterBroker>,
+}
+
+/// What the brokers have answered.
 #[derive(Default)]
 pub struct Sizes {
-    pub cluster_id: String,
-    /// The bytes of the largest replica of each partition, by topic.
-    partitions: BTreeMap<String, BTreeMap<i32, u64>>,
-    /// The free bytes of each broker that has answered.
-    pub free: BTreeMap<NodeId, u64>,
+    directories: BTreeMap<NodeId, Vec<Directory>>,
     pub failures: Vec<(NodeId, RequestError)>,
 }
 
-impl Sizes {
-    /// Asks all brokers, on the listener of this one.
-    pub fn ask(address: (&str, u16), connector: &Connector) -> Result<Sizes, RequestError> {
-        let response = connector.ask(address, &DescribeClusterRequest::default().into(), 0)?;
-        let Response::DescribeCluster(cluster) = response else {
-            unreachable!("a response is decoded with the API key of its request");
-        };
-        if !cluster.error_code.is_ok() {
-            return Err(RequestError::refused(
-                cluster.error_code,
-                cluster.error_code,
-            ));
+struct Directory {
+    disk: Disk,
+    replicas: BTreeMap<TopicIdPartition, u64>,
+}
+
+impl Brokers {
+    pub fn ask(address: (&str, u16), connector: &Connector) -> Result<Brokers, RequestError> {
+        match connector.ask(address, &DescribeClusterRequest::default().into(), 0)? {
+            Response::DescribeCluster(it) if it.error_code.is_ok() => Ok(Brokers {
+                cluster_id: it.cluster_id,
+                brokers: it.brokers,
+            }),
+            Response::DescribeCluster(it) => {
+                Err(RequestError::refused(it.error_code, it.error_code))
+            }
+            _ => unreachable!("a response is decoded with the API key of its request"),
         }
-        let mut sizes = Sizes {
-            cluster_id: cluster.cluster_id,
-            ..Sizes::default()
+    }
+
+    /// Asks for all replicas, or `only` for the new ones of some moves.
+    pub fn sizes(&self, state: &State, only: Option<&[Move]>, connector: &Connector) -> Sizes {
+        let topic = |it: &Move| {
+            Some(DescribableLogDirTopic {
+                topic: state.topics.name(it.key.topic_id)?.to_string(),
+                partitions: vec![it.key.partition_id],
+                ..Default::default()
+            })
         };
-        for brokers in cluster.brokers.chunks(AT_ONCE) {
+        let request = &DescribeLogDirsRequest {
+            topics: only.map(|moves| moves.iter().filter_map(topic).collect()),
+            ..Default::default()
+        };
+        let copies = |id, moves: &[Move]| {
+            state.brokers.is_active(id)
+                && moves.iter().flat_map(Move::new_brokers).any(|it| it == id)
+        };
+        let asked = self
+            .brokers
+            .iter()
+            .filter(|it| only.is_none_or(|moves| copies(it.broker_id, moves)));
+        let mut sizes = Sizes::default();
+        for brokers in Vec::from_iter(asked).chunks(AT_ONCE) {
             thread::scope(|scope| {
-                let asked = brokers
-                    .iter()
-                    .map(|it| (it.broker_id, scope.spawn(|| log_dirs(it, connector))));
+                let asked = brokers.iter().map(|it| {
+                    (
+                        it.broker_id,
+                        scope.spawn(|| log_dirs(it, request, connector)),
+                    )
+                });
                 for (id, asked) in asked.collect::<Vec<_>>() {
                     match asked
                         .join()
                         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
                     {
-                        Ok(directories) => sizes.add(id, directories),
+                        Ok(all) => {
+                            _ = sizes.directories.insert(
+                                id,
+                                merged(
+                                    all.iter()
+                                        .filter_map(|it| Directory::of(state, it))
+                                        .collect(),
+                                ),
+                            )
+                        }
                         Err(error) => sizes.failures.push((id, error)),
                     }
                 }
             });
         }
-        Ok(sizes)
+        sizes
     }
+}
 
-    pub fn of(&self, topic: &str, partition: i32) -> Option<u64> {
-        self.partitions.get(topic)?.get(&partition).copied()
-    }
-
-    fn add(&mut self, id: NodeId, directories: Vec<DescribeLogDirsResult>) {
-        let free = directories
+impl Sizes {
+    pub fn of_replica(&self, key: TopicIdPartition, id: NodeId) -> Option<u64> {
+        self.directories
+            .get(&id)?
             .iter()
-            .filter_map(|it| u64::try_from(it.usable_bytes).ok());
-        self.free
-            .extend(free.reduce(u64::saturating_add).map(|bytes| (id, bytes)));
-        for topic in directories.into_iter().flat_map(|it| it.topics) {
-            let known = self.partitions.entry(topic.name).or_default();
-            for replica in topic.partitions {
-                let size = known.entry(replica.partition_index).or_default();
-                *size = (*size).max(replica.partition_size.max(0) as u64);
+            .find_map(|it| it.replicas.get(&key).copied())
+    }
+
+    pub fn usage(&self, state: &State, max_percent: u8) -> Usage {
+        let mut sizes = BTreeMap::new();
+        for (key, bytes) in self
+            .directories
+            .values()
+            .flatten()
+            .flat_map(|it| &it.replicas)
+        {
+            let largest = sizes.entry(*key).or_insert(0);
+            *largest = (*bytes).max(*largest);
+        }
+        let mut disks = BTreeMap::new();
+        for (id, directories) in self.directories.iter().filter(|(_, all)| !all.is_empty()) {
+            let mut own = Vec::from_iter(directories.iter().map(|it| it.disk));
+            // A replica that catches up will need the size of its leader.
+            for key in state.topics.with(Mark::OutOfSync(*id)) {
+                let missing =
+                    sizes.get(&key).unwrap_or(&0) - self.of_replica(key, *id).unwrap_or(0);
+                let place = directories
+                    .iter()
+                    .position(|it| it.replicas.contains_key(&key));
+                let disk = &mut own[place.unwrap_or(0)];
+                disk.used_bytes = disk.used_bytes.saturating_add(missing);
             }
+            disks.insert(*id, own);
+        }
+        Usage {
+            sizes,
+            disks,
+            max_percent,
         }
     }
 }
 
+impl Directory {
+    /// Returns `None` for a directory that has failed.
+    fn of(state: &State, result: &DescribeLogDirsResult) -> Option<Directory> {
+        let [total, usable] =
+            [result.total_bytes, result.usable_bytes].map(|it| u64::try_from(it).ok());
+        let topics = result
+            .topics
+            .iter()
+            .filter_map(|it| Some((state.topics.id(&it.name)?, &it.partitions)));
+        let replicas = BTreeMap::from_iter(topics.flat_map(|(topic_id, partitions)| {
+            partitions.iter().map(move |it| {
+                let partition_id = it.partition_index;
+                (
+                    TopicIdPartition {
+                        topic_id,
+                        partition_id,
+                    },
+                    it.partition_size.max(0) as u64,
+                )
+            })
+        }));
+        let disk = Disk {
+            total_bytes: total?,
+            used_bytes: total?.saturating_sub(usable?),
+            replicas: replicas.len(),
+        };
+        result
+            .error_code
+            .is_ok()
+            .then_some(Directory { disk, replicas })
+    }
+}
+
+/// Makes one directory of all, if they may share a file system. Brokers do not say so, but such directories report the same
+/// numbers, except for what was written in between.
+fn merged(mut all: Vec<Directory>) -> Vec<Directory> {
+    let is_same = |a: Disk, b: Disk| {
+        a.total_bytes == b.total_bytes
+            && a.used_bytes.abs_diff(b.used_bytes) <= a.used_bytes / 100_000
+    };
+    if all.len() > 1 && all.iter().all(|it| is_same(it.disk, all[0].disk)) {
+        let others = all.split_off(1);
+        all[0]
+            .replicas
+            .extend(others.into_iter().flat_map(|it| it.replicas));
+    }
+    all
+}
+
 fn log_dirs(
     broker: &DescribeClusterBroker,
+    request: &DescribeLogDirsRequest,
     connector: &Connector,
 ) -> Result<Vec<DescribeLogDirsResult>, RequestError> {
     let port =
         u16::try_from(broker.port).map_err(|error| RequestError::new(PeerError::Other, error))?;
-    let request = DescribeLogDirsRequest {
-        topics: None,
-        ..Default::default()
-    };
-    match connector.ask((&broker.host, port), &request.into(), LOG_DIRS_VERSION)? {
+    match connector.ask(
+        (&broker.host, port),
+        &request.clone().into(),
+        LOG_DIRS_VERSION,
+    )? {
         Response::DescribeLogDirs(it) if it.error_code.is_ok() => Ok(it.results),
         Response::DescribeLogDirs(it) => Err(RequestError::refused(it.error_code, it.error_code)),
         _ => unreachable!("a response is decoded with the API key of its request"),

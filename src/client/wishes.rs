@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use super::{connection::RequestError, remote_log::RemoteLog};
 use crate::{
-    metadata::moves::wishes::{self, REBALANCE},
+    metadata::moves::{
+        stored_plan::PLAN,
+        wishes::{self, REBALANCE},
+    },
     protocol::{
         ErrorCode, NodeId,
         api::Response,
@@ -21,15 +24,11 @@ const SET: i8 = 0;
 const DELETE: i8 = 1;
 
 /// A key of one broker or of all, and its new value.
-pub type Setting = (Option<NodeId>, &'static str, Option<String>);
+pub type Setting<'a> = (Option<NodeId>, &'a str, Option<String>);
 
-/// Fails with UNSUPPORTED_VERSION if the leader would store wishes and ignore them. Such a leader accepts any value.
-pub fn check_leader(leader: &mut RemoteLog) -> Result<(), RequestError> {
-    match alter(
-        leader,
-        &[(None, REBALANCE, Some("invalid".to_owned()))],
-        true,
-    ) {
+/// Fails with UNSUPPORTED_VERSION if the leader would store this key of all brokers and ignore it. Such a leader accepts any value.
+pub fn check_leader(leader: &mut RemoteLog, key: &str) -> Result<(), RequestError> {
+    match alter(leader, &[(None, key, Some("invalid".to_owned()))], true) {
         Err(error) if error.code == ErrorCode::INVALID_CONFIG => Ok(()),
         Err(error) => Err(error),
         Ok(()) => Err(RequestError::refused(
@@ -43,10 +42,13 @@ pub fn check_leader(leader: &mut RemoteLog) -> Result<(), RequestError> {
 /// Changes the settings in one batch. Any leader may remove them.
 pub fn send(leader: &mut RemoteLog, settings: &[Setting]) -> Result<(), RequestError> {
     if settings.iter().any(|(_, _, value)| value.is_some()) {
-        check_leader(leader)?;
+        let has_plan = settings.iter().any(|(_, key, _)| *key == PLAN);
+        check_leader(leader, if has_plan { PLAN } else { REBALANCE })?;
     }
     // Otherwise some resources could change, although another one is refused.
-    alter(leader, settings, true)?;
+    if settings.iter().any(|(broker, ..)| *broker != settings[0].0) {
+        alter(leader, settings, true)?;
+    }
     alter(leader, settings, false)
 }
 

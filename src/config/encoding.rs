@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{keys::broker_keys::BrokerKey, properties};
+use crate::{keys::broker_keys::BrokerKey, properties, words::without_credentials};
 
 /// Some editors write this character at the beginning of a file.
 pub const BYTE_ORDER_MARK: char = '\u{feff}';
@@ -27,7 +27,8 @@ pub fn non_ascii_keys(text: &str, set: &BTreeMap<String, String>) -> BTreeSet<St
 /// Returns the warning for a value with non-ASCII bytes: how Java reads it, and how to write the intended value.
 pub fn encoding_warning(key: &str, value: &str) -> String {
     let typed = as_typed(value);
-    let is_shown = BrokerKey::named(key).is_some_and(|it| !it.key.config_type.is_sensitive());
+    let is_shown = BrokerKey::named(key).is_some_and(|it| !it.key.config_type.is_sensitive())
+        && without_credentials(key, value) == value;
     if let Some(name) = typed.chars().find_map(invisible) {
         let cause = format!("{key} contains a {name}, which Java reads as part of the value");
         return if is_shown {

@@ -42,7 +42,7 @@ use std::{
 };
 
 pub use crate::keys::own_keys::{
-    ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, OWN_KEYS,
+    COLOCATED_BROKER, ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, OWN_KEYS,
 };
 use crate::{
     protocol::NodeId,
@@ -235,6 +235,7 @@ pub struct Config {
     pub delete_topic_enable: bool,
     pub elect_replaced_replicas: bool,
     pub fence_dead_brokers: bool,
+    pub colocated_broker: Option<NodeId>,
     pub unstable_feature_versions_enable: bool,
     /// `None` if every client may do everything.
     pub authorizer: Option<Authorizer>,
@@ -328,6 +329,7 @@ impl Config {
             delete_topic_enable: values.boolean("delete.topic.enable")?,
             elect_replaced_replicas: values.own_boolean(ELECT_REPLACED_REPLICAS, true)?,
             fence_dead_brokers: values.own_boolean(FENCE_DEAD_BROKERS, true)?,
+            colocated_broker: values.own_id(COLOCATED_BROKER)?,
             unstable_feature_versions_enable: values.boolean("unstable.feature.versions.enable")?,
             authorizer,
             tokens: access::tokens(&values)?,

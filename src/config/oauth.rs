@@ -10,7 +10,7 @@ use crate::{
         Secret,
         sasl::jwt::{Signed, Unsigned, Validator},
     },
-    words::shell_word,
+    words::{shell_word, without_credentials},
 };
 
 pub const HANDLER: &str = "sasl.server.callback.handler.class";
@@ -151,7 +151,7 @@ impl IdentityProvider {
         };
         Ok(IdentityProvider {
             location,
-            name: values.printed(URL, without_password(&url)),
+            name: values.printed(URL, &url),
             refresh: pause("refresh")?,
             retry_backoff: pause("retry.backoff")?,
             retry_backoff_max: pause("retry.backoff.max")?,
@@ -186,7 +186,7 @@ fn url(values: &Values) -> Result<String, Problem> {
              verified, but it was not set."
         ))
     })?;
-    let shown = without_password(url);
+    let shown = without_credentials(URL, url);
     let has_known_scheme = ["file:", "http:", "https:"]
         .iter()
         .any(|scheme| url.starts_with(scheme));
@@ -215,13 +215,4 @@ fn url(values: &Values) -> Result<String, Problem> {
         return Err(values.shown(URL, problem.hint(hint)));
     }
     Ok(url.to_owned())
-}
-
-/// Hides the user and the password of a URL.
-fn without_password(url: &str) -> String {
-    let parts = url.split_once("://").and_then(|(scheme, rest)| {
-        let at = rest.split('/').next()?.rfind('@')?;
-        Some(format!("{scheme}://[hidden]{}", &rest[at..]))
-    });
-    parts.unwrap_or_else(|| url.to_owned())
 }

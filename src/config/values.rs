@@ -9,11 +9,15 @@ use std::{
 };
 
 use super::{JavaOptions, Problem, Warning, unknown};
-use crate::keys::{
-    broker_keys::{BROKER_KEYS, BrokerKey, REQUIRED},
-    config_defs::{ConfigKey, Valid, Value},
-    kafka_3::NARROWED_BROKER_KEYS,
-    own_keys::OWN_KEYS,
+use crate::{
+    keys::{
+        broker_keys::{BROKER_KEYS, BrokerKey, REQUIRED},
+        config_defs::{ConfigKey, Valid, Value},
+        kafka_3::NARROWED_BROKER_KEYS,
+        own_keys::OWN_KEYS,
+    },
+    protocol::NodeId,
+    words::without_credentials,
 };
 
 /// Printed instead of a value that came from a config provider. Kafka prints it instead of passwords.
@@ -174,6 +178,15 @@ impl Values {
         }
     }
 
+    /// Returns the node that one of kraftd's own keys names, if it is set.
+    pub fn own_id(&self, key: &str) -> Result<Option<NodeId>, Problem> {
+        let parse = |text: &str| NodeId(text.trim().parse().ok()?).known();
+        let id = self
+            .text(key)
+            .map(|text| parse(text).ok_or_else(|| self.invalid(key, "Expected the id of a node")));
+        id.transpose()
+    }
+
     /// Returns the items of a list, or none if it is not set.
     pub fn list(&self, key: &str) -> Result<Vec<String>, Problem> {
         match self.value(key)? {
@@ -220,7 +233,7 @@ impl Values {
         if self.secret.contains(key) {
             HIDDEN.to_owned()
         } else {
-            value.to_string()
+            without_credentials(key, &value.to_string())
         }
     }
 

@@ -7,7 +7,7 @@ use super::{Controller, Effect};
 use crate::{
     keys::own_keys::FENCE_DEAD_BROKERS,
     metadata::brokers::{
-        Session,
+        Session, colocated,
         deaths::{Death, Doubt},
         detection::{self, Detection, Detections},
         fencing::{self, BROKERS_PER_EARLY_FENCING},
@@ -54,20 +54,25 @@ impl Controller {
         unfenced.map(|(id, _)| (id, detection(id))).collect()
     }
 
-    /// Adds the crash detections to the response that raft has just given to a DescribeQuorum request.
-    pub(super) fn add_detections(&mut self, now: Now, asked: Token) {
+    /// Adds the crash detections and the colocated broker to the response that raft has just given to a DescribeQuorum request.
+    pub(super) fn describe_brokers(&mut self, now: Now, asked: Token) {
         let detections = self.crash_detections(now);
         for effect in &mut self.effects {
             if let Effect::Raft(raft::Effect::Reply { token, response }) = effect
                 && let Response::DescribeQuorum(response) = response
                 && *token == asked
-                && let Some(partition) = response
+            {
+                if let Some(broker) = self.options.metadata.colocated_broker {
+                    colocated::write(response, broker);
+                }
+                if let Some(partition) = response
                     .topics
                     .iter_mut()
                     .flat_map(|it| &mut it.partitions)
                     .next()
-            {
-                detection::write(partition, &detections);
+                {
+                    detection::write(partition, &detections);
+                }
             }
         }
     }

@@ -9,6 +9,7 @@ use super::{Controller, replayed::Replayed};
 use crate::{
     metadata::{
         brokers::{Broker, detection::Detections, fencing::FencingCause},
+        moves::{progress::Progress, wishes::Mode},
         overview,
         topics::counts::Elections,
     },
@@ -92,6 +93,7 @@ pub struct MetadataNumbers {
     pub totals: overview::Totals,
     pub imbalanced_partitions: u64,
     pub brokers: Vec<BrokerNumbers>,
+    pub moves: Option<Progress>,
     /// The finalized features and their levels.
     pub features: Vec<(String, i16)>,
 }
@@ -101,6 +103,7 @@ pub struct BrokerNumbers {
     pub id: NodeId,
     pub is_fenced: bool,
     pub in_controlled_shutdown: bool,
+    pub mode: Option<Mode>,
     /// How long ago its last heartbeat arrived. Only the active controller knows that.
     pub heartbeat_ms_ago: Option<u64>,
 }
@@ -431,6 +434,7 @@ impl Controller {
             id,
             is_fenced: broker.fenced,
             in_controlled_shutdown: broker.in_controlled_shutdown,
+            mode: state.wishes.mode(id),
             heartbeat_ms_ago: active
                 .and_then(|active| active.leader.sessions.last_contact((id, broker.epoch)))
                 .map(|at| now.time.ms_since(at)),
@@ -440,6 +444,7 @@ impl Controller {
             totals: state.totals(&self.options.metadata),
             imbalanced_partitions: counts.imbalanced,
             brokers: state.brokers.iter().map(broker).collect(),
+            moves: state.progress(),
             features: features
                 .map(|feature| (feature.name, feature.max_version_level))
                 .collect(),

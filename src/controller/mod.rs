@@ -447,7 +447,7 @@ impl Controller {
                     .on_request(now, reply_to.token, version, &caller.listener_name, request);
                 if wants_detections {
                     self.drain_raft(now);
-                    self.add_detections(now, reply_to.token);
+                    self.describe_brokers(now, reply_to.token);
                 }
             }
             Handler::Read(read) => {

@@ -6,6 +6,7 @@ use super::Since;
 use crate::{
     metadata::{
         State,
+        configs::minimum::Minimum,
         overview::{Condition, PartitionView},
         partitions::{Partition, offline::Holders},
         topics::TopicIdPartition,
@@ -19,8 +20,7 @@ pub struct Filter<'a> {
     pub conditions: Vec<Condition>,
     pub topics: &'a [String],
     pub brokers: &'a [NodeId],
-    /// The `min.insync.replicas` of topics that do not set it.
-    pub default_min_isr: usize,
+    pub minimum: Minimum,
 }
 
 #[derive(Serialize)]
@@ -48,8 +48,8 @@ impl Filter<'_> {
                 Condition::Reassigning => partition.is_reassigning(),
                 _ if partition.short_isr_size().is_none() => false,
                 _ => {
-                    let min_isr = state.topics.min_isr(key.topic_id);
-                    Condition::of(partition, min_isr.unwrap_or(self.default_min_isr)) <= *condition
+                    let min_isr = self.minimum.of_topic(state, key.topic_id);
+                    Condition::of(partition, min_isr) <= *condition
                 }
             };
             let has_replica = |id: &NodeId| partition.replicas.contains(id);
@@ -64,7 +64,7 @@ impl Filter<'_> {
             let holders = partition.leader.is_none().then(|| state.holders(key));
             let holders = holders.flatten();
             PartitionRow {
-                view: state.partition_view(key, &partition, self.default_min_isr),
+                view: state.partition_view(key, &partition, self.minimum),
                 since_ms: since.partition(key),
                 reason: holders.as_ref().map(Holders::summary),
                 holders,

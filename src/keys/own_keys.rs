@@ -4,9 +4,11 @@ pub const HTTP_LISTENER: &str = "kraftd.http.listener";
 pub const METRICS_DIALECT: &str = "kraftd.metrics.dialect";
 pub const ELECT_REPLACED_REPLICAS: &str = "kraftd.elect.replaced.replicas";
 pub const FENCE_DEAD_BROKERS: &str = "kraftd.fence.dead.brokers";
+pub const COLOCATED_BROKER: &str = "kraftd.colocated.broker.id";
 pub const OWN_KEYS: &[&str] = &[
     HTTP_LISTENER,
     METRICS_DIALECT,
     ELECT_REPLACED_REPLICAS,
     FENCE_DEAD_BROKERS,
+    COLOCATED_BROKER,
 ];

@@ -52,8 +52,7 @@ impl Partitions {
     pub(super) fn add(&mut self, state: &State, key: TopicIdPartition) {
         self.count += 1;
         if self.names.len() < MAX_NAMES {
-            let topic = state.topics.name(key.topic_id).map_or("", |name| name);
-            self.names.push(format!("{topic}-{}", key.partition_id));
+            self.names.push(state.topics.partition_name(key));
         }
     }
 }

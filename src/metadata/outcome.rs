@@ -51,6 +51,8 @@ pub struct Options {
     pub elect_replaced_replicas: bool,
     /// `kraftd.fence.dead.brokers`: whether a broker whose process is provably dead is fenced before its session ends.
     pub fence_dead_brokers: bool,
+    /// `kraftd.colocated.broker.id`: the broker that stops together with this controller.
+    pub colocated_broker: Option<NodeId>,
     /// `unstable.feature.versions.enable`: whether to support feature levels that the release marks as unstable.
     pub unstable_feature_versions_enable: bool,
     /// The settings in `server.properties`, by key. They are the STATIC_BROKER_CONFIG level of configs.
@@ -84,6 +86,7 @@ impl Default for Options {
             delete_topic_enable: true,
             elect_replaced_replicas: true,
             fence_dead_brokers: true,
+            colocated_broker: None,
             unstable_feature_versions_enable: false,
             static_configs: Arc::default(),
             bootstrap: Arc::default(),

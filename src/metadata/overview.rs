@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Options, State,
     brokers::Broker,
+    configs::minimum::Minimum,
     moves::{progress::Progress, wishes::Mode},
     partitions::{Partition, offline::MAX_PARTITIONS},
     topics::TopicIdPartition,
@@ -23,6 +24,8 @@ const MAX_TROUBLED: usize = 20;
 pub struct Overview {
     pub brokers: Vec<BrokerView>,
     pub counts: Totals,
+    /// What the counts assume. Absent in reports of older releases.
+    pub default_min_isr: Option<Minimum>,
     /// Some partitions that are not healthy, the worst first.
     pub troubled_partitions: Vec<PartitionView>,
     /// The drain or rebalance that is under way.
@@ -94,12 +97,12 @@ pub enum Condition {
 impl State {
     /// Returns the overview. It examines at most [`MAX_PARTITIONS`] partitions of each kind.
     pub fn overview(&self, options: &Options) -> Overview {
-        let (topics, default_min_isr) = (&self.topics, self.default_min_isr(options));
+        let (topics, minimum) = (&self.topics, self.minimum(Some(options), None));
         let offline = topics.without_leader().take(MAX_TROUBLED);
         let out_of_sync = topics.out_of_sync().take(MAX_PARTITIONS);
         let reassigning = topics.reassigning().take(MAX_TROUBLED);
         let keys: BTreeSet<_> = offline.chain(out_of_sync).chain(reassigning).collect();
-        let view = |(key, it)| self.partition_view(key, &it, default_min_isr);
+        let view = |(key, it)| self.partition_view(key, &it, minimum);
         let mut troubled: Vec<PartitionView> = topics.each(keys.into_iter()).map(view).collect();
         troubled.sort_by(|a, b| (a.state, &a.topic).cmp(&(b.state, &b.topic)));
         troubled.truncate(MAX_TROUBLED);
@@ -109,37 +112,33 @@ impl State {
                 .map(|(id, it)| BrokerView::of(self, id, it))
                 .collect(),
             counts: self.totals(options),
+            default_min_isr: Some(minimum),
             troubled_partitions: troubled,
             moves: self.progress(),
         }
     }
 
-    /// Returns the totals, in constant time.
+    /// Returns the totals. It examines no partition.
     pub fn totals(&self, options: &Options) -> Totals {
         let counts = self.topics.counts();
         Totals {
             topics: self.topics.count() as u64,
             partitions: counts.partitions,
             offline: counts.offline,
-            under_min_isr: counts.under_min_isr(self.default_min_isr(options)),
+            under_min_isr: counts.under_min_isr(self.minimum(Some(options), None).value),
             under_replicated: counts.under_replicated,
             reassigning: counts.reassigning,
         }
-    }
-
-    /// Returns the `min.insync.replicas` of topics that do not set it.
-    pub fn default_min_isr(&self, options: &Options) -> usize {
-        self.min_insync_replicas(options, "").max(1) as usize
     }
 
     pub fn partition_view(
         &self,
         key: TopicIdPartition,
         partition: &Partition,
-        default_min_isr: usize,
+        minimum: Minimum,
     ) -> PartitionView {
         let topic = self.topics.name(key.topic_id).map_or("", |name| name);
-        let min_isr = self.topics.min_isr(key.topic_id).unwrap_or(default_min_isr);
+        let min_isr = minimum.of_topic(self, key.topic_id);
         PartitionView {
             topic: topic.to_owned(),
             partition: key.partition_id,
@@ -165,7 +164,7 @@ impl BrokerView {
             id,
             mode: state.wishes.mode(id),
             address: broker.endpoints.first().map(|it| it.address()),
-            rack: broker.rack.clone().filter(|rack| !rack.is_empty()),
+            rack: state.brokers.rack(id).map(str::to_owned),
             state: match (broker.fenced, broker.in_controlled_shutdown) {
                 (false, false) => BrokerState::Active,
                 (false, true) => BrokerState::Stopping,

@@ -96,6 +96,7 @@ pub fn controller_options(
             delete_topic_enable: config.delete_topic_enable,
             elect_replaced_replicas: config.elect_replaced_replicas,
             fence_dead_brokers: config.fence_dead_brokers,
+            colocated_broker: config.colocated_broker,
             unstable_feature_versions_enable: config.unstable_feature_versions_enable,
             static_configs: identity.values.all_set().clone(),
             bootstrap: Arc::new(bootstrap),

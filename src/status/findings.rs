@@ -17,6 +17,7 @@ use super::{
 use crate::{
     metadata::{
         health::Health,
+        moves::{progress::Progress, wishes::Mode},
         overview::Totals,
         partitions::offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
         replaced_leaders::ReplacedLeader,
@@ -54,6 +55,7 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
         found.extend(health.replaced_leaders.iter().map(replaced_leader));
         found.extend(fenced_brokers(health, report));
         found.extend(hindered_moves(health));
+        found.extend(none_in_service(health));
     }
     for voter in report.voters.iter().filter(|it| !report.is_refused(it.id)) {
         found.extend(unreachable_voter(voter, report));
@@ -334,13 +336,20 @@ fn out_of_sync(totals: &Totals) -> impl Iterator<Item = Finding> {
     })
 }
 
-fn hindered_moves(health: &Health) -> Option<Finding> {
-    let hindrance = health.overview.moves.as_ref()?.hindrance.as_ref()?;
-    Some(Finding::new(
-        FindingKind::HinderedMoves,
-        hindrance.what(),
-        hindrance.remedy(),
-    ))
+fn hindered_moves(health: &Health) -> impl Iterator<Item = Finding> {
+    let hindrances = health.overview.moves.iter().flat_map(Progress::hindrances);
+    hindrances.map(|it| Finding::new(FindingKind::HinderedMoves, it.what(), it.remedy()))
+}
+
+fn none_in_service(health: &Health) -> Option<Finding> {
+    let modes = || health.overview.brokers.iter().map(|it| it.mode);
+    (modes().all(|it| it.is_some()) && modes().any(|it| it == Some(Mode::Maintenance))).then(|| {
+        Finding::new(
+            FindingKind::NoBrokerInService,
+            "All brokers are in maintenance or drained, so no broker can take over the leaders of another.",
+            "End each maintenance that is over: kraftd broker resume ID",
+        )
+    })
 }
 
 fn replaced_leader(leader: &ReplacedLeader) -> Finding {
@@ -367,8 +376,8 @@ fn fenced_brokers(health: &Health, report: &Report) -> Option<Finding> {
         FindingKind::FencedBrokers,
         what,
         "A fenced broker is down, has just started, or cannot reach the active controller. Check its log. If it will not \
-         return, move its replicas with `kraftd broker drain ID`, and then run: kafka-cluster.sh unregister --bootstrap-server \
-         HOST:PORT --id ID",
+         return, move its replicas with `kraftd broker drain ID --execute`. When no replica is left on it, run: \
+         kafka-cluster.sh unregister --bootstrap-server HOST:PORT --id ID",
     ))
 }
 

@@ -189,6 +189,7 @@ pub enum FindingKind {
     ReplacedLeader,
     FencedBrokers,
     HinderedMoves,
+    NoBrokerInService,
     Unreachable(PeerError),
     WrongCluster,
     WrongNode,

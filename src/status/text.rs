@@ -10,6 +10,7 @@ use super::{
 use crate::{
     metadata::{
         brokers::detection::Detections,
+        configs::minimum::Source,
         overview::{BrokerView, Overview},
     },
     protocol::NodeId,
@@ -27,6 +28,7 @@ pub fn format(report: &Report) -> String {
     text += &table(report);
     if let Some(health) = &report.metadata {
         let _ = writeln!(text, "\n{}", totals(&health.overview));
+        text.extend(assumed_minimum(&health.overview));
         text.extend(health.overview.moves.as_ref().map(|it| format!("{it}\n")));
     }
     text.extend(
@@ -148,6 +150,13 @@ fn totals(overview: &Overview) -> String {
         counts.under_min_isr,
         counts.under_replicated,
         counts.reassigning
+    )
+}
+
+fn assumed_minimum(overview: &Overview) -> Option<&'static str> {
+    let matters = overview.counts.under_replicated > overview.counts.under_min_isr;
+    (overview.default_min_isr?.source == Source::Unknown && matters).then_some(
+        "The metadata has no default for min.insync.replicas. If the brokers' files set one above 1, more partitions may refuse writes.\n",
     )
 }
 

@@ -12,7 +12,7 @@ use std::{
 use super::{SupervisorError, layout::Layout};
 use crate::{
     config::{
-        ConfigError, Endpoints, Environment, Identity, OWN_KEYS, Problem, Voter,
+        COLOCATED_BROKER, ConfigError, Endpoints, Environment, Identity, OWN_KEYS, Problem, Voter,
         listeners::{Listener, host_port},
         voters::BOOTSTRAP_SERVERS,
     },
@@ -136,6 +136,11 @@ impl RoleFiles {
                 identity.node_id
             }
         };
+        controller.push(set(
+            COLOCATED_BROKER,
+            &broker_id.to_string(),
+            "`kraftd broker can-stop` counts this voter with that broker",
+        ));
         if own.voters.is_empty() {
             broker.extend(voter_changes(&with_own_address(&own)?));
         } else {

@@ -20,10 +20,10 @@ mod driver {
 }
 
 mod metadata {
+    mod bank;
     mod configs;
     mod features;
     mod image;
-    mod least_moves;
     mod planner;
     mod properties;
     mod reassignments;

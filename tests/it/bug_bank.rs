@@ -102,6 +102,7 @@ fn every_bug_has_a_row_in_the_docs() {
         "simulation/core_bank",
         "search/spaces",
         "messages/bank",
+        "metadata/bank",
         "raft/scripts/bank",
         "raft/scripts/random/bank",
     ];

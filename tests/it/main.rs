@@ -13,6 +13,7 @@ mod cli {
     mod install_scripts;
     mod manual;
     mod moves;
+    mod plans;
     mod quickstart;
     mod recover;
     mod split;

@@ -1,17 +1,17 @@
 //! Real brokers are maintained, filled and drained under traffic. With `--nocapture`, the test prints what an operator sees.
 
-use std::{collections::BTreeMap, thread};
+use std::{collections::BTreeMap, fs, thread};
 
 use kraftd::protocol::NodeId;
-use testing::metadata_world::throttles;
+use testing::{metadata_world::throttles, repository};
 
 use super::{
     bad_night::run,
-    cluster::{Cluster, Kind, START_TIMEOUT, Settings, turn},
+    cluster::{Cluster, Kind, Node, START_TIMEOUT, Settings, turn},
     directories::change_kind,
-    kafka::RELEASE,
+    kafka::{self, RELEASE},
     load::Load,
-    process::wait_for,
+    process::{run_to_end, wait_for},
     requests,
 };
 
@@ -82,12 +82,20 @@ fn three_brokers_grow_to_four_and_shrink_to_three() {
     says(&cluster, "broker resume 101", "is in service, and leads");
     cluster.brokers[3].wait_until_started(1);
 
-    let sizes = format!("--bootstrap-server {}", cluster.brokers[0].address());
+    let sizes = format!(
+        "--max-disk-use 100 --bootstrap-server {}",
+        cluster.brokers[0].address()
+    );
     says(&cluster, &format!("rebalance {sizes}"), "FREE");
+    says(
+        &cluster,
+        &format!("rebalance --by size {sizes}"),
+        "The plan copies",
+    );
     // With this throttle, the moves outlast the controller.
     says(
         &cluster,
-        "rebalance --execute --no-wait --throttle 1kB",
+        &format!("rebalance --execute --no-wait --throttle 1kB {sizes}"),
         "has the request",
     );
     wait_for_moves(&cluster);
@@ -96,7 +104,7 @@ fn three_brokers_grow_to_four_and_shrink_to_three() {
     cluster.controllers[active].kill();
     says(
         &cluster,
-        "rebalance --execute --throttle 10MB --timeout 4m",
+        &format!("rebalance --execute --throttle 10MB --timeout 4m {sizes}"),
         "The rebalance has ended",
     );
     assert_even(&cluster, &[101, 102, 103, 104]);
@@ -135,4 +143,88 @@ fn three_brokers_grow_to_four_and_shrink_to_three() {
     assert_eq!(cluster.metadata().topics.counts().partitions, before);
     let (code, said) = run(&cluster, "broker maintain 101");
     assert!(code == Some(1) && said.contains("is a Java controller"));
+}
+
+/// One broker in each rack has all partitions, whose sizes differ a hundredfold.
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn six_brokers_in_three_racks_get_more_replicas_and_even_disks() {
+    let _turn = turn();
+    let mut cluster = Cluster::format(&Settings::new(Kind::Kraftd, 1, 6));
+    for (node, rack) in cluster.brokers.iter().zip("abcabc".chars()) {
+        node.add_property(&format!(
+            "broker.rack={rack}\noffsets.topic.replication.factor=1\nlog.segment.delete.delay.ms=0"
+        ));
+    }
+    cluster.start_nodes();
+    let topics = vec![
+        requests::assigned("bulk", &[&[101, 102, 103][..]; 21]),
+        requests::topic("orders", 6, 1),
+    ];
+    cluster.ask_leader(7, &requests::create(topics, false), |_| true);
+    let mut fill = kafka::jvm(
+        RELEASE,
+        &[],
+        &repository("tests/java/oracles/Fill.java").to_string_lossy(),
+    );
+    let messages = (0..=20).map(|it| format!("{:.0}", 10f64.powf(f64::from(it) / 10.0)));
+    fill.args([&cluster.bootstrap_servers(), "bulk"])
+        .args(messages);
+    run_to_end("Fill", fill);
+    let mut load = Load::start(&cluster, "orders", 500, 200);
+    load.wait_until_consumed_more(200);
+
+    let options = format!(
+        "--execute --timeout 4m --max-disk-use 100 --bootstrap-server {}",
+        cluster.brokers[0].address()
+    );
+    says(
+        &cluster,
+        &format!("rebalance --topic orders,__consumer_offsets --replication-factor 3 {options}"),
+        "has 3 replicas",
+    );
+    says(
+        &cluster,
+        &format!("rebalance --by size {options}"),
+        "The rebalance has ended",
+    );
+    for (topic, _, partition) in cluster.metadata().topics.by_name() {
+        let has_rack = |rack| partition.isr.iter().any(|id| id.0 % 3 == rack);
+        assert!((0..3).all(has_rack), "{topic}: {partition:?}");
+    }
+    let used = wait_for("even disks", START_TIMEOUT, || {
+        let used = Vec::from_iter(cluster.brokers.iter().map(bytes_of_messages));
+        let mean = used.iter().sum::<u64>() / 6;
+        used.iter()
+            .all(|it| it.abs_diff(mean) <= mean / 10)
+            .then(|| used.clone())
+            .ok_or(format!("{used:?}"))
+    });
+    // Each partition loses a broker, and the group goes on.
+    cluster.brokers[0].kill();
+    cluster.brokers[3].kill();
+    load.wait_until_consumed_more(100);
+    println!(
+        "the disks have {used:?} bytes; {} messages were acknowledged, and all were read",
+        load.finish()
+    );
+}
+
+/// Adds up the log segments on a broker's disk, except those that it is deleting.
+fn bytes_of_messages(node: &Node) -> u64 {
+    let entries = |path| {
+        fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|it| it.path())
+    };
+    let folders =
+        entries(node.metadata_folder().with_file_name("")).filter(|it| it.extension().is_none());
+    let segments = folders
+        .flat_map(entries)
+        .filter(|it| it.extension().is_some_and(|it| it == "log"));
+    segments
+        .filter_map(|it| Some(it.metadata().ok()?.len()))
+        .sum()
 }

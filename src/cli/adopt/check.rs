@@ -3,7 +3,11 @@
 use std::{thread, time::Duration};
 
 use kraftd::{
-    console::say, inspect::can_stop::Inquiry, log::adopted::Stage, protocol::NodeId, words::counted,
+    console::say,
+    inspect::can_stop::{Demands, Inquiry},
+    log::adopted::Stage,
+    protocol::NodeId,
+    words::counted,
 };
 use serde::{Deserialize, Serialize};
 
@@ -80,9 +84,18 @@ fn can_stop(node: &Node) -> Outcome<Option<String>> {
     let not_now = |obstacle: String| format!("Do not stop node {id} now: {obstacle}.");
     voter::check_can_stop(node).map_err(not_now)?;
     let mut replica = node.quorum().metadata()?;
-    let mut inquiry = Inquiry::new(vec![id], None, options_of(Some(node.identity())));
+    let mut inquiry = Inquiry::new(
+        Demands {
+            stopping: vec![id],
+            ..Demands::default()
+        },
+        options_of(Some(node.identity())),
+        node.quorum().target.connector,
+    );
     let (permanent, passing) = loop {
-        let question = inquiry.question(&mut replica)?;
+        let question = inquiry
+            .question(&mut replica)?
+            .ok_or_else(|| not_now("the leader has just changed".to_owned()))?;
         let count = |is_permanent| {
             question
                 .obstacles(replica.state())

@@ -1,6 +1,7 @@
 //! `kraftd broker can-stop`
 
 use std::{
+    collections::BTreeMap,
     io::{self, Write},
     process::ExitCode,
     thread,
@@ -9,27 +10,30 @@ use std::{
 
 use kraftd::{
     console::complain,
-    inspect::can_stop::{Harm, Inquiry, MAX_SILENCE_MS, Obstacle, Question},
-    metadata::{State, configs::MIN_INSYNC_REPLICAS},
+    inspect::can_stop::{Demands, Harm, Inquiry, LostMajority, MAX_SILENCE_MS, Obstacle, Question},
+    metadata::{
+        State,
+        configs::{MIN_INSYNC_REPLICAS, minimum::Source},
+    },
     protocol::NodeId,
-    words::{brokers, counted, joined},
+    words::{brokers, counted, joined, listed},
 };
 use serde_json::json;
 
-use super::check_known;
 use crate::cli::{
-    fail,
+    broker_ids, fail,
     output::{self, Done, MAX_ROWS},
     progress::Bar,
     target,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_LEADERLESS: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args)]
 pub struct Arguments {
     /// The brokers that would be down at the same time.
-    #[arg(value_name = "ID", required = true, value_delimiter = ',', value_parser = super::id)]
+    #[arg(value_name = "ID", required = true, value_delimiter = ',', value_parser = broker_ids::parse)]
     brokers: Vec<NodeId>,
     /// Wait until they can stop. Fails at once if the other brokers have too few replicas.
     #[arg(long)]
@@ -37,8 +41,15 @@ pub struct Arguments {
     /// With --wait: give up after this time, such as 90s or 10m.
     #[arg(long, value_name = "TIME", requires = "wait", value_parser = output::duration)]
     timeout: Option<Duration>,
-    /// The min.insync.replicas in the files of the brokers. Used only if the metadata sets no default. Defaults to that of
-    /// the node's file, or else to 2 for topics with three or more replicas.
+    /// Accept the outage of partitions that can never spare a replica, such as those with only one. Also accepts that of a
+    /// quorum with fewer than three voters.
+    #[arg(long)]
+    accept_outage: bool,
+    /// Say yes only if all replicas on the other brokers are in sync.
+    #[arg(long)]
+    all_in_sync: bool,
+    /// The minimum for topics that set none. If the metadata has a higher default, that one counts. Without either, the node's
+    /// file counts, or else 2 for topics with three or more replicas.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_insync_replicas: Option<u16>,
     /// Print one JSON object instead of text.
@@ -53,24 +64,39 @@ pub fn run(arguments: &Arguments) -> Done {
     let cluster = arguments.target.cluster("broker can-stop")?;
     let has_time = || arguments.wait && arguments.timeout.is_none_or(|it| began.elapsed() < it);
     let mut replica = cluster.read_patiently::<()>(&has_time)?;
-    check_known(replica.state(), &arguments.brokers)?;
-    let typed_min_isr = arguments.min_insync_replicas.map(usize::from);
-    let mut inquiry = Inquiry::new(arguments.brokers.clone(), typed_min_isr, cluster.options());
+    broker_ids::check_known(replica.state(), &arguments.brokers)?;
+    let demands = Demands {
+        stopping: arguments.brokers.clone(),
+        typed_min_isr: arguments.min_insync_replicas.map(usize::from),
+        accepts_outage: arguments.accept_outage,
+        needs_all_in_sync: arguments.all_in_sync,
+    };
+    let mut inquiry = Inquiry::new(demands, cluster.options(), cluster.target.connector.clone());
     let (mut most, bar) = (0, Bar::new("Waiting for replicas"));
     let question = loop {
-        let question = inquiry.question(&mut replica).map_err(fail)?;
-        let found = || question.obstacles(replica.state());
-        let count = found().count();
-        let may_hear_more = question.may_hear_more;
-        if count == 0 || !(may_hear_more || has_time() && found().all(|it| !it.is_permanent)) {
+        let Some(question) = inquiry.question(&mut replica).map_err(fail)? else {
+            if !has_time() && began.elapsed() > MAX_LEADERLESS {
+                return Err(fail(
+                    "The leader does not describe its quorum. See `kraftd status`.",
+                ));
+            }
+            thread::sleep(POLL_INTERVAL);
+            cluster.refresh(&mut replica, &has_time)?;
+            continue;
+        };
+        let (found, lost) = (
+            || question.obstacles(replica.state()),
+            question.lost_majority.as_ref(),
+        );
+        let count = found().count() + usize::from(lost.is_some());
+        let may_pass =
+            || found().all(|it| !it.is_permanent) && lost.is_none_or(|it| !it.is_permanent);
+        if count == 0 || !(question.may_hear_more || has_time() && may_pass()) {
             break question;
         }
-        if !may_hear_more {
+        if !question.may_hear_more {
             if most == 0 {
-                complain!(
-                    "Waiting until more replicas of {} are in sync.",
-                    counted(count, "partition")
-                );
+                complain!("{}", awaited(&question, count));
             }
             most = most.max(count);
             bar.set(1.0 - count as f64 / most as f64);
@@ -80,7 +106,7 @@ pub fn run(arguments: &Arguments) -> Done {
     };
     drop(bar);
     let state = replica.state();
-    let can_stop = question.obstacles(state).next().is_none();
+    let can_stop = question.obstacles(state).next().is_none() && question.lost_majority.is_none();
     if arguments.json {
         let mut head = json!(question);
         head["canStop"] = can_stop.into();
@@ -94,27 +120,46 @@ pub fn run(arguments: &Arguments) -> Done {
     can_stop.then_some(()).ok_or(ExitCode::FAILURE)
 }
 
-fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io::Result<()> {
-    let found = || question.obstacles(state);
-    let (count, brokers) = (found().count(), brokers(question.stopping));
-    if count == 0 {
-        return writeln!(
-            out,
-            "Yes: {brokers} can stop. No partition would go offline or fall below {MIN_INSYNC_REPLICAS}."
-        );
+fn awaited(question: &Question, count: usize) -> String {
+    let what = match &question.lost_majority {
+        Some(_) => "the quorum can spare a voter".to_owned(),
+        None => format!(
+            "more replicas of {} are in sync",
+            counted(count, "partition")
+        ),
+    };
+    match &question.brokers_in_maintenance[..] {
+        [] => format!("Waiting until {what}."),
+        ids => format!(
+            "Waiting until {what}, or until the maintenance of {} has ended.",
+            brokers(ids)
+        ),
     }
-    let offline = found().filter(|it| it.harm == Harm::Offline).count();
-    let harms = [
-        (offline, "go offline"),
-        (count - offline, "fall below min.insync.replicas"),
-    ];
-    let harms = harms.iter().filter(|(count, _)| *count > 0);
-    let harms = harms.map(|(count, harm)| format!("{} would {harm}", counted(count, "partition")));
-    writeln!(
-        out,
-        "No: if you stop {brokers} now, {}.\n",
-        harms.collect::<Vec<_>>().join(", and ")
-    )?;
+}
+
+fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io::Result<()> {
+    let (found, brokers) = (
+        || question.obstacles(state),
+        brokers(&question.demands.stopping),
+    );
+    if let Some(lost) = &question.lost_majority {
+        writeln!(out, "No: if you stop {brokers} now, {}", about_quorum(lost))?;
+    }
+    let count = found().count();
+    if count == 0 {
+        return match (&question.lost_majority, harms(question.harms(state))) {
+            (Some(_), _) => Ok(()),
+            (None, accepted) if accepted.is_empty() => writeln!(
+                out,
+                "Yes: {brokers} can stop. No partition would go offline or fall below {MIN_INSYNC_REPLICAS}."
+            ),
+            (None, accepted) => writeln!(
+                out,
+                "Yes: {brokers} can stop. As you have accepted, {accepted}."
+            ),
+        };
+    }
+    writeln!(out, "No: if you stop {brokers} now, {}.\n", harms(found()))?;
     let mut table = vec![["TOPIC", "PARTITION", "REPLICAS", "ISR", "REASON"].map(str::to_owned)];
     let permanent_first = found()
         .filter(|it| it.is_permanent)
@@ -122,19 +167,76 @@ fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io:
     table.extend(permanent_first.take(MAX_ROWS).map(cells));
     output::write_first_rows(out, &table, count)?;
     match found().filter(|it| it.is_permanent).count() {
+        0 if !question.brokers_in_maintenance.is_empty() => writeln!(out),
         0 => writeln!(
             out,
             "\nThis changes when the other replicas are in sync. `kraftd broker list` shows whether their brokers run."
         ),
         count => writeln!(
             out,
-            "\nWaiting will not help: the other brokers have too few replicas of {}. Add replicas, or accept the outage.",
+            "\nWaiting will not help: the other brokers have too few replicas of {}. Add replicas with `kraftd rebalance --topic NAME \
+             --replication-factor N`, or stop one broker at a time with --accept-outage.",
             counted(count, "partition")
         ),
     }
 }
 
+/// Sums up what would happen to the partitions.
+fn harms<'a>(obstacles: impl Iterator<Item = Obstacle<'a>>) -> String {
+    let mut counts = BTreeMap::new();
+    obstacles.for_each(|it| *counts.entry(it.harm).or_insert(0) += 1);
+    let clause = |(harm, count): (Harm, usize)| {
+        let harm = match harm {
+            Harm::Offline => "go offline",
+            Harm::UnderMinIsr => "fall below min.insync.replicas",
+            Harm::UnderReplicated => "still lack a replica on another broker",
+        };
+        format!("{} would {harm}", counted(count, "partition"))
+    };
+    Vec::from_iter(counts.into_iter().map(clause)).join(", and ")
+}
+
+fn about_quorum(lost: &LostMajority) -> String {
+    let advice = match (lost.is_permanent, lost.voters) {
+        (true, ..3) => "Waiting will not help. Add voters, or use --accept-outage.".to_owned(),
+        (true, _) => "Stop fewer nodes at a time.".to_owned(),
+        (false, _) => format!(
+            "Voters that are down, behind or in maintenance: {}. See `kraftd status`.",
+            listed(&lost.away)
+        ),
+    };
+    format!(
+        "the quorum of {} would lose its majority. Voters that may stop, too: {}. {advice}",
+        counted(lost.voters, "voter"),
+        listed(&lost.stopping)
+    )
+}
+
 fn write_assumptions(out: &mut dyn Write, question: &Question) -> io::Result<()> {
+    if !question.brokers_in_maintenance.is_empty() {
+        writeln!(
+            out,
+            "The answer does not count on {}, because a broker in maintenance may stop at any time. To end that maintenance, run: kraftd broker resume ID",
+            brokers(&question.brokers_in_maintenance)
+        )?;
+    }
+    match (
+        question.default_min_isr_source,
+        question.default_min_isr,
+        question.demands.typed_min_isr,
+    ) {
+        (Source::Metadata, Some(stored), Some(typed)) if stored > typed => {
+            writeln!(
+                out,
+                "The metadata has {MIN_INSYNC_REPLICAS}={stored}, so the answer uses that, and not {typed}."
+            )?;
+        }
+        (Source::File, Some(value), _) => writeln!(
+            out,
+            "The answer uses {MIN_INSYNC_REPLICAS}={value} from the file of this node."
+        )?,
+        _ => {}
+    }
     if !question.silent_brokers.is_empty() {
         writeln!(
             out,
@@ -156,6 +258,7 @@ fn write_assumptions(out: &mut dyn Write, question: &Question) -> io::Result<()>
 fn cells(obstacle: Obstacle) -> [String; 5] {
     let reason = match obstacle.harm {
         Harm::Offline => "no other replica is in sync".to_owned(),
+        Harm::UnderReplicated => "not all replicas are in sync".to_owned(),
         Harm::UnderMinIsr => format!(
             "{} would be in sync, {} needed",
             obstacle.remaining, obstacle.min_isr

@@ -11,6 +11,7 @@ use kraftd::{
         records::MetadataRecord,
         wire::{Malformed, Reader, Result},
     },
+    words::without_credentials,
 };
 use serde_json::{Value, json};
 
@@ -69,6 +70,8 @@ fn hide(name: &str, data: &mut Value) {
         let known = data["name"].as_str().and_then(BrokerKey::named);
         if known.is_none_or(|known| known.key.config_type.is_sensitive()) {
             data["value"] = HIDDEN.into();
+        } else if let Some((key, value)) = data["name"].as_str().zip(data["value"].as_str()) {
+            data["value"] = without_credentials(key, value).into();
         }
     }
 }

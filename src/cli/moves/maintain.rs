@@ -5,7 +5,7 @@ use kraftd::{
     inspect::Replica,
     metadata::{
         State,
-        moves::wishes::{DRAIN, MAINTENANCE, ON},
+        moves::wishes::{DRAIN, MAINTENANCE, Mode, ON},
         partitions::Partition,
         topics::{Mark, TopicIdPartition},
     },
@@ -14,9 +14,9 @@ use kraftd::{
 };
 use serde_json::json;
 
-use super::session::{self, Ending, Pending, Session};
+use super::session::{self, Pending, Session};
 use crate::cli::{
-    broker,
+    broker_ids,
     output::{self, Done},
 };
 
@@ -26,7 +26,7 @@ const MAX_ELECTIONS: usize = 1_000;
 #[derive(clap::Args)]
 pub struct Arguments {
     /// One or more brokers.
-    #[arg(value_name = "ID", required = true, value_delimiter = ',', value_parser = broker::id)]
+    #[arg(value_name = "ID", required = true, value_delimiter = ',', value_parser = broker_ids::parse)]
     brokers: Vec<NodeId>,
     #[command(flatten)]
     session: session::Arguments,
@@ -39,7 +39,7 @@ pub fn maintain(
     }: &Arguments,
 ) -> Done {
     let mut session = Session::open(session, "broker maintain")?;
-    broker::check_known(session.state(), ids)?;
+    broker_ids::check_known(session.state(), ids)?;
     let settings = ids
         .iter()
         .map(|id| (Some(*id), MAINTENANCE, Some(ON.to_owned())));
@@ -64,6 +64,19 @@ pub fn maintain(
             counted(leaders, "partition")
         ),
     })?;
+    let others = Vec::from_iter(
+        session
+            .state()
+            .wishes
+            .maintained()
+            .filter(|id| !ids.contains(id)),
+    );
+    if !others.is_empty() {
+        session.tell(format!(
+            "The maintenance of {} has not ended, so `can-stop` does not count on those replicas.",
+            brokers(others)
+        ));
+    }
     let ids = joined(ids);
     session.tell(format!(
         "Before a stop, run `kraftd broker can-stop {ids}`. To end the maintenance, run `kraftd broker resume {ids}`."
@@ -78,25 +91,14 @@ pub fn resume(
     }: &Arguments,
 ) -> Done {
     let mut session = Session::open(session, "broker resume")?;
-    broker::check_known(session.state(), ids)?;
-    // A script that patches all brokers must not end a drain.
+    broker_ids::check_known(session.state(), ids)?;
+    // A script that patches all brokers, or that tries again, must not end a drain.
     let wishes = session.state().wishes.clone();
-    let key = |id: NodeId| {
-        if wishes.maintains(id) {
-            MAINTENANCE
-        } else {
-            DRAIN
-        }
-    };
+    let is_drained = |id| !wishes.maintains(id) && wishes.mode(id) == Some(Mode::Drained);
+    let key = |id| if is_drained(id) { DRAIN } else { MAINTENANCE };
     session.send(&Vec::from_iter(
         ids.iter().map(|id| (Some(*id), key(*id), None)),
     ))?;
-    for id in ids
-        .iter()
-        .filter(|id| wishes.draining().any(|it| it == **id) && key(**id) == DRAIN)
-    {
-        session.tell(format!("The drain of broker {id} is cancelled."));
-    }
     let mut most = 0;
     if !session.arguments.no_wait {
         session.wait("Returning leaderships", |replica| {
@@ -105,6 +107,9 @@ pub fn resume(
     }
     let state = session.state();
     report(&session, ids, |id, leaders| match state.wishes.mode(id) {
+        Some(Mode::Draining) => format!(
+            "Broker {id} is not in maintenance, but is still being drained. To end that, run: kraftd broker drain {id} --cancel"
+        ),
         Some(mode) => format!(
             "Broker {id} has left maintenance, and is still {mode}. To end that, too, run this command again."
         ),
@@ -122,15 +127,11 @@ pub fn resume(
 }
 
 /// Elects each broker where it is the preferred leader, once it has caught up.
-fn return_leaders(
-    replica: &mut Replica<Ending>,
-    ids: &[NodeId],
-    most: &mut usize,
-) -> Option<Pending> {
+fn return_leaders(replica: &mut Replica<()>, ids: &[NodeId], most: &mut usize) -> Option<Pending> {
     let state = &replica.content.state;
     let ids = ids.iter().copied().filter(|id| state.brokers.contains(*id));
     let (behind, mut ready): (Vec<NodeId>, Vec<NodeId>) = ids.partition(|id| is_behind(state, *id));
-    ready.retain(|id| !state.wishes.spares(*id));
+    ready.retain(|id| !state.wishes.maintains(*id));
     let keys = || {
         ready
             .iter()

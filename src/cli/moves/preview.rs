@@ -5,17 +5,18 @@ use std::{
     io::{self, Write},
 };
 
-use indicatif::DecimalBytes;
 use kraftd::{
-    client::sizes::Sizes,
     metadata::{
         State,
-        moves::plan::{Move, Obstacle, Plan},
+        moves::{
+            plan::{Obstacle, Plan, space::Usage},
+            planned_move::Move,
+        },
         topics::TopicIdPartition,
     },
     protocol::NodeId,
     status::text::{columns, span},
-    words::{counted, escaped, joined},
+    words::{bytes, counted, escaped, joined},
 };
 use serde::Serialize;
 use serde_json::json;
@@ -25,8 +26,11 @@ use crate::cli::output::{self, Done, MAX_ROWS};
 pub struct Preview<'a> {
     state: &'a State,
     plan: &'a Plan,
-    sizes: Option<&'a Sizes>,
+    has_sizes: bool,
+    is_space_checked: bool,
     brokers: BTreeMap<NodeId, BrokerRow>,
+    /// The partitions by the numbers of their replicas in each rack, the largest first.
+    spreads: BTreeMap<Vec<usize>, Counts>,
 }
 
 #[derive(Default, Serialize)]
@@ -40,6 +44,9 @@ struct BrokerRow {
     incoming_bytes: Option<u64>,
     outgoing_bytes: Option<u64>,
     free_bytes: Option<u64>,
+    /// The use of all its disks, and the most that one of them can reach during the moves.
+    disk_percent: Option<Counts>,
+    peak_disk_percent: Option<i64>,
 }
 
 #[derive(Default, Serialize)]
@@ -58,12 +65,14 @@ struct MoveRow<'a> {
 }
 
 impl<'a> Preview<'a> {
-    pub fn new(state: &'a State, plan: &'a Plan, sizes: Option<&'a Sizes>) -> Preview<'a> {
+    pub fn new(state: &'a State, plan: &'a Plan, usage: Option<&Usage>) -> Preview<'a> {
         let mut preview = Preview {
             state,
             plan,
-            sizes,
+            has_sizes: usage.is_some() || plan.moves.iter().any(|it| it.bytes.is_some()),
+            is_space_checked: usage.is_some(),
             brokers: BTreeMap::new(),
+            spreads: BTreeMap::new(),
         };
         state
             .brokers
@@ -75,38 +84,60 @@ impl<'a> Preview<'a> {
         for it in &plan.moves {
             preview.count(it.from.iter().copied(), 0, -1);
             preview.count(it.to.iter().copied(), 0, 1);
-            let Some(bytes) = preview.row(it).bytes else {
-                continue;
+            let add = |sum: &mut Option<u64>| {
+                *sum = sum.map(|sum| sum.saturating_add(it.bytes.unwrap_or(0)))
             };
-            let add = |sum: &mut Option<u64>| *sum = sum.map(|sum| sum.saturating_add(bytes));
             it.new_brokers()
                 .for_each(|id| add(&mut preview.broker(id).incoming_bytes));
-            let leaving = it.from.iter().filter(|id| !it.to.contains(id));
-            leaving.for_each(|id| add(&mut preview.broker(*id).outgoing_bytes));
+            it.old_brokers()
+                .for_each(|id| add(&mut preview.broker(id).outgoing_bytes));
+        }
+        if let Some(usage) = usage {
+            preview.add_disks(usage);
         }
         preview
+    }
+
+    fn add_disks(&mut self, usage: &Usage) {
+        for (id, room) in usage.rooms_after(&self.plan.moves) {
+            let (row, used): (_, f64) = (
+                self.broker(id),
+                usage.disks[&id].iter().map(|it| it.used_bytes as f64).sum(),
+            );
+            let [gain, loss] =
+                [row.incoming_bytes, row.outgoing_bytes].map(|it| it.unwrap_or(0) as f64);
+            let [before, after] = [used, used + gain - loss]
+                .map(|it| (100.0 * it / room.capacity()).round().max(0.0) as i64);
+            row.free_bytes = Some((room.capacity() - used) as u64);
+            row.disk_percent = Some(Counts { before, after });
+            row.peak_disk_percent = Some(room.peak_percent().round() as i64);
+        }
     }
 
     fn broker(&mut self, id: NodeId) -> &mut BrokerRow {
         self.brokers.entry(id).or_insert_with(|| BrokerRow {
             id,
             rack: self.state.brokers.get(id).and_then(|it| it.rack.clone()),
-            incoming_bytes: self.sizes.map(|_| 0),
-            outgoing_bytes: self.sizes.map(|_| 0),
-            free_bytes: self.sizes.and_then(|it| it.free.get(&id).copied()),
+            incoming_bytes: self.has_sizes.then_some(0),
+            outgoing_bytes: self.has_sizes.then_some(0),
             ..BrokerRow::default()
         })
     }
 
     fn count(&mut self, replicas: impl Iterator<Item = NodeId>, before: i64, after: i64) {
+        let mut racks = Vec::new();
         for (place, id) in replicas.enumerate() {
+            racks.extend(self.state.brokers.rack(id));
             let row = self.broker(id);
-            let leaders = (place == 0).then_some(&mut row.preferred_leaders);
-            for counts in leaders.into_iter().chain([&mut row.replicas]) {
-                counts.before += before;
-                counts.after += after;
+            row.replicas.add(before, after);
+            if place == 0 {
+                row.preferred_leaders.add(before, after);
             }
         }
+        racks.sort_unstable();
+        let mut spread = Vec::from_iter(racks.chunk_by(|a, b| a == b).map(<[_]>::len));
+        spread.sort_unstable_by(|a, b| b.cmp(a));
+        self.spreads.entry(spread).or_default().add(before, after);
     }
 
     fn topic(&self, key: TopicIdPartition) -> &'a str {
@@ -120,40 +151,44 @@ impl<'a> Preview<'a> {
             partition,
             from: &it.from,
             to: &it.to,
-            bytes: self.sizes.and_then(|sizes| sizes.of(topic, partition)),
+            bytes: it.bytes,
         }
-    }
-
-    /// Says which broker has too little space, if one has.
-    pub fn lack_of_space(&self) -> Option<String> {
-        self.brokers.values().find_map(|row| {
-            let (incoming, free) = (row.incoming_bytes?, row.free_bytes?);
-            (incoming > free).then(|| {
-                format!(
-                    "Broker {} would copy {}, but has only {} free.",
-                    row.id,
-                    DecimalBytes(incoming),
-                    DecimalBytes(free)
-                )
-            })
-        })
     }
 
     pub fn print_json(&self) -> Done {
         let obstacle = |(key, obstacle): &(TopicIdPartition, Obstacle)| json!({"topic": self.topic(*key), "partition": key.partition_id, "reason": obstacle});
+        let spread = |(each, partitions)| json!({"replicasInEach": each, "partitions": partitions});
         let head = json!({
             "brokers": Vec::from_iter(self.brokers.values()),
             "obstacles": Vec::from_iter(self.plan.obstacles.iter().map(obstacle)),
+            "skipped": Vec::from_iter(self.plan.skipped.iter().map(obstacle)),
+            "racks": Vec::from_iter(self.spreads.iter().map(spread)),
+            "isSpaceChecked": self.is_space_checked,
         });
         output::print_json(head, "moves", self.plan.moves.iter().map(|it| self.row(it)))
     }
 
     pub fn write(&self, out: &mut dyn Write, throttle: Option<u64>) -> io::Result<()> {
         if !self.plan.obstacles.is_empty() {
-            return self.write_obstacles(out);
+            return self.write_hindered(out, &self.plan.obstacles);
         }
+        self.write_moves(out)?;
+        self.write_brokers(out)?;
+        self.write_racks(out)?;
+        if !self.plan.skipped.is_empty() {
+            writeln!(
+                out,
+                "The plan skips {}:",
+                counted(self.plan.skipped.len(), "partition")
+            )?;
+            self.write_hindered(out, &self.plan.skipped)?;
+        }
+        self.write_summary(out, throttle)
+    }
+
+    fn write_moves(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.plan.moves.is_empty() {
-            return self.write_brokers(out);
+            return Ok(());
         }
         let mut table =
             vec![["TOPIC", "PARTITION", "FROM", "TO", self.with_sizes("SIZE")].map(str::to_owned)];
@@ -163,28 +198,35 @@ impl<'a> Preview<'a> {
                 it.partition.to_string(),
                 joined(it.from),
                 joined(it.to),
-                bytes(it.bytes),
+                size(it.bytes),
             ]);
         }
         output::write_first_rows(out, &table, self.plan.moves.len())?;
-        writeln!(out)?;
-        self.write_brokers(out)?;
-        let copies: usize = self
-            .plan
-            .moves
+        writeln!(out)
+    }
+
+    fn write_summary(&self, out: &mut dyn Write, throttle: Option<u64>) -> io::Result<()> {
+        let moves = &self.plan.moves;
+        if moves.is_empty() {
+            return Ok(());
+        }
+        let copies = moves.iter().flat_map(Move::new_brokers).count();
+        let dropped: usize = moves
             .iter()
-            .map(|it| it.new_brokers().count())
+            .map(|it| it.from.len().saturating_sub(it.to.len()))
             .sum();
-        let reordered = self
-            .plan
-            .moves
-            .iter()
-            .filter(|it| it.new_brokers().next().is_none())
-            .count();
+        let reordered = moves.iter().filter(|it| it.only_reorders()).count();
         write!(out, "The plan copies {}", counted(copies, "replica"))?;
         let incoming = || self.brokers.values().filter_map(|it| it.incoming_bytes);
         if let Some(total) = incoming().reduce(u64::saturating_add) {
-            write!(out, " ({})", DecimalBytes(total))?;
+            write!(out, " ({})", bytes(total))?;
+        }
+        if dropped > 0 {
+            write!(
+                out,
+                ", and deletes {} without a replacement",
+                counted(dropped, "replica")
+            )?;
         }
         if reordered > 0 {
             write!(
@@ -196,11 +238,7 @@ impl<'a> Preview<'a> {
         let Some(rate) = throttle else {
             return writeln!(out, ". There is no throttle.");
         };
-        write!(
-            out,
-            ". The throttle is {}/s for each broker",
-            DecimalBytes(rate)
-        )?;
+        write!(out, ". The throttle is {}/s for each broker", bytes(rate))?;
         match incoming()
             .max()
             .map(|most| most / rate)
@@ -216,8 +254,9 @@ impl<'a> Preview<'a> {
     }
 
     fn write_brokers(&self, out: &mut dyn Write) -> io::Result<()> {
-        let [incoming, outgoing, free] =
-            ["COPIES", "DELETES", "FREE"].map(|title| self.with_sizes(title));
+        let [incoming, outgoing] = ["COPIES", "DELETES"].map(|title| self.with_sizes(title));
+        let [free, used, peak] = ["FREE", "DISK USE", "PEAK"]
+            .map(|title| if self.is_space_checked { title } else { "" });
         let mut table = vec![
             [
                 "BROKER",
@@ -227,30 +266,50 @@ impl<'a> Preview<'a> {
                 incoming,
                 outgoing,
                 free,
+                used,
+                peak,
             ]
             .map(str::to_owned),
         ];
-        let change = |Counts { before, after }: &Counts| match before == after {
-            true => before.to_string(),
-            false => format!("{before} -> {after}"),
-        };
         table.extend(self.brokers.values().map(|row| {
             [
                 row.id.to_string(),
                 row.rack.as_deref().map_or("-".to_owned(), escaped),
-                change(&row.replicas),
-                change(&row.preferred_leaders),
-                bytes(row.incoming_bytes),
-                bytes(row.outgoing_bytes),
-                bytes(row.free_bytes),
+                row.replicas.cell(""),
+                row.preferred_leaders.cell(""),
+                size(row.incoming_bytes),
+                size(row.outgoing_bytes),
+                size(row.free_bytes),
+                row.disk_percent
+                    .as_ref()
+                    .map_or(String::new(), |it| it.cell("%")),
+                row.peak_disk_percent
+                    .map_or(String::new(), |it| format!("{it}%")),
             ]
         }));
         writeln!(out, "{}", columns(&table))
     }
 
-    fn write_obstacles(&self, out: &mut dyn Write) -> io::Result<()> {
+    fn write_racks(&self, out: &mut dyn Write) -> io::Result<()> {
+        if self.spreads.keys().all(Vec::is_empty) {
+            return Ok(());
+        }
+        let mut table = vec![["RACKS", "REPLICAS IN EACH", "PARTITIONS"].map(str::to_owned)];
+        let row = |(each, counts): (&Vec<usize>, &Counts)| {
+            [each.len().to_string(), joined(each), counts.cell("")]
+        };
+        table.extend(self.spreads.iter().map(row));
+        table[1..].sort();
+        writeln!(out, "{}", columns(&table))
+    }
+
+    fn write_hindered(
+        &self,
+        out: &mut dyn Write,
+        partitions: &[(TopicIdPartition, Obstacle)],
+    ) -> io::Result<()> {
         let mut table = vec![["TOPIC", "PARTITION", "REPLICAS", "REASON"].map(str::to_owned)];
-        for (key, obstacle) in self.plan.obstacles.iter().take(MAX_ROWS) {
+        for (key, obstacle) in partitions.iter().take(MAX_ROWS) {
             let replicas = self
                 .state
                 .topics
@@ -258,7 +317,12 @@ impl<'a> Preview<'a> {
                 .map(|it| joined(it.target()));
             let reason = match obstacle {
                 Obstacle::TooFewBrokers => "fewer brokers than replicas would remain",
-                Obstacle::TooFewRacks => "its replicas would be in fewer racks",
+                Obstacle::TooFewRacks => {
+                    "its replicas would be in fewer racks, or more of them in one"
+                }
+                Obstacle::NoSpace => "no suitable broker has space for it",
+                Obstacle::UnknownSize => "its leader has not reported its size",
+                Obstacle::Offline => "it is offline",
                 Obstacle::MinIsrAboveReplicationFactor => {
                     "min.insync.replicas is above its replication factor, so a move would stop producers"
                 }
@@ -270,15 +334,29 @@ impl<'a> Preview<'a> {
                 reason.to_owned(),
             ]);
         }
-        output::write_first_rows(out, &table, self.plan.obstacles.len())?;
+        output::write_first_rows(out, &table, partitions.len())?;
         writeln!(out)
     }
 
     fn with_sizes(&self, title: &'static str) -> &'static str {
-        self.sizes.map_or("", |_| title)
+        if self.has_sizes { title } else { "" }
     }
 }
 
-fn bytes(bytes: Option<u64>) -> String {
-    bytes.map_or(String::new(), |it| DecimalBytes(it).to_string())
+impl Counts {
+    fn add(&mut self, before: i64, after: i64) {
+        self.before += before;
+        self.after += after;
+    }
+
+    fn cell(&self, unit: &str) -> String {
+        match self.before == self.after {
+            true => format!("{}{unit}", self.before),
+            false => format!("{}{unit} -> {}{unit}", self.before, self.after),
+        }
+    }
+}
+
+fn size(count: Option<u64>) -> String {
+    count.map_or(String::new(), bytes)
 }

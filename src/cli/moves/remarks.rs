@@ -5,9 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd::{
     metadata::{
         State,
-        configs::{ConfigResource, MIN_INSYNC_REPLICAS},
+        configs::{
+            MIN_INSYNC_REPLICAS,
+            minimum::{Minimum, Source},
+        },
         moves::{
-            plan::{Goal, Plan},
+            plan::{Constraints, Goal, Obstacle, Plan},
+            planned_move::Move,
             progress::Hindrance,
             throttle::RATE,
         },
@@ -16,18 +20,86 @@ use kraftd::{
     words::{brokers, counted, escaped},
 };
 
+use super::proposal::{Proposal, running_command};
+
+/// Says why the plan cannot run, and what to do about each cause.
+pub fn obstacles(goal: &Goal, plan: &Plan) -> Option<String> {
+    let remedy = |(_, obstacle): &(_, Obstacle)| match obstacle {
+        Obstacle::TooFewBrokers => {
+            "Add a broker, or give those topics fewer replicas: kraftd rebalance --topic NAME --replication-factor N"
+        }
+        Obstacle::TooFewRacks => {
+            "Add a broker to that rack. If the rack is lost or retired, add --allow-fewer-racks."
+        }
+        Obstacle::MinIsrAboveReplicationFactor => {
+            "Lower the minimum of those topics first: kafka-configs.sh --bootstrap-server HOST:PORT --alter --topic NAME --add-config \
+             min.insync.replicas=N"
+        }
+        Obstacle::NoSpace => {
+            "Add space or brokers, or raise --max-disk-use. A broker that is down counts as full."
+        }
+        Obstacle::UnknownSize => {
+            "Make sure that this machine reaches all brokers, or leave out --bootstrap-server."
+        }
+        Obstacle::Offline => "`kraftd status` says how offline partitions get a leader.",
+    };
+    let remedies = Vec::from_iter(BTreeSet::from_iter(plan.obstacles.iter().map(remedy)));
+    let what = if matches!(goal, Goal::Drain(_)) {
+        "be drained"
+    } else {
+        "get that many replicas"
+    };
+    let partitions = counted(plan.obstacles.len(), "partition");
+    (!remedies.is_empty()).then(|| format!("{partitions} cannot {what}.\n{}", remedies.join("\n")))
+}
+
+/// Names a target whose disk may get too full. That happens only to moves that were planned earlier.
+pub fn lack_of_space(proposal: &Proposal) -> Option<String> {
+    let (usage, moves) = (proposal.constraints.usage.as_ref()?, &proposal.plan.moves);
+    let (rooms, targets) = (
+        usage.rooms_after(moves),
+        BTreeSet::from_iter(moves.iter().flat_map(Move::new_brokers)),
+    );
+    targets.iter().find_map(|id| match rooms.get(id) {
+        None => Some(format!(
+            "The space of broker {id} cannot be checked, because it has not answered."
+        )),
+        Some(room) => room.is_overfull().then(|| {
+            format!(
+                "A disk of broker {id} may get {:.0}% full, and --max-disk-use is {}%.",
+                room.peak_percent().ceil(),
+                usage.max_percent
+            )
+        }),
+    })
+}
+
 /// Returns one line for each surprise.
-pub fn remarks(state: &State, goal: &Goal, plan: &Plan, has_throttle: bool) -> Vec<String> {
+pub fn remarks(state: &State, proposal: &Proposal, has_throttle: bool) -> Vec<String> {
+    let (plan, header) = (&proposal.plan, &proposal.encoded.header);
     let mut lines = Vec::from_iter(
         state
             .progress()
             .map(|it| format!("Under way already. {it}")),
     );
-    if *goal == Goal::Rebalance {
-        lines.extend(left_out(state));
+    if let Some(running) = running_command(state).filter(|_| !header.drains.is_empty()) {
+        lines.push(format!(
+            "The drain replaces the plan of the command {}. Run that again afterwards.",
+            escaped(&running)
+        ));
+    }
+    if header.postponed > 0 {
+        lines.push(format!(
+            "A plan has no room for the other {}. Run the command again when it has ended.",
+            counted(header.postponed, "move")
+        ));
     }
     lines.extend(unknown_minimum(state, plan));
+    lines.extend(lack_of_space(proposal));
     let targets: BTreeSet<NodeId> = plan.moves.iter().flat_map(|it| it.new_brokers()).collect();
+    if proposal.constraints.usage.is_none() && !targets.is_empty() && !proposal.is_stored {
+        lines.push("The free space of the brokers was not checked. For that, add --bootstrap-server HOST:PORT.".to_owned());
+    }
     let mut by_rate: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
     for (id, rate) in state
         .own_rates()
@@ -74,10 +146,7 @@ pub fn starting(state: &State) -> impl Iterator<Item = NodeId> {
 
 /// Warns of moves that stop producers if the files of the brokers have a minimum of two, as many do.
 fn unknown_minimum(state: &State, plan: &Plan) -> Option<String> {
-    let has_default = state
-        .configs
-        .get(&ConfigResource::all_brokers(), MIN_INSYNC_REPLICAS)
-        .is_some();
+    let has_default = Minimum::stored(state).source != Source::Unknown;
     let mut single = plan
         .moves
         .iter()
@@ -93,16 +162,31 @@ fn unknown_minimum(state: &State, plan: &Plan) -> Option<String> {
 }
 
 /// Names the brokers and partitions that a rebalance leaves alone.
-fn left_out(state: &State) -> Vec<String> {
-    let members = Goal::Rebalance.members(state);
-    let others = state.brokers.iter().filter(|(id, _)| !members.contains(id));
+pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
+    let (mut members, (topics, targets)) = (
+        Goal::Rebalance.members(state),
+        (&constraints.topics, &constraints.targets),
+    );
+    if let Some(rooms) = constraints.usage.as_ref().map(|it| it.rooms_after([])) {
+        members.retain(|id| rooms.get(id).is_some_and(|room| room.fits(1)));
+    }
+    let others = state
+        .brokers
+        .iter()
+        .filter(|(id, _)| !members.contains(id) && (targets.is_empty() || targets.contains(id)));
     let lines = others.map(|(id, broker)| match () {
         () if state.wishes.avoids(id) => format!("Broker {id} gets nothing, because it is drained. To use it, run: kraftd broker resume {id}"),
         () if !broker.has_uncordoned_directory() => format!("Broker {id} gets nothing, because its log directories are cordoned."),
-        () => format!("Broker {id} gets nothing, because it is fenced."),
+        () if !broker.is_active() => format!("Broker {id} gets nothing, because it is fenced."),
+        () => format!("Broker {id} gets nothing, because it has reported no space below --max-disk-use."),
     });
-    let pinned = state.topics.iter().filter(|(_, id)| {
-        let min_isr = state.stored_min_isr(*id);
+    let minimum = Minimum::stored(state);
+    let chosen = state
+        .topics
+        .iter()
+        .filter(|(_, id)| topics.is_empty() || topics.contains(id));
+    let pinned = chosen.filter(|(_, id)| {
+        let min_isr = minimum.of_topic(state, *id);
         state
             .topics
             .partitions(*id)

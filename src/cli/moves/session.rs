@@ -11,15 +11,8 @@ use kraftd::{
     client::wishes::{self, Setting},
     console::{complain, say},
     inspect::{Replica, Start},
-    metadata::{
-        ReplayHook, State,
-        moves::wishes::{DONE, REBALANCE},
-    },
-    protocol::{
-        ErrorCode, Offset,
-        record_batch::RecordBatch,
-        records::{ConfigRecord, MetadataRecord},
-    },
+    metadata::{State, moves::wishes::REBALANCE},
+    protocol::ErrorCode,
 };
 
 use crate::cli::{
@@ -54,27 +47,7 @@ pub struct Arguments {
 pub struct Session<'a> {
     pub arguments: &'a Arguments,
     cluster: Cluster,
-    pub replica: Replica<Ending>,
-}
-
-/// Notes whether the last rebalance has reached its end.
-#[derive(Default)]
-pub struct Ending {
-    pub has_rebalanced: bool,
-}
-
-impl ReplayHook for Ending {
-    fn before(&mut self, _: &State, _: &RecordBatch, _: Offset, record: &MetadataRecord) {
-        if let MetadataRecord::Config(ConfigRecord {
-            name,
-            value: Some(value),
-            ..
-        }) = record
-            && name == REBALANCE
-        {
-            self.has_rebalanced = value == DONE;
-        }
-    }
+    pub replica: Replica<()>,
 }
 
 /// What a command still waits for.
@@ -129,7 +102,7 @@ impl<'a> Session<'a> {
     pub fn wait(
         &mut self,
         title: &'static str,
-        mut look: impl FnMut(&mut Replica<Ending>) -> Option<Pending>,
+        mut look: impl FnMut(&mut Replica<()>) -> Option<Pending>,
     ) -> Done {
         let (began, bar) = (Instant::now(), Bar::new(title));
         let has_time = || self.arguments.timeout.is_none_or(|it| began.elapsed() < it);
@@ -144,7 +117,7 @@ impl<'a> Session<'a> {
             }
             let epoch = Some(self.replica.content.id.epoch);
             if pending.needs_kraftd && checked_epoch != epoch {
-                match wishes::check_leader(&mut self.replica.leader) {
+                match wishes::check_leader(&mut self.replica.leader, REBALANCE) {
                     Err(error) if error.code == ErrorCode::UNSUPPORTED_VERSION => {
                         return Err(fail(error));
                     }

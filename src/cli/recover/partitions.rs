@@ -1,14 +1,10 @@
 //! Reads the listings of brokers, and says what a recovery does to partitions and their messages.
 
-use std::{
-    collections::BTreeMap,
-    fs::File,
-    io::Read,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, path::PathBuf};
 
 use kraftd::{
     controller::replay,
+    files,
     log::lost_majority::{Survivor, skipped_epochs},
     metadata::{
         State,
@@ -47,7 +43,7 @@ pub fn read_listings(paths: &[PathBuf], logs: &[&Survivor]) -> Result<Vec<Listin
     let (mut listings, mut seen) = (Vec::new(), BTreeMap::new());
     for path in paths {
         let shown = path.display();
-        let listing = read_listing(path).map_err(|why| {
+        let listing: Listing = files::read_json(path, MAX_LISTING_BYTES).map_err(|why| {
             format!("Cannot read the listing {shown}: {why}. Specify the standard output of `kraftd storage list-partitions`")
         })?;
         if !cluster_ids.is_empty() && !cluster_ids.contains(&&listing.cluster_id) {
@@ -66,23 +62,6 @@ pub fn read_listings(paths: &[PathBuf], logs: &[&Survivor]) -> Result<Vec<Listin
         listings.push(listing);
     }
     Ok(listings)
-}
-
-fn read_listing(path: &Path) -> Result<Listing, String> {
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(MAX_LISTING_BYTES + 1).read_to_end(&mut bytes))
-        .map_err(text)?;
-    match &bytes[..] {
-        [] => Err("it is empty".to_owned()),
-        all if all.len() as u64 > MAX_LISTING_BYTES => {
-            Err(format!("it is larger than {} MiB", MAX_LISTING_BYTES >> 20))
-        }
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
-            Err("it is saved as UTF-16, not as UTF-8".to_owned())
-        }
-        [0xef, 0xbb, 0xbf, json @ ..] | json => serde_json::from_slice(json).map_err(text),
-    }
 }
 
 /// Returns the changes that follow the log.

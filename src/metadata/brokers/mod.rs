@@ -1,6 +1,7 @@
 //! Registered brokers: what they reported about themselves, and whether they may lead partitions
 //! (`org.apache.kafka.metadata.BrokerRegistration`).
 
+pub mod colocated;
 pub(crate) mod deaths;
 pub mod detection;
 pub mod fencing;
@@ -104,6 +105,11 @@ impl Brokers {
 
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, &Arc<Broker>)> {
         self.brokers.iter().map(|(id, broker)| (*id, broker))
+    }
+
+    /// Returns the rack of a registered broker, if it has one.
+    pub fn rack(&self, id: NodeId) -> Option<&str> {
+        self.get(id)?.rack.as_deref().filter(|it| !it.is_empty())
     }
 
     pub fn is_active(&self, id: NodeId) -> bool {

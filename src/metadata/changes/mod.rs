@@ -14,7 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use self::partitions::PartitionEvents;
 pub use self::settings::Setting;
-use super::{ReplayHook, State, moves::wishes};
+use super::{
+    ReplayHook, State,
+    moves::{stored_plan, wishes},
+};
 use crate::{
     protocol::{
         Epoch, NodeId, Offset, OffsetAndEpoch, control_records::ControlRecord,
@@ -235,6 +238,9 @@ impl ReplayHook for Narrator {
             }
             Config(record) if self.partitions.creates(state, record) => None,
             Config(record) if self.author.is_none() && wishes::is_of_mover(state, record) => None,
+            Config(record) if stored_plan::is_key(&record.name) => {
+                stored_plan::describe(record).map(|text| What::new(Kind::Setting, text))
+            }
             Config(record) => settings::changed(state, record),
             FeatureLevel(record) => Some(settings::feature(state, record)),
             RegisterBroker(record) => brokers::registered(state, record),

@@ -177,17 +177,20 @@ fn replica_event(before: &Partition, after: &Partition) -> Option<(Kind, String)
     {
         return None;
     }
-    let old = before.replicas.iter();
-    let old = joined(old.filter(|id| !before.adding_replicas.contains(id)));
-    let new = joined(
-        after
+    let old = || {
+        before
             .replicas
             .iter()
-            .filter(|id| !after.removing_replicas.contains(id)),
-    );
+            .filter(|id| !before.adding_replicas.contains(id))
+    };
+    // During a reassignment, the list no longer has its old order.
+    let is_back = before.is_reassigning()
+        && old().count() == after.replicas.len()
+        && old().all(|id| after.replicas.contains(id));
+    let (old, new) = (joined(old()), joined(after.target()));
     Some(match after.is_reassigning() {
         true => (Kind::ReassignmentBegun, format!("from {old} to {new}")),
-        false if old == new => (Kind::ReplicasChanged, format!("back to {new}")),
+        false if is_back => (Kind::ReplicasChanged, format!("back to {new}")),
         false => (Kind::ReplicasChanged, format!("from {old} to {new}")),
     })
 }

@@ -14,7 +14,7 @@ use crate::{
         features::{METADATA_VERSION, MetadataVersion},
         records::{ConfigRecord, FeatureLevelRecord},
     },
-    words::escaped,
+    words::{escaped, without_credentials},
 };
 
 /// Stands for a secret, as in Kafka.
@@ -32,16 +32,13 @@ pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
     let (resource_type, name) = (ResourceType(record.resource_type), &record.resource_name);
     let (resource, key) = (ConfigResource::new(resource_type, name), &record.name);
     let is_wish = resource_type == ResourceType::BROKER && wishes::is_wish(key);
-    let shown = |value| {
-        if is_wish {
-            value
-        } else {
-            shown(resource_type, key, value)
-        }
-        .to_owned()
+    let shown = |value: &str| match is_wish {
+        true => value.to_owned(),
+        false => shown(resource_type, key, value),
     };
-    let old = state.configs.get(&resource, key).map(shown);
-    let new = record.value.as_deref().map(shown);
+    let values = [state.configs.get(&resource, key), record.value.as_deref()];
+    let [old, new] = values.map(|it| it.map(shown));
+    let is_hidden = is_sensitive(resource_type, key) || (old == new && values[0] != values[1]);
     let in_text = |value: &Option<String>| value.as_deref().map(escaped);
     let owner = match resource_type {
         ResourceType::TOPIC => format!("topic {}", escaped(name)),
@@ -52,7 +49,7 @@ pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
         ResourceType(_) => escaped(name),
     };
     let is = |difference: &str| format!("{} of {owner} {difference}", escaped(key));
-    let text = match (is_sensitive(resource_type, key), &old, &new) {
+    let text = match (is_hidden, &old, &new) {
         _ if is_wish => wishes::describe(key, &owner, old.as_deref(), new.as_deref())?,
         (true, None, Some(_)) => is("was set"),
         (true, Some(_), Some(_)) => is("was changed"),
@@ -82,16 +79,16 @@ pub(super) fn of_topic(state: &State, topic: &str) -> String {
     let resource = ConfigResource::new(ResourceType::TOPIC, topic);
     let assignment = |(key, value): (String, String)| {
         let value = shown(ResourceType::TOPIC, &key, &value);
-        format!("; {}={}", escaped(&key), escaped(value))
+        format!("; {}={}", escaped(&key), escaped(&value))
     };
     let values = state.configs.of(&resource);
     values.into_iter().map(assignment).collect()
 }
 
-fn shown<'a>(resource_type: ResourceType, key: &str, value: &'a str) -> &'a str {
+fn shown(resource_type: ResourceType, key: &str, value: &str) -> String {
     match is_sensitive(resource_type, key) {
-        true => HIDDEN,
-        false => value,
+        true => HIDDEN.to_owned(),
+        false => without_credentials(key, value),
     }
 }
 

@@ -6,14 +6,18 @@
 pub mod config_rules;
 pub mod describe_configs;
 pub mod effective_configs;
+pub mod minimum;
 
 use std::{collections::BTreeMap, fmt};
 
 use imbl::OrdMap;
 
 use super::{
-    ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State, access::Access, moves::wishes,
-    nested, partitions::eligibility,
+    ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State,
+    access::Access,
+    moves::{stored_plan, wishes},
+    nested,
+    partitions::eligibility,
 };
 use crate::{
     protocol::{
@@ -350,7 +354,8 @@ fn alter<'a>(
         let result = change(at, &mut alteration).and_then(|()| {
             let mut altered = alteration.altered.iter();
             altered.try_for_each(|record| wishes::check(cx.access, record))?;
-            alteration.check()
+            alteration.check()?;
+            stored_plan::accept(state, cx.options.node_id, &mut alteration.altered)
         });
         if result.is_ok() {
             records.extend(alteration.into_records());

@@ -3,11 +3,11 @@
 //!
 //! The setting belongs to the node id of a controller, so no broker reconfigures itself for it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{plan::Move, wishes};
+use super::{planned_move::Move, survey::Survey, wishes};
 use crate::{
     metadata::{State, partitions::Partition, topics::TopicIdPartition},
     protocol::{NodeId, Uuid, records::MetadataRecord},
@@ -15,24 +15,56 @@ use crate::{
 
 pub(super) const LEDGER: &str = "kraftd.moves";
 
+/// How many partitions are copied at the same time, in all and by one broker.
 const MAX_MOVES: usize = 50;
-/// How many partitions a broker copies at the same time.
 const MAX_INCOMING: usize = 5;
-/// With this many broker ids and their throttles, the ledger stays below the 32,767 bytes of a setting.
-const MAX_IDS: usize = 600;
+/// With this much for the moves, the ledger stays below the 32,767 bytes of a setting.
+const MAX_MOVE_BYTES: usize = 28_000;
+/// How many brokers a hindrance names.
+pub(super) const MAX_NAMED_BROKERS: usize = 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 pub(super) struct Ledger {
     pub moves: Vec<Begun>,
     pub throttled: Vec<Throttled>,
     /// The brokers to which the mover has given this rate.
     pub rated: BTreeSet<NodeId>,
     pub rate: Option<String>,
-    /// The numbers of moves that have ended and that have not begun, and of partitions that cannot be drained.
+    /// The moves that have ended.
     pub done: usize,
+    #[serde(skip_serializing_if = "is_default")]
+    pub done_bytes: u64,
+    #[serde(flatten)]
+    pub rest: Rest,
+    /// The brokers whose copies take too long.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stalled: BTreeSet<NodeId>,
+}
+
+/// What has not begun. With it, each node can report the progress without a survey.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Rest {
     pub waiting: usize,
+    #[serde(skip_serializing_if = "is_default")]
+    pub waiting_bytes: u64,
+    /// See [`Survey::unplanned`] and [`Survey::offline`].
     pub blocked: usize,
+    #[serde(skip_serializing_if = "is_default")]
+    pub offline: usize,
+    /// The targets that are down or in maintenance.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unready: BTreeSet<NodeId>,
+}
+
+/// What more can begin.
+pub(super) struct Slots {
+    /// The brokers that can copy one more partition.
+    open: BTreeSet<NodeId>,
+    /// The space that is left in the ledger, or 0 if enough moves run.
+    free_bytes: usize,
+    running: BTreeMap<TopicIdPartition, usize>,
 }
 
 /// A reassignment of the mover.
@@ -43,6 +75,8 @@ pub(super) struct Begun {
     /// The replicas to which a cancellation returns.
     pub from: Vec<NodeId>,
     pub to: Vec<NodeId>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub bytes: Option<u64>,
 }
 
 /// The entries that the mover has added to the list of throttled followers of a topic.
@@ -66,40 +100,63 @@ impl Ledger {
         wishes::set(state.wishes.ledger.or(Some(own)), LEDGER, text)
     }
 
-    /// Forgets the moves that are no longer under way. Returns whether someone else has changed or cancelled one.
-    pub fn forget_ended(&mut self, state: &State) -> bool {
-        let mut was_changed = false;
-        self.moves.retain(|begun| {
-            let partition = state.topics.partition(begun.key());
-            if partition.is_some_and(|it| begun.is_under_way(&it)) {
-                return true;
-            }
-            self.done = self.done.saturating_add(1);
-            was_changed |= partition.is_some_and(|it| it.replicas != begun.to);
-            false
-        });
-        was_changed
+    /// Removes the moves that are no longer under way, and returns them.
+    pub fn forget_ended(&mut self, state: &State) -> Vec<Begun> {
+        let runs = |begun: &Begun| {
+            state
+                .topics
+                .partition(begun.key())
+                .is_some_and(|it| begun.is_under_way(&it))
+        };
+        let ended: Vec<Begun> = self.moves.extract_if(.., |it| !runs(it)).collect();
+        self.done = self.done.saturating_add(ended.len());
+        self.done_bytes = ended
+            .iter()
+            .map(|it| it.as_move().bytes_to_copy())
+            .fold(self.done_bytes, u64::saturating_add);
+        ended
     }
 
-    /// Whether a move may begin, or give a running one another target.
-    pub fn has_room(&self, wanted: &Move) -> bool {
-        let others = || self.moves.iter().filter(|it| it.key() != wanted.key);
-        let incoming = |id| {
-            others()
-                .filter(|it| it.new_brokers().any(|new| new == id))
-                .count()
-        };
-        let ids = || {
-            others()
-                .map(|it| it.from.len() + it.to.len())
-                .sum::<usize>()
-        };
-        others().count() < MAX_MOVES
-            && wanted.new_brokers().all(|id| incoming(id) < MAX_INCOMING)
-            && ids() + 2 * wanted.to.len() <= MAX_IDS
+    /// Returns how many partitions other tools are reassigning. No move begins meanwhile.
+    pub fn other_reassignments(&self, state: &State) -> u64 {
+        state
+            .topics
+            .counts()
+            .reassigning
+            .saturating_sub(self.moves.len() as u64)
     }
 
-    pub fn add(&mut self, begun: Move) {
+    /// An offline partition is not being copied, so it keeps no other one waiting.
+    pub fn slots(&self, state: &State) -> Slots {
+        let copied = Vec::from_iter(self.moves.iter().filter(|it| it.has_leader(state)));
+        let mut incoming = BTreeMap::new();
+        for id in copied.iter().flat_map(|it| it.new_brokers()) {
+            *incoming.entry(id).or_insert(0) += 1;
+        }
+        let is_open =
+            |id: &NodeId| state.can_take_replicas(*id) && incoming.get(id) < Some(&MAX_INCOMING);
+        let running = BTreeMap::from_iter(
+            self.moves
+                .iter()
+                .map(|it| (it.key(), max_bytes(&it.as_move()))),
+        );
+        Slots {
+            open: state
+                .brokers
+                .iter()
+                .map(|(id, _)| id)
+                .filter(is_open)
+                .collect(),
+            free_bytes: match copied.len() < MAX_MOVES {
+                true => MAX_MOVE_BYTES.saturating_sub(running.values().sum()),
+                false => 0,
+            },
+            running,
+        }
+    }
+
+    /// Adds a move, or gives a running one another target.
+    pub fn add(&mut self, begun: &Move) {
         match self.moves.iter_mut().find(|it| it.key() == begun.key) {
             Some(running) => running.to = begun.to.to_vec(),
             None => self.moves.push(Begun {
@@ -107,9 +164,49 @@ impl Ledger {
                 partition: begun.key.partition_id,
                 from: begun.from.to_vec(),
                 to: begun.to.to_vec(),
+                bytes: begun.bytes,
             }),
         }
     }
+}
+
+impl Rest {
+    pub fn of(state: &State, survey: &Survey) -> Rest {
+        let mut targets = BTreeSet::new();
+        targets.extend(survey.pending.iter().flat_map(Move::new_brokers));
+        let is_unready = |id: &NodeId| state.may_get_replicas(*id) && !state.can_take_replicas(*id);
+        Rest {
+            waiting: survey.pending.len(),
+            waiting_bytes: survey
+                .pending
+                .iter()
+                .map(Move::bytes_to_copy)
+                .fold(0, u64::saturating_add),
+            blocked: survey.unplanned,
+            offline: survey.offline,
+            unready: targets
+                .into_iter()
+                .filter(is_unready)
+                .take(MAX_NAMED_BROKERS)
+                .collect(),
+        }
+    }
+}
+
+impl Slots {
+    pub fn admit(&self, wanted: &Move) -> bool {
+        let free_bytes = || self.free_bytes + self.running.get(&wanted.key).unwrap_or(&0);
+        wanted.new_brokers().all(|id| self.open.contains(&id)) && max_bytes(wanted) <= free_bytes()
+    }
+}
+
+/// Returns the most that a move and its throttles can add to the ledger, whichever of its replicas are new.
+fn max_bytes(it: &Move) -> usize {
+    160 + 57 * it.from.len().max(it.to.len())
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Begun {
@@ -124,6 +221,35 @@ impl Begun {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
 
+    pub fn as_move(&self) -> Move {
+        Move {
+            key: self.key(),
+            from: self.from[..].into(),
+            to: self.to[..].into(),
+            bytes: self.bytes,
+        }
+    }
+
+    pub fn has_leader(&self, state: &State) -> bool {
+        state
+            .topics
+            .partition(self.key())
+            .is_some_and(|it| it.leader.is_some())
+    }
+
+    /// Returns the brokers for which the move waits: the new ones until they are in sync, and then the others that are not.
+    pub fn awaited(&self, state: &State) -> impl Iterator<Item = NodeId> {
+        let isr = state
+            .topics
+            .partition(self.key())
+            .map_or(&[][..], |it| it.isr);
+        let is_copied = self.new_brokers().all(|id| isr.contains(&id));
+        self.to
+            .iter()
+            .copied()
+            .filter(move |id| !isr.contains(id) && (is_copied || !self.from.contains(id)))
+    }
+
     /// Anyone could write the ledger under a Java controller, so this also checks that the way back is valid.
     fn is_under_way(&self, partition: &Partition) -> bool {
         let old = partition
@@ -133,6 +259,6 @@ impl Begun {
         partition.is_reassigning()
             && partition.target().eq(self.to.iter().copied())
             && old.count() == self.from.len()
-            && self.from.len() == self.to.len()
+            && !self.from.is_empty()
     }
 }

@@ -1,19 +1,24 @@
-//! The task of the active controller that makes the moves of a drain or a rebalance.
+//! The task of the active controller that makes the moves of the stored plan.
 //!
-//! Another thread plans, because that examines every partition. The plan is only in memory, and the cluster changes meanwhile. So
-//! each move is checked when it begins, and the mover plans again until the wish is fulfilled.
+//! It never chooses another target: a move waits for its brokers. The controller plans only for a wish that a client has set
+//! without a plan, and then stores that plan like any other.
 
-use std::collections::VecDeque;
+use std::collections::BTreeSet;
 
 use super::{
-    ledger::Ledger,
-    plan::{Goal, Move, Plan},
-    progress::pause,
+    ledger::{Ledger, MAX_NAMED_BROKERS, Rest},
+    plan::{Constraints, Goal},
+    planned_move::{Move, Status},
+    stalls::Stalls,
+    stored_plan::{self, Header, StoredPlan},
+    survey::Survey,
     throttle,
     wishes::{self, DONE, REBALANCE},
 };
 use crate::{
-    metadata::{Cx, Outcome, State, partitions::reassignments::Reassigner},
+    metadata::{
+        Cx, Outcome, State, configs::minimum::Minimum, partitions::reassignments::Reassigner,
+    },
     protocol::{NodeId, records::MetadataRecord},
     time::Time,
     words::counted,
@@ -21,41 +26,45 @@ use crate::{
 
 /// How often [`step`] must run while [wishes are open](State::has_open_wishes).
 pub const INTERVAL_MS: u64 = 200;
-/// How many moves of the plan one step examines.
+/// How many partitions one step examines.
 const MOVES_PER_STEP: usize = 1_000;
-/// When to plan again if a drain has found no move, and if a plan does not arrive.
-const RETRY_MS: u64 = 10_000;
-const PLAN_TIMEOUT_MS: u64 = 60_000;
+/// When a survey is repeated, and when a job is given up.
+const SURVEY_INTERVAL_MS: u64 = 10_000;
+const JOB_TIMEOUT_MS: u64 = 60_000;
 
 /// What the active controller has in memory.
 #[derive(Clone, Debug, Default)]
 pub struct Mover {
     basis: Option<Basis>,
-    queue: Option<Queue>,
-    /// Until when it waits for the plan that it has asked for.
+    /// The result of the last job.
+    work: Option<Work>,
+    /// Until when it waits for the job that it has asked for.
     awaits_until: Option<Time>,
-    /// When to plan again on the same basis, because the last plan had no moves.
-    retry_at: Option<Time>,
+    /// When the next job is due. `None` is at once.
+    next_job_at: Option<Time>,
+    stalls: Stalls,
 }
 
-/// If this changes, the plan is outdated.
+/// If this changes, the result of a job is outdated.
 #[derive(Clone, Debug, PartialEq)]
 struct Basis {
-    goal: Goal,
-    /// Each broker that may get replicas, whether it can take them now, and its rack.
-    members: Vec<(NodeId, bool, Option<String>)>,
+    /// Without any, the wish is a rebalance.
+    drains: BTreeSet<NodeId>,
+    plan: Option<Header>,
+    /// When brokers come or go, other moves become urgent.
+    active_brokers: usize,
 }
 
-/// The rest of a plan.
 #[derive(Clone, Debug)]
-struct Queue {
-    moves: VecDeque<Move>,
-    obstacles: usize,
-    /// Whether one of its partitions was changed in a way that forbids its move.
-    is_disturbed: bool,
+enum Work {
+    Store(StoredPlan),
+    /// The survey keeps only the moves that are still to begin.
+    Move(Survey),
+    /// No move of the plan is left.
+    End(Survey),
 }
 
-/// Asks for a plan.
+/// Asks for a survey of the stored plan, or for a plan.
 #[derive(Debug)]
 pub struct PlanJob {
     state: State,
@@ -65,62 +74,93 @@ pub struct PlanJob {
 #[derive(Debug)]
 pub struct Planned {
     basis: Basis,
-    plan: Plan,
+    work: Work,
 }
 
 impl PlanJob {
-    /// Takes seconds for a million partitions.
+    /// Takes seconds if it plans for a million partitions.
     pub fn run(self) -> Planned {
+        let survey = Survey::of(&self.state);
+        let work = match self.own_plan(&survey) {
+            Some(plan) => Work::Store(plan),
+            None if survey.is_exhausted() => Work::End(survey),
+            None => Work::Move(survey),
+        };
         Planned {
-            plan: self.basis.goal.plan(&self.state),
             basis: self.basis,
+            work,
         }
+    }
+
+    /// Plans for a wish that has no plan, or for what the controller's own plan has left.
+    fn own_plan(&self, survey: &Survey) -> Option<StoredPlan> {
+        let (state, drains) = (&self.state, &self.basis.drains);
+        let is_same_kind = |it: &&Header| it.drains.is_empty() == drains.is_empty();
+        let similar = self.basis.plan.as_ref().filter(is_same_kind);
+        let covering = similar.filter(|it| it.drains.is_superset(drains));
+        let has_left_some =
+            |it: &Header| survey.is_exhausted() && survey.unplanned + it.postponed > 0;
+        if covering.is_some_and(|it| it.command.is_some() || !has_left_some(it)) {
+            return None;
+        }
+        let goal = match drains.is_empty() {
+            true => Goal::Rebalance,
+            false => Goal::Drain(drains.clone()),
+        };
+        let constraints = Constraints {
+            kept: similar.map_or(Vec::new(), |_| survey.pending.clone()),
+            ..Constraints::default()
+        };
+        let moves = goal.plan(state, &constraints).moves;
+        (covering.is_none() || !moves.is_empty())
+            .then(|| StoredPlan::new(state, None, drains.clone(), &moves))
     }
 }
 
-/// Ends and begins moves, with their throttles and the ledger in the same batch. The response asks for a plan.
+/// Ends and begins moves, with their throttles and the ledger in the same batch. The response asks for a job.
 pub fn step(state: &State, cx: &mut Cx<'_>) -> Outcome<Option<PlanJob>> {
-    let (before, goal) = (Ledger::read(state), state.goal());
+    let (before, own, now) = (Ledger::read(state), cx.options.node_id, cx.now.time);
     let (mut ledger, mover) = (before.clone(), &mut cx.leader.mover);
     let reassigner = &mut Reassigner {
         options: cx.options,
         notes: &mut cx.leader.notes,
         deaths: &cx.leader.deaths,
     };
-    let is_disturbed = ledger.forget_ended(state);
-    let is_over = goal.is_none() && ledger.moves.is_empty();
-    let rate = goal.as_ref().and(state.wishes.throttle());
-    let (changes, job) = match goal {
-        Some(goal) => {
-            let all = state.brokers.iter().map(|(id, _)| id);
-            cx.leader.returning.on_wish(state, all);
-            mover.adopt(Basis::of(state, goal), is_disturbed);
-            let changes = mover.advance(state, reassigner, &mut ledger);
-            (changes, mover.ask_for_plan(state, cx.now.time))
-        }
-        None => {
-            *mover = Mover::default();
-            (go_back(state, reassigner, &mut ledger), None)
-        }
+    let ended = ledger.forget_ended(state);
+    let drains = state.open_drains(!ledger.moves.is_empty());
+    let is_wanted = state.wishes.rebalance || !drains.is_empty();
+    let is_over = !is_wanted && ledger.moves.is_empty();
+    let (changes, job) = if is_wanted {
+        let all = state.brokers.iter().map(|(id, _)| id);
+        cx.leader.returning.on_wish(state, all);
+        mover.adopt(Basis::of(state, drains.clone()));
+        let stalled = mover.stalls.find(state, &ledger, &ended, now);
+        ledger.stalled = stalled.into_iter().take(MAX_NAMED_BROKERS).collect();
+        let changes = mover.advance(state, reassigner, &mut ledger);
+        (changes, mover.ask_for_job(state, now))
+    } else {
+        *mover = Mover::default();
+        (go_back(state, reassigner, &mut ledger), None)
     };
+    let rate = state.wishes.throttle().filter(|_| is_wanted);
     let mut records = throttle::update(state, &mut ledger, rate);
     records.extend(changes);
     // The history takes the throttles between the first and the last record of a ledger for ours.
-    let own = cx.options.node_id;
     match (is_over, state.wishes.has_ledger()) {
         (true, true) => records.push(Ledger::record(None, state, own)),
         (true, false) => {}
         (false, true) if ledger == before => {}
         (false, _) => records.insert(0, Ledger::record(Some(&ledger), state, own)),
     }
-    records.extend(state.fulfilled_wishes());
+    records.extend(state.fulfilled_wishes(&drains));
     Outcome::atomic(records, job)
 }
 
-/// Reassigns the partitions of cancelled moves to their old replicas. Unlike Kafka's cancellation, this is safe at any time.
+/// Removes the plan, and reassigns the partitions of cancelled moves to their old replicas. Unlike Kafka's cancellation, this is
+/// safe at any time.
 fn go_back(state: &State, reassigner: &mut Reassigner, ledger: &mut Ledger) -> Vec<MetadataRecord> {
-    (ledger.waiting, ledger.blocked) = (0, 0);
-    let mut records = Vec::new();
+    (ledger.rest, ledger.stalled) = Default::default();
+    let mut records = Vec::from_iter(stored_plan::removal(state).into_iter().map(Into::into));
     for begun in ledger.moves.iter_mut().filter(|it| it.to != it.from) {
         begun.to = begun.from.clone();
         records.extend(reassigner.reassign(state, begun.key(), &begun.to));
@@ -129,33 +169,16 @@ fn go_back(state: &State, reassigner: &mut Reassigner, ledger: &mut Ledger) -> V
 }
 
 impl Mover {
-    pub fn on_planned(&mut self, now: Time, Planned { basis, plan }: Planned) {
+    pub fn on_planned(&mut self, now: Time, Planned { basis, work }: Planned) {
         self.awaits_until = None;
-        if self.basis.as_ref() != Some(&basis) || self.queue.is_some() {
-            return;
+        if self.basis.as_ref() == Some(&basis) {
+            (self.work, self.next_job_at) = (Some(work), Some(now.plus_ms(SURVEY_INTERVAL_MS)));
         }
-        if plan.moves.is_empty() {
-            self.retry_at = Some(now.plus_ms(RETRY_MS));
-        } else {
-            tracing::info!(
-                "Planned {} for {}.",
-                counted(plan.moves.len(), "move"),
-                basis.goal
-            );
-        }
-        self.queue = Some(Queue {
-            moves: plan.moves.into(),
-            obstacles: plan.obstacles.len(),
-            is_disturbed: false,
-        });
     }
 
-    fn adopt(&mut self, basis: Basis, is_disturbed: bool) {
+    fn adopt(&mut self, basis: Basis) {
         if self.basis.as_ref() != Some(&basis) {
-            (self.basis, self.queue, self.retry_at) = (Some(basis), None, None);
-        }
-        if let Some(queue) = &mut self.queue {
-            queue.is_disturbed |= is_disturbed;
+            (self.basis, self.work, self.next_job_at) = (Some(basis), None, None);
         }
     }
 
@@ -165,36 +188,51 @@ impl Mover {
         reassigner: &mut Reassigner,
         ledger: &mut Ledger,
     ) -> Vec<MetadataRecord> {
-        let Some(queue) = &mut self.queue else {
-            return Vec::new();
-        };
-        let mut records = match pause(state, ledger) {
-            None => queue.begin_some(state, reassigner, ledger),
-            Some(_) => Vec::new(),
-        };
-        (ledger.waiting, ledger.blocked) = (queue.moves.len(), queue.obstacles);
-        if queue.moves.is_empty() && ledger.moves.is_empty() && records.is_empty() {
-            // A rebalance does not chase the topics that were created meanwhile, or it might never end.
-            if !queue.is_disturbed
-                && self
-                    .basis
-                    .as_ref()
-                    .is_some_and(|it| it.goal == Goal::Rebalance)
-            {
-                tracing::info!("The rebalance has ended.");
-                let values = [Some(DONE.to_owned()), None];
-                records.extend(values.map(|value| wishes::set(None, REBALANCE, value)));
-                *self = Mover::default();
+        let is_rebalance = self.basis.as_ref().is_some_and(|it| it.drains.is_empty());
+        let settings = match &mut self.work {
+            None => return Vec::new(),
+            Some(Work::Store(plan)) => {
+                let wish = if is_rebalance { "rebalance" } else { "drain" };
+                tracing::info!(
+                    "Planned {} for the {wish}.",
+                    counted(plan.header.moves, "move")
+                );
+                plan.records(state, reassigner.options.node_id)
             }
-            self.queue = None;
-        }
-        records
+            Some(Work::End(_)) if is_rebalance && ledger.moves.is_empty() => {
+                tracing::info!("The rebalance has ended.");
+                let set = |value| wishes::resource(None).record(REBALANCE, value);
+                [
+                    vec![set(Some(DONE.to_owned())), set(None)],
+                    stored_plan::removal(state),
+                ]
+                .concat()
+            }
+            Some(Work::End(survey)) => {
+                ledger.rest = Rest::of(state, survey);
+                return Vec::new();
+            }
+            Some(Work::Move(survey)) => {
+                let is_paused = ledger.other_reassignments(state) > 0;
+                if survey.pending.is_empty() && ledger.moves.is_empty() && !is_paused {
+                    self.next_job_at = None;
+                }
+                let records = match is_paused {
+                    true => Vec::new(),
+                    false => begin_some(&mut survey.pending, state, reassigner, ledger),
+                };
+                ledger.rest = Rest::of(state, survey);
+                return records;
+            }
+        };
+        (self.basis, self.work) = (None, None);
+        settings.into_iter().map(Into::into).collect()
     }
 
-    fn ask_for_plan(&mut self, state: &State, now: Time) -> Option<PlanJob> {
-        let is_due = self.queue.is_none() && self.awaits_until.max(self.retry_at) <= Some(now);
+    fn ask_for_job(&mut self, state: &State, now: Time) -> Option<PlanJob> {
+        let is_due = self.awaits_until.max(self.next_job_at) <= Some(now);
         let basis = self.basis.clone().filter(|_| is_due)?;
-        self.awaits_until = Some(now.plus_ms(PLAN_TIMEOUT_MS));
+        self.awaits_until = Some(now.plus_ms(JOB_TIMEOUT_MS));
         Some(PlanJob {
             state: state.clone(),
             basis,
@@ -202,57 +240,51 @@ impl Mover {
     }
 }
 
-impl Queue {
-    /// Begins the moves that can begin. The others go to the end of the queue.
-    fn begin_some(
-        &mut self,
-        state: &State,
-        reassigner: &mut Reassigner,
-        ledger: &mut Ledger,
-    ) -> Vec<MetadataRecord> {
-        let mut records = Vec::new();
-        for _ in 0..self.moves.len().min(MOVES_PER_STEP) {
-            let Some(wanted) = self.moves.pop_front() else {
-                break;
-            };
-            let Some(partition) = state.topics.partition(wanted.key) else {
-                continue;
-            };
-            let copies = wanted.new_brokers().next().is_some();
-            let stops_producers =
-                || copies && wanted.from.len() < state.stored_min_isr(wanted.key.topic_id);
-            if !partition.target().eq(wanted.from.iter().copied()) || stops_producers() {
-                self.is_disturbed = true;
-                continue;
-            }
-            // Another order needs no copy, and is done at once.
-            let takes_time = copies || partition.is_reassigning();
-            let can_copy = || wanted.new_brokers().all(|id| state.can_take_replicas(id));
-            if takes_time && !(ledger.has_room(&wanted) && can_copy()) {
-                self.moves.push_back(wanted);
-                continue;
-            }
-            records.extend(reassigner.reassign(state, wanted.key, &wanted.to));
-            match takes_time {
-                true => ledger.add(wanted),
-                false => ledger.done = ledger.done.saturating_add(1),
-            }
+/// Begins the first moves that can begin. It takes these out of the list, and those that have become stale.
+fn begin_some(
+    pending: &mut Vec<Move>,
+    state: &State,
+    reassigner: &mut Reassigner,
+    ledger: &mut Ledger,
+) -> Vec<MetadataRecord> {
+    let (mut records, minimum) = (Vec::new(), Minimum::stored(state));
+    let (mut slots, mut examined) = (ledger.slots(state), 0);
+    pending.retain(|wanted| {
+        if examined == MOVES_PER_STEP || !slots.admit(wanted) {
+            return true;
         }
-        records
-    }
+        examined += 1;
+        let partition = state.topics.partition(wanted.key);
+        let Some(partition) =
+            partition.filter(|_| wanted.status(state, minimum) == Status::Pending)
+        else {
+            return false;
+        };
+        if partition.leader.is_none() {
+            return true;
+        }
+        records.extend(reassigner.reassign(state, wanted.key, &wanted.to));
+        if wanted.only_reorders() && !partition.is_reassigning() {
+            ledger.done = ledger.done.saturating_add(1);
+        } else {
+            ledger.add(wanted);
+            slots = ledger.slots(state);
+        }
+        false
+    });
+    records
 }
 
 impl Basis {
-    fn of(state: &State, goal: Goal) -> Basis {
-        let member = |id| {
-            state
-                .brokers
-                .get(id)
-                .map(|it| (id, state.can_take_replicas(id), it.rack.clone()))
-        };
+    fn of(state: &State, drains: BTreeSet<NodeId>) -> Basis {
         Basis {
-            members: goal.members(state).into_iter().filter_map(member).collect(),
-            goal,
+            drains,
+            plan: state.wishes.plan().cloned(),
+            active_brokers: state
+                .brokers
+                .iter()
+                .filter(|(_, it)| it.is_active())
+                .count(),
         }
     }
 }

@@ -4,14 +4,14 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::ledger::Ledger;
+use super::{ledger::Ledger, planned_move::Move};
 use crate::{
     metadata::State,
     protocol::NodeId,
-    words::{brokers, counted},
+    words::{brokers, bytes, counted},
 };
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Progress {
     pub draining: Vec<NodeId>,
@@ -22,7 +22,15 @@ pub struct Progress {
     pub waiting: usize,
     /// Bytes per second for each broker.
     pub throttle: Option<u64>,
+    /// The bytes of the moves that have ended, and of all. Both are 0 if the plan has no sizes.
+    #[serde(default)]
+    pub done_bytes: u64,
+    #[serde(default)]
+    pub total_bytes: u64,
+    /// The first hindrance.
     pub hindrance: Option<Hindrance>,
+    #[serde(default)]
+    pub more_hindrances: Vec<Hindrance>,
 }
 
 /// Why moves do not go on.
@@ -38,7 +46,11 @@ pub enum Hindrance {
     UnreadyBrokers {
         brokers: BTreeSet<NodeId>,
     },
-    /// These partitions cannot be drained.
+    /// The copies of these brokers take too long.
+    StalledBrokers {
+        brokers: BTreeSet<NodeId>,
+    },
+    /// The plan does not take these partitions off the draining brokers.
     Obstacles {
         count: usize,
     },
@@ -47,65 +59,84 @@ pub enum Hindrance {
 impl State {
     /// Returns `None` if no drain and no rebalance is under way. Its cost does not grow with the number of partitions.
     pub fn progress(&self) -> Option<Progress> {
-        let (wishes, mut ledger) = (&self.wishes, Ledger::read(self));
+        let (wishes, ledger) = (&self.wishes, self.current_ledger());
         let draining: Vec<NodeId> = wishes.draining().collect();
-        ledger.forget_ended(self);
+        let mut hindrances = hindrances(self, &ledger);
+        let moving_bytes = ledger.moves.iter().map(|it| it.as_move().bytes_to_copy());
+        let all_bytes = moving_bytes.chain([ledger.done_bytes, ledger.rest.waiting_bytes]);
         (wishes.rebalance || wishes.has_ledger() || !draining.is_empty()).then(|| Progress {
             draining,
             is_rebalancing: wishes.rebalance,
             done: ledger.done,
             moving: ledger.moves.len(),
-            waiting: ledger.waiting,
+            waiting: ledger.rest.waiting,
             throttle: wishes.throttle(),
-            hindrance: pause(self, &ledger).or_else(|| delay(self, &ledger)),
+            done_bytes: ledger.done_bytes,
+            total_bytes: all_bytes.fold(0, u64::saturating_add),
+            hindrance: hindrances.next(),
+            more_hindrances: hindrances.collect(),
         })
+    }
+
+    /// Returns the moves that the controller has begun. A cancelled one has the same replicas in both lists.
+    pub fn moves_under_way(&self) -> Vec<Move> {
+        self.current_ledger()
+            .moves
+            .iter()
+            .map(|it| it.as_move())
+            .collect()
     }
 
     /// Returns why no move would begin now.
     pub fn pause_of_moves(&self) -> Option<Hindrance> {
+        let mut all = hindrances(self, &self.current_ledger());
+        all.find(|it| matches!(it, Hindrance::OtherReassignments { .. }))
+    }
+
+    fn current_ledger(&self) -> Ledger {
         let mut ledger = Ledger::read(self);
         ledger.forget_ended(self);
-        pause(self, &ledger)
+        ledger
     }
 }
 
-/// Returns why no move begins. Those under way go on.
-pub(super) fn pause(state: &State, ledger: &Ledger) -> Option<Hindrance> {
-    let counts = state.topics.counts();
-    match (
-        counts.offline,
-        counts.reassigning.saturating_sub(ledger.moves.len() as u64),
-    ) {
-        (0, 0) => None,
-        (0, count) => Some(Hindrance::OtherReassignments { count }),
-        (count, _) => Some(Hindrance::OfflinePartitions { count }),
-    }
-}
-
-/// Returns why some moves do not end.
-fn delay(state: &State, ledger: &Ledger) -> Option<Hindrance> {
-    let mut brokers = BTreeSet::new();
-    for begun in &ledger.moves {
-        // A cancelled move has no new brokers, and waits for its old ones.
-        let is_awaited = |id: &&NodeId| begun.from == begun.to || !begun.from.contains(id);
-        brokers.extend(begun.to.iter().filter(is_awaited));
-    }
-    brokers.retain(|id| !state.brokers.is_active(*id));
-    if ledger.moves.is_empty() && ledger.waiting > 0 {
-        let members = state
-            .goal()
-            .into_iter()
-            .flat_map(|goal| goal.members(state));
-        brokers.extend(members.filter(|id| !state.can_take_replicas(*id)));
-    }
-    match (brokers.is_empty(), ledger.blocked) {
-        (true, 0) => None,
-        (true, count) => Some(Hindrance::Obstacles { count }),
-        (false, _) => Some(Hindrance::UnreadyBrokers { brokers }),
-    }
+fn hindrances(state: &State, ledger: &Ledger) -> impl Iterator<Item = Hindrance> + use<> {
+    let copied = ledger.moves.iter().filter(|it| it.has_leader(state));
+    let down = copied
+        .flat_map(|it| it.awaited(state))
+        .filter(|id| !state.brokers.is_active(*id));
+    let unready: BTreeSet<NodeId> = down.chain(ledger.rest.unready.iter().copied()).collect();
+    let (others, stalled) = (ledger.other_reassignments(state), ledger.stalled.clone());
+    let (offline, blocked) = (
+        state
+            .topics
+            .counts()
+            .offline
+            .min(ledger.rest.offline as u64),
+        ledger.rest.blocked,
+    );
+    let all = [
+        (others > 0, Hindrance::OtherReassignments { count: others }),
+        (
+            !unready.is_empty(),
+            Hindrance::UnreadyBrokers { brokers: unready },
+        ),
+        (
+            !stalled.is_empty(),
+            Hindrance::StalledBrokers { brokers: stalled },
+        ),
+        (offline > 0, Hindrance::OfflinePartitions { count: offline }),
+        (blocked > 0, Hindrance::Obstacles { count: blocked }),
+    ];
+    all.into_iter()
+        .filter_map(|(applies, it)| applies.then_some(it))
 }
 
 impl Progress {
+    pub fn hindrances(&self) -> impl Iterator<Item = &Hindrance> {
+        self.hindrance.iter().chain(&self.more_hindrances)
+    }
+
     pub fn total(&self) -> usize {
         self.done
             .saturating_add(self.moving)
@@ -123,11 +154,19 @@ impl fmt::Display for Progress {
         }
         write!(
             f,
-            ": {} of {} done, {} under way.",
+            ": {} of {} done",
             self.done,
-            counted(self.total(), "move"),
-            self.moving
-        )
+            counted(self.total(), "move")
+        )?;
+        if self.total_bytes > 0 {
+            write!(
+                f,
+                " ({} of {})",
+                bytes(self.done_bytes),
+                bytes(self.total_bytes)
+            )?;
+        }
+        write!(f, ", {} under way.", self.moving)
     }
 }
 
@@ -142,7 +181,7 @@ impl Hindrance {
         };
         match self {
             Hindrance::OfflinePartitions { count } => {
-                format!("No move begins while {} offline.", partitions(count))
+                format!("{} offline, and cannot move.", partitions(count))
             }
             Hindrance::OtherReassignments { count } => {
                 format!(
@@ -157,8 +196,17 @@ impl Hindrance {
                     brokers(ids)
                 )
             }
+            Hindrance::StalledBrokers { brokers: ids } => {
+                format!(
+                    "The moves to {} may have stalled: none has ended for too long.",
+                    brokers(ids)
+                )
+            }
             Hindrance::Obstacles { count } => {
-                format!("{} cannot be drained.", counted(count, "partition"))
+                format!(
+                    "The plan leaves {} on the draining brokers.",
+                    counted(count, "partition")
+                )
             }
         }
     }
@@ -166,7 +214,7 @@ impl Hindrance {
     pub fn remedy(&self) -> &'static str {
         match self {
             Hindrance::OfflinePartitions { .. } => {
-                "Bring the partitions back, or delete their topics. To list them, run: kraftd partition list --offline"
+                "The other moves go on. Start a broker that has a replica of each. To list them, run: kraftd partition list --offline"
             }
             Hindrance::OtherReassignments { .. } => {
                 "Wait for those reassignments, or cancel them. To list them, run: kraftd partition list --reassigning"
@@ -174,7 +222,13 @@ impl Hindrance {
             Hindrance::UnreadyBrokers { .. } => {
                 "Start or resume those brokers. If one will not return, run: kraftd broker drain ID --execute"
             }
-            Hindrance::Obstacles { .. } => "To see the reasons, run: kraftd broker drain ID",
+            Hindrance::StalledBrokers { .. } => {
+                "Check the logs and disks of those brokers. If producers write faster than the throttle, repeat the command with a \
+                 higher --throttle. With --bootstrap-server, it shows the bytes that are copied."
+            }
+            Hindrance::Obstacles { .. } => {
+                "To plan their moves, or to see why they cannot move, run: kraftd broker drain ID"
+            }
         }
     }
 }

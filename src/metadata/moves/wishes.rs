@@ -1,19 +1,23 @@
 //! What operators have asked for, and the dynamic broker settings that store it.
 
-use std::{collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use super::{ledger::LEDGER, plan::Goal, throttle};
+use super::{
+    ledger::LEDGER,
+    stored_plan::{self, Header, PLAN},
+    throttle,
+};
 use crate::{
     metadata::{
         ApiError, State,
         access::Access,
-        configs::{ConfigResource, MIN_INSYNC_REPLICAS, ResourceType},
+        configs::{ConfigResource, ResourceType},
     },
     protocol::{
-        ErrorCode, NodeId, Uuid,
+        ErrorCode, NodeId,
         records::{ConfigRecord, MetadataRecord},
     },
     security::Operation,
@@ -46,6 +50,8 @@ pub struct Wishes {
     throttle: Option<Option<u64>>,
     /// The node among whose settings the ledger is.
     pub(super) ledger: Option<NodeId>,
+    /// The same for the stored plan, with its header.
+    plan: Option<(NodeId, Arc<Header>)>,
 }
 
 /// What an operator has asked of a broker.
@@ -71,8 +77,20 @@ impl Wishes {
             (REBALANCE, Some(None)) => self.rebalance = value == Some(ON),
             (THROTTLE, Some(None)) => self.throttle = value.and_then(parse_throttle),
             (LEDGER, Some(Some(id))) => self.ledger = value.map(|_| id),
+            (PLAN, Some(Some(id))) => {
+                self.plan =
+                    value.and_then(|it| Some((id, Arc::new(serde_json::from_str(it).ok()?))))
+            }
             _ => {}
         }
+    }
+
+    pub fn plan(&self) -> Option<&Header> {
+        self.plan.as_ref().map(|(_, header)| &**header)
+    }
+
+    pub(super) fn plan_owner(&self) -> Option<NodeId> {
+        self.plan.as_ref().map(|(id, _)| *id)
     }
 
     pub fn mode(&self, id: NodeId) -> Option<Mode> {
@@ -83,22 +101,14 @@ impl Wishes {
         }
     }
 
+    /// Whether a broker is in maintenance, and so leads only what no other broker can.
+    #[inline]
     pub fn maintains(&self, id: NodeId) -> bool {
         self.maintained.contains(&id)
     }
 
-    /// Whether a broker leads only what no other broker can.
-    #[inline]
-    pub fn spares(&self, id: NodeId) -> bool {
-        self.maintained.contains(&id) || self.drains.get(&id) == Some(&true)
-    }
-
-    pub fn spared(&self) -> BTreeSet<NodeId> {
-        self.maintained
-            .iter()
-            .copied()
-            .chain(self.draining())
-            .collect()
+    pub fn maintained(&self) -> impl Iterator<Item = NodeId> {
+        self.maintained.iter().copied()
     }
 
     /// Whether the controller places no replicas on a broker.
@@ -132,54 +142,48 @@ impl State {
         wishes.rebalance
             || wishes.throttle.is_some()
             || wishes.has_ledger()
+            || wishes.plan.is_some()
             || !wishes.maintained.is_empty()
             || wishes.drains.iter().any(is_open)
     }
 
     /// Whether a move to a broker can begin. One in maintenance may stop at any time.
     pub fn can_take_replicas(&self, id: NodeId) -> bool {
-        self.brokers.is_active(id) && !self.wishes.spares(id)
+        self.brokers.is_active(id) && !self.wishes.maintains(id)
     }
 
-    /// Returns the `min.insync.replicas` of a topic as far as the metadata has it. Brokers require at most as many replicas in sync
-    /// as a partition has. So if it has fewer, a move raises the minimum, and stops producers with `acks=all` until it ends.
-    pub fn stored_min_isr(&self, topic_id: Uuid) -> usize {
-        let of_all = || {
-            self.configs
-                .get(&resource(None), MIN_INSYNC_REPLICAS)?
-                .trim()
-                .parse()
-                .ok()
-        };
-        self.topics.min_isr(topic_id).or_else(of_all).unwrap_or(1)
+    /// Whether a broker may be the target of a move, now or when it is back.
+    pub fn may_get_replicas(&self, id: NodeId) -> bool {
+        self.brokers
+            .get(id)
+            .is_some_and(|it| it.has_uncordoned_directory())
+            && !self.wishes.avoids(id)
     }
 
-    /// Returns what the mover works on. Drains come first.
-    pub(super) fn goal(&self) -> Option<Goal> {
+    /// Returns the drains that have not ended. A broker that was the target of moves is empty as soon as they get another target.
+    /// Its drain lasts while they run, or they would count as cancelled.
+    pub(super) fn open_drains(&self, has_moves: bool) -> BTreeSet<NodeId> {
         let draining = self.wishes.draining();
-        let draining: BTreeSet<_> = draining
-            .filter(|id| self.topics.has_replica_on(*id))
-            .collect();
-        match draining.is_empty() {
-            true => self.wishes.rebalance.then_some(Goal::Rebalance),
-            false => Some(Goal::Drain(draining)),
-        }
+        let (full, mut empty): (BTreeSet<_>, _) =
+            draining.partition(|id| self.topics.has_replica_on(*id));
+        empty.retain(|id| has_moves && self.wishes.plan().is_some_and(|it| it.drains.contains(id)));
+        if full.is_empty() { empty } else { full }
     }
 
-    /// Returns the records that end the drains of empty brokers, and remove wishes that no longer apply.
-    pub(super) fn fulfilled_wishes(&self) -> Vec<MetadataRecord> {
+    /// Returns the records that end all drains but the `open` ones, and remove wishes that no longer apply.
+    pub(super) fn fulfilled_wishes(&self, open: &BTreeSet<NodeId>) -> Vec<MetadataRecord> {
         let (wishes, mut records) = (&self.wishes, Vec::new());
-        for (id, runs) in &wishes.drains {
+        for (id, runs) in wishes.drains.iter().filter(|(id, _)| !open.contains(id)) {
             if self.is_gone(*id) {
                 records.push(set(Some(*id), DRAIN, None));
-            } else if *runs && !self.topics.has_replica_on(*id) {
+            } else if *runs {
                 tracing::info!("Broker {id} is drained: it has no replicas.");
                 records.push(set(Some(*id), DRAIN, Some(DONE.to_owned())));
             }
         }
         let gone = wishes.maintained.iter().filter(|id| self.is_gone(**id));
         records.extend(gone.map(|id| set(Some(*id), MAINTENANCE, None)));
-        if wishes.throttle.is_some() && self.goal().is_none() {
+        if wishes.throttle.is_some() && open.is_empty() && !wishes.rebalance {
             records.push(set(None, THROTTLE, None));
         }
         records
@@ -207,7 +211,7 @@ pub fn is_wish(key: &str) -> bool {
 }
 
 pub(in crate::metadata) fn is_own_key(key: &str) -> bool {
-    is_wish(key) || key == LEDGER
+    is_wish(key) || key == LEDGER || stored_plan::is_key(key)
 }
 
 /// Whether a record without a known author is the ledger or a throttle of the mover.
@@ -216,7 +220,7 @@ pub(in crate::metadata) fn is_of_mover(state: &State, record: &ConfigRecord) -> 
     record.name == LEDGER || (state.wishes.has_ledger() && is_throttle)
 }
 
-/// Checks a change that a client asks for. It may remove each of these keys.
+/// Checks a change that a client asks for. It may remove each of these keys, except those of the stored plan.
 pub(in crate::metadata) fn check(access: Access, record: &ConfigRecord) -> Result<(), ApiError> {
     let key = record.name.as_str();
     if ResourceType(record.resource_type) != ResourceType::BROKER || !is_own_key(key) {
@@ -231,10 +235,16 @@ pub(in crate::metadata) fn check(access: Access, record: &ConfigRecord) -> Resul
             message,
         ));
     }
-    let Some(value) = record.value.as_deref() else {
-        return Ok(());
-    };
+    let (value, is_plan) = (
+        record.value.as_deref().unwrap_or_default(),
+        stored_plan::is_key(key),
+    );
     let reason = match (key, scope(record)) {
+        (_, Some(None)) if is_plan => return Ok(()),
+        _ if is_plan => {
+            "can only be changed by the controller. To remove it, cancel the drain or the rebalance"
+        }
+        _ if record.value.is_none() => return Ok(()),
         (MAINTENANCE, Some(Some(_))) | (REBALANCE, Some(None)) if value == ON => return Ok(()),
         (DRAIN, Some(Some(_))) if value == RUNNING => return Ok(()),
         (THROTTLE, Some(None)) if parse_throttle(value).is_some() => return Ok(()),
@@ -277,7 +287,7 @@ pub(in crate::metadata) fn describe(
 }
 
 /// Returns the broker of a record, or `Some(None)` for all brokers.
-fn scope(record: &ConfigRecord) -> Option<Option<NodeId>> {
+pub(super) fn scope(record: &ConfigRecord) -> Option<Option<NodeId>> {
     let name = &record.resource_name;
     let id = || {
         name.parse()

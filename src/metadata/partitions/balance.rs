@@ -98,7 +98,7 @@ impl Returning {
 
 /// Whether the broker is in maintenance, or replicas are being moved.
 fn has_wish(state: &State, id: NodeId) -> bool {
-    state.wishes.spares(id) || state.wishes.has_ledger()
+    state.wishes.maintains(id) || state.wishes.has_ledger()
 }
 
 /// Whether the process is active, and in the ISR of each of its partitions that has a leader.
@@ -114,11 +114,13 @@ fn is_active(state: &State, (id, epoch): Session) -> bool {
 
 fn return_to(state: &State, cx: &Cx<'_>, ids: impl Iterator<Item = NodeId>) -> Outcome<bool> {
     let changes = Changes::new(state, cx);
-    let elected = ids.filter(|id| !state.wishes.spares(*id)).flat_map(|id| {
-        let imbalanced = state.topics.marked(Mark::Imbalanced(id));
-        let in_sync = imbalanced.filter(move |(_, it)| it.isr.contains(&id));
-        elect(&changes, in_sync, Some(Election::Preferred))
-    });
+    let elected = ids
+        .filter(|id| !state.wishes.maintains(*id))
+        .flat_map(|id| {
+            let imbalanced = state.topics.marked(Mark::Imbalanced(id));
+            let in_sync = imbalanced.filter(move |(_, it)| it.isr.contains(&id));
+            elect(&changes, in_sync, Some(Election::Preferred))
+        });
     let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
     let more = records.len() == MAX_ELECTIONS_PER_RUN;
     Outcome::split(records, more)

@@ -42,9 +42,10 @@ impl Standings {
             .next()
             .filter(|_| election == Election::Preferred);
         let is_preferred = |id| preferred.is_some_and(|it| it.id == id);
-        // A spared leader stays until `maintenance` replaces it. A new leader would fail the requests of the old one.
-        let is_avoided =
-            |it: &Standing| it.is_spared && (election == Election::Preferred || !it.led_last);
+        // A leader in maintenance stays until `maintenance` replaces it. A new leader would fail the requests of the old one.
+        let is_avoided = |it: &Standing| {
+            it.is_in_maintenance && (election == Election::Preferred || !it.led_last)
+        };
         let serving = self.iter().filter(|it| it.presence == Presence::Serving);
         if let Some(best) = serving.min_by_key(|it| {
             (

@@ -86,8 +86,8 @@ impl<'a> FastPath<'a> {
                 .copied()
                 .filter(|id| can_lead(*id))
         };
-        let unspared = candidates().find(|id| !self.state.wishes.spares(*id));
-        unspared.or_else(|| candidates().next())
+        let in_service = candidates().find(|id| !self.state.wishes.maintains(*id));
+        in_service.or_else(|| candidates().next())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Takes the leaders off brokers that are in maintenance or being drained. [`election`](super::election) keeps them off.
+//! Takes the leaders off brokers that are in maintenance. [`election`](super::election) keeps them off.
 
 use super::{
     Partition,
@@ -16,10 +16,14 @@ use crate::{
 
 /// Elects other leaders. The response is true if there may be more to do.
 pub fn hand_over(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
-    let spared = state.wishes.spared();
-    cx.leader.returning.on_wish(state, spared.iter().copied());
+    cx.leader
+        .returning
+        .on_wish(state, state.wishes.maintained());
     let changes = Changes::new(state, cx);
-    let partitions = spared.into_iter().flat_map(|id| state.to_hand_over(id));
+    let partitions = state
+        .wishes
+        .maintained()
+        .flat_map(|id| state.to_hand_over(id));
     let elected = elect(&changes, partitions, Some(Election::Preferred));
     let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
     let more = records.len() == MAX_ELECTIONS_PER_RUN;
@@ -27,7 +31,7 @@ pub fn hand_over(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
 }
 
 impl State {
-    /// Returns the partitions that a broker leads, although a broker that is not spared could.
+    /// Returns the partitions that a broker leads, although a broker that is not in maintenance could.
     pub fn to_hand_over(
         &self,
         id: NodeId,
@@ -37,7 +41,7 @@ impl State {
             .filter(move |(_, partition)| {
                 let can_lead = |other: &NodeId| {
                     *other != id
-                        && !self.wishes.spares(*other)
+                        && !self.wishes.maintains(*other)
                         && self.brokers.is_active(*other)
                         && self.missing_directory(partition, *other).is_none()
                 };

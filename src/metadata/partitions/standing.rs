@@ -51,8 +51,7 @@ pub(super) struct Standing {
     pub missing_directory: Option<Uuid>,
     /// Whether it leads the partition, or was the last to lead it.
     pub led_last: bool,
-    /// Whether its broker is in maintenance or being drained.
-    pub is_spared: bool,
+    pub is_in_maintenance: bool,
 }
 
 impl Standing {
@@ -118,7 +117,7 @@ impl Standings {
                 presence,
                 missing_directory,
                 led_last,
-                is_spared: state.wishes.spares(id),
+                is_in_maintenance: state.wishes.maintains(id),
             }
         };
         let replicas = partition.replicas.iter().copied();

@@ -94,7 +94,7 @@ fn new_partition(state: &State, replicas: Vec<NodeId>) -> Option<PartitionRecord
         false => Vec::new(),
     };
     Some(PartitionRecord {
-        leader: *isr.iter().min_by_key(|id| state.wishes.spares(**id))?,
+        leader: *isr.iter().min_by_key(|id| state.wishes.maintains(**id))?,
         leader_epoch: Epoch(0),
         partition_epoch: 0,
         replicas,

@@ -66,6 +66,12 @@ impl Topics {
         self.topics.get(&id).map(|topic| &topic.name)
     }
 
+    /// Returns the name of a partition, as `topic-0`.
+    pub fn partition_name(&self, key: TopicIdPartition) -> String {
+        let topic = self.name(key.topic_id).map_or("", |name| name);
+        format!("{topic}-{}", key.partition_id)
+    }
+
     pub fn contains(&self, name: &str) -> bool {
         self.ids.contains_key(name)
     }

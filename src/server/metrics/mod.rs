@@ -5,6 +5,7 @@
 
 mod authentications;
 mod families;
+mod moves;
 mod process;
 mod text;
 mod traffic;
@@ -17,6 +18,7 @@ use tokio::{sync::oneshot, time::timeout};
 use self::{
     authentications::add_authentications,
     families::{Families, Kind, RAFT},
+    moves::add_moves,
     process::ProcessNumbers,
     text::Value,
 };
@@ -109,6 +111,7 @@ fn text(dialect: Dialect, measured: Option<&Measurements>, node: &NodeNumbers) -
         add_metadata(&mut families, measured);
         add_quorum(&mut families, measured);
         add_partitions(&mut families, measured);
+        add_moves(&mut families, measured);
         add_fencings(&mut families, measured);
         add_commits(&mut families, measured);
     }

@@ -224,8 +224,8 @@ fn fulfil_wishes(cluster: &mut Cluster) {
     settle(cluster);
     let wishes = &cluster.world.state().wishes;
     for (key, partition) in partitions(cluster) {
-        let is_needless = partition.leader.is_some_and(|id| wishes.spares(id))
-            && !partition.isr.iter().all(|id| wishes.spares(*id));
+        let is_needless = partition.leader.is_some_and(|id| wishes.maintains(id))
+            && !partition.isr.iter().all(|id| wishes.maintains(*id));
         assert!(!is_needless, "{key:?} {partition:?}\n{}", cluster.script);
     }
     END_WISHES.iter().for_each(|line| _ = cluster.play(line));

@@ -1,6 +1,7 @@
 //! The administrator of the simulated cluster: creates, changes and deletes topics, moves partitions, turns
 //! features on and off, and removes brokers.
 
+use kraftd::metadata::State;
 use kraftd::protocol::{
     ErrorCode, NodeId, Offset, Uuid,
     api::{Request, Response},
@@ -24,7 +25,7 @@ use kraftd::protocol::{
 use rand::{Rng, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
-use crate::simulation::{clients::BROKERS, history::History, moves, plan::Plan};
+use crate::simulation::{clients::BROKERS, history::History, moves, plan::Plan, planned_moves};
 
 /// Partition counts of the huge topics that are created in a rush. The limit is the number of records that one
 /// operation may write (`QuorumController.MAX_RECORDS_PER_USER_OP`), including those of the topic and its
@@ -49,6 +50,7 @@ pub struct Admin {
     elects: bool,
     /// Asks the controller to move replicas and leaders.
     wishes: bool,
+    plans: bool,
     many_throttles: bool,
     id: NodeId,
     /// Number of values generated so far for topic names and settings. None is used twice.
@@ -95,6 +97,7 @@ impl Admin {
             unclean_topics: plan.unclean_topics,
             elects: !plan.rebalances(),
             wishes: plan.moves,
+            plans: plan.planned_moves,
             many_throttles: plan.many_throttles,
             id,
             values: 0,
@@ -111,11 +114,15 @@ impl Admin {
     pub fn ask(
         &mut self,
         rng: &mut ChaCha8Rng,
+        state: &State,
         calm: bool,
         history: &mut History,
     ) -> (i16, Request) {
         let known = (0..self.topics.len()).choose(rng);
         let (asked, version, request) = match (known, rng.random_range(0..24)) {
+            (_, 14..17) if self.plans && !calm => {
+                (Asked::Move, 1, planned_moves::request(rng, state))
+            }
             (_, 14..17) if self.wishes => (Asked::Move, 1, moves::wish(rng, calm)),
             (_, 1..22) if self.many_throttles && !calm => (Asked::Move, 1, moves::throttle(rng)),
             (Some(index), 0..7) => {

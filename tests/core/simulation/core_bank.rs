@@ -276,3 +276,43 @@ fn finds_an_early_fencing_by_an_isolated_leader() {
         ..probed(seed, Reach::Direct).with(Fault::Partition, 2_000)
     });
 }
+
+fn with_plans(seed: u64) -> Plan {
+    Plan {
+        planned_moves: true,
+        session_timeout_ms: 1_500,
+        ..Plan::with_moves(seed)
+    }
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_new_plan_for_a_target_that_is_away() {
+    finds(
+        "ReplannedWhenTargetIsAway",
+        "has replaced the operator's plan",
+        with_plans,
+    );
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_move_that_begins_without_its_target() {
+    finds(
+        "TargetNotAwaited",
+        "begun while its target is away",
+        with_plans,
+    );
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_plan_that_ends_early() {
+    finds("PlanEndsEarly", "planned, but not made", with_plans);
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_move_to_another_target() {
+    finds("TargetSubstituted", "made, but not planned", with_plans);
+}

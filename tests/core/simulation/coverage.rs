@@ -128,6 +128,11 @@ pub enum Mark {
     /// Moves were under way when another controller became active.
     MovesOutlastedLeader,
     Drained,
+    /// The plan of an operator was carried out to its end.
+    PlanCompleted,
+    PlanOutlastedLeader,
+    /// A move of such a plan had a target that was down.
+    TargetAwaited,
     /// A wish for a throttle arrived while the last moves ended.
     ThrottleAfterMoves,
     /// A heartbeat from before a controlled shutdown arrived when the broker was fenced.
@@ -246,6 +251,9 @@ impl Mark {
         Mark::MovesPaused,
         Mark::MovesOutlastedLeader,
         Mark::Drained,
+        Mark::PlanCompleted,
+        Mark::PlanOutlastedLeader,
+        Mark::TargetAwaited,
     ];
 }
 

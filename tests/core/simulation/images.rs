@@ -20,6 +20,7 @@ use crate::simulation::{
     coverage::{Coverage, Mark},
     history::History,
     moves,
+    planned_moves::Audit,
 };
 
 /// The state after every committed batch.
@@ -27,6 +28,7 @@ pub struct Images {
     latest: State,
     /// One for each committed batch, and one for the empty log.
     steps: Vec<Step>,
+    audit: Audit,
 }
 
 /// A committed batch, or the part of a batch up to the end of a transaction.
@@ -56,6 +58,7 @@ impl Default for Images {
         Images {
             latest: State::default(),
             steps: vec![empty],
+            audit: Audit::default(),
         }
     }
 }
@@ -85,6 +88,8 @@ impl Images {
                 before.check(record, &self.latest);
                 if let Some(before) = with_wishes {
                     moves::check_record(&before, record, &self.latest, coverage);
+                    self.audit
+                        .check_record(&before, record, &self.latest, coverage);
                 }
                 history.on_committed(&self.latest, *offset, record);
                 touched.extend(Touched::by(record));
@@ -111,6 +116,8 @@ impl Images {
         }
         let before = &self.steps[self.steps.len() - 1].state;
         moves::check_batch(before, &self.latest, batch.is_control(), coverage);
+        self.audit
+            .note_batch(&self.latest, batch.is_control(), coverage);
         self.steps.push(Step {
             end: batch.end_offset(),
             state: self.latest.clone(),

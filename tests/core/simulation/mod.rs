@@ -24,6 +24,7 @@ mod network;
 mod node;
 mod observer;
 mod plan;
+mod planned_moves;
 mod processes;
 mod promises;
 mod replicas;
@@ -229,6 +230,7 @@ fn moves_survive_every_seed() {
 fn run_case(plan: Plan, case: Mark) {
     let seed = plan.seed;
     let marks = run(plan).coverage.marks;
+    println!("{case:?} was reached {:?} times", marks.get(&case));
     assert!(
         marks.contains_key(&case),
         "seed {seed} no longer reaches {case:?}"
@@ -243,10 +245,22 @@ fn a_broker_of_a_failed_first_leader_is_served() {
     }
 }
 
-/// In this seed, a heartbeat from before a controlled shutdown arrives after it.
+/// A heartbeat from before a controlled shutdown arrives after it. This seed has met that by chance. With many late messages,
+/// it meets that several times, also after the timing of the controller has changed.
 #[test]
 fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
-    run_case(Plan::with_moves(5_754), Mark::HeartbeatAfterShutdown);
+    run(Plan::with_moves(5_754));
+    let likely = Plan {
+        nodes: 1,
+        faults: Default::default(),
+        crash_one_in: None,
+        repeat_one_in: Some(2),
+        delay_one_in: Some(5),
+        faults_until_ms: 300_000,
+        ends_at_ms: 320_000,
+        ..Plan::with_moves(5_754)
+    };
+    run_case(likely, Mark::HeartbeatAfterShutdown);
 }
 
 /// A wish for a throttle is in the same batch as the end of the last moves. These seeds have met that by chance. A long,

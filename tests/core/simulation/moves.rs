@@ -85,14 +85,17 @@ pub fn check_record(
             let key = TopicIdPartition::of(change);
             let [old, new] =
                 [before, after].map(|state| state.topics.partition(key).and_then(|it| it.leader));
-            if let Some(leader) = new.filter(|id| new != old && after.wishes.spares(*id)) {
+            if let Some(leader) = new.filter(|id| new != old && after.wishes.maintains(*id)) {
                 let mut needless = after.to_hand_over(leader);
                 assert!(
                     needless.all(|(it, _)| it != key),
-                    "a spared broker is elected: {change:?}"
+                    "a broker in maintenance is elected: {change:?}"
                 );
             }
-            if new != old && old.is_some_and(|id| after.wishes.spares(id)) && change.isr.is_none() {
+            if new != old
+                && old.is_some_and(|id| after.wishes.maintains(id))
+                && change.isr.is_none()
+            {
                 coverage.reach(Mark::LeaderHandedOver);
             }
         }

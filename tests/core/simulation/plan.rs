@@ -104,6 +104,8 @@ pub struct Plan {
     pub old_node: bool,
     /// The administrator also maintains, drains and rebalances brokers.
     pub moves: bool,
+    /// Most wishes come with a plan.
+    pub planned_moves: bool,
     /// Most of its requests ask for a throttle.
     pub many_throttles: bool,
     pub bug: Option<PlantedBug>,
@@ -187,6 +189,7 @@ impl Plan {
             more_bootstrap: 0,
             unclean_topics: rng.random_bool(0.3),
             moves: false,
+            planned_moves: false,
             many_throttles: false,
             bug: None,
         }
@@ -278,7 +281,9 @@ impl Plan {
             // Wishes replace an eighth of the administrator's requests. A short run needs longer to check as many others.
             self.ends_at_ms = self.ends_at_ms.max(32_000);
         }
-        if rng.random_ratio(1, 3) {
+        let has_voters_in_log = rng.random_ratio(1, 3);
+        self.planned_moves |= self.moves && rng.random();
+        if has_voters_in_log {
             self.with_voters_in_log()
         } else {
             self

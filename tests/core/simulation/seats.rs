@@ -193,7 +193,8 @@ impl World {
                 (seat.to, version, request)
             }
             Client::Admin(admin) => {
-                let (version, request) = admin.ask(&mut self.rng, calm, history);
+                let state = self.checker.images.latest().stable();
+                let (version, request) = admin.ask(&mut self.rng, state, calm, history);
                 (seat.to, version, request)
             }
         };

@@ -14,7 +14,10 @@ use testing::{
 };
 
 use crate::{
-    cli::home::{self, text, wait_until},
+    cli::{
+        home::{self, text, wait_until},
+        moves::says,
+    },
     server::controllers::kraftd,
 };
 
@@ -53,7 +56,7 @@ fn set_retention(cluster: &Cluster, topic: &str, value: &str) {
     );
 }
 
-fn fence(cluster: &Cluster, broker: (i32, BrokerEpoch)) {
+pub fn fence(cluster: &Cluster, broker: (i32, BrokerEpoch)) {
     send(
         cluster,
         1,
@@ -192,6 +195,108 @@ fn can_stop_names_the_partitions_that_need_a_broker() {
         send(&cluster, 5, &requests::delete_by_name(&["safe"]));
         assert_eq!(waiting.join().expect("ends"), (Some(0), json!([])));
     });
+}
+
+#[test]
+fn can_stop_counts_maintenance_a_typed_minimum_and_colocated_voters() {
+    let _peace = home::lock_shared();
+    let mut cluster = Cluster::format(
+        &Settings::new(Kind::Kraftd, 3, 0).with("broker.session.timeout.ms=3600000"),
+    );
+    for node in &cluster.controllers {
+        node.add_property(&format!("kraftd.colocated.broker.id=10{}", node.id));
+    }
+    cluster.start_nodes();
+    let epochs = [101, 102, 103, 104, 105].map(|id| cluster.fake_broker(id));
+    let _fetching = cluster.keep_fetching(&[101, 102, 103, 104, 105]);
+    let topics = vec![
+        requests::assigned("double", &[&[104, 105]]),
+        requests::assigned("single", &[&[105]]),
+    ];
+    send(&cluster, 7, &requests::create(topics, false));
+    let ask = |cluster: &Cluster, words: &str| remote(cluster, &format!("broker can-stop {words}"));
+    says(&ask(&cluster, "104 --all-in-sync"), 0, "Yes");
+    says(
+        &ask(&cluster, "104 --min-insync-replicas 2"),
+        1,
+        "1 would be in sync, 2 needed",
+    );
+    says(
+        &ask(&cluster, "105 --accept-outage"),
+        0,
+        "accepted, 1 partition would go offline",
+    );
+    says(
+        &ask(&cluster, "104 105 --accept-outage --wait"),
+        1,
+        "1 partition would go offline",
+    );
+    says(
+        &remote(&cluster, "broker maintain 105"),
+        0,
+        "is in maintenance",
+    );
+    says(
+        &ask(&cluster, "104 --accept-outage"),
+        1,
+        "does not count on broker 105",
+    );
+    fence(&cluster, (104, epochs[3]));
+    says(&ask(&cluster, "101"), 0, "Yes");
+    says(
+        &ask(&cluster, "101 --all-in-sync"),
+        1,
+        "not all replicas are in sync",
+    );
+
+    let leader = cluster.leader().expect("a leader").index;
+    let follower = if leader == 1 { 2 } else { 1 };
+    cluster.controllers[follower].kill();
+    says(
+        &ask(&cluster, "101 --accept-outage"),
+        1,
+        "would lose its majority",
+    );
+    says(&ask(&cluster, &format!("{}", 101 + follower)), 0, "Yes");
+}
+
+#[test]
+fn the_password_in_a_url_is_printed_nowhere() {
+    let _peace = home::lock_shared();
+    let (cluster, _) = start(
+        1,
+        &["sasl.oauthbearer.token.endpoint.url=https://me:hunter2@localhost/token"],
+    );
+    for url in [
+        "me:hunter2@localhost/keys",
+        "me:a/b@hunter2@localhost/keys",
+        "me:hunter2?@localhost",
+        "localhost/?Secret=hunter2",
+    ] {
+        cluster.write(
+            "listener.name.clients.sasl.oauthbearer.jwks.endpoint.url",
+            &format!("https://{url}"),
+        );
+    }
+    let node = &cluster.controllers[0];
+    says(
+        &remote(&cluster, "history"),
+        0,
+        "https://[hidden]@localhost/keys",
+    );
+    wait_until("the history", || {
+        text(&local(&cluster, "history").stdout).contains("/?[hidden]")
+    });
+    let of_file = |command, path| kraftd(&[command]).arg(path).output_in_time().expect("runs");
+    for output in [
+        local(&cluster, "history --json"),
+        of_file("dump", node.metadata_folder()),
+        of_file("config", node.properties()),
+    ] {
+        says(&output, 0, "endpoint.url");
+        assert!(!text(&output.stdout).contains("hunter2"), "{output:?}");
+    }
+    assert!(!node.log_text().contains("hunter2"));
 }
 
 #[test]

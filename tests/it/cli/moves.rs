@@ -2,7 +2,7 @@
 
 use std::{process::Output, thread};
 
-use kraftd::protocol::{BrokerEpoch, NodeId, messages::alter_partition::*};
+use kraftd::protocol::{NodeId, messages::alter_partition::*};
 use serde_json::json;
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT},
@@ -16,7 +16,7 @@ use super::{
 };
 
 #[track_caller]
-fn says(output: &Output, code: i32, words: &str) {
+pub fn says(output: &Output, code: i32, words: &str) {
     let said = text(&output.stdout) + &text(&output.stderr);
     assert!(
         output.status.code() == Some(code) && said.contains(words),
@@ -34,9 +34,11 @@ fn counts(cluster: &Cluster) -> serde_json::Value {
 }
 
 /// Lets the new replicas of all moves catch up.
-fn catch_up(cluster: &Cluster, epochs: &[BrokerEpoch]) {
+pub fn catch_up(cluster: &Cluster) {
     // A new controller ends some reassignments only when it knows how far the leader has read.
-    for broker in (101..).zip(epochs.iter().copied()) {
+    let brokers = cluster.metadata().brokers;
+    let active = brokers.iter().filter(|(_, it)| it.is_active());
+    for broker in active.map(|(id, it)| (id.0, it.epoch)) {
         send(
             cluster,
             1,
@@ -48,14 +50,19 @@ fn catch_up(cluster: &Cluster, epochs: &[BrokerEpoch]) {
         let leader = partition.leader.expect("a leader");
         let request = AlterPartitionRequest {
             broker_id: leader,
-            broker_epoch: epochs[leader.0 as usize - 101],
+            broker_epoch: brokers.get(leader).expect("a broker").epoch,
             topics: vec![RequestTopicData {
                 topic_id: key.topic_id,
                 partitions: vec![RequestPartitionData {
                     partition_index: key.partition_id,
                     leader_epoch: partition.leader_epoch,
                     partition_epoch: partition.partition_epoch,
-                    new_isr: partition.replicas.to_vec(),
+                    new_isr: partition
+                        .replicas
+                        .iter()
+                        .copied()
+                        .filter(|id| brokers.is_active(*id))
+                        .collect(),
                     ..Default::default()
                 }],
                 ..Default::default()
@@ -67,11 +74,11 @@ fn catch_up(cluster: &Cluster, epochs: &[BrokerEpoch]) {
 }
 
 /// Runs a command that waits for moves, and plays the brokers meanwhile.
-fn with_brokers(cluster: &Cluster, epochs: &[BrokerEpoch], words: &str) -> Output {
+pub fn with_brokers(cluster: &Cluster, words: &str) -> Output {
     thread::scope(|scope| {
         let command = scope.spawn(|| remote(cluster, &format!("{words} --timeout 60s")));
         while !command.is_finished() {
-            catch_up(cluster, epochs);
+            catch_up(cluster);
             thread::sleep(std::time::Duration::from_millis(50));
         }
         command.join().expect("ends")
@@ -177,7 +184,7 @@ fn a_script_learns_when_a_rebalance_is_cancelled_or_would_leave_a_broker_out() {
 #[test]
 fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
     let _peace = home::lock_shared();
-    let (mut cluster, epochs) = start(3, &[]);
+    let (mut cluster, _) = start(3, &[]);
     create(&cluster, "orders", &[&[101, 102][..]; 12], "1");
     let before = counts(&cluster);
     says(
@@ -226,10 +233,7 @@ fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
         0,
         "is cancelled",
     );
-    assert_eq!(
-        counts(&cluster),
-        json!([[null, 12, 0], [null, 12, 12], [null, 0, 0]])
-    );
+    assert_eq!(counts(&cluster), before);
     assert_eq!(throttles(&cluster.metadata()), [""; 0]);
 
     says(
@@ -246,7 +250,7 @@ fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
     cluster.controllers.iter_mut().for_each(|node| node.kill());
     cluster.controllers.iter_mut().for_each(|node| node.start());
     cluster.wait_for_leader(ELECTION_TIMEOUT);
-    let drained = with_brokers(&cluster, &epochs, "broker drain 101 --execute");
+    let drained = with_brokers(&cluster, "broker drain 101 --execute");
     says(&drained, 0, "The throttle is 1.00 MB/s");
     says(&drained, 0, "No replica is left on broker 101");
     assert_eq!(throttles(&cluster.metadata()), [""; 0]);
@@ -258,7 +262,7 @@ fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
     );
     says(&remote(&cluster, "broker resume 101"), 0, "has no replicas");
     says(
-        &with_brokers(&cluster, &epochs, "rebalance --execute"),
+        &with_brokers(&cluster, "rebalance --execute"),
         0,
         "The rebalance has ended",
     );

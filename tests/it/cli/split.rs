@@ -37,6 +37,8 @@ listeners=CONTROLLER://:9093
 advertised.Listeners=PLAINTEXT://hadoop102:9092
 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL
 log.dirs=/opt/module/kafka2/data
+# Added: `kraftd broker can-stop` counts this voter with that broker.
+kraftd.colocated.broker.id=102
 ";
 
 const BROKER: &str = "\
@@ -175,7 +177,8 @@ fn keys_that_depend_on_the_role_are_split() {
            # Without inter.broker.listener.name: only brokers use it.\n\
            # Was /d1,/d2: where the metadata log is, as before.\nlog.dirs=/m\\\\e\n\
            # Without metadata.log.dir: the same as the only one of log.dirs.\n\
-           last=line\n";
+           last=line\n\
+           # Added: `kraftd broker can-stop` counts this voter with that broker.\nkraftd.colocated.broker.id=201\n";
     assert_eq!(latin_1("controller.properties"), controller);
     let id = "the id of its controller plus 200, on every host alike; no voter has it.";
     let broker = header("Broker 201, for Java's Kafka")

@@ -27,6 +27,7 @@ pub mod limit;
 pub mod load;
 pub mod memory_log;
 pub mod metadata_log;
+mod metadata_moves;
 mod metadata_processes;
 pub mod metadata_requests;
 mod metadata_restore;

@@ -166,6 +166,7 @@ impl World {
             "show" => self.show(command)?,
             "status" => self.status(),
             "history" => self.history(),
+            "plan" => self.plan(command)?,
             "moves" => self.moves(),
             "count-leaderless" => self.count_leaderless(command)?,
             other => return Err(format!("there is no command {other}")),
@@ -434,15 +435,6 @@ impl World {
         offline
             .chain(replaced.map(|it| it.warning() + "\n"))
             .collect()
-    }
-
-    /// Returns what `kraftd status` says about a drain or a rebalance.
-    fn moves(&self) -> String {
-        let Some(progress) = self.state().progress() else {
-            return format!("none, with the throttles {:?}\n", throttles(self.state()));
-        };
-        let hindrance = progress.hindrance.as_ref().map(|it| it.what() + "\n");
-        format!("{progress}\n{}", hindrance.unwrap_or_default())
     }
 
     /// Returns what `kraftd history` says about the changes since the last call. The first call returns nothing.

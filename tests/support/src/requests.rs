@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use kraftd::metadata::moves::stored_plan::StoredPlan;
 use kraftd::protocol::{
     api::Request,
     ids::{BrokerEpoch, Epoch, NodeId, Offset, Uuid},
@@ -181,6 +182,15 @@ pub fn grow(
         ..Default::default()
     };
     request.into()
+}
+
+/// Gives the controller the plan of a drain or a rebalance.
+pub fn plan(plan: &StoredPlan) -> Request {
+    let settings = plan.settings();
+    let changes = settings
+        .iter()
+        .map(|(key, value)| (key.as_str(), SET, Some(value.as_str())));
+    alter((BROKER, ""), &Vec::from_iter(changes), false)
 }
 
 /// Changes settings of one resource. Each change is a name, an operation and a value.

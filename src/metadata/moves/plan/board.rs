@@ -7,8 +7,11 @@ use smallvec::SmallVec;
 
 use super::set::Set;
 
+/// The brokers of one partition.
+pub(super) type List = SmallVec<[usize; 4]>;
+
 /// One list of brokers for each partition. The partitions of a topic are consecutive.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq)]
 pub(super) struct Lists {
     brokers: Vec<usize>,
     /// Where the list of each partition is in `brokers`.
@@ -39,6 +42,11 @@ impl Lists {
             }
         }
         lists
+    }
+
+    /// Returns the partitions of each topic.
+    pub fn topics(&self) -> impl Iterator<Item = Range<usize>> {
+        self.topics.iter().cloned()
     }
 
     pub fn of(&self, partition: usize) -> &[usize] {
@@ -107,18 +115,19 @@ impl Board {
         &self.now[self.before.span(partition..partition + 1)]
     }
 
-    /// Returns the list of a partition, in which each broker that stays has its old place.
-    pub fn result(&self, partition: usize) -> SmallVec<[usize; 4]> {
-        let (before, now) = (self.before.of(partition), self.now(partition));
-        let mut new = now.iter().filter(|it| !before.contains(it));
-        let replace = |old| {
-            if now.contains(old) {
-                Some(old)
-            } else {
-                new.next()
+    pub fn results(&self) -> Lists {
+        self.before
+            .map(|partition| in_old_places(self.before.of(partition), self.now(partition)))
+    }
+
+    /// Makes the moves that lead to these lists.
+    pub fn set_all(&mut self, lists: &Lists) {
+        for topic in self.topics() {
+            let new = &lists.brokers[self.span(topic)];
+            if new != self.lists(topic) {
+                self.set_lists(topic, Some(new));
             }
-        };
-        before.iter().filter_map(replace).copied().collect()
+        }
     }
 
     pub fn shift(&mut self, partition: usize, from: usize, to: usize) {
@@ -226,6 +235,19 @@ impl Summary {
         lower.for_each(|level| below |= level);
         below
     }
+}
+
+/// Returns the brokers of `now`. Each one that stays has its old place.
+pub(super) fn in_old_places(before: &[usize], now: &[usize]) -> List {
+    let mut new = now.iter().filter(|it| !before.contains(it));
+    let replace = |old| {
+        if now.contains(old) {
+            Some(old)
+        } else {
+            new.next()
+        }
+    };
+    before.iter().filter_map(replace).copied().collect()
 }
 
 fn count(listed: &[usize], brokers: usize) -> Vec<i32> {

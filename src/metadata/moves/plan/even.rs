@@ -8,6 +8,21 @@ use super::{
 };
 
 pub(super) fn even_out(board: &mut Board, rule: &impl Rule) {
+    even_quickly(board, rule);
+    cancel_cycles(board, rule);
+}
+
+/// Evens out a board with few moves, but not always the fewest.
+pub(super) fn even_quickly(board: &mut Board, rule: &impl Rule) {
+    even_roughly(board, rule);
+    // Each step can allow more of the other. They go on until a second plan would find nothing.
+    while shorten_all(board, rule) {
+        even_totals(board, rule);
+    }
+}
+
+/// Evens out a board, and keeps moves that turn out to be needless.
+pub(super) fn even_roughly(board: &mut Board, rule: &impl Rule) {
     for topic in board.topics() {
         let counts = (board.partitions(topic).len() > 1).then(|| board.counts(topic));
         if let Some(counts) = counts.filter(|it| !board.are_even(it)) {
@@ -15,11 +30,6 @@ pub(super) fn even_out(board: &mut Board, rule: &impl Rule) {
         }
     }
     even_totals(board, rule);
-    // Each step can allow more of the other. They go on until a second plan would find nothing.
-    while shorten_all(board, rule) {
-        even_totals(board, rule);
-    }
-    cancel_cycles(board, rule);
 }
 
 /// Gives partitions to brokers that have less of their topic, and less in all.

@@ -19,7 +19,7 @@ pub(super) struct Racks {
 pub(super) struct Spread {
     pub racks: usize,
     /// The largest number of replicas in one rack, and at least 1.
-    most: usize,
+    pub most: usize,
 }
 
 impl Racks {
@@ -53,6 +53,31 @@ impl Racks {
                 .filter(|it| self.of_broker[**it] == rack)
                 .count(),
         )
+    }
+
+    /// Ranks a broker as the place of one more replica: a new rack is best, then no rack, and then the emptiest rack.
+    pub fn crowding(&self, replicas: &[usize], broker: usize) -> usize {
+        self.neighbours(replicas, broker)
+            .map_or(1, |count| 2 * count)
+    }
+
+    /// Returns the `targets` whose racks have at least two of these replicas less than the fullest rack.
+    pub fn emptier(&self, replicas: &[usize], targets: &Set) -> Set {
+        let most = self.spread(replicas).most;
+        if most < 2 {
+            return Set::default();
+        }
+        let mut allowed = targets.clone();
+        allowed -= &self.without_rack;
+        replicas.iter().for_each(|broker| allowed.remove(*broker));
+        for (rack, _) in self
+            .counts(replicas.iter())
+            .into_iter()
+            .filter(|(_, count)| count + 2 > most)
+        {
+            allowed -= &self.brokers[rack];
+        }
+        allowed
     }
 
     /// Returns the `members` to which the replica on `from` may move, so that the partition is spread as well as `before`.

@@ -50,6 +50,21 @@ pub fn spread(racks: &[Option<usize>], brokers: &[usize]) -> (usize, usize) {
     (counts.len(), counts.into_values().max().unwrap_or(1))
 }
 
+/// Returns the best spread of those replicas that are in a rack.
+pub fn best_spread(racks: &[Option<usize>], brokers: &[usize]) -> (usize, usize) {
+    let mut in_turns = Vec::from_iter((0..racks.len()).filter(|it| racks[*it].is_some()));
+    in_turns.sort_by_key(|broker| {
+        racks[..*broker]
+            .iter()
+            .filter(|it| **it == racks[*broker])
+            .count()
+    });
+    spread(
+        racks,
+        &in_turns[..brokers.iter().filter_map(|it| racks[*it]).count()],
+    )
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Node {
     Source,
@@ -62,13 +77,13 @@ enum Node {
     Sink,
 }
 
-/// Returns the best score of all assignments that spread no partition worse than it is.
+/// Returns the best score of all assignments that spread each partition as well as it can be.
 pub fn best(needs: &[Need], racks: &[Option<usize>]) -> Score {
     use Node::*;
     let mut network = Network::default();
     let (mut by_topic, mut totals) = (BTreeMap::new(), BTreeMap::new());
     for (index, need) in needs.iter().enumerate() {
-        let (factor, (distinct, most)) = (need.replicas.len(), spread(racks, &need.replicas));
+        let (factor, (distinct, most)) = (need.replicas.len(), best_spread(racks, &need.replicas));
         network.add(Source, Partition(index), factor, 0);
         network.add(Partition(index), Spare(index), factor - distinct, 0);
         network.add(Spare(index), Rack(index, None), factor, 0);

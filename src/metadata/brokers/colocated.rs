@@ -1,0 +1,19 @@
+//! Which broker stops together with a controller. `kraftd broker can-stop` reads that in a tagged field of each voter's response to
+//! DescribeQuorum. A controller adds it if the request [asks for crash detections](super::detection::ask).
+
+use crate::protocol::{
+    NodeId, messages::describe_quorum::DescribeQuorumResponse, schema::UnknownTaggedFields,
+};
+
+/// Far above the tags that Kafka uses.
+const TAG: u32 = 10_000;
+
+pub fn write(response: &mut DescribeQuorumResponse, broker: NodeId) {
+    response.unknown_tagged_fields =
+        UnknownTaggedFields::of(TAG, broker.0.to_be_bytes().to_vec().into());
+}
+
+pub fn read(response: &DescribeQuorumResponse) -> Option<NodeId> {
+    let bytes = response.unknown_tagged_fields.get(TAG)?;
+    Some(NodeId(i32::from_be_bytes(bytes[..].try_into().ok()?)))
+}

@@ -1,0 +1,68 @@
+//! The `min.insync.replicas` by which reports, plans and checks judge partitions.
+
+use serde::{Deserialize, Serialize};
+
+use super::{ConfigResource, MIN_INSYNC_REPLICAS};
+use crate::{
+    metadata::{Options, State},
+    protocol::Uuid,
+};
+
+/// The minimum of topics that do not set one. Scripts read its JSON, so the serialized names must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Minimum {
+    pub value: usize,
+    pub source: Source,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Source {
+    /// A dynamic setting of all brokers, or of the strictest one.
+    Metadata,
+    CommandLine,
+    /// The file of this node.
+    File,
+    /// The value is Kafka's default. The files of the brokers may have another one.
+    Unknown,
+}
+
+impl State {
+    /// Returns the minimum. As on brokers, the metadata comes before the `file`. A `typed` minimum replaces that of the file, and
+    /// counts if it is higher than that of the metadata.
+    pub fn minimum(&self, file: Option<&Options>, typed: Option<usize>) -> Minimum {
+        let parse = |text: &str| text.trim().parse().ok().filter(|it: &usize| *it > 0);
+        let of =
+            |resource: &ConfigResource| parse(self.configs.get(resource, MIN_INSYNC_REPLICAS)?);
+        let of_all = of(&ConfigResource::all_brokers());
+        // Any broker can become the leader, so the strictest one counts.
+        let of_each = self
+            .configs
+            .brokers_with(MIN_INSYNC_REPLICAS)
+            .filter_map(of);
+        let strictest = of_each.filter(|value| *value > 1).max();
+        let file = file.filter(|_| of_all.or(typed).is_none());
+        let in_file = file.and_then(|it| parse(it.static_config(MIN_INSYNC_REPLICAS)?));
+        let candidates = [
+            (in_file, Source::File),
+            (typed, Source::CommandLine),
+            (of_all.max(strictest), Source::Metadata),
+        ];
+        let (value, source) = match candidates.into_iter().max_by_key(|(value, _)| *value) {
+            Some((Some(value), source)) => (value, source),
+            _ => (1, Source::Unknown),
+        };
+        Minimum { value, source }
+    }
+}
+
+impl Minimum {
+    /// Returns the minimum as far as the metadata has it. Commands and controllers agree on this one.
+    pub fn stored(state: &State) -> Minimum {
+        state.minimum(None, None)
+    }
+
+    pub fn of_topic(self, state: &State, topic_id: Uuid) -> usize {
+        state.topics.min_isr(topic_id).unwrap_or(self.value)
+    }
+}

@@ -1,0 +1,208 @@
+//! Plans that are narrowed, saved, repeated, and stored by an earlier build. The test plays the brokers.
+
+use std::fs;
+
+use kraftd::protocol::NodeId;
+use serde_json::json;
+use testing::{
+    cluster::{Cluster, Kind, Settings},
+    metadata_world::throttles,
+    process::{new_command, run_to_end},
+    repository, requests,
+};
+
+use super::{
+    home::{self, wait_until},
+    inspect::{create, fence, fields, remote, send, start},
+    moves::{catch_up, says, with_brokers},
+};
+
+fn replicas(cluster: &Cluster) -> serde_json::Value {
+    fields(
+        &remote(cluster, "partition list --json"),
+        "partitions",
+        &["replicas"],
+    )
+}
+
+#[test]
+fn a_saved_plan_runs_exactly_or_is_refused_with_the_reason() {
+    let _peace = home::lock_shared();
+    let (cluster, _) = start(1, &[]);
+    create(&cluster, "orders", &[&[101], &[101]], "1");
+    says(
+        &remote(&cluster, "broker drain 101 --to 103 --save plan"),
+        0,
+        "was not checked",
+    );
+    let path = cluster.folder().join("plan");
+    let saved = fs::read_to_string(&path).expect("a plan");
+    let refuses = |reason| {
+        says(
+            &remote(&cluster, "broker drain 101 --plan plan --execute --no-wait"),
+            1,
+            reason,
+        )
+    };
+    for (old, new, reason) in [
+        (&cluster.cluster_id[..], "x", "for another cluster"),
+        ("drain 101", "drain 1011", "for another command"),
+        (
+            "\"103\":null",
+            "\"103\":\"a\"",
+            "broker 103 is in another rack",
+        ),
+        ("[103]", "[103,103]", "invalid for orders-0"),
+        (
+            "[103]",
+            "[7]",
+            "broker 7, is drained, cordoned or not registered",
+        ),
+        (
+            "\"from\":[101]",
+            "\"from\":[101,102]",
+            "its replicas have changed",
+        ),
+        ("\"partition\":1", "\"partition\":2", "no partition 2"),
+        ("]}", "", "Cannot read the plan"),
+    ] {
+        fs::write(&path, saved.replace(old, new)).expect("writes");
+        refuses(reason);
+    }
+    fs::write(&path, format!("\u{feff}{}", saved.replace('\n', "\r\n"))).expect("writes");
+    create(&cluster, "later", &[&[101]], "1");
+    refuses("it leaves later-0 on broker 101");
+    send(&cluster, 5, &requests::delete_by_name(&["later"]));
+    for _ in 0..2 {
+        says(
+            &with_brokers(&cluster, "broker drain 101 --plan plan --execute"),
+            0,
+            "No replica is left",
+        );
+        assert_eq!(replicas(&cluster), json!([[[103]], [[103]]]));
+    }
+}
+
+#[test]
+fn only_the_operator_changes_targets_and_a_repeated_command_does_not() {
+    let _peace = home::lock_shared();
+    let (cluster, epochs) = start(1, &[]);
+    create(&cluster, "orders", &[&[101][..]; 7], "1");
+    says(
+        &remote(&cluster, "broker drain 101 --to 103 --execute --no-wait"),
+        0,
+        "has the request",
+    );
+    wait_until("moves", || {
+        cluster.metadata().topics.has_replica_on(NodeId(103))
+    });
+    fence(&cluster, (103, epochs[2]));
+    says(&remote(&cluster, "status"), 0, "Moves wait for broker 103");
+    let plan = cluster.metadata().wishes.plan().cloned();
+    let again = remote(&cluster, "broker drain 101 --execute --no-wait --json");
+    assert_eq!(fields(&again, "moves", &["to"]), json!([[[103]], [[103]]]));
+    says(
+        &remote(&cluster, "broker resume 101"),
+        0,
+        "is still being drained",
+    );
+    assert_eq!(cluster.metadata().wishes.plan(), plan.as_ref());
+
+    says(
+        &with_brokers(&cluster, "broker drain 101 103 --execute"),
+        0,
+        "No replica is left",
+    );
+    assert_eq!(replicas(&cluster), json!(vec![[[102]]; 7]));
+}
+
+#[test]
+fn topics_get_other_replicas_and_an_offline_partition_stops_nothing() {
+    let _peace = home::lock_shared();
+    let (cluster, epochs) = start(1, &[]);
+    create(&cluster, "orders", &[&[101]], "1");
+    create(&cluster, "scratch", &[&[102]], "1");
+    let factor =
+        |count: usize| format!("rebalance --topic orders --replication-factor {count} --execute");
+    says(
+        &remote(&cluster, &factor(4)),
+        1,
+        "cannot get that many replicas",
+    );
+    says(
+        &remote(&cluster, "rebalance --topic oders"),
+        1,
+        "There is no topic oders",
+    );
+    says(
+        &remote(&cluster, "rebalance --by size"),
+        1,
+        "Add --bootstrap-server",
+    );
+    says(
+        &remote(&cluster, &(factor(3) + " --no-wait")),
+        0,
+        "copies 2 replicas",
+    );
+    says(
+        &remote(&cluster, &factor(2)),
+        1,
+        "Another plan is under way",
+    );
+    for count in [3, 3, 2] {
+        says(
+            &with_brokers(&cluster, &factor(count)),
+            0,
+            &format!("has {count} replicas"),
+        );
+    }
+    says(
+        &with_brokers(&cluster, "broker drain 103 --topic orders --execute"),
+        0,
+        "No replica of those topics",
+    );
+    assert_eq!(replicas(&cluster), json!([[[101, 102]], [[102]]]));
+
+    fence(&cluster, (102, epochs[1]));
+    let drained = with_brokers(&cluster, "broker drain 102 --execute");
+    says(&drained, 1, "The plan skips 1 partition");
+    says(&drained, 1, "broker 102 still has replicas");
+    assert_eq!(replicas(&cluster), json!([[[101, 103]], [[102]]]));
+}
+
+/// In both archives, five of twelve moves from broker 101 to broker 103 are under way. Format 5 has no stored plan. The plan in
+/// format 6 leaves out the empty broker 104.
+#[test]
+fn a_stored_drain_goes_on_without_a_command() {
+    let _peace = home::lock_shared();
+    for name in ["format-5-drain", "format-6"] {
+        let settings = Settings::new(Kind::Kraftd, 1, 0).with("broker.session.timeout.ms=3600000");
+        let mut cluster = Cluster::unformatted(&settings.with("kraftd.fence.dead.brokers=false"));
+        let mut tar = new_command("tar");
+        tar.args(["--no-same-owner", "-xzf"])
+            .arg(repository(&format!("tests/it/log/stored/{name}.tar.gz")));
+        tar.current_dir(cluster.controllers[0].properties().with_file_name(""));
+        run_to_end("tar", tar);
+        cluster.start_nodes();
+        says(
+            &remote(&cluster, "status"),
+            0,
+            "0 of 12 moves done, 5 under way",
+        );
+        wait_until("the end of the drain", || {
+            catch_up(&cluster);
+            !cluster.metadata().has_open_wishes()
+        });
+        let counts = fields(
+            &remote(&cluster, "broker list --json"),
+            "brokers",
+            &["mode", "replicas"],
+        );
+        assert_eq!(
+            [&counts[0], &counts[2]],
+            [&json!(["drained", 0]), &json!([null, 12])],
+            "{name}"
+        );
+        assert_eq!(throttles(&cluster.metadata()), [""; 0]);
+    }
+}
