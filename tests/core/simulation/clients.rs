@@ -161,6 +161,10 @@ impl Broker {
         }
     }
 
+    pub fn leave(&mut self) {
+        self.leaving = true;
+    }
+
     /// The epoch of its registration as far as it knows, or `None` while it shuts down.
     pub fn epoch(&self) -> Option<BrokerEpoch> {
         self.epoch.filter(|_| !self.leaving)
@@ -190,7 +194,7 @@ impl Broker {
         match rng.random_range(0..600) {
             _ if calm => {}
             0..3 => self.restart(None, history),
-            3..5 => self.leaving = true,
+            3..5 => self.leave(),
             5..7 => self.sleep_ms = rng.random_range(1_000..20_000),
             // Only one disk fails: a broker without any disk exits.
             7..10 if self.failed_directory.is_none() => {

@@ -245,7 +245,7 @@ fn a_broker_of_a_failed_first_leader_is_served() {
     }
 }
 
-/// A heartbeat from before a controlled shutdown arrives after it. This seed has met that by chance. With many late messages,
+/// A heartbeat from before a controlled shutdown arrives after it. This seed has met that by chance. With many shutdowns and delays,
 /// it meets that several times, also after the timing of the controller has changed.
 #[test]
 fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
@@ -254,8 +254,8 @@ fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
         nodes: 1,
         faults: Default::default(),
         crash_one_in: None,
-        repeat_one_in: Some(2),
-        delay_one_in: Some(5),
+        many_shutdowns: true,
+        delay_one_in: Some(3),
         faults_until_ms: 300_000,
         ends_at_ms: 320_000,
         ..Plan::with_moves(5_754)

@@ -70,6 +70,8 @@ pub struct Plan {
     pub heartbeats: Heartbeats,
     /// Brokers neither restart nor lose disks.
     pub calm_brokers: bool,
+    /// Brokers ask for a controlled shutdown after a few requests.
+    pub many_shutdowns: bool,
     /// If this is set, brokers have connections that close, and listeners that answer probes.
     pub reach: Option<Reach>,
     /// A second broker is started with an id that is in use.
@@ -191,6 +193,7 @@ impl Plan {
             moves: false,
             planned_moves: false,
             many_throttles: false,
+            many_shutdowns: false,
             bug: None,
         }
         .limit_clock_skew()

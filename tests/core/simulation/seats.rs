@@ -188,6 +188,9 @@ impl World {
                 });
                 let core = source.and_then(|source| source.core.as_ref());
                 broker.read(&mut self.rng, core.and_then(Core::stable_end), calm);
+                if self.plan.many_shutdowns && !calm && self.rng.random_ratio(1, 4) {
+                    broker.leave();
+                }
                 let state = self.checker.images.up_to(broker.has_read());
                 let (version, request) = broker.ask(&mut self.rng, state, calm, history);
                 (seat.to, version, request)
