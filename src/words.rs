@@ -30,6 +30,21 @@ pub fn listed(items: impl IntoIterator<Item = impl Display>) -> String {
     }
 }
 
+/// Like [`listed`], but ends with `and 3 more` after twenty items.
+pub fn first_of(
+    items: impl IntoIterator<Item = impl Display, IntoIter: ExactSizeIterator>,
+) -> String {
+    const MAX_ITEMS: usize = 20;
+    let items = items.into_iter();
+    let more = (items.len() > MAX_ITEMS).then(|| format!("{} more", items.len() - MAX_ITEMS));
+    listed(
+        items
+            .take(MAX_ITEMS)
+            .map(|item| item.to_string())
+            .chain(more),
+    )
+}
+
 /// Returns `broker 1`, or `brokers 1 and 2`.
 pub fn brokers(ids: impl IntoIterator<Item = impl Display, IntoIter: ExactSizeIterator>) -> String {
     let ids = ids.into_iter();

@@ -1,11 +1,15 @@
-//! Asks brokers for the sizes of their replicas, and for the use of their disks.
+//! Asks brokers for the sizes of their replicas, the use of their disks, and their minimum in sync.
 
-use std::{collections::BTreeMap, thread};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    thread,
+};
 
 use super::connection::{Connector, RequestError};
 use crate::{
     metadata::{
         State,
+        configs::{MIN_INSYNC_REPLICAS, ResourceType},
         moves::{
             plan::space::{Disk, Usage},
             planned_move::Move,
@@ -17,6 +21,7 @@ use crate::{
         api::Response,
         messages::{
             describe_cluster::{DescribeClusterBroker, DescribeClusterRequest},
+            describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
             describe_log_dirs::{
                 DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
             },
@@ -27,6 +32,7 @@ use crate::{
 
 /// Supported since Kafka 3.3.
 const LOG_DIRS_VERSION: i16 = 4;
+const CONFIGS_VERSION: i16 = 4;
 /// How many brokers are asked at the same time.
 const AT_ONCE: usize = 16;
 
@@ -58,6 +64,40 @@ impl Brokers {
             Response::DescribeCluster(it) => {
                 Err(RequestError::refused(it.error_code, it.error_code))
             }
+            _ => unreachable!("a response is decoded with the API key of its request"),
+        }
+    }
+
+    /// Returns the `min.insync.replicas` of one broker. That needs the right DESCRIBE_CONFIGS.
+    pub fn min_isr(&self, connector: &Connector) -> Option<usize> {
+        let broker = self.brokers.first()?;
+        let resource = DescribeConfigsResource {
+            resource_type: ResourceType::BROKER.0,
+            resource_name: broker.broker_id.to_string(),
+            configuration_keys: Some(vec![MIN_INSYNC_REPLICAS.to_owned()]),
+            ..Default::default()
+        };
+        let request = DescribeConfigsRequest {
+            resources: vec![resource],
+            ..Default::default()
+        };
+        match connector
+            .ask(
+                (&broker.host, broker.port.try_into().ok()?),
+                &request.into(),
+                CONFIGS_VERSION,
+            )
+            .ok()?
+        {
+            Response::DescribeConfigs(it) => it
+                .results
+                .first()?
+                .configs
+                .first()?
+                .value
+                .as_ref()?
+                .parse()
+                .ok(),
             _ => unreachable!("a response is decoded with the API key of its request"),
         }
     }
@@ -124,7 +164,8 @@ impl Sizes {
             .find_map(|it| it.replicas.get(&key).copied())
     }
 
-    pub fn usage(&self, state: &State, max_percent: u8) -> Usage {
+    /// The `states` are from before and after the brokers were asked.
+    pub fn usage(&self, states: [&State; 2], max_percent: u8) -> Usage {
         let mut sizes = BTreeMap::new();
         for (key, bytes) in self
             .directories
@@ -139,7 +180,10 @@ impl Sizes {
         for (id, directories) in self.directories.iter().filter(|(_, all)| !all.is_empty()) {
             let mut own = Vec::from_iter(directories.iter().map(|it| it.disk));
             // A replica that catches up will need the size of its leader.
-            for key in state.topics.with(Mark::OutOfSync(*id)) {
+            let behind = states
+                .iter()
+                .flat_map(|it| it.topics.with(Mark::OutOfSync(*id)));
+            for key in BTreeSet::from_iter(behind) {
                 let missing =
                     sizes.get(&key).unwrap_or(&0) - self.of_replica(key, *id).unwrap_or(0);
                 let place = directories

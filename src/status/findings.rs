@@ -18,7 +18,7 @@ use crate::{
     metadata::{
         health::Health,
         moves::{progress::Progress, wishes::Mode},
-        overview::Totals,
+        overview::{BrokerView, Totals},
         partitions::offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
         replaced_leaders::ReplacedLeader,
     },
@@ -55,6 +55,7 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
         found.extend(health.replaced_leaders.iter().map(replaced_leader));
         found.extend(fenced_brokers(health, report));
         found.extend(hindered_moves(health));
+        found.extend(health.overview.brokers.iter().filter_map(partly_drained));
         found.extend(none_in_service(health));
     }
     for voter in report.voters.iter().filter(|it| !report.is_refused(it.id)) {
@@ -341,6 +342,17 @@ fn hindered_moves(health: &Health) -> impl Iterator<Item = Finding> {
     hindrances.map(|it| Finding::new(FindingKind::HinderedMoves, it.what(), it.remedy()))
 }
 
+fn partly_drained(broker: &BrokerView) -> Option<Finding> {
+    let id = broker.id;
+    (broker.mode == Some(Mode::PartlyDrained)).then(|| {
+        Finding::new(
+            FindingKind::HinderedMoves,
+            format!("The drain of broker {id} has left replicas that were offline, or not in its plan."),
+            format!("Keep its disks. To plan the rest, or to see why it cannot move, run: kraftd broker drain {id}"),
+        )
+    })
+}
+
 fn none_in_service(health: &Health) -> Option<Finding> {
     let modes = || health.overview.brokers.iter().map(|it| it.mode);
     (modes().all(|it| it.is_some()) && modes().any(|it| it == Some(Mode::Maintenance))).then(|| {
@@ -376,7 +388,7 @@ fn fenced_brokers(health: &Health, report: &Report) -> Option<Finding> {
         FindingKind::FencedBrokers,
         what,
         "A fenced broker is down, has just started, or cannot reach the active controller. Check its log. If it will not \
-         return, move its replicas with `kraftd broker drain ID --execute`. When no replica is left on it, run: \
+         return, move its replicas with `kraftd broker drain ID --bootstrap-server HOST:PORT --execute`. When no replica is left on it, run: \
          kafka-cluster.sh unregister --bootstrap-server HOST:PORT --id ID",
     ))
 }

@@ -1,7 +1,7 @@
 //! `kraftd broker can-stop`
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io::{self, Write},
     process::ExitCode,
     thread,
@@ -16,7 +16,7 @@ use kraftd::{
         configs::{MIN_INSYNC_REPLICAS, minimum::Source},
     },
     protocol::NodeId,
-    words::{brokers, counted, joined, listed},
+    words::{brokers, counted, first_of, joined, listed},
 };
 use serde_json::json;
 
@@ -114,7 +114,7 @@ pub fn run(arguments: &Arguments) -> Done {
     } else {
         output::print(|out| {
             write_verdict(out, state, &question)?;
-            write_assumptions(out, &question)
+            write_assumptions(out, state, &question)
         })?;
     }
     can_stop.then_some(()).ok_or(ExitCode::FAILURE)
@@ -197,22 +197,22 @@ fn harms<'a>(obstacles: impl Iterator<Item = Obstacle<'a>>) -> String {
 }
 
 fn about_quorum(lost: &LostMajority) -> String {
+    let controllers = |ids: &[NodeId]| listed(ids.iter().map(|id| format!("controller {id}")));
     let advice = match (lost.is_permanent, lost.voters) {
         (true, ..3) => "Waiting will not help. Add voters, or use --accept-outage.".to_owned(),
         (true, _) => "Stop fewer nodes at a time.".to_owned(),
         (false, _) => format!(
-            "Voters that are down, behind or in maintenance: {}. See `kraftd status`.",
-            listed(&lost.away)
+            "Wait for {} to run, catch up and leave any maintenance.",
+            controllers(&lost.away)
         ),
     };
     format!(
-        "the quorum of {} would lose its majority. Voters that may stop, too: {}. {advice}",
-        counted(lost.voters, "voter"),
-        listed(&lost.stopping)
+        "{} would stop, too, and the quorum would lose its majority. {advice}",
+        controllers(&lost.stopping)
     )
 }
 
-fn write_assumptions(out: &mut dyn Write, question: &Question) -> io::Result<()> {
+fn write_assumptions(out: &mut dyn Write, state: &State, question: &Question) -> io::Result<()> {
     if !question.brokers_in_maintenance.is_empty() {
         writeln!(
             out,
@@ -237,7 +237,7 @@ fn write_assumptions(out: &mut dyn Write, question: &Question) -> io::Result<()>
         )?,
         _ => {}
     }
-    if !question.silent_brokers.is_empty() {
+    if !question.silent_brokers.is_empty() && !question.may_hear_more {
         writeln!(
             out,
             "The leader has not heard from {} for {} s, so the answer does not count on those replicas.",
@@ -251,13 +251,29 @@ fn write_assumptions(out: &mut dyn Write, question: &Question) -> io::Result<()>
             "The metadata sets no default for {MIN_INSYNC_REPLICAS}, so the answer assumes 2 for topics with three or more \
              replicas. If the brokers have another default, use --min-insync-replicas."
         )?;
+        let doubles = state.topics.by_name().filter(|(_, key, it)| {
+            it.replicas.len() == 2
+                && state.topics.min_isr(key.topic_id).is_none()
+                && it
+                    .isr
+                    .iter()
+                    .any(|id| question.demands.stopping.contains(id))
+        });
+        let topics = BTreeSet::from_iter(doubles.map(|(topic, ..)| topic));
+        if !topics.is_empty() {
+            writeln!(
+                out,
+                "With a default of 2, these topics would refuse writes: {}.",
+                first_of(topics)
+            )?;
+        }
     }
     Ok(())
 }
 
 fn cells(obstacle: Obstacle) -> [String; 5] {
     let reason = match obstacle.harm {
-        Harm::Offline => "no other replica is in sync".to_owned(),
+        Harm::Offline => "no replica would stay in sync".to_owned(),
         Harm::UnderReplicated => "not all replicas are in sync".to_owned(),
         Harm::UnderMinIsr => format!(
             "{} would be in sync, {} needed",

@@ -1,18 +1,16 @@
 //! The options of `kraftd broker drain` and `kraftd rebalance`.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::path::PathBuf;
 
 use kraftd::{
-    metadata::moves::{plan::Goal, wishes::UNLIMITED},
+    config::listeners::host_port,
+    metadata::moves::{command::Command, plan::Goal, wishes::UNLIMITED},
     protocol::NodeId,
-    words::joined,
+    words::shell_word,
 };
 
 use super::session;
 use crate::cli::{broker_ids, target};
-
-/// A longer list of topics is cut in the stored command.
-const MAX_COMMAND_BYTES: usize = 1_000;
 
 #[derive(clap::Args)]
 pub struct Drain {
@@ -20,7 +18,7 @@ pub struct Drain {
     #[arg(value_name = "ID", required = true, value_delimiter = ',', value_parser = broker_ids::parse)]
     pub(super) brokers: Vec<NodeId>,
     /// Let partitions end in fewer racks, or with more replicas in one rack, if there is no other place. For a lost zone.
-    #[arg(long, conflicts_with_all = ["plan", "cancel"])]
+    #[arg(long, conflicts_with = "cancel")]
     pub(super) allow_fewer_racks: bool,
     #[command(flatten)]
     pub(super) arguments: Arguments,
@@ -29,10 +27,10 @@ pub struct Drain {
 #[derive(clap::Args)]
 pub struct Rebalance {
     /// What to even out. Defaults to count.
-    #[arg(long, value_enum, conflicts_with_all = ["plan", "cancel"])]
+    #[arg(long, value_enum, conflicts_with = "cancel")]
     by: Option<Measure>,
     /// Give each partition of the named topics this many replicas, and move no others.
-    #[arg(long, value_name = "N", requires = "topics", conflicts_with_all = ["by", "plan", "cancel"], value_parser = clap::value_parser!(u8).range(1..=100))]
+    #[arg(long, value_name = "N", requires = "topics", conflicts_with_all = ["by", "cancel"], value_parser = clap::value_parser!(u8).range(1..=100))]
     replication_factor: Option<u8>,
     #[command(flatten)]
     pub(super) arguments: Arguments,
@@ -65,7 +63,7 @@ pub(super) struct Arguments {
     #[arg(long, value_name = "FILE")]
     pub save: Option<PathBuf>,
     /// Use the plan that --save has written, instead of a new one. Fails if it is stale.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["save", "topics", "targets"])]
+    #[arg(long, value_name = "FILE", conflicts_with = "save")]
     pub plan: Option<PathBuf>,
     /// Bytes per second that each broker may copy for the moves, such as 200MB, or none. Defaults to 50MB. Run the
     /// command again to change it.
@@ -99,33 +97,29 @@ impl Rebalance {
 }
 
 impl Arguments {
-    /// Returns the command with the options that choose its moves. A repeated command has the same words.
-    pub fn command(&self, goal: &Goal) -> String {
-        let mut words = command_of(goal);
-        if !self.topics.is_empty() {
-            words += &format!(" --topic {}", joined(BTreeSet::from_iter(&self.topics)));
-        }
-        if !self.targets.is_empty() {
-            words += &format!(" --to {}", joined(BTreeSet::from_iter(&self.targets)));
-        }
-        match words.get(..MAX_COMMAND_BYTES) {
-            Some(first) => format!("{first}... ({:08x})", crc32c::crc32c(words.as_bytes())),
-            None => words,
+    pub fn command(&self, goal: Goal) -> Command {
+        Command {
+            goal,
+            topics: self.topics.iter().cloned().collect(),
+            targets: self.targets.iter().copied().collect(),
         }
     }
-}
 
-/// Whether a command has this goal, with any further options.
-pub(super) fn has_goal(command: &str, goal: &Goal) -> bool {
-    format!("{command} ").starts_with(&format!("{} ", command_of(goal)))
-}
-
-pub(super) fn command_of(goal: &Goal) -> String {
-    match goal {
-        Goal::Drain(ids) => format!("broker drain {}", joined(ids)),
-        Goal::Rebalance => "rebalance".to_owned(),
-        Goal::RebalanceBySize => "rebalance --by size".to_owned(),
-        Goal::ReplicationFactor(factor) => format!("rebalance --replication-factor {factor}"),
+    /// Returns the options that check the space, as they are typed.
+    pub fn space_options(&self) -> String {
+        let Some((host, port)) = self.bootstrap_server.first() else {
+            return String::new();
+        };
+        let file = self
+            .broker_config
+            .as_ref()
+            .map(|it| format!(" --broker-config {}", shell_word(it.display())));
+        format!(
+            " --bootstrap-server {}{} --max-disk-use {}",
+            shell_word(host_port(host, *port)),
+            file.unwrap_or_default(),
+            self.max_disk_use
+        )
     }
 }
 

@@ -94,7 +94,10 @@ pub fn resume(
     broker_ids::check_known(session.state(), ids)?;
     // A script that patches all brokers, or that tries again, must not end a drain.
     let wishes = session.state().wishes.clone();
-    let is_drained = |id| !wishes.maintains(id) && wishes.mode(id) == Some(Mode::Drained);
+    let is_drained = |id| {
+        !wishes.maintains(id)
+            && matches!(wishes.mode(id), Some(Mode::Drained | Mode::PartlyDrained))
+    };
     let key = |id| if is_drained(id) { DRAIN } else { MAINTENANCE };
     session.send(&Vec::from_iter(
         ids.iter().map(|id| (Some(*id), key(*id), None)),
@@ -108,7 +111,7 @@ pub fn resume(
     let state = session.state();
     report(&session, ids, |id, leaders| match state.wishes.mode(id) {
         Some(Mode::Draining) => format!(
-            "Broker {id} is not in maintenance, but is still being drained. To end that, run: kraftd broker drain {id} --cancel"
+            "Broker {id} has no maintenance now, but is still being drained. To end that, run: kraftd broker drain {id} --cancel"
         ),
         Some(mode) => format!(
             "Broker {id} has left maintenance, and is still {mode}. To end that, too, run this command again."

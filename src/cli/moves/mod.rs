@@ -2,6 +2,7 @@
 //! controller, and watch it work.
 
 mod arguments;
+mod cancel;
 pub mod maintain;
 mod plan_file;
 mod preview;
@@ -14,15 +15,13 @@ mod watch;
 use std::collections::BTreeSet;
 
 use kraftd::{
-    client::wishes::Setting,
     metadata::{
-        State,
         configs::minimum::Minimum,
         moves::{
+            command::Command,
             plan::{Constraints, Goal},
             planned_move::{Move, Status},
-            survey::Survey,
-            wishes::{DRAIN, REBALANCE, THROTTLE, UNLIMITED},
+            wishes::UNLIMITED,
         },
     },
     protocol::NodeId,
@@ -31,13 +30,8 @@ use kraftd::{
 
 pub use self::arguments::{Drain, Rebalance};
 use self::{
-    arguments::{Arguments, has_goal},
-    plan_file::PlanFile,
-    preview::Preview,
-    proposal::{Proposal, running_command},
-    session::Session,
-    sizes::Gauge,
-    watch::watch,
+    arguments::Arguments, plan_file::PlanFile, preview::Preview, proposal::Proposal,
+    session::Session, sizes::Gauge, watch::watch,
 };
 use super::{
     broker_ids, fail,
@@ -47,92 +41,67 @@ use super::{
 pub fn drain(drain: &Drain) -> Done {
     let (ids, arguments) = (BTreeSet::from_iter(drain.brokers.clone()), &drain.arguments);
     let mut session = Session::open(&arguments.session, "broker drain")?;
-    let (state, goal) = (session.state(), Goal::Drain(ids.clone()));
-    broker_ids::check_known(state, &drain.brokers)?;
-    if !arguments.cancel {
-        let constraints = Constraints {
-            may_worsen_racks: drain.allow_fewer_racks,
-            ..Constraints::default()
-        };
-        return run(&mut session, arguments, &goal, constraints);
+    broker_ids::check_known(session.state(), &drain.brokers)?;
+    if arguments.cancel {
+        return cancel::drain(&mut session, &ids);
     }
-    let running = state.wishes.draining().filter(|id| ids.contains(id));
-    let mut settings: Vec<Setting> = running.map(|id| (Some(id), DRAIN, None)).collect();
-    // A drain of some topics runs as a rebalance.
-    let is_partial = running_command(state).is_some_and(|it| has_goal(&it, &goal));
-    settings.extend(is_partial.then_some((None, REBALANCE, None)));
-    cancel(
+    let constraints = Constraints {
+        may_worsen_racks: drain.allow_fewer_racks,
+        ..Constraints::default()
+    };
+    run(
         &mut session,
-        &settings,
-        &format!("drain of {}", brokers(&ids)),
+        arguments,
+        arguments.command(Goal::Drain(ids)),
+        constraints,
     )
 }
 
 pub fn rebalance(rebalance: &Rebalance) -> Done {
-    let (goal, arguments) = (rebalance.goal(), &rebalance.arguments);
+    let arguments = &rebalance.arguments;
     let mut session = Session::open(&arguments.session, "rebalance")?;
-    if !arguments.cancel {
-        return run(&mut session, arguments, &goal, Constraints::default());
+    if arguments.cancel {
+        return cancel::rebalance(&mut session);
     }
-    let settings = session
-        .state()
-        .wishes
-        .rebalance
-        .then_some((None, REBALANCE, None));
-    cancel(&mut session, settings.as_slice(), "rebalance")
+    let command = arguments.command(rebalance.goal());
+    run(&mut session, arguments, command, Constraints::default())
 }
 
 fn run(
     session: &mut Session,
     arguments: &Arguments,
-    goal: &Goal,
+    command: Command,
     mut constraints: Constraints,
 ) -> Done {
-    let gauge = Gauge::open(session, arguments)?;
-    constraints.usage = gauge
-        .as_ref()
-        .map(|it| it.usage(session.state(), arguments.max_disk_use));
     let cluster_id = session.replica.leader.cluster_id().map_err(fail)?;
+    let gauge = Gauge::open(arguments, &cluster_id)?;
+    if let Some(gauge) = &gauge {
+        constraints.reported_min_isr = gauge.min_isr();
+        constraints.usage = Some(gauge.usage(session, arguments.max_disk_use)?);
+    }
     let proposal = match &arguments.plan {
         Some(path) => PlanFile::read(path)
-            .and_then(|it| it.proposal(session.state(), &cluster_id, goal, constraints)),
-        None => Proposal::make(session.state(), arguments, goal, constraints),
+            .and_then(|it| it.proposal(session.state(), &cluster_id, &command, constraints)),
+        None => Proposal::make(session.state(), command, constraints),
     };
     let proposal = proposal.map_err(fail)?;
-    show(session, arguments, goal, &proposal)?;
+    show(session, arguments, &proposal)?;
     if let Some(path) = &arguments.save {
         let file = PlanFile::of(session.state(), cluster_id, &proposal);
-        session.tell(file.write(path, goal).map_err(fail)?);
+        session.tell(file.write(path, &arguments.space_options()).map_err(fail)?);
     }
-    if !proposal.changes_anything() && !proposal.is_stored {
-        return conclude(session, goal, &proposal, None);
+    match (arguments.execute, proposal.is_stored) {
+        (_, false) if !proposal.changes_anything() => return conclude(session, &proposal, None),
+        (true, _) => return execute(session, arguments, &proposal, gauge),
+        (false, true) => session.tell("Nothing was changed. To wait for the end, add --execute."),
+        (false, false) => session.tell("Nothing was changed. To begin, add --execute."),
     }
-    if !arguments.execute {
-        session.tell(match proposal.is_stored {
-            true => "Nothing was changed. To wait for the end, add --execute.",
-            false => "Nothing was changed. To begin, add --execute.",
-        });
-        return Ok(());
-    }
-    let awaited = [
-        session.state().moves_under_way(),
-        proposal.plan.moves.clone(),
-    ]
-    .concat();
-    send(session, arguments, &proposal)?;
-    if arguments.session.no_wait {
-        return Ok(());
-    }
-    match proposal.emptied(goal) {
-        Some(ids) => watch(session, gauge, |state| is_draining(state, ids))?,
-        None => watch(session, gauge, |state| state.wishes.rebalance)?,
-    }
-    conclude(session, goal, &proposal, Some(&awaited))
+    Ok(())
 }
 
 /// Prints the plan. Fails if it cannot be carried out.
-fn show(session: &Session, arguments: &Arguments, goal: &Goal, proposal: &Proposal) -> Done {
-    let state = session.state();
+fn show(session: &Session, arguments: &Arguments, proposal: &Proposal) -> Done {
+    let (state, goal) = (session.state(), &proposal.command.goal);
     let preview = Preview::new(state, &proposal.plan, proposal.constraints.usage.as_ref());
     let throttle = arguments
         .throttle
@@ -143,7 +112,7 @@ fn show(session: &Session, arguments: &Arguments, goal: &Goal, proposal: &Propos
     }
     let drains = &proposal.encoded.header.drains;
     let is_running = !drains.is_empty() && state.wishes.draining().eq(drains.iter().copied());
-    match remarks::obstacles(goal, &proposal.plan) {
+    match remarks::obstacles(&proposal.command, &proposal.plan) {
         // The operator must be able to change the throttle.
         Some(problem) if arguments.execute && is_running => session.tell(problem),
         Some(problem) => return Err(fail(problem)),
@@ -167,38 +136,39 @@ fn show(session: &Session, arguments: &Arguments, goal: &Goal, proposal: &Propos
     }
 }
 
-fn send(session: &mut Session, arguments: &Arguments, proposal: &Proposal) -> Done {
-    let plan = (!proposal.is_stored).then(|| proposal.encoded.settings());
-    let mut settings: Vec<Setting> = plan
-        .iter()
-        .flatten()
-        .map(|(key, value)| (None, key.as_str(), Some(value.clone())))
-        .collect();
+fn execute(
+    session: &mut Session,
+    arguments: &Arguments,
+    proposal: &Proposal,
+    gauge: Option<Gauge>,
+) -> Done {
+    let awaited = [
+        session.state().moves_under_way(),
+        proposal.plan.moves.clone(),
+    ]
+    .concat();
     let throttle = arguments
         .throttle
         .map(|rate| rate.0.map_or(UNLIMITED.to_owned(), |it| it.to_string()));
-    settings.extend(throttle.map(|value| (None, THROTTLE, Some(value))));
-    session.send(&settings)?;
+    session.send_plan((!proposal.is_stored).then_some(&proposal.encoded), throttle)?;
     session.tell("The controller has the request, and works on it without this command. `kraftd status` shows its progress, and --cancel stops it.");
-    Ok(())
-}
-
-/// Whether one of these drains runs, and can get further.
-fn is_draining(state: &State, ids: &BTreeSet<NodeId>) -> bool {
-    let is_idle = state
-        .progress()
-        .is_some_and(|it| it.moving + it.waiting == 0 && it.hindrance.is_some());
-    let is_stuck = is_idle && state.pause_of_moves().is_none() && Survey::of(state).is_exhausted();
-    state.wishes.draining().any(|id| ids.contains(&id)) && !is_stuck
+    if arguments.session.no_wait {
+        return Ok(());
+    }
+    watch(session, gauge, |state| match proposal.command.emptied() {
+        Some(ids) => state.wishes.draining().any(|id| ids.contains(&id)),
+        None => state.wishes.rebalance,
+    })?;
+    conclude(session, proposal, Some(&awaited))
 }
 
 /// Says whether the goal is reached. `awaited` is `None` if there was nothing to move.
-fn conclude(session: &Session, goal: &Goal, proposal: &Proposal, awaited: Option<&[Move]>) -> Done {
-    let state = session.state();
-    if let Some(ids) = proposal.emptied(goal) {
+fn conclude(session: &Session, proposal: &Proposal, awaited: Option<&[Move]>) -> Done {
+    let (state, command) = (session.state(), &proposal.command);
+    if let Some(ids) = command.emptied() {
         return conclude_drain(session, ids);
     }
-    let (minimum, mut left) = (Minimum::stored(state), proposal.encoded.header.postponed);
+    let (minimum, mut missed) = (Minimum::stored(state), proposal.encoded.header.postponed);
     for it in awaited
         .unwrap_or_default()
         .iter()
@@ -206,24 +176,25 @@ fn conclude(session: &Session, goal: &Goal, proposal: &Proposal, awaited: Option
     {
         match it.status(state, minimum) {
             Status::Done => {}
-            Status::Stale(_) => left += 1,
-            Status::Pending | Status::UnderWay => return Err(fail("The rebalance was cancelled.")),
+            Status::Stale(_) => missed = missed.saturating_add(1),
+            Status::Pending | Status::UnderWay => {
+                return Err(fail("The plan was cancelled, or a drain has replaced it."));
+            }
         }
     }
-    let skipped = proposal.plan.skipped.len();
-    left += if goal.is_rebalance() { 0 } else { skipped };
+    let left = command.unmet(state).count().max(missed);
     if left > 0 {
         return Err(fail(format!(
             "The plan has ended, but {} did not move. To see why, or to plan the rest, run the command again.",
             counted(left, "partition")
         )));
     }
-    session.tell(match goal {
+    session.tell(match &command.goal {
         Goal::Drain(ids) => format!("No replica of those topics is left on {}.", brokers(ids)),
         Goal::ReplicationFactor(factor) => format!("Each partition of those topics has {}.", counted(factor, "replica")),
         Goal::Rebalance | Goal::RebalanceBySize => match awaited {
             Some(_) => "The rebalance has ended. Leaderships now go to the preferred leaders, unless auto.leader.rebalance.enable is false.",
-            None if skipped > 0 => "Nothing to move, except for the skipped partitions.",
+            None if !proposal.plan.skipped.is_empty() => "Nothing to move, except for the skipped partitions.",
             None => "Nothing to move: no move would make the brokers more even.",
         }
         .to_owned(),
@@ -249,26 +220,4 @@ fn conclude_drain(session: &Session, ids: &BTreeSet<NodeId>) -> Done {
         ),
         false => format!("The drain was cancelled. Broker {id} still has replicas."),
     }))
-}
-
-fn cancel(session: &mut Session, settings: &[Setting], what: &str) -> Done {
-    if session.arguments.json {
-        output::print(|out| {
-            writeln!(
-                out,
-                "{}",
-                serde_json::json!({"cancelled": !settings.is_empty()})
-            )
-        })?;
-    }
-    if settings.is_empty() {
-        session.tell(format!("No {what} is under way."));
-        return Ok(());
-    }
-    session.send(settings)?;
-    if !session.arguments.no_wait {
-        watch(session, None, |_| false)?;
-    }
-    session.tell(format!("The {what} is cancelled."));
-    Ok(())
 }

@@ -12,6 +12,7 @@ use kraftd::{
         State,
         configs::minimum::Minimum,
         moves::{
+            command::Command,
             plan::{Constraints, Goal, Obstacle, Plan},
             planned_move::{Move, Status},
         },
@@ -23,11 +24,7 @@ use kraftd::{
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{
-    arguments::{command_of, has_goal},
-    proposal::{Proposal, with_running_drains},
-    remarks,
-};
+use super::{proposal::Proposal, remarks};
 
 const VERSION: u32 = 1;
 /// Enough for the most moves, with the longest names and any indentation.
@@ -38,9 +35,7 @@ const MAX_BYTES: u64 = 128 << 20;
 pub struct PlanFile {
     version: u32,
     cluster_id: String,
-    command: String,
-    /// The brokers that end empty. `None` unless it is a drain of all topics.
-    drains: Option<BTreeSet<NodeId>>,
+    command: Command,
     /// The rack of each broker that a move names.
     racks: BTreeMap<NodeId, Option<String>>,
     /// The number of moves that did not fit.
@@ -78,8 +73,7 @@ impl PlanFile {
         PlanFile {
             version: VERSION,
             cluster_id,
-            command: header.command.clone().unwrap_or_default(),
-            drains: proposal.empties_brokers.then(|| header.drains.clone()),
+            command: proposal.command.clone(),
             racks: named
                 .into_iter()
                 .map(|id| (id, state.brokers.rack(id).map(str::to_owned)))
@@ -90,7 +84,7 @@ impl PlanFile {
     }
 
     /// Writes each move on a line of its own. Returns a message that says how to run the plan.
-    pub fn write(&self, path: &Path, goal: &Goal) -> Result<String, String> {
+    pub fn write(&self, path: &Path, options: &str) -> Result<String, String> {
         let (mut text, name) = (json!(self).to_string(), shell_word(path.display()));
         let lines = Vec::from_iter(self.moves.iter().map(|it| json!(it).to_string()));
         text.insert_str(
@@ -99,13 +93,9 @@ impl PlanFile {
         );
         fs::write(path, text + "\n")
             .map_err(|error| format!("Cannot write the plan to {name}: {error}"))?;
-        let command = command_of(if matches!(goal, Goal::Drain(_)) {
-            goal
-        } else {
-            &Goal::Rebalance
-        });
+        let command = self.short_command();
         Ok(format!(
-            "The plan is saved. To make exactly these moves, run: kraftd {command} --plan {name} --execute"
+            "The plan is saved. To make exactly these moves, run: {command} --plan {name}{options} --execute"
         ))
     }
 
@@ -129,7 +119,7 @@ impl PlanFile {
         self,
         state: &State,
         cluster_id: &str,
-        goal: &Goal,
+        typed: &Command,
         constraints: Constraints,
     ) -> Result<Proposal, String> {
         if self.cluster_id != cluster_id {
@@ -138,40 +128,42 @@ impl PlanFile {
                 escaped(&self.cluster_id)
             ));
         }
-        if !has_goal(&self.command, goal) {
-            return Err(format!(
-                "The plan is for another command, {}.",
-                escaped(&self.command)
-            ));
+        if *typed != self.command && *typed != self.short_command() {
+            return Err(format!("The plan is for another command: {}", self.command));
         }
-        let drains = match (goal, &self.drains) {
-            (Goal::Drain(ids), Some(_)) => Some(with_running_drains(state, ids)),
-            _ => None,
-        };
         let stale = |reason: String| format!("The plan is stale: {reason}. Make a new plan.");
-        let moves = self.open_moves(state, &constraints).map_err(stale)?;
-        let mut plan = Plan {
+        let moves = self.open_moves(state).map_err(stale)?;
+        let plan = Plan {
+            skipped: self.check_goal(state, &moves).map_err(stale)?,
             moves,
-            ..Plan::default()
+            obstacles: Vec::new(),
         };
-        if let Some(drains) = &drains {
-            plan.skipped = self
-                .check_drains(state, drains, &plan.moves)
-                .map_err(stale)?;
-        }
-        let mut proposal = Proposal::new(state, self.command, drains, plan, constraints)?;
+        let mut proposal = Proposal::new(state, self.command, plan, constraints)?;
         proposal.encoded.header.postponed = self.postponed.max(proposal.encoded.header.postponed);
         proposal
             .encoded
             .check(state)
             .map_err(|refusal| refusal.to_string())?;
-        match remarks::lack_of_space(&proposal).filter(|_| !proposal.is_stored) {
+        let has_sizes = proposal.plan.moves.iter().any(|it| it.bytes_to_copy() > 0);
+        match remarks::lack_of_space(&proposal) {
+            _ if proposal.is_stored => Ok(proposal),
             Some(lack) => Err(format!("{lack} Make a new plan.")),
+            None if has_sizes && proposal.constraints.usage.is_none() => {
+                Err("The partitions may have grown since the plan was saved. To check the space again, add --bootstrap-server.".to_owned())
+            }
             None => Ok(proposal),
         }
     }
 
-    fn open_moves(&self, state: &State, constraints: &Constraints) -> Result<Vec<Move>, String> {
+    /// Returns the command without its options, which the file has.
+    fn short_command(&self) -> Command {
+        Command::of(match &self.command.goal {
+            Goal::Drain(ids) => Goal::Drain(ids.clone()),
+            Goal::Rebalance | Goal::RebalanceBySize | Goal::ReplicationFactor(_) => Goal::Rebalance,
+        })
+    }
+
+    fn open_moves(&self, state: &State) -> Result<Vec<Move>, String> {
         let mut registered = self
             .racks
             .iter()
@@ -199,52 +191,61 @@ impl PlanFile {
                     ));
                 }
             }
-            let current = constraints
-                .usage
-                .as_ref()
-                .and_then(|usage| usage.sizes.get(&key));
-            moves.push(Move {
+            let saved = Move {
                 key,
                 from: it.from[..].into(),
                 to: it.to[..].into(),
-                bytes: current.copied().or(it.bytes),
-            });
+                bytes: it.bytes,
+            };
+            match saved.status(state, minimum) {
+                Status::Pending => moves.push(saved),
+                Status::UnderWay | Status::Done => {}
+                Status::Stale(why) => {
+                    return Err(format!(
+                        "{} cannot move, because {why}",
+                        state.topics.partition_name(key)
+                    ));
+                }
+            }
         }
-        moves.retain(|it| !matches!(it.status(state, minimum), Status::Done | Status::UnderWay));
         Ok(moves)
     }
 
-    /// Checks that the moves empty these brokers, and do nothing else. Returns the offline partitions that stay.
-    fn check_drains(
+    /// Checks that the moves reach the goal, and that of any running drain. Returns the offline partitions that stay.
+    fn check_goal(
         &self,
         state: &State,
-        drains: &BTreeSet<NodeId>,
         moves: &[Move],
     ) -> Result<Vec<(TopicIdPartition, Obstacle)>, String> {
-        let name = |key| state.topics.partition_name(key);
-        if let Some(it) = moves
-            .iter()
-            .find(|it| !it.old_brokers().any(|id| drains.contains(&id)))
-        {
-            return Err(format!(
-                "the move of {} takes no replica off a draining broker",
-                name(it.key)
-            ));
-        }
-        let complete = moves
-            .iter()
-            .filter(|it| !it.to.iter().any(|id| drains.contains(id)));
-        let (moved, mut skipped) = (BTreeSet::from_iter(complete.map(|it| it.key)), Vec::new());
-        for (_, key, partition) in state.topics.by_name() {
-            match partition
-                .target()
-                .find(|id| drains.contains(id) && !moved.contains(&key))
+        let (mut command, name) = (self.command.clone(), |key| state.topics.partition_name(key));
+        if let Some(named) = self.command.emptied() {
+            let all = BTreeSet::from_iter(named.iter().copied().chain(state.wishes.draining()));
+            if let Some(it) = moves
+                .iter()
+                .find(|it| it.old_brokers().any(|id| !all.contains(&id)))
             {
-                Some(_) if partition.leader.is_none() => skipped.push((key, Obstacle::Offline)),
-                Some(id) if self.postponed == 0 => {
-                    return Err(format!("it leaves {} on broker {id}", name(key)));
-                }
-                Some(_) | None => {}
+                return Err(format!(
+                    "it takes {} off a broker that is not being drained",
+                    name(it.key)
+                ));
+            }
+            command.goal = Goal::Drain(all);
+        }
+        let moved = BTreeSet::from_iter(
+            moves
+                .iter()
+                .filter(|it| command.is_met_by(&it.to))
+                .map(|it| it.key),
+        );
+        let mut skipped = Vec::new();
+        for (key, partition) in state
+            .topics
+            .each(command.unmet(state).filter(|key| !moved.contains(key)))
+        {
+            match partition.leader {
+                None => skipped.push((key, Obstacle::Offline)),
+                Some(_) if self.postponed > 0 => {}
+                Some(_) => return Err(format!("it lacks a move for {}", name(key))),
             }
         }
         Ok(skipped)

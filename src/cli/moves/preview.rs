@@ -324,7 +324,7 @@ impl<'a> Preview<'a> {
                 Obstacle::UnknownSize => "its leader has not reported its size",
                 Obstacle::Offline => "it is offline",
                 Obstacle::MinIsrAboveReplicationFactor => {
-                    "min.insync.replicas is above its replication factor, so a move would stop producers"
+                    "min.insync.replicas is above its old or new replication factor, so a move would stop producers"
                 }
             };
             table.push([

@@ -6,6 +6,7 @@ use kraftd::{
     metadata::{
         State,
         moves::{
+            command::Command,
             plan::{Constraints, Goal, Plan},
             planned_move::Move,
             stored_plan::StoredPlan,
@@ -17,98 +18,99 @@ use kraftd::{
     words::escaped,
 };
 
-use super::arguments::{Arguments, command_of};
 use crate::cli::progress::Bar;
 
 pub struct Proposal {
+    pub command: Command,
     /// Its moves are those that have not begun, as many as can be stored.
     pub plan: Plan,
     pub encoded: StoredPlan,
     pub constraints: Constraints,
     /// Whether the controller has these moves already, because the command is repeated.
     pub is_stored: bool,
-    /// Whether it is a drain of all topics. Any other plan runs as a rebalance.
-    pub empties_brokers: bool,
 }
 
 impl Proposal {
     pub fn make(
         state: &State,
-        arguments: &Arguments,
-        goal: &Goal,
+        command: Command,
         mut constraints: Constraints,
     ) -> Result<Proposal, String> {
-        narrow(state, arguments, goal, &mut constraints)?;
-        let (command, _bar) = (arguments.command(goal), Bar::spinner("Planning"));
-        let changes_throttle =
-            command == command_of(&Goal::Rebalance) && arguments.throttle.is_some();
-        let (plan, drains) = match (goal, running_command(state)) {
-            (Goal::Drain(ids), _) if constraints.topics.is_empty() => {
-                let drains = with_running_drains(state, ids);
-                constraints.kept = kept_moves(state, ids, &constraints.targets);
-                (
-                    Goal::Drain(drains.clone()).plan(state, &constraints),
-                    Some(drains),
-                )
+        let (running, _bar) = (state.wishes.running_rebalance(), Bar::spinner("Planning"));
+        if running.as_ref() == Some(&command) {
+            let rest = Plan {
+                moves: Survey::of(state).pending,
+                ..Plan::default()
+            };
+            return Proposal::new(state, command, rest, constraints);
+        }
+        narrow(state, &command, &mut constraints)?;
+        let plan = match command.emptied() {
+            Some(ids) => {
+                if running.is_none() {
+                    constraints.kept = kept_moves(state, ids, &command.targets);
+                }
+                Goal::Drain(drains(state, &command)).plan(state, &constraints)
             }
-            (_, Some(running)) if running == command || changes_throttle => (
-                Plan {
-                    moves: Survey::of(state).pending,
-                    ..Plan::default()
-                },
-                None,
-            ),
-            (_, Some(running)) => return Err(busy(&running)),
-            (Goal::RebalanceBySize, None) if constraints.usage.is_none() => {
-                return Err("--by size needs the sizes of the partitions. Add --bootstrap-server with the address of a broker.".to_owned());
-            }
-            (_, None) => (goal.plan(state, &constraints), None),
+            None => command.goal.plan(state, &constraints),
         };
-        Proposal::new(state, command, drains, plan, constraints)
+        Proposal::new(state, command, plan, constraints)
     }
 
-    /// `drains` is `None` for a plan that runs as a rebalance.
+    /// Fails if the command must wait for another plan.
     pub fn new(
         state: &State,
-        command: String,
-        drains: Option<BTreeSet<NodeId>>,
+        command: Command,
         mut plan: Plan,
         constraints: Constraints,
     ) -> Result<Proposal, String> {
-        let (empties_brokers, drains) = (drains.is_some(), drains.unwrap_or_default());
-        let draining = BTreeSet::from_iter(state.wishes.draining());
-        if let Some(id) = draining.first().filter(|_| !empties_brokers) {
-            return Err(format!(
-                "Broker {id} is being drained. Wait until that has ended, or cancel it."
-            ));
+        for it in &mut plan.moves {
+            let current = constraints
+                .usage
+                .as_ref()
+                .and_then(|usage| usage.sizes.get(&it.key));
+            it.bytes = current.copied().or(it.bytes);
         }
-        let stored = state.wishes.plan().filter(|it| match empties_brokers {
-            true => !drains.is_empty() && drains == draining && it.drains.is_superset(&drains),
-            false => state.wishes.rebalance && it.drains.is_empty(),
-        });
-        let mut encoded = StoredPlan::new(state, Some(command), drains, &plan.moves);
+        let mut encoded = StoredPlan::new(
+            state,
+            Some(command.clone()),
+            drains(state, &command),
+            &plan.moves,
+        );
         plan.moves.truncate(encoded.header.moves);
+        let (drains, draining) = (
+            &encoded.header.drains,
+            BTreeSet::from_iter(state.wishes.draining()),
+        );
+        let running = state.wishes.running_rebalance();
+        let stored = state.wishes.plan().filter(|it| match drains.is_empty() {
+            true => running.as_ref() == Some(&command),
+            false => *drains == draining && it.drains.is_superset(drains),
+        });
         let targets =
             |moves: &[Move]| BTreeMap::from_iter(moves.iter().map(|it| (it.key, it.to.clone())));
         let same = stored.filter(|_| targets(&plan.moves) == targets(&Survey::of(state).pending));
-        match (same, running_command(state)) {
-            (Some(header), _) => encoded.header.postponed = header.postponed,
-            (None, Some(running)) if !empties_brokers => return Err(busy(&running)),
-            (None, _) => {}
+        match (same, draining.first(), running) {
+            (Some(header), ..) => encoded.header.postponed = header.postponed,
+            (None, Some(id), _) if command.emptied().is_none() => {
+                return Err(format!(
+                    "Broker {id} is being drained. Wait until that has ended, or run: kraftd broker drain {id} --cancel"
+                ));
+            }
+            (None, _, Some(running)) if command.emptied().is_none() => {
+                return Err(format!(
+                    "Another plan is under way: `{running}`. Wait until it has ended, or run: kraftd rebalance --cancel"
+                ));
+            }
+            (None, ..) => {}
         }
         Ok(Proposal {
+            command,
             plan,
             encoded,
             constraints,
             is_stored: same.is_some(),
-            empties_brokers,
         })
-    }
-
-    /// Returns the brokers of the command that must end empty.
-    pub fn emptied<'a>(&self, goal: &'a Goal) -> Option<&'a BTreeSet<NodeId>> {
-        let Goal::Drain(ids) = goal else { return None };
-        self.empties_brokers.then_some(ids)
     }
 
     pub fn changes_anything(&self) -> bool {
@@ -116,40 +118,26 @@ impl Proposal {
     }
 }
 
-/// Returns the command of the rebalance that runs.
-pub fn running_command(state: &State) -> Option<String> {
-    let header = state
-        .wishes
-        .plan()
-        .filter(|it| state.wishes.rebalance && it.drains.is_empty())?;
-    Some(
-        header
-            .command
-            .clone()
-            .unwrap_or(command_of(&Goal::Rebalance)),
-    )
-}
-
-/// One plan has all drains. A broker that is drained already needs none.
-pub fn with_running_drains(state: &State, named: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+/// Returns the brokers that the plan must empty. One plan has all drains, and a drained broker needs none.
+fn drains(state: &State, command: &Command) -> BTreeSet<NodeId> {
     let is_open = |id: &NodeId| {
         state.wishes.mode(*id) != Some(Mode::Drained) || state.topics.has_replica_on(*id)
     };
-    named
-        .iter()
-        .copied()
-        .filter(is_open)
-        .chain(state.wishes.draining())
-        .collect()
+    let all = |named: &BTreeSet<NodeId>| {
+        named
+            .iter()
+            .copied()
+            .filter(is_open)
+            .chain(state.wishes.draining())
+            .collect()
+    };
+    command.emptied().map(all).unwrap_or_default()
 }
 
 /// Returns the waiting moves of the running drains. Those of the `named` brokers are planned again if `--to` excludes them.
 fn kept_moves(state: &State, named: &BTreeSet<NodeId>, targets: &BTreeSet<NodeId>) -> Vec<Move> {
-    if running_command(state).is_some() {
-        return Vec::new();
-    }
     let is_excluded = |it: &Move| {
-        it.old_brokers().any(|id| named.contains(&id))
+        it.old_brokers().all(|id| named.contains(&id))
             && it.new_brokers().any(|id| !targets.contains(&id))
     };
     let mut pending = Survey::of(state).pending;
@@ -157,38 +145,32 @@ fn kept_moves(state: &State, named: &BTreeSet<NodeId>, targets: &BTreeSet<NodeId
     pending
 }
 
-/// Adds `--topic` and `--to`.
-fn narrow(
-    state: &State,
-    arguments: &Arguments,
-    goal: &Goal,
-    constraints: &mut Constraints,
-) -> Result<(), String> {
-    for name in &arguments.topics {
+/// Checks the options, and adds `--topic` and `--to`.
+fn narrow(state: &State, command: &Command, constraints: &mut Constraints) -> Result<(), String> {
+    if command.goal == Goal::RebalanceBySize && constraints.usage.is_none() {
+        return Err("--by size needs the sizes of the partitions. Add --bootstrap-server with the address of a broker.".to_owned());
+    }
+    for name in &command.topics {
         let id = state
             .topics
             .id(name)
             .ok_or_else(|| format!("There is no topic {}.", escaped(name)))?;
         constraints.topics.insert(id);
     }
-    let members = goal.members(state);
-    let is_awaited = |id: &NodeId| state.wishes.plan().is_some() && state.may_get_replicas(*id);
-    if let Some(id) = arguments
-        .targets
-        .iter()
-        .find(|id| !members.contains(id) && !is_awaited(id))
-    {
+    let members = command.goal.members(state);
+    for id in command.targets.iter().filter(|id| !members.contains(id)) {
+        let cause = match state.brokers.get(*id) {
+            None => "is not registered",
+            Some(it) if !it.has_uncordoned_directory() => "has only cordoned log directories",
+            Some(it) if it.is_active() || state.wishes.avoids(*id) => "is drained",
+            // The running plan may wait for it.
+            Some(_) if state.wishes.plan().is_some() => continue,
+            Some(_) => "is fenced",
+        };
         return Err(format!(
-            "Broker {id} cannot be a target: it is not registered, is fenced, is cordoned, or is drained. See `kraftd broker list`."
+            "Broker {id} cannot be a target, because it {cause}."
         ));
     }
-    constraints.targets.extend(&arguments.targets);
+    constraints.targets.extend(&command.targets);
     Ok(())
-}
-
-fn busy(running: &str) -> String {
-    format!(
-        "Another plan is under way, that of the command {}. Wait until it has ended, or run: kraftd rebalance --cancel",
-        escaped(running)
-    )
 }

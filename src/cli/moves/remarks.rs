@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd::{
     metadata::{
         State,
-        configs::{
-            MIN_INSYNC_REPLICAS,
-            minimum::{Minimum, Source},
-        },
+        configs::{MIN_INSYNC_REPLICAS, minimum::Source},
         moves::{
+            command::Command,
             plan::{Constraints, Goal, Obstacle, Plan},
             planned_move::Move,
             progress::Hindrance,
@@ -17,23 +15,26 @@ use kraftd::{
         },
     },
     protocol::NodeId,
-    words::{brokers, counted, escaped},
+    words::{brokers, counted, escaped, first_of},
 };
 
-use super::proposal::{Proposal, running_command};
+use super::proposal::Proposal;
 
 /// Says why the plan cannot run, and what to do about each cause.
-pub fn obstacles(goal: &Goal, plan: &Plan) -> Option<String> {
+pub fn obstacles(command: &Command, plan: &Plan) -> Option<String> {
     let remedy = |(_, obstacle): &(_, Obstacle)| match obstacle {
+        Obstacle::TooFewBrokers | Obstacle::TooFewRacks if !command.targets.is_empty() => {
+            "Name more brokers in --to, or leave that option out."
+        }
         Obstacle::TooFewBrokers => {
             "Add a broker, or give those topics fewer replicas: kraftd rebalance --topic NAME --replication-factor N"
         }
         Obstacle::TooFewRacks => {
-            "Add a broker to that rack. If the rack is lost or retired, add --allow-fewer-racks."
+            "Add a broker to the rack of the drained one. If that rack is lost or retired, add --allow-fewer-racks."
         }
         Obstacle::MinIsrAboveReplicationFactor => {
             "Lower the minimum of those topics first: kafka-configs.sh --bootstrap-server HOST:PORT --alter --topic NAME --add-config \
-             min.insync.replicas=N"
+             min.insync.replicas=N\nIf you add replicas, restore the minimum afterwards, for example with --delete-config min.insync.replicas."
         }
         Obstacle::NoSpace => {
             "Add space or brokers, or raise --max-disk-use. A broker that is down counts as full."
@@ -44,10 +45,10 @@ pub fn obstacles(goal: &Goal, plan: &Plan) -> Option<String> {
         Obstacle::Offline => "`kraftd status` says how offline partitions get a leader.",
     };
     let remedies = Vec::from_iter(BTreeSet::from_iter(plan.obstacles.iter().map(remedy)));
-    let what = if matches!(goal, Goal::Drain(_)) {
+    let what = if matches!(command.goal, Goal::Drain(_)) {
         "be drained"
     } else {
-        "get that many replicas"
+        "get that replication factor"
     };
     let partitions = counted(plan.obstacles.len(), "partition");
     (!remedies.is_empty()).then(|| format!("{partitions} cannot {what}.\n{}", remedies.join("\n")))
@@ -82,19 +83,22 @@ pub fn remarks(state: &State, proposal: &Proposal, has_throttle: bool) -> Vec<St
             .progress()
             .map(|it| format!("Under way already. {it}")),
     );
-    if let Some(running) = running_command(state).filter(|_| !header.drains.is_empty()) {
+    if let Some(running) = state
+        .wishes
+        .running_rebalance()
+        .filter(|_| !header.drains.is_empty())
+    {
         lines.push(format!(
-            "The drain replaces the plan of the command {}. Run that again afterwards.",
-            escaped(&running)
+            "The drain replaces the plan of `{running}`. Run that again afterwards."
         ));
     }
     if header.postponed > 0 {
         lines.push(format!(
-            "A plan has no room for the other {}. Run the command again when it has ended.",
+            "The plan is too long, so it leaves out {}. Run the command again when it has ended.",
             counted(header.postponed, "move")
         ));
     }
-    lines.extend(unknown_minimum(state, plan));
+    lines.extend(unknown_minimum(state, proposal));
     lines.extend(lack_of_space(proposal));
     let targets: BTreeSet<NodeId> = plan.moves.iter().flat_map(|it| it.new_brokers()).collect();
     if proposal.constraints.usage.is_none() && !targets.is_empty() && !proposal.is_stored {
@@ -145,20 +149,25 @@ pub fn starting(state: &State) -> impl Iterator<Item = NodeId> {
 }
 
 /// Warns of moves that stop producers if the files of the brokers have a minimum of two, as many do.
-fn unknown_minimum(state: &State, plan: &Plan) -> Option<String> {
-    let has_default = Minimum::stored(state).source != Source::Unknown;
-    let mut single = plan
+fn unknown_minimum(state: &State, proposal: &Proposal) -> Option<String> {
+    let single = proposal
+        .plan
         .moves
         .iter()
-        .filter(|it| !has_default && it.from.len() == 1)
+        .filter(|it| it.from.len() == 1)
         .map(|it| it.key.topic_id);
-    let topic = state
-        .topics
-        .name(single.find(|id| state.topics.min_isr(*id).is_none())?)?;
-    Some(format!(
-        "The plan moves topics with one replica, such as {topic}. If the brokers have a {MIN_INSYNC_REPLICAS} above 1, they refuse \
-         acks=all during those moves. To prevent that, set {MIN_INSYNC_REPLICAS}=1 for those topics."
-    ))
+    let topics = BTreeSet::from_iter(
+        single
+            .filter(|id| state.topics.min_isr(*id).is_none())
+            .filter_map(|id| state.topics.name(id)),
+    );
+    (proposal.constraints.minimum(state).source == Source::Unknown && !topics.is_empty()).then(|| {
+        format!(
+            "The plan moves topics with one replica: {}. If the brokers have a {MIN_INSYNC_REPLICAS} above 1, they refuse acks=all \
+             during those moves. With --bootstrap-server and the right DESCRIBE_CONFIGS, this command checks that.",
+            first_of(topics)
+        )
+    })
 }
 
 /// Names the brokers and partitions that a rebalance leaves alone.
@@ -180,7 +189,7 @@ pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
         () if !broker.is_active() => format!("Broker {id} gets nothing, because it is fenced."),
         () => format!("Broker {id} gets nothing, because it has reported no space below --max-disk-use."),
     });
-    let minimum = Minimum::stored(state);
+    let minimum = constraints.minimum(state);
     let chosen = state
         .topics
         .iter()

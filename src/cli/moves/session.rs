@@ -11,7 +11,13 @@ use kraftd::{
     client::wishes::{self, Setting},
     console::{complain, say},
     inspect::{Replica, Start},
-    metadata::{State, moves::wishes::REBALANCE},
+    metadata::{
+        State,
+        moves::{
+            stored_plan::StoredPlan,
+            wishes::{REBALANCE, THROTTLE},
+        },
+    },
     protocol::ErrorCode,
 };
 
@@ -95,6 +101,21 @@ impl<'a> Session<'a> {
                 Err(error) => return Err(fail(error)),
             }
         }
+        self.refresh()
+    }
+
+    /// Gives the controller a plan, a throttle, or both in one batch.
+    pub fn send_plan(&mut self, plan: Option<&StoredPlan>, throttle: Option<String>) -> Done {
+        let values = plan.map(StoredPlan::settings).unwrap_or_default();
+        let of_plan = values
+            .iter()
+            .map(|(key, value)| (None, key.as_str(), Some(value.clone())));
+        self.send(&Vec::from_iter(
+            of_plan.chain(throttle.map(|it| (None, THROTTLE, Some(it)))),
+        ))
+    }
+
+    pub fn refresh(&mut self) -> Done {
         self.cluster.refresh(&mut self.replica, &|| false)
     }
 

@@ -41,7 +41,7 @@ pub struct Gauge {
 
 impl Gauge {
     /// Returns `None` without `--bootstrap-server`.
-    pub fn open(session: &mut Session, arguments: &Arguments) -> Result<Option<Gauge>, ExitCode> {
+    pub fn open(arguments: &Arguments, cluster_id: &str) -> Result<Option<Gauge>, ExitCode> {
         if arguments.bootstrap_server.is_empty() {
             return Ok(None);
         }
@@ -61,12 +61,7 @@ impl Gauge {
         let brokers = arguments.bootstrap_server.iter().find_map(ask).ok_or_else(|| {
             fail("Use the address of a broker's listener. If it has other security settings than the controllers, add --broker-config FILE.")
         })?;
-        if session
-            .replica
-            .leader
-            .cluster_id()
-            .is_ok_and(|id| id != brokers.cluster_id)
-        {
+        if brokers.cluster_id != cluster_id {
             return Err(fail(format!(
                 "That broker belongs to another cluster, {}.",
                 brokers.cluster_id
@@ -81,12 +76,19 @@ impl Gauge {
         }))
     }
 
-    pub fn usage(&self, state: &State, max_percent: u8) -> Usage {
-        let sizes = self.brokers.sizes(state, None, &self.patient);
+    pub fn min_isr(&self) -> Option<usize> {
+        self.brokers.min_isr(&self.quick)
+    }
+
+    /// This may take seconds, so it also brings the metadata up to date.
+    pub fn usage(&self, session: &mut Session, max_percent: u8) -> Result<Usage, ExitCode> {
+        let before = session.state().clone();
+        let sizes = self.brokers.sizes(&before, None, &self.patient);
         for (id, error) in &sizes.failures {
             complain!("Cannot read the log sizes of broker {id}, so it gets no new moves: {error}");
         }
-        sizes.usage(state, max_percent)
+        session.refresh()?;
+        Ok(sizes.usage([&before, session.state()], max_percent))
     }
 
     /// Returns the bytes of the moves that have ended, and of the copies so far.

@@ -2,7 +2,10 @@
 
 mod voters;
 
-use std::{collections::BTreeMap, time::Instant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
 
 use serde::Serialize;
 
@@ -31,7 +34,7 @@ pub struct Demands {
     pub stopping: Vec<NodeId>,
     #[serde(skip)]
     pub typed_min_isr: Option<usize>,
-    /// Whether to accept what the stop of one broker always causes.
+    /// Whether a partition or a quorum may fail if it can never spare a node.
     #[serde(skip)]
     pub accepts_outage: bool,
     /// Whether each replica on another broker must be in sync.
@@ -91,6 +94,8 @@ pub struct Inquiry {
     options: Options,
     connector: Connector,
     colocations: Colocations,
+    /// Each voter is asked once, because its address may not answer this machine.
+    asked: BTreeSet<NodeId>,
     began: Instant,
     /// The time of the first question, on the clock of the leader.
     first_ms: Option<i64>,
@@ -103,6 +108,7 @@ impl Inquiry {
             options,
             connector,
             colocations: Colocations::default(),
+            asked: BTreeSet::new(),
             began: Instant::now(),
             first_ms: None,
         }
@@ -114,9 +120,10 @@ impl Inquiry {
         replica: &mut Replica<()>,
     ) -> Result<Option<Question<'_>>, RequestError> {
         let (response, state) = (replica.leader.describe_quorum(), replica.state());
-        let addresses = response.as_ref().map(quorum::voters_of).unwrap_or_default();
-        let quorum = match response.and_then(quorum::partition_of) {
-            Ok(quorum) => quorum,
+        let (quorum, response) = match response
+            .and_then(|it| Ok((quorum::partition_of(it.clone())?, it)))
+        {
+            Ok(both) => both,
             Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
                 let reason = "This command needs the right DESCRIBE on the cluster, to see which brokers run.".to_owned();
                 return Err(RequestError { reason, ..error });
@@ -134,10 +141,14 @@ impl Inquiry {
         let fetches = |it: &ReplicaState| it.last_fetch_timestamp > since_ms;
         let is_recent = |it: &ReplicaState| it.last_caught_up_timestamp > since_ms - MAX_SILENCE_MS;
         let voters = || quorum.current_voters.iter();
-        let recent = addresses
+        self.colocations.note(quorum.leader_id, &response);
+        let recent = quorum::voters_of(&response)
             .into_iter()
             .filter(|voter| voters().any(|it| it.replica_id == voter.id && is_recent(it)));
-        self.colocations.ask(recent, &self.connector);
+        self.colocations.ask(
+            recent.filter(|it| self.asked.insert(it.id)),
+            &self.connector,
+        );
         let sound =
             BTreeMap::from_iter(voters().map(|it| (it.replica_id, fetches(it) && is_recent(it))));
         let lost_majority = self.colocations.lost_majority(state, &sound, stopping);

@@ -8,7 +8,7 @@ use crate::{
     client::{connection::Connector, quorum},
     config::Voter,
     metadata::{State, brokers::colocated},
-    protocol::NodeId,
+    protocol::{NodeId, messages::describe_quorum::DescribeQuorumResponse},
     raft::majority,
 };
 
@@ -29,12 +29,16 @@ pub struct LostMajority {
 pub(super) struct Colocations(BTreeMap<NodeId, Option<NodeId>>);
 
 impl Colocations {
+    pub fn note(&mut self, voter: NodeId, response: &DescribeQuorumResponse) {
+        self.0.insert(voter, colocated::read(response));
+    }
+
     pub fn ask(&mut self, voters: impl Iterator<Item = Voter>, connector: &Connector) {
         for voter in voters {
             if !self.0.contains_key(&voter.id)
                 && let Ok(response) = quorum::ask((&voter.host, voter.port), connector)
             {
-                self.0.insert(voter.id, colocated::read(&response));
+                self.note(voter.id, &response);
             }
         }
     }
@@ -46,26 +50,44 @@ impl Colocations {
         voters: &BTreeMap<NodeId, bool>,
         brokers: &[NodeId],
     ) -> Option<LostMajority> {
+        let brokers_of = self.worst_case(
+            voters,
+            brokers.iter().copied().chain(state.wishes.maintained()),
+        );
         // A Java node with both roles has one id.
-        let broker = |id: NodeId| self.0.get(&id).copied().flatten().unwrap_or(id);
-        let has_both_roles = self.0.values().any(Option::is_some);
-        let may_stop = |id: &NodeId| {
-            brokers.contains(&broker(*id))
-                || (has_both_roles && voters[id] && !self.0.contains_key(id))
-        };
-        let (stopping, mut away): (Vec<NodeId>, Vec<NodeId>) =
-            voters.keys().copied().partition(may_stop);
+        let broker = |id: NodeId| *brokers_of.get(&id).unwrap_or(&id);
+        let (stopping, mut away): (Vec<NodeId>, Vec<NodeId>) = voters
+            .keys()
+            .partition(|id| brokers.contains(&broker(**id)));
         away.retain(|id| !voters[id] || state.wishes.maintains(broker(*id)));
         let spare = voters.len().saturating_sub(majority(voters.len()));
         (!stopping.is_empty() && stopping.len() + away.len() > spare).then_some(LostMajority {
-            is_permanent: stopping
-                .iter()
-                .filter(|id| brokers.contains(&broker(**id)))
-                .count()
-                > spare,
+            is_permanent: stopping.len() > spare,
             stopping,
             away,
             voters: voters.len(),
         })
+    }
+
+    /// Returns the broker of each voter. If any voter has one, a running voter that has not answered may have one of these.
+    fn worst_case(
+        &self,
+        voters: &BTreeMap<NodeId, bool>,
+        brokers: impl Iterator<Item = NodeId>,
+    ) -> BTreeMap<NodeId, NodeId> {
+        let mut pairs = BTreeMap::from_iter(
+            self.0
+                .iter()
+                .filter_map(|(voter, broker)| Some((*voter, (*broker)?))),
+        );
+        let mut unknown = voters
+            .iter()
+            .filter(|(id, runs)| **runs && !self.0.contains_key(id));
+        for broker in brokers {
+            if !pairs.is_empty() && !pairs.values().any(|it| *it == broker) {
+                pairs.extend(unknown.next().map(|(voter, _)| (*voter, broker)));
+            }
+        }
+        pairs
     }
 }

@@ -16,7 +16,7 @@ use crate::{
 pub(super) const LEDGER: &str = "kraftd.moves";
 
 /// How many partitions are copied at the same time, in all and by one broker.
-const MAX_MOVES: usize = 50;
+const MAX_COPIED: usize = 50;
 const MAX_INCOMING: usize = 5;
 /// With this much for the moves, the ledger stays below the 32,767 bytes of a setting.
 const MAX_MOVE_BYTES: usize = 28_000;
@@ -50,7 +50,8 @@ pub(super) struct Rest {
     #[serde(skip_serializing_if = "is_default")]
     pub waiting_bytes: u64,
     /// See [`Survey::unplanned`] and [`Survey::offline`].
-    pub blocked: usize,
+    #[serde(rename = "blocked")]
+    pub unplanned: usize,
     #[serde(skip_serializing_if = "is_default")]
     pub offline: usize,
     /// The targets that are down or in maintenance.
@@ -58,7 +59,7 @@ pub(super) struct Rest {
     pub unready: BTreeSet<NodeId>,
 }
 
-/// What more can begin.
+/// The capacity that is free for more moves.
 pub(super) struct Slots {
     /// The brokers that can copy one more partition.
     open: BTreeSet<NodeId>,
@@ -147,7 +148,7 @@ impl Ledger {
                 .map(|(id, _)| id)
                 .filter(is_open)
                 .collect(),
-            free_bytes: match copied.len() < MAX_MOVES {
+            free_bytes: match copied.len() < MAX_COPIED {
                 true => MAX_MOVE_BYTES.saturating_sub(running.values().sum()),
                 false => 0,
             },
@@ -182,7 +183,7 @@ impl Rest {
                 .iter()
                 .map(Move::bytes_to_copy)
                 .fold(0, u64::saturating_add),
-            blocked: survey.unplanned,
+            unplanned: survey.unplanned,
             offline: survey.offline,
             unready: targets
                 .into_iter()

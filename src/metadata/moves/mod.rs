@@ -5,6 +5,7 @@
 //! with a [throttle]. The stored plan and the mover's `ledger` are settings, too. So Java replays all of it, and a new active
 //! controller continues from the log alone.
 
+pub mod command;
 mod ledger;
 pub mod mover;
 pub mod plan;

@@ -13,13 +13,16 @@ use super::{
     stored_plan::{self, Header, StoredPlan},
     survey::Survey,
     throttle,
-    wishes::{self, DONE, REBALANCE},
+    wishes::{self, DONE, DRAIN, INCOMPLETE, REBALANCE},
 };
 use crate::{
     metadata::{
         Cx, Outcome, State, configs::minimum::Minimum, partitions::reassignments::Reassigner,
     },
-    protocol::{NodeId, records::MetadataRecord},
+    protocol::{
+        NodeId,
+        records::{ConfigRecord, MetadataRecord},
+    },
     time::Time,
     words::counted,
 };
@@ -95,22 +98,20 @@ impl PlanJob {
     /// Plans for a wish that has no plan, or for what the controller's own plan has left.
     fn own_plan(&self, survey: &Survey) -> Option<StoredPlan> {
         let (state, drains) = (&self.state, &self.basis.drains);
-        let is_same_kind = |it: &&Header| it.drains.is_empty() == drains.is_empty();
-        let similar = self.basis.plan.as_ref().filter(is_same_kind);
-        let covering = similar.filter(|it| it.drains.is_superset(drains));
-        let has_left_some =
-            |it: &Header| survey.is_exhausted() && survey.unplanned + it.postponed > 0;
-        if covering.is_some_and(|it| it.command.is_some() || !has_left_some(it)) {
-            return None;
+        let covering = self.basis.plan.as_ref().filter(|it| it.covers(drains));
+        if let Some(header) = covering {
+            let has_rest = survey.unplanned > 0 || header.postponed > 0;
+            if header.command.is_some() || !has_rest || !survey.is_exhausted() {
+                return None;
+            }
         }
-        let goal = match drains.is_empty() {
-            true => Goal::Rebalance,
-            false => Goal::Drain(drains.clone()),
-        };
-        let constraints = Constraints {
-            kept: similar.map_or(Vec::new(), |_| survey.pending.clone()),
-            ..Constraints::default()
-        };
+        let (mut goal, mut constraints) = (Goal::Rebalance, Constraints::default());
+        if !drains.is_empty() {
+            goal = Goal::Drain(drains.clone());
+            if state.wishes.running_rebalance().is_none() {
+                constraints.kept = survey.pending.clone();
+            }
+        }
         let moves = goal.plan(state, &constraints).moves;
         (covering.is_none() || !moves.is_empty())
             .then(|| StoredPlan::new(state, None, drains.clone(), &moves))
@@ -188,31 +189,28 @@ impl Mover {
         reassigner: &mut Reassigner,
         ledger: &mut Ledger,
     ) -> Vec<MetadataRecord> {
-        let is_rebalance = self.basis.as_ref().is_some_and(|it| it.drains.is_empty());
-        let settings = match &mut self.work {
-            None => return Vec::new(),
-            Some(Work::Store(plan)) => {
-                let wish = if is_rebalance { "rebalance" } else { "drain" };
+        let (Some(basis), Some(work)) = (&self.basis, &mut self.work) else {
+            return Vec::new();
+        };
+        let settings = match work {
+            Work::Store(plan) => {
+                let wish = if basis.drains.is_empty() {
+                    "rebalance"
+                } else {
+                    "drain"
+                };
                 tracing::info!(
                     "Planned {} for the {wish}.",
                     counted(plan.header.moves, "move")
                 );
                 plan.records(state, reassigner.options.node_id)
             }
-            Some(Work::End(_)) if is_rebalance && ledger.moves.is_empty() => {
-                tracing::info!("The rebalance has ended.");
-                let set = |value| wishes::resource(None).record(REBALANCE, value);
-                [
-                    vec![set(Some(DONE.to_owned())), set(None)],
-                    stored_plan::removal(state),
-                ]
-                .concat()
-            }
-            Some(Work::End(survey)) => {
+            Work::End(_) if ledger.moves.is_empty() && basis.ends_with_plan() => basis.end(state),
+            Work::End(survey) => {
                 ledger.rest = Rest::of(state, survey);
                 return Vec::new();
             }
-            Some(Work::Move(survey)) => {
+            Work::Move(survey) => {
                 let is_paused = ledger.other_reassignments(state) > 0;
                 if survey.pending.is_empty() && ledger.moves.is_empty() && !is_paused {
                     self.next_job_at = None;
@@ -286,5 +284,27 @@ impl Basis {
                 .filter(|(_, it)| it.is_active())
                 .count(),
         }
+    }
+
+    /// Only a drain that the controller plans for goes on after its plan.
+    fn ends_with_plan(&self) -> bool {
+        self.drains.is_empty() || self.plan.as_ref().is_some_and(|it| it.command.is_some())
+    }
+
+    /// Returns the records that end the wishes and the plan. These drains have left replicas, or they would have ended before.
+    fn end(&self, state: &State) -> Vec<ConfigRecord> {
+        let set = |id, key, value: Option<&str>| {
+            wishes::resource(id).record(key, value.map(str::to_owned))
+        };
+        let mut records = Vec::from_iter(
+            self.drains
+                .iter()
+                .map(|id| set(Some(*id), DRAIN, Some(INCOMPLETE))),
+        );
+        if self.drains.is_empty() {
+            tracing::info!("The rebalance has ended.");
+            records.extend([Some(DONE), None].map(|value| set(None, REBALANCE, value)));
+        }
+        [records, stored_plan::removal(state)].concat()
     }
 }

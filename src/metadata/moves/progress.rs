@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ledger::Ledger, planned_move::Move};
+use super::{command::Command, ledger::Ledger, plan::Goal, planned_move::Move};
 use crate::{
     metadata::State,
     protocol::NodeId,
@@ -16,6 +16,9 @@ use crate::{
 pub struct Progress {
     pub draining: Vec<NodeId>,
     pub is_rebalancing: bool,
+    /// The command that has made the plan.
+    #[serde(default)]
+    pub command: Option<Command>,
     /// The numbers of moves that have ended, that run, and that have not begun.
     pub done: usize,
     pub moving: usize,
@@ -67,6 +70,7 @@ impl State {
         (wishes.rebalance || wishes.has_ledger() || !draining.is_empty()).then(|| Progress {
             draining,
             is_rebalancing: wishes.rebalance,
+            command: wishes.plan().and_then(|it| it.command.clone()),
             done: ledger.done,
             moving: ledger.moves.len(),
             waiting: ledger.rest.waiting,
@@ -107,13 +111,13 @@ fn hindrances(state: &State, ledger: &Ledger) -> impl Iterator<Item = Hindrance>
         .filter(|id| !state.brokers.is_active(*id));
     let unready: BTreeSet<NodeId> = down.chain(ledger.rest.unready.iter().copied()).collect();
     let (others, stalled) = (ledger.other_reassignments(state), ledger.stalled.clone());
-    let (offline, blocked) = (
+    let (offline, unplanned) = (
         state
             .topics
             .counts()
             .offline
             .min(ledger.rest.offline as u64),
-        ledger.rest.blocked,
+        ledger.rest.unplanned,
     );
     let all = [
         (others > 0, Hindrance::OtherReassignments { count: others }),
@@ -126,7 +130,7 @@ fn hindrances(state: &State, ledger: &Ledger) -> impl Iterator<Item = Hindrance>
             Hindrance::StalledBrokers { brokers: stalled },
         ),
         (offline > 0, Hindrance::OfflinePartitions { count: offline }),
-        (blocked > 0, Hindrance::Obstacles { count: blocked }),
+        (unplanned > 0, Hindrance::Obstacles { count: unplanned }),
     ];
     all.into_iter()
         .filter_map(|(applies, it)| applies.then_some(it))
@@ -147,7 +151,11 @@ impl Progress {
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.draining[..], self.is_rebalancing) {
-            ([], true) => write!(f, "Rebalancing")?,
+            ([], true) => match self.command.as_ref().map(|it| &it.goal) {
+                Some(Goal::Drain(ids)) => write!(f, "Moving some topics off {}", brokers(ids))?,
+                Some(Goal::ReplicationFactor(_)) => write!(f, "Changing the replication factor")?,
+                Some(Goal::Rebalance | Goal::RebalanceBySize) | None => write!(f, "Rebalancing")?,
+            },
             ([], false) => return write!(f, "Undoing {}.", counted(self.moving, "cancelled move")),
             (ids, true) => write!(f, "Draining {}, then rebalancing", brokers(ids))?,
             (ids, false) => write!(f, "Draining {}", brokers(ids))?,
@@ -198,7 +206,7 @@ impl Hindrance {
             }
             Hindrance::StalledBrokers { brokers: ids } => {
                 format!(
-                    "The moves to {} may have stalled: none has ended for too long.",
+                    "The moves to {} may have stalled: they take much longer than expected.",
                     brokers(ids)
                 )
             }
@@ -220,7 +228,8 @@ impl Hindrance {
                 "Wait for those reassignments, or cancel them. To list them, run: kraftd partition list --reassigning"
             }
             Hindrance::UnreadyBrokers { .. } => {
-                "Start or resume those brokers. If one will not return, run: kraftd broker drain ID --execute"
+                "Start or resume those brokers. If one will not return, stop the plan with --cancel and make a new one, or drain that \
+                 broker, too."
             }
             Hindrance::StalledBrokers { .. } => {
                 "Check the logs and disks of those brokers. If producers write faster than the throttle, repeat the command with a \

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    command::Command,
     planned_move::{Move, Staleness, Status},
     wishes::{self, DRAIN, Mode, ON, REBALANCE, RUNNING},
 };
@@ -22,7 +23,7 @@ use crate::{
         topics::TopicIdPartition,
     },
     protocol::{ErrorCode, NodeId, Uuid, records::ConfigRecord},
-    words::{counted, escaped, joined},
+    words::{counted, joined},
 };
 
 pub const PLAN: &str = "kraftd.plan";
@@ -42,7 +43,7 @@ pub struct Header {
     /// The plan that was stored when this one was made.
     pub replaces: Option<u32>,
     /// The command that has made the plan. `None` if the controller has, for a wish that came without a plan.
-    pub command: Option<String>,
+    pub command: Option<Command>,
     /// The brokers that the plan empties. Without any, it is a rebalance.
     pub drains: BTreeSet<NodeId>,
     pub moves: usize,
@@ -64,6 +65,10 @@ pub enum Refusal {
     )]
     Malformed,
     #[error(
+        "The names of the topics and brokers have more than {PIECE_BYTES} bytes. Name fewer at a time."
+    )]
+    LongCommand,
+    #[error(
         "The plan is stale, because another drain or rebalance has begun or ended. Run the command again."
     )]
     Replaced,
@@ -75,11 +80,22 @@ pub enum Refusal {
     Stale(String, Staleness),
 }
 
+impl Header {
+    /// Whether the plan is for all these drains, or without any, for a rebalance.
+    pub(super) fn covers(&self, drains: &BTreeSet<NodeId>) -> bool {
+        self.drains.is_empty() == drains.is_empty() && self.drains.is_superset(drains)
+    }
+
+    fn json(&self) -> String {
+        serde_json::to_string(self).expect("a header has no maps")
+    }
+}
+
 impl StoredPlan {
     /// Encodes the first moves, as many as fit.
     pub fn new(
         state: &State,
-        command: Option<String>,
+        command: Option<Command>,
         drains: BTreeSet<NodeId>,
         moves: &[Move],
     ) -> StoredPlan {
@@ -141,6 +157,14 @@ impl StoredPlan {
     /// Checks that the plan fits the cluster as it is now. It may be the stored one, or be partly done.
     pub fn check(&self, state: &State) -> Result<(), Refusal> {
         let (header, moves) = (&self.header, self.moves(state)?);
+        let is_known =
+            |id: &NodeId| state.brokers.contains(*id) || state.topics.has_replica_on(*id);
+        if header.command.is_none() || !header.drains.iter().all(is_known) {
+            return Err(Refusal::Malformed);
+        }
+        if header.json().len() > PIECE_BYTES {
+            return Err(Refusal::LongCommand);
+        }
         let stored = state.wishes.plan().map(|it| it.id);
         let knows_drains = state
             .wishes
@@ -153,6 +177,8 @@ impl StoredPlan {
         moves
             .iter()
             .try_for_each(|it| match it.status(state, minimum) {
+                // The running plan has begun more moves since this one was made. Only these partitions are left for another run.
+                Status::Stale(Staleness::Reassigned) if stored.is_some() => Ok(()),
                 Status::Stale(why) => Err(Refusal::Stale(state.topics.partition_name(it.key), why)),
                 Status::Pending | Status::UnderWay | Status::Done => Ok(()),
             })
@@ -162,8 +188,9 @@ impl StoredPlan {
         let pieces = self.text.as_bytes().chunks(PIECE_BYTES).enumerate();
         let pieces =
             pieces.map(|(index, it)| (piece_key(index), String::from_utf8_lossy(it).into_owned()));
-        let header = serde_json::to_string(&self.header).expect("a header has no maps");
-        pieces.chain([(PLAN.to_owned(), header)]).collect()
+        pieces
+            .chain([(PLAN.to_owned(), self.header.json())])
+            .collect()
     }
 
     /// Returns the records that replace the stored plan with this one, and begin its wishes. `own` is the id of this controller.
@@ -240,9 +267,9 @@ pub(in crate::metadata) fn is_key(key: &str) -> bool {
 pub(in crate::metadata) fn describe(record: &ConfigRecord) -> Option<String> {
     let header: Header =
         serde_json::from_str(record.value.as_deref().filter(|_| record.name == PLAN)?).ok()?;
-    let planner = header.command.map_or("the controller".to_owned(), |it| {
-        format!("the command {}", escaped(&it))
-    });
+    let planner = header
+        .command
+        .map_or("the controller".to_owned(), |it| format!("`{it}`"));
     Some(format!(
         "{planner} planned {}",
         counted(header.moves, "move")

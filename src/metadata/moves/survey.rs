@@ -28,7 +28,7 @@ impl Survey {
         // The operator may have cancelled the drains of some brokers.
         let is_wanted = |it: &Move| match is_rebalance {
             true => state.wishes.rebalance,
-            false => it.old_brokers().any(|id| draining.contains(&id)),
+            false => it.old_brokers().all(|id| draining.contains(&id)),
         };
         let moves = StoredPlan::read(state).and_then(|it| it.moves(state).ok());
         let mut moving = BTreeSet::new();

@@ -6,7 +6,9 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    command::Command,
     ledger::LEDGER,
+    plan::Goal,
     stored_plan::{self, Header, PLAN},
     throttle,
 };
@@ -25,7 +27,8 @@ use crate::{
 
 /// A key of one broker: [`ON`] if it leads only what no other broker can.
 pub const MAINTENANCE: &str = "kraftd.maintenance";
-/// A key of one broker: [`RUNNING`] while its replicas move away, and then [`DONE`]. It gets no new ones.
+/// A key of one broker: [`RUNNING`] while its replicas move away, and then [`DONE`], or [`INCOMPLETE`] if its plan has left some.
+/// It gets no new ones.
 pub const DRAIN: &str = "kraftd.drain";
 /// A key of all brokers: [`ON`] until the rebalance has ended. Unless it was cancelled, it is [`DONE`] just before it is removed.
 pub const REBALANCE: &str = "kraftd.rebalance";
@@ -35,6 +38,7 @@ pub const THROTTLE: &str = "kraftd.moves.throttle";
 pub const ON: &str = "true";
 pub const RUNNING: &str = "running";
 pub const DONE: &str = "done";
+pub const INCOMPLETE: &str = "incomplete";
 pub const UNLIMITED: &str = "none";
 /// Less than half of a gigabit link.
 pub const DEFAULT_THROTTLE: u64 = 50_000_000;
@@ -43,8 +47,7 @@ pub const DEFAULT_THROTTLE: u64 = 50_000_000;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Wishes {
     maintained: OrdSet<NodeId>,
-    /// Whether each drain is still running.
-    drains: OrdMap<NodeId, bool>,
+    drains: OrdMap<NodeId, Mode>,
     pub rebalance: bool,
     /// The value of [`THROTTLE`], if it is set.
     throttle: Option<Option<u64>>,
@@ -60,6 +63,7 @@ pub struct Wishes {
 pub enum Mode {
     Maintenance,
     Draining,
+    PartlyDrained,
     Drained,
 }
 
@@ -71,7 +75,9 @@ impl Wishes {
             (MAINTENANCE, Some(Some(id))) if value == Some(ON) => _ = self.maintained.insert(id),
             (MAINTENANCE, Some(Some(id))) => _ = self.maintained.remove(&id),
             (DRAIN, Some(Some(id))) => match value {
-                Some(RUNNING | DONE) => _ = self.drains.insert(id, value == Some(RUNNING)),
+                Some(RUNNING) => _ = self.drains.insert(id, Mode::Draining),
+                Some(INCOMPLETE) => _ = self.drains.insert(id, Mode::PartlyDrained),
+                Some(DONE) => _ = self.drains.insert(id, Mode::Drained),
                 _ => _ = self.drains.remove(&id),
             },
             (REBALANCE, Some(None)) => self.rebalance = value == Some(ON),
@@ -89,16 +95,28 @@ impl Wishes {
         self.plan.as_ref().map(|(_, header)| &**header)
     }
 
+    /// Returns the command whose plan runs as a rebalance.
+    pub fn running_rebalance(&self) -> Option<Command> {
+        let header = self
+            .plan()
+            .filter(|it| self.rebalance && it.drains.is_empty())?;
+        Some(
+            header
+                .command
+                .clone()
+                .unwrap_or(Command::of(Goal::Rebalance)),
+        )
+    }
+
     pub(super) fn plan_owner(&self) -> Option<NodeId> {
         self.plan.as_ref().map(|(id, _)| *id)
     }
 
     pub fn mode(&self, id: NodeId) -> Option<Mode> {
-        match self.drains.get(&id) {
-            Some(true) => Some(Mode::Draining),
-            Some(false) => Some(Mode::Drained),
-            None => self.maintained.contains(&id).then_some(Mode::Maintenance),
-        }
+        self.drains
+            .get(&id)
+            .copied()
+            .or(self.maintains(id).then_some(Mode::Maintenance))
     }
 
     /// Whether a broker is in maintenance, and so leads only what no other broker can.
@@ -119,7 +137,7 @@ impl Wishes {
     pub fn draining(&self) -> impl Iterator<Item = NodeId> {
         self.drains
             .iter()
-            .filter(|(_, runs)| **runs)
+            .filter(|(_, mode)| **mode == Mode::Draining)
             .map(|(id, _)| *id)
     }
 
@@ -138,7 +156,7 @@ impl State {
     /// Whether the controller may have something to do for a wish.
     pub fn has_open_wishes(&self) -> bool {
         let wishes = &self.wishes;
-        let is_open = |(id, runs): (&NodeId, &bool)| *runs || self.is_gone(*id);
+        let is_open = |(id, mode): (&NodeId, &Mode)| *mode != Mode::Drained || self.is_gone(*id);
         wishes.rebalance
             || wishes.throttle.is_some()
             || wishes.has_ledger()
@@ -173,10 +191,10 @@ impl State {
     /// Returns the records that end all drains but the `open` ones, and remove wishes that no longer apply.
     pub(super) fn fulfilled_wishes(&self, open: &BTreeSet<NodeId>) -> Vec<MetadataRecord> {
         let (wishes, mut records) = (&self.wishes, Vec::new());
-        for (id, runs) in wishes.drains.iter().filter(|(id, _)| !open.contains(id)) {
+        for (id, mode) in wishes.drains.iter().filter(|(id, _)| !open.contains(id)) {
             if self.is_gone(*id) {
                 records.push(set(Some(*id), DRAIN, None));
-            } else if *runs {
+            } else if *mode != Mode::Drained && !self.topics.has_replica_on(*id) {
                 tracing::info!("Broker {id} is drained: it has no replicas.");
                 records.push(set(Some(*id), DRAIN, Some(DONE.to_owned())));
             }
@@ -273,7 +291,8 @@ pub(in crate::metadata) fn describe(
         (MAINTENANCE, Some(ON), _) => format!("the maintenance of {owner} ended"),
         (DRAIN, _, Some(RUNNING)) => format!("the drain of {owner} began"),
         (DRAIN, _, Some(DONE)) => format!("{owner} is drained"),
-        (DRAIN, Some(RUNNING), _) => format!("the drain of {owner} ended"),
+        (DRAIN, _, Some(INCOMPLETE)) => format!("the drain of {owner} has left some replicas"),
+        (DRAIN, Some(RUNNING | INCOMPLETE), _) => format!("the drain of {owner} ended"),
         (DRAIN, Some(DONE), _) => format!("{owner} is no longer kept empty"),
         (REBALANCE, _, Some(ON)) => "a rebalance began".to_owned(),
         (REBALANCE, _, Some(DONE)) => "the rebalance ended".to_owned(),
@@ -319,6 +338,7 @@ impl fmt::Display for Mode {
         f.pad(match self {
             Mode::Maintenance => "in maintenance",
             Mode::Draining => "draining",
+            Mode::PartlyDrained => "partly drained",
             Mode::Drained => "drained",
         })
     }

@@ -11,6 +11,7 @@ pub(super) fn add_moves(families: &mut Families, measured: &Measurements) {
     for (label, mode) in [
         ("maintenance", Mode::Maintenance),
         ("draining", Mode::Draining),
+        ("partly_drained", Mode::PartlyDrained),
         ("drained", Mode::Drained),
     ] {
         let count = brokers().filter(|it| it.mode == Some(mode)).count();

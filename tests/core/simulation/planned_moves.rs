@@ -7,6 +7,7 @@ use kraftd::{
         State,
         configs::minimum::Minimum,
         moves::{
+            command::Command,
             plan::{Constraints, Goal},
             planned_move::{Move, Status},
             stored_plan::{Header, PLAN, StoredPlan},
@@ -62,7 +63,7 @@ pub fn request(rng: &mut ChaCha8Rng, state: &State) -> Request {
         .moves;
     requests::plan(&StoredPlan::new(
         state,
-        Some("plan".to_owned()),
+        Some(Command::of(goal)),
         drains,
         &moves,
     ))

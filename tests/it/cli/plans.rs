@@ -46,7 +46,7 @@ fn a_saved_plan_runs_exactly_or_is_refused_with_the_reason() {
     };
     for (old, new, reason) in [
         (&cluster.cluster_id[..], "x", "for another cluster"),
-        ("drain 101", "drain 1011", "for another command"),
+        ("\"drain\":[101]", "\"drain\":[102]", "for another command"),
         (
             "\"103\":null",
             "\"103\":\"a\"",
@@ -71,7 +71,7 @@ fn a_saved_plan_runs_exactly_or_is_refused_with_the_reason() {
     }
     fs::write(&path, format!("\u{feff}{}", saved.replace('\n', "\r\n"))).expect("writes");
     create(&cluster, "later", &[&[101]], "1");
-    refuses("it leaves later-0 on broker 101");
+    refuses("it lacks a move for later-0");
     send(&cluster, 5, &requests::delete_by_name(&["later"]));
     for _ in 0..2 {
         says(
@@ -127,7 +127,7 @@ fn topics_get_other_replicas_and_an_offline_partition_stops_nothing() {
     says(
         &remote(&cluster, &factor(4)),
         1,
-        "cannot get that many replicas",
+        "cannot get that replication factor",
     );
     says(
         &remote(&cluster, "rebalance --topic oders"),
@@ -168,6 +168,47 @@ fn topics_get_other_replicas_and_an_offline_partition_stops_nothing() {
     says(&drained, 1, "The plan skips 1 partition");
     says(&drained, 1, "broker 102 still has replicas");
     assert_eq!(replicas(&cluster), json!([[[101, 103]], [[102]]]));
+    says(
+        &remote(&cluster, "status"),
+        0,
+        "The drain of broker 102 has left replicas",
+    );
+    let partial = "broker drain 102 103 --topic scratch --execute";
+    says(&remote(&cluster, partial), 1, "1 partition did not move");
+    says(&with_brokers(&cluster, &factor(1)), 0, "has 1 replica");
+}
+
+#[test]
+fn a_second_drain_and_its_cancellation_keep_the_targets_of_the_first() {
+    let _peace = home::lock_shared();
+    let (cluster, _) = start(1, &[]);
+    for (id, rack) in [(104, "a"), (105, "b"), (106, "a"), (107, "b"), (108, "a")] {
+        cluster.fake_broker_in(id, Some(rack.to_owned()));
+    }
+    create(&cluster, "orders", &[&[104, 105][..]; 4], "1");
+    for words in [
+        "maintain 106",
+        "drain 104 --to 106 --execute",
+        "drain 105 --to 107 --execute",
+        "drain 105 --cancel",
+        "resume 106",
+    ] {
+        says(
+            &remote(&cluster, &format!("broker {words} --no-wait")),
+            0,
+            "",
+        );
+    }
+    wait_until("the end of the drain", || {
+        catch_up(&cluster);
+        !cluster.metadata().has_open_wishes()
+    });
+    let counts = fields(
+        &remote(&cluster, "broker list --json"),
+        "brokers",
+        &["replicas"],
+    );
+    assert_eq!(counts, json!([[0], [0], [0], [0], [4], [4], [0], [0]]));
 }
 
 /// In both archives, five of twelve moves from broker 101 to broker 103 are under way. Format 5 has no stored plan. The plan in

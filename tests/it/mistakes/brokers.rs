@@ -131,7 +131,7 @@ fn status_names_fenced_brokers_and_partitions_without_a_leader() {
     for told in [
         "! 1 partition has no leader until broker 101 is back: orders-0.\n  No other broker has a replica.\n",
         "! Broker 101 is fenced and serves no clients.\n  A fenced broker is down, has just started, or cannot reach the \
-         active controller. Check its log. If it will not return, move its replicas with `kraftd broker drain ID --execute`. \
+         active controller. Check its log. If it will not return, move its replicas with `kraftd broker drain ID --bootstrap-server HOST:PORT --execute`. \
          When no replica is left on it, run: kafka-cluster.sh unregister \
          --bootstrap-server HOST:PORT --id ID",
     ] {

@@ -1,8 +1,10 @@
 //! The commands of metadata scripts for drains and rebalances.
 
+use std::collections::BTreeSet;
+
 use kraftd::{
     metadata::{
-        moves::{planned_move::Move, stored_plan::StoredPlan},
+        moves::{command, plan::Goal, planned_move::Move, stored_plan::StoredPlan},
         partitions::Replicas,
         topics::TopicIdPartition,
     },
@@ -49,7 +51,13 @@ impl World {
         let moves: Vec<Move> = moves
             .collect::<Option<_>>()
             .ok_or("a move is foo-0=1,2>1,3")?;
-        let mut plan = StoredPlan::new(state, Some("plan".to_owned()), drains.collect(), &moves);
+        let drains = BTreeSet::from_iter(drains);
+        let goal = if drains.is_empty() {
+            Goal::Rebalance
+        } else {
+            Goal::Drain(drains.clone())
+        };
+        let mut plan = StoredPlan::new(state, Some(command::Command::of(goal)), drains, &moves);
         plan.header.replaces.take_if(|_| is_unaware);
         let mut response = ask!(self.quorum, IncrementalAlterConfigs 1 requests::plan(&plan));
         Ok(response

@@ -77,7 +77,7 @@ fn even_all(cluster: &Cluster, placed: &Lists) -> Lists {
         }
         allowed
     });
-    // This takes moves back, and must not take back those for the racks.
+    // `even_quickly` undoes needless moves. On a new board, it cannot undo those that the racks need.
     let mut further = board(all.results());
     even_quickly(&mut further, &any);
     all.set_all(&further.results());
@@ -121,8 +121,14 @@ fn within_space(cluster: &Cluster, wanted: &Lists, hindered: &mut Hindered) -> L
                 .filter(|it| rooms[*it].fits(bytes))
                 .collect();
             let load = |it: usize| (rooms[it].peak_percent() * 1e6) as i64;
+            // A higher replication factor must reach all racks that it can.
+            let racks = |list: &[usize]| cluster.racks.spread(list).racks;
+            let is_good =
+                |it: &List| it.len() == old.of(partition).len() || racks(it) >= racks(list);
             let other = cluster
                 .place(partition, &roomy, load)
+                .ok()
+                .filter(is_good)
                 .unwrap_or(old.of(partition).into());
             list = replaced.entry(partition).or_insert(other);
             hindered.extend((list == old.of(partition)).then_some((partition, Obstacle::NoSpace)));

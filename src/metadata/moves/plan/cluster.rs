@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Constraints, Goal, Obstacle, board::Lists, racks::Racks, set::Set, space::Room};
 use crate::{
-    metadata::{
-        State, configs::minimum::Minimum, moves::planned_move::Move, partitions::Replicas,
-        topics::TopicIdPartition,
-    },
+    metadata::{State, moves::planned_move::Move, partitions::Replicas, topics::TopicIdPartition},
     protocol::NodeId,
 };
 
@@ -25,6 +22,7 @@ pub(super) struct Cluster<'a> {
     /// The space that each broker has after the kept moves. Empty without sizes.
     pub rooms: Vec<Room>,
     pub keys: Vec<TopicIdPartition>,
+    /// The replicas after the kept moves.
     pub replicas: Lists,
     pub freedoms: Vec<Freedom>,
     kept: BTreeMap<TopicIdPartition, &'a Move>,
@@ -35,7 +33,7 @@ pub(super) struct Cluster<'a> {
 pub(super) enum Freedom {
     Free,
     Hindered(Obstacle),
-    /// Its topic was not chosen, or it has a move already.
+    /// Its topic was not chosen.
     OutOfScope,
 }
 
@@ -44,10 +42,6 @@ pub(super) type Hindered = Vec<(usize, Obstacle)>;
 
 impl<'a> Cluster<'a> {
     pub fn of(state: &'a State, goal: &'a Goal, constraints: &'a Constraints) -> Cluster<'a> {
-        let kept = constraints
-            .kept
-            .iter()
-            .filter(|it| !it.to.iter().any(|id| goal.drains(*id)));
         let mut cluster = Cluster {
             state,
             goal,
@@ -62,7 +56,7 @@ impl<'a> Cluster<'a> {
             keys: Vec::new(),
             replicas: Lists::default(),
             freedoms: Vec::new(),
-            kept: kept.map(|it| (it.key, it)).collect(),
+            kept: constraints.kept.iter().map(|it| (it.key, it)).collect(),
         };
         cluster.read_partitions();
         cluster.read_brokers();
@@ -72,7 +66,7 @@ impl<'a> Cluster<'a> {
     fn read_partitions(&mut self) {
         let (state, topics) = (self.state, &self.constraints.topics);
         let mut numbers: BTreeMap<NodeId, usize> = self.ids.iter().copied().zip(0..).collect();
-        let (minimum, mut min_isr, mut is_chosen) = (Minimum::stored(state), 1, true);
+        let (minimum, mut min_isr, mut is_chosen) = (self.constraints.minimum(state), 1, true);
         let new_factor = if let Goal::ReplicationFactor(factor) = self.goal {
             *factor
         } else {
@@ -98,8 +92,7 @@ impl<'a> Cluster<'a> {
                     self.ids.len() - 1
                 })
             };
-            let kept = self.kept.get(&key);
-            match kept {
+            match self.kept.get(&key) {
                 Some(it) => self
                     .replicas
                     .push(begins_topic, it.to.iter().copied().map(number)),
@@ -108,7 +101,7 @@ impl<'a> Cluster<'a> {
                     .push(begins_topic, partition.target().map(number)),
             }
             self.freedoms.push(match partition.leader {
-                _ if !is_chosen || kept.is_some() => Freedom::OutOfScope,
+                _ if !is_chosen => Freedom::OutOfScope,
                 None => Freedom::Hindered(Obstacle::Offline),
                 Some(_) if partition.replication_factor().min(new_factor) < min_isr => {
                     Freedom::Hindered(Obstacle::MinIsrAboveReplicationFactor)
@@ -195,21 +188,27 @@ impl<'a> Cluster<'a> {
     pub fn moves_to(&self, replicas: &Lists) -> Vec<Move> {
         let ids = |brokers: &[usize]| brokers.iter().map(|it| self.ids[*it]).collect::<Replicas>();
         let moved = |partition: usize| {
-            let (key, from, to) = (
+            let (key, placed, to) = (
                 self.keys[partition],
                 self.replicas.of(partition),
                 replicas.of(partition),
             );
-            match from == to {
-                true => self.kept.get(&key).map(|it| (*it).clone()),
-                false => Some(Move {
-                    key,
-                    from: ids(from),
-                    to: ids(to),
-                    bytes: self.bytes(partition),
-                }),
-            }
+            let (from, bytes) = match self.kept.get(&key) {
+                Some(kept) => (kept.from.clone(), kept.bytes),
+                None if placed == to => return None,
+                None => (ids(placed), None),
+            };
+            Some(Move {
+                key,
+                from,
+                to: ids(to),
+                bytes: self.bytes(partition).or(bytes),
+            })
         };
-        self.partitions().filter_map(moved).collect()
+        // A kept move is dropped if its target is drained, and no other one was found.
+        self.partitions()
+            .filter_map(moved)
+            .filter(|it| !it.new_brokers().any(|id| self.goal.drains(id)))
+            .collect()
     }
 }

@@ -18,7 +18,7 @@ pub mod space;
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use self::{cluster::Cluster, space::Usage};
 use super::planned_move::{Move, sort_by_urgency};
@@ -27,7 +27,8 @@ use crate::{
     protocol::{NodeId, Uuid},
 };
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub enum Goal {
     /// Moves all replicas off these brokers, and no others.
     Drain(BTreeSet<NodeId>),
@@ -49,7 +50,9 @@ pub struct Constraints {
     /// Whether a drain may leave a partition less well spread over the racks.
     pub may_worsen_racks: bool,
     pub usage: Option<Usage>,
-    /// The moves of an earlier plan that have not begun. They stay as they are, unless they lead to a draining broker.
+    /// The `min.insync.replicas` that a broker has reported. It may be only in its file.
+    pub reported_min_isr: Option<usize>,
+    /// The moves of an earlier drain that have not begun. They keep their targets, unless these are drained, too.
     pub kept: Vec<Move>,
 }
 
@@ -75,6 +78,12 @@ pub enum Obstacle {
     NoSpace,
     UnknownSize,
     Offline,
+}
+
+impl Constraints {
+    pub fn minimum(&self, state: &State) -> Minimum {
+        state.minimum(None, self.reported_min_isr)
+    }
 }
 
 impl Goal {
@@ -110,7 +119,7 @@ impl Goal {
             }
         };
         let mut moves = cluster.moves_to(&by_count::with_even_leaders(&cluster, &replicas));
-        sort_by_urgency(&mut moves, state, Minimum::stored(state));
+        sort_by_urgency(&mut moves, state, constraints.minimum(state));
         hindered.sort_by_key(|(partition, _)| *partition);
         let hindered = hindered
             .into_iter()

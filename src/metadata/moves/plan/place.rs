@@ -126,7 +126,7 @@ impl Cluster<'_> {
         Ok(list)
     }
 
-    /// Keeps the replicas on registered brokers, in different racks, in sync, and of the preferred leader, in that order.
+    /// Keeps the replicas on running brokers, in different racks, in sync, and of the preferred leader, in that order.
     fn shrink(&self, partition: usize, factor: usize, load: &impl Fn(usize) -> i64) -> List {
         let mut list = List::from_slice(self.replicas.of(partition));
         let isr = self
@@ -139,7 +139,7 @@ impl Cluster<'_> {
                 let (broker, id) = (list[*at], self.ids[list[*at]]);
                 let neighbours = self.racks.neighbours(&list, broker).unwrap_or(1);
                 (
-                    !self.state.brokers.contains(id),
+                    !self.state.brokers.is_active(id),
                     neighbours,
                     !isr.contains(&id),
                     *at > 0,

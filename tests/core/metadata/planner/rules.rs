@@ -56,7 +56,12 @@ pub fn a_rebalance_spreads_each_partition_as_well_as_the_racks_allow() {
 
 #[test]
 pub fn a_drain_moves_only_the_replicas_of_its_brokers_or_says_why_it_cannot() {
-    for (seed, before, mut rng) in clusters() {
+    for (seed, mut before, mut rng) in clusters() {
+        // Only with four replicas or more can one rack get fuller while the number of racks stays.
+        if rng.random() {
+            before = before
+                .after(&Goal::ReplicationFactor(4).plan(&before.state(), &Constraints::default()));
+        }
         let racks = &before.racks;
         let (leaving, staying): (Vec<usize>, Vec<usize>) =
             (0..racks.len()).partition(|it| *it == 0 || rng.random_bool(0.2));

@@ -1,0 +1,108 @@
+//! `--cancel`
+
+use std::collections::BTreeSet;
+
+use kraftd::{
+    client::wishes::Setting,
+    metadata::{
+        State,
+        moves::{
+            plan::Goal,
+            planned_move::Move,
+            stored_plan::StoredPlan,
+            survey::Survey,
+            wishes::{DRAIN, Mode, REBALANCE},
+        },
+    },
+    protocol::NodeId,
+    words::brokers,
+};
+
+use super::{session::Session, watch::watch};
+use crate::cli::output::{self, Done};
+
+pub fn drain(session: &mut Session, ids: &BTreeSet<NodeId>) -> Done {
+    if let Some(plan) = reduced_plan(session.state(), ids) {
+        session.send_plan(Some(&plan), None)?;
+    }
+    let wishes = &session.state().wishes;
+    let open = ids.iter().filter(|id| {
+        matches!(
+            wishes.mode(**id),
+            Some(Mode::Draining | Mode::PartlyDrained)
+        )
+    });
+    let mut settings: Vec<Setting> = open.map(|id| (Some(*id), DRAIN, None)).collect();
+    let of_some_topics = wishes
+        .running_rebalance()
+        .filter(|it| it.goal == Goal::Drain(ids.clone()));
+    settings.extend(of_some_topics.map(|_| (None, REBALANCE, None)));
+    cancel(session, &settings, &format!("drain of {}", brokers(ids)))
+}
+
+pub fn rebalance(session: &mut Session) -> Done {
+    let setting = session
+        .state()
+        .wishes
+        .rebalance
+        .then_some((None, REBALANCE, None));
+    cancel(session, setting.as_slice(), "rebalance")
+}
+
+fn cancel(session: &mut Session, settings: &[Setting], what: &str) -> Done {
+    if session.arguments.json {
+        output::print(|out| {
+            writeln!(
+                out,
+                "{}",
+                serde_json::json!({"cancelled": !settings.is_empty()})
+            )
+        })?;
+    }
+    if settings.is_empty() {
+        session.tell(format!("No {what} is under way."));
+        return Ok(());
+    }
+    session.send(settings)?;
+    if !session.arguments.no_wait {
+        watch(session, None, |_| false)?;
+    }
+    session.tell(format!("The {what} is cancelled."));
+    Ok(())
+}
+
+/// Returns the plan for the other drains, if some of their moves also take replicas off the `staying` brokers.
+fn reduced_plan(state: &State, staying: &BTreeSet<NodeId>) -> Option<StoredPlan> {
+    let command = state
+        .wishes
+        .plan()
+        .filter(|it| !it.drains.is_empty())?
+        .command
+        .clone()?;
+    let mut pending = Survey::of(state).pending;
+    pending.retain(|it| it.old_brokers().any(|id| !staying.contains(&id)));
+    let reduced = Vec::from_iter(pending.iter().filter_map(|it| reduced(state, it, staying)));
+    (reduced != pending).then(|| {
+        StoredPlan::new(
+            state,
+            Some(command),
+            state.wishes.draining().collect(),
+            &reduced,
+        )
+    })
+}
+
+/// Gives each staying broker the place of a target, in its own rack if possible. Returns `None` if that costs a rack.
+fn reduced(state: &State, planned: &Move, staying: &BTreeSet<NodeId>) -> Option<Move> {
+    let (mut reduced, rack) = (planned.clone(), |id: &NodeId| state.brokers.rack(*id));
+    for id in planned.old_brokers().filter(|id| staying.contains(id)) {
+        let targets = reduced
+            .to
+            .iter_mut()
+            .filter(|it| !planned.from.contains(it));
+        *targets.max_by_key(|it| rack(it) == rack(&id))? = id;
+    }
+    let [before, full, now] = [&planned.from, &planned.to, &reduced.to]
+        .map(|ids| BTreeSet::from_iter(ids.iter().filter_map(rack)).len());
+    (now >= before.min(full)).then_some(reduced)
+}
