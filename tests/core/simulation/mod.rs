@@ -255,7 +255,9 @@ fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
         faults: Default::default(),
         crash_one_in: None,
         many_shutdowns: true,
-        delay_one_in: Some(3),
+        repeat_one_in: Some(1),
+        lose_one_in: None,
+        delay_one_in: Some(10),
         faults_until_ms: 300_000,
         ends_at_ms: 320_000,
         ..Plan::with_moves(5_754)

@@ -70,7 +70,7 @@ pub struct Plan {
     pub heartbeats: Heartbeats,
     /// Brokers neither restart nor lose disks.
     pub calm_brokers: bool,
-    /// Brokers ask for a controlled shutdown after a few requests.
+    /// Brokers ask for a controlled shutdown after a few requests, and their heartbeats may arrive twice.
     pub many_shutdowns: bool,
     /// If this is set, brokers have connections that close, and listeners that answer probes.
     pub reach: Option<Reach>,

@@ -88,7 +88,10 @@ impl World {
         let request = Request::decode(request.api_key(), asker.version, &mut reader);
         let request = request.expect("what we encode decodes");
         let between_nodes = self.nodes.contains_key(&asker.node);
-        let repeats = between_nodes && self.network.repeats(&self.plan, &mut self.rng);
+        let is_heartbeat =
+            self.plan.many_shutdowns && matches!(request, Request::BrokerHeartbeat(_));
+        let repeats =
+            (between_nodes || is_heartbeat) && self.network.repeats(&self.plan, &mut self.rng);
         for _ in 0..=u8::from(repeats) {
             let link = (asker.node, to);
             let delay =
