@@ -85,6 +85,7 @@ fn the_page_shows_brokers_partitions_and_moves() {
     let topics = vec![
         requests::assigned("orders", &[&[101, 102][..]; 7]),
         requests::assigned("scratch", &[&[102]]),
+        requests::assigned(&"a".repeat(240), &[&[102, 103]]),
     ];
     send(7, requests::create(topics, false));
     send(
@@ -114,8 +115,11 @@ fn the_page_shows_brokers_partitions_and_moves() {
     assert!(
         browser
             .text("#findings")
-            .contains("No move begins while 1 partition is offline.")
+            .contains("kraftd broker drain ID --bootstrap-server")
     );
+    // The long name of a topic does not squeeze the other columns.
+    let tallest = "return Math.max(...[...document.querySelectorAll('#partitions .state')].map((it) => it.offsetHeight))";
+    assert_eq!(browser.run(tallest), 24);
     screenshot(&browser, "offline");
     browser.set_screen(PHONE_WIDTH, 640, true);
     assert_no_sideways_scrolling(&browser);
