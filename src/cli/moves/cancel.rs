@@ -7,6 +7,7 @@ use kraftd::{
     metadata::{
         State,
         moves::{
+            command::Command,
             plan::Goal,
             planned_move::Move,
             stored_plan::StoredPlan,
@@ -73,34 +74,42 @@ fn cancel(session: &mut Session, settings: &[Setting], what: &str) -> Done {
 
 /// Returns the plan for the other drains, if some of their moves also take replicas off the `staying` brokers.
 fn reduced_plan(state: &State, staying: &BTreeSet<NodeId>) -> Option<StoredPlan> {
-    let command = state
-        .wishes
-        .plan()
-        .filter(|it| !it.drains.is_empty())?
-        .command
-        .clone()?;
+    let command = state.wishes.plan()?.command.as_ref()?;
     let mut pending = Survey::of(state).pending;
     pending.retain(|it| it.old_brokers().any(|id| !staying.contains(&id)));
-    let reduced = Vec::from_iter(pending.iter().filter_map(|it| reduced(state, it, staying)));
-    (reduced != pending).then(|| {
-        StoredPlan::new(
-            state,
-            Some(command),
-            state.wishes.draining().collect(),
-            &reduced,
-        )
-    })
+    // The `--to` of the last command names the targets of its own brokers.
+    let is_cancelled = command.emptied()?.is_subset(staying);
+    let is_spare = |id: &NodeId| command.targets.contains(id) == is_cancelled;
+    let reduced = Vec::from_iter(
+        pending
+            .iter()
+            .filter_map(|it| reduced(state, it, staying, is_spare)),
+    );
+    let all = BTreeSet::from_iter(state.wishes.draining());
+    let rest = Command::of(Goal::Drain(&all - staying));
+    (reduced != pending).then(|| StoredPlan::new(state, Some(rest), all, &reduced))
 }
 
-/// Gives each staying broker the place of a target, in its own rack if possible. Returns `None` if that costs a rack.
-fn reduced(state: &State, planned: &Move, staying: &BTreeSet<NodeId>) -> Option<Move> {
+/// Gives each staying broker the place of the target that was meant for it. Returns `None` if that costs a rack.
+fn reduced(
+    state: &State,
+    planned: &Move,
+    staying: &BTreeSet<NodeId>,
+    is_spare: impl Fn(&NodeId) -> bool,
+) -> Option<Move> {
     let (mut reduced, rack) = (planned.clone(), |id: &NodeId| state.brokers.rack(*id));
     for id in planned.old_brokers().filter(|id| staying.contains(id)) {
         let targets = reduced
             .to
             .iter_mut()
             .filter(|it| !planned.from.contains(it));
-        *targets.max_by_key(|it| rack(it) == rack(&id))? = id;
+        *targets.max_by_key(|it| {
+            (
+                is_spare(it),
+                rack(it) == rack(&id),
+                !state.brokers.is_active(**it),
+            )
+        })? = id;
     }
     let [before, full, now] = [&planned.from, &planned.to, &reduced.to]
         .map(|ids| BTreeSet::from_iter(ids.iter().filter_map(rack)).len());

@@ -91,7 +91,9 @@ fn run(
         session.tell(file.write(path, &arguments.space_options()).map_err(fail)?);
     }
     match (arguments.execute, proposal.is_stored) {
-        (_, false) if !proposal.changes_anything() => return conclude(session, &proposal, None),
+        (_, false) if !proposal.changes_anything(session.state()) => {
+            return conclude(session, &proposal, None);
+        }
         (true, _) => return execute(session, arguments, &proposal, gauge),
         (false, true) => session.tell("Nothing was changed. To wait for the end, add --execute."),
         (false, false) => session.tell("Nothing was changed. To begin, add --execute."),
@@ -112,9 +114,10 @@ fn show(session: &Session, arguments: &Arguments, proposal: &Proposal) -> Done {
     }
     let drains = &proposal.encoded.header.drains;
     let is_running = !drains.is_empty() && state.wishes.draining().eq(drains.iter().copied());
+    let keeps_moves = proposal.is_stored || arguments.targets.is_empty();
     match remarks::obstacles(&proposal.command, &proposal.plan) {
         // The operator must be able to change the throttle.
-        Some(problem) if arguments.execute && is_running => session.tell(problem),
+        Some(problem) if arguments.execute && is_running && keeps_moves => session.tell(problem),
         Some(problem) => return Err(fail(problem)),
         None => {}
     }

@@ -132,7 +132,9 @@ impl PlanFile {
             return Err(format!("The plan is for another command: {}", self.command));
         }
         let stale = |reason: String| format!("The plan is stale: {reason}. Make a new plan.");
-        let moves = self.open_moves(state).map_err(stale)?;
+        let moves = self
+            .open_moves(state, constraints.minimum(state))
+            .map_err(stale)?;
         let plan = Plan {
             skipped: self.check_goal(state, &moves).map_err(stale)?,
             moves,
@@ -163,7 +165,7 @@ impl PlanFile {
         })
     }
 
-    fn open_moves(&self, state: &State) -> Result<Vec<Move>, String> {
+    fn open_moves(&self, state: &State, minimum: Minimum) -> Result<Vec<Move>, String> {
         let mut registered = self
             .racks
             .iter()
@@ -173,7 +175,7 @@ impl PlanFile {
         {
             return Err(format!("broker {id} is in another rack now"));
         }
-        let (mut moves, minimum) = (Vec::new(), Minimum::stored(state));
+        let mut moves = Vec::new();
         for it in &self.moves {
             let key = TopicIdPartition {
                 topic_id: it.topic_id,

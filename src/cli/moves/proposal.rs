@@ -99,7 +99,8 @@ impl Proposal {
             }
             (None, _, Some(running)) if command.emptied().is_none() => {
                 return Err(format!(
-                    "Another plan is under way: `{running}`. Wait until it has ended, or run: kraftd rebalance --cancel"
+                    "Another plan is under way: `{running}`. To wait for it or to change its throttle, repeat that command. To stop \
+                     it, run: kraftd rebalance --cancel"
                 ));
             }
             (None, ..) => {}
@@ -113,8 +114,10 @@ impl Proposal {
         })
     }
 
-    pub fn changes_anything(&self) -> bool {
-        !(self.plan.moves.is_empty() && self.encoded.header.drains.is_empty())
+    /// Whether it has moves, or begins to keep a broker empty.
+    pub fn changes_anything(&self, state: &State) -> bool {
+        let is_left = |id: &NodeId| state.wishes.mode(*id) == Some(Mode::PartlyDrained);
+        !(self.plan.moves.is_empty() && self.encoded.header.drains.iter().all(is_left))
     }
 }
 
@@ -137,8 +140,8 @@ fn drains(state: &State, command: &Command) -> BTreeSet<NodeId> {
 /// Returns the waiting moves of the running drains. Those of the `named` brokers are planned again if `--to` excludes them.
 fn kept_moves(state: &State, named: &BTreeSet<NodeId>, targets: &BTreeSet<NodeId>) -> Vec<Move> {
     let is_excluded = |it: &Move| {
-        it.old_brokers().all(|id| named.contains(&id))
-            && it.new_brokers().any(|id| !targets.contains(&id))
+        it.new_brokers().filter(|id| targets.contains(id)).count()
+            < it.old_brokers().filter(|id| named.contains(id)).count()
     };
     let mut pending = Survey::of(state).pending;
     pending.retain(|it| targets.is_empty() || !is_excluded(it));

@@ -86,7 +86,7 @@ pub fn remarks(state: &State, proposal: &Proposal, has_throttle: bool) -> Vec<St
     if let Some(running) = state
         .wishes
         .running_rebalance()
-        .filter(|_| !header.drains.is_empty())
+        .filter(|_| !header.drains.is_empty() && proposal.changes_anything(state))
     {
         lines.push(format!(
             "The drain replaces the plan of `{running}`. Run that again afterwards."
@@ -184,7 +184,7 @@ pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
         .iter()
         .filter(|(id, _)| !members.contains(id) && (targets.is_empty() || targets.contains(id)));
     let lines = others.map(|(id, broker)| match () {
-        () if state.wishes.avoids(id) => format!("Broker {id} gets nothing, because it is drained. To use it, run: kraftd broker resume {id}"),
+        () if let Some(mode) = state.wishes.mode(id).filter(|_| state.wishes.avoids(id)) => format!("Broker {id} gets nothing, because it is {mode}. To use it, run: kraftd broker resume {id}"),
         () if !broker.has_uncordoned_directory() => format!("Broker {id} gets nothing, because its log directories are cordoned."),
         () if !broker.is_active() => format!("Broker {id} gets nothing, because it is fenced."),
         () => format!("Broker {id} gets nothing, because it has reported no space below --max-disk-use."),
@@ -202,11 +202,11 @@ pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
             .any(|(_, it)| it.replication_factor() < min_isr)
     });
     let pinned: Vec<_> = pinned.map(|(name, _)| name).collect();
-    let pinned = pinned.first().map(|name| {
+    let pinned = (!pinned.is_empty()).then(|| {
         format!(
-            "The replicas of {} stay, such as {name}: min.insync.replicas is above the replication factor, so a move would stop \
-             producers with acks=all.",
-            counted(pinned.len(), "topic")
+            "The replicas of {} stay: min.insync.replicas is above the replication factor, so a move would stop producers with \
+             acks=all.",
+            first_of(pinned)
         )
     });
     lines.chain(pinned).collect()

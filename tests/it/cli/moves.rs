@@ -132,7 +132,7 @@ fn a_script_learns_when_a_rebalance_is_cancelled_or_would_leave_a_broker_out() {
     says(
         &remote(&cluster, "rebalance"),
         0,
-        "The replicas of 1 topic stay, such as strict",
+        "The replicas of strict stay",
     );
     says(
         &remote(&cluster, "broker drain 101"),

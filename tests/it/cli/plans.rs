@@ -12,7 +12,7 @@ use testing::{
 };
 
 use super::{
-    home::{self, wait_until},
+    home::{self, text, wait_until},
     inspect::{create, fence, fields, remote, send, start},
     moves::{catch_up, says, with_brokers},
 };
@@ -23,6 +23,13 @@ fn replicas(cluster: &Cluster) -> serde_json::Value {
         "partitions",
         &["replicas"],
     )
+}
+
+fn finish_moves(cluster: &Cluster) {
+    wait_until("the end of the moves", || {
+        catch_up(cluster);
+        !cluster.metadata().has_open_wishes()
+    });
 }
 
 #[test]
@@ -99,6 +106,11 @@ fn only_the_operator_changes_targets_and_a_repeated_command_does_not() {
     fence(&cluster, (103, epochs[2]));
     says(&remote(&cluster, "status"), 0, "Moves wait for broker 103");
     let plan = cluster.metadata().wishes.plan().cloned();
+    says(
+        &remote(&cluster, "broker drain 101 --to 101 --execute"),
+        1,
+        "cannot be a target",
+    );
     let again = remote(&cluster, "broker drain 101 --execute --no-wait --json");
     assert_eq!(fields(&again, "moves", &["to"]), json!([[[103]], [[103]]]));
     says(
@@ -173,6 +185,12 @@ fn topics_get_other_replicas_and_an_offline_partition_stops_nothing() {
         0,
         "The drain of broker 102 has left replicas",
     );
+    says(
+        &remote(&cluster, "broker drain 102 --execute"),
+        1,
+        "still has replicas",
+    );
+    assert!(!text(&remote(&cluster, "history").stdout).contains("planned 0 moves"));
     let partial = "broker drain 102 103 --topic scratch --execute";
     says(&remote(&cluster, partial), 1, "1 partition did not move");
     says(&with_brokers(&cluster, &factor(1)), 0, "has 1 replica");
@@ -182,9 +200,7 @@ fn topics_get_other_replicas_and_an_offline_partition_stops_nothing() {
 fn a_second_drain_and_its_cancellation_keep_the_targets_of_the_first() {
     let _peace = home::lock_shared();
     let (cluster, _) = start(1, &[]);
-    for (id, rack) in [(104, "a"), (105, "b"), (106, "a"), (107, "b"), (108, "a")] {
-        cluster.fake_broker_in(id, Some(rack.to_owned()));
-    }
+    (104..=108).for_each(|id| _ = cluster.fake_broker(id));
     create(&cluster, "orders", &[&[104, 105][..]; 4], "1");
     for words in [
         "maintain 106",
@@ -199,10 +215,7 @@ fn a_second_drain_and_its_cancellation_keep_the_targets_of_the_first() {
             "",
         );
     }
-    wait_until("the end of the drain", || {
-        catch_up(&cluster);
-        !cluster.metadata().has_open_wishes()
-    });
+    finish_moves(&cluster);
     let counts = fields(
         &remote(&cluster, "broker list --json"),
         "brokers",
@@ -230,10 +243,7 @@ fn a_stored_drain_goes_on_without_a_command() {
             0,
             "0 of 12 moves done, 5 under way",
         );
-        wait_until("the end of the drain", || {
-            catch_up(&cluster);
-            !cluster.metadata().has_open_wishes()
-        });
+        finish_moves(&cluster);
         let counts = fields(
             &remote(&cluster, "broker list --json"),
             "brokers",
