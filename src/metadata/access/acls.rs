@@ -1,7 +1,7 @@
-//! Access control entries (`AclControlManager`, `AclCache`), with an index by resource and principal. A look-up takes
+//! Access control entries (`AclControlManager`, `AclCache`), with indexes by resource and by principal. A look-up takes
 //! the same time whether there are ten entries or a hundred thousand.
 
-use std::{borrow::Cow, sync::Arc};
+use std::{borrow::Cow, cmp::Ordering, iter, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
 
@@ -20,14 +20,33 @@ pub struct Acls {
     /// The same entries. Those of a pattern are adjacent, and among them those of a principal. The id distinguishes
     /// equal entries, which Kafka does not create.
     by_pattern: OrdSet<(Arc<Acl>, Uuid)>,
+    by_principal: OrdSet<(ByPrincipal, Uuid)>,
+}
+
+/// An entry. Those of a principal are adjacent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ByPrincipal(Arc<Acl>);
+
+impl Ord for ByPrincipal {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (&self.0.principal, &self.0).cmp(&(&other.0.principal, &other.0))
+    }
+}
+
+impl PartialOrd for ByPrincipal {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Acls {
     pub(crate) fn replay(&mut self, record: &AccessControlEntryRecord) -> Result<(), String> {
         let acl = Arc::new(entry(record));
         if let Some(replaced) = self.by_id.insert(record.id, acl.clone()) {
-            self.by_pattern.remove(&(replaced, record.id));
+            self.unindex(replaced, record.id);
         }
+        self.by_principal
+            .insert((ByPrincipal(acl.clone()), record.id));
         self.by_pattern.insert((acl, record.id));
         Ok(())
     }
@@ -39,8 +58,13 @@ impl Acls {
         let removed = self.by_id.remove(&record.id);
         let removed =
             removed.ok_or_else(|| format!("there is no access control entry {}", record.id))?;
-        self.by_pattern.remove(&(removed, record.id));
+        self.unindex(removed, record.id);
         Ok(())
+    }
+
+    fn unindex(&mut self, acl: Arc<Acl>, id: Uuid) {
+        self.by_principal.remove(&(ByPrincipal(acl.clone()), id));
+        self.by_pattern.remove(&(acl, id));
     }
 
     pub fn get(&self, id: Uuid) -> Option<&Acl> {
@@ -153,33 +177,78 @@ impl Acls {
         self.by_pattern.range(first..).map(|(acl, id)| (acl, *id))
     }
 
-    /// Returns the entries that a filter selects. If it names a resource, only the entries of that resource are
-    /// examined.
+    /// Returns the entries that a filter selects. If it names a resource or a principal, only their entries are examined.
     pub fn matching(&self, filter: &AclFilter) -> Vec<(Arc<Acl>, Uuid)> {
-        let fits = |(acl, _): &(&Arc<Acl>, Uuid)| filter.matches(acl);
-        let keep = |(acl, id): (&Arc<Acl>, Uuid)| (acl.clone(), id);
-        let Some(name) = filter
-            .resource_name
-            .as_deref()
-            .filter(|_| filter.resource_type != ResourceType::ANY)
-        else {
-            let all = self.by_pattern.iter().map(|(acl, id)| (acl, *id));
-            return all.filter(fits).map(keep).collect();
+        let keep = |(acl, id): (&Arc<Acl>, Uuid)| filter.matches(acl).then(|| (acl.clone(), id));
+        match (&filter.resource_name, &filter.principal) {
+            (Some(name), principal) => {
+                let types = self
+                    .resource_types()
+                    .filter(|it| [ResourceType::ANY, *it].contains(&filter.resource_type));
+                let patterns = Vec::from_iter(
+                    types.flat_map(|it| self.patterns_named(it, filter.pattern_type, name)),
+                );
+                let entries = patterns.iter().flat_map(|pattern| {
+                    let is_wanted = move |acl: &Acl| {
+                        pattern.is_of(acl)
+                            && principal.as_ref().is_none_or(|it| *it == acl.principal)
+                    };
+                    self.from(pattern, principal.as_deref().unwrap_or_default())
+                        .take_while(move |(acl, _)| is_wanted(acl))
+                });
+                entries.filter_map(keep).collect()
+            }
+            (None, Some(principal)) => {
+                let first = ByPrincipal(Arc::new(Pattern::first(i8::MIN).first_key(principal)));
+                let later = self
+                    .by_principal
+                    .range((first, Uuid::ZERO)..)
+                    .map(|(acl, id)| (&acl.0, *id));
+                later
+                    .take_while(|(acl, _)| acl.principal == *principal)
+                    .filter_map(keep)
+                    .collect()
+            }
+            (None, None) => self
+                .by_pattern
+                .iter()
+                .filter_map(|(acl, id)| keep((acl, *id)))
+                .collect(),
+        }
+    }
+
+    /// Returns the types that have entries.
+    fn resource_types(&self) -> impl Iterator<Item = ResourceType> {
+        let next = |least| {
+            Some(
+                self.from(&Pattern::first(least), "")
+                    .next()?
+                    .0
+                    .resource_type,
+            )
         };
+        iter::successors(next(i8::MIN), move |last| next(last.0.checked_add(1)?))
+    }
+
+    /// Returns the patterns that the name and the pattern type of a filter select.
+    fn patterns_named<'a>(
+        &self,
+        resource_type: ResourceType,
+        pattern_type: PatternType,
+        name: &'a str,
+    ) -> Vec<Pattern<'a>> {
         let of_type = |pattern_type| Pattern {
-            resource_type: filter.resource_type,
+            resource_type,
             pattern_type,
             name: Cow::Borrowed(name),
         };
-        let patterns = match filter.pattern_type {
-            PatternType::MATCH => self.patterns_for(filter.resource_type, name),
+        match pattern_type {
+            PatternType::MATCH => self.patterns_for(resource_type, name),
             PatternType::ANY => [PatternType::LITERAL, PatternType::PREFIXED]
                 .map(of_type)
                 .into(),
             pattern_type => vec![of_type(pattern_type)],
-        };
-        let entries = patterns.iter().flat_map(|pattern| self.of_pattern(pattern));
-        entries.filter(fits).map(keep).collect()
+        }
     }
 }
 
@@ -220,6 +289,15 @@ pub(super) struct Pattern<'a> {
 }
 
 impl Pattern<'_> {
+    /// Returns a pattern that is not after any of this resource type.
+    fn first(resource_type: i8) -> Self {
+        Pattern {
+            resource_type: ResourceType(resource_type),
+            pattern_type: PatternType(i8::MIN),
+            name: Cow::Borrowed(""),
+        }
+    }
+
     fn is_of(&self, acl: &Acl) -> bool {
         (self.resource_type, self.pattern_type) == (acl.resource_type, acl.pattern_type)
             && self.name == acl.resource_name
@@ -251,6 +329,8 @@ fn shared_prefix<'a>(name: &'a str, other: &str) -> &'a str {
 
 #[cfg(test)]
 mod tests {
+    use proptest::{collection::vec, option, prelude::*};
+
     use super::*;
 
     fn acls(patterns: &[(PatternType, &str)]) -> Acls {
@@ -314,6 +394,33 @@ mod tests {
                 assert_eq!(found, expected, "{name}");
                 assert!(acls.patterns_for(ResourceType::GROUP, name).is_empty());
             }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_filter_finds_what_a_pass_over_all_entries_finds(
+            changes in vec((0..20u8, option::weighted(0.8, (2..5i8, 3..5i8, "[ab]{1,2}|\\*", "[uv]"))), 0..60),
+            (resource_type, pattern_type) in (1..5i8, 1..5i8),
+            (resource_name, principal) in (option::of("[ab]{1,2}|\\*"), option::of("[uv]")),
+        ) {
+            let mut acls = Acls::default();
+            for (number, change) in changes {
+                let id = Uuid([number; 16]);
+                let _may_be_unknown = match change {
+                    Some((resource_type, pattern_type, resource_name, principal)) => acls.replay(&AccessControlEntryRecord {
+                        id, resource_type, pattern_type, resource_name, principal, ..Default::default()
+                    }),
+                    None => acls.replay_remove(&RemoveAccessControlEntryRecord { id, ..Default::default() }),
+                };
+            }
+            let (resource_type, pattern_type) = (ResourceType(resource_type), PatternType(pattern_type));
+            let (host, operation, permission) = (None, Operation::ANY, Permission::ANY);
+            let filter = AclFilter { resource_type, pattern_type, resource_name, principal, host, operation, permission };
+            let mut found = Vec::from_iter(acls.matching(&filter).into_iter().map(|(_, id)| id));
+            found.sort();
+            let all = acls.by_id.iter().filter(|(_, acl)| filter.matches(acl));
+            prop_assert_eq!(found, Vec::from_iter(all.map(|(id, _)| *id)));
         }
     }
 
