@@ -8,7 +8,6 @@
 
 mod broker_quirks;
 mod leader_state;
-mod nested;
 mod outcome;
 mod state;
 

@@ -129,11 +129,11 @@ impl State {
             ClearElr(record) => self.topics.replay_clear_elr(record),
             RemoveTopic(record) => {
                 let name = self.topics.replay_remove(record)?;
-                self.configs.remove_topic(&name);
+                self.configs.remove(ResourceType::TOPIC, &name);
                 Ok(())
             }
             Config(record) => {
-                self.configs.replay(record)?;
+                self.configs.replay(record);
                 self.wishes.replay(record);
                 if record.name == MIN_INSYNC_REPLICAS {
                     self.copy_min_isr(&record.resource_name);

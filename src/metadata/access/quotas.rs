@@ -3,12 +3,11 @@
 
 // `core` has only the addresses, not the sockets.
 use core::net::IpAddr;
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use imbl::OrdMap;
 
 use crate::{
-    metadata::nested,
     protocol::records::{ClientQuotaRecord, EntityData, MetadataRecord},
     security::{Sender, sender},
 };
@@ -27,14 +26,20 @@ pub struct SharedBy {
 /// Every quota, by entity and then by key (`producer_byte_rate`, ...).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Quotas {
-    by_entity: OrdMap<Entity, OrdMap<String, f64>>,
+    by_entity: OrdMap<Entity, Arc<BTreeMap<String, f64>>>,
 }
 
 impl Quotas {
     pub(crate) fn replay(&mut self, record: &ClientQuotaRecord) -> Result<(), String> {
         let entity = entity_of(record);
-        let value = (!record.remove).then_some(record.value);
-        nested::set(&mut self.by_entity, entity, &record.key, value);
+        let values = Arc::make_mut(self.by_entity.entry(entity.clone()).or_default());
+        match record.remove {
+            true => values.remove(&record.key),
+            false => values.insert(record.key.clone(), record.value),
+        };
+        if values.is_empty() {
+            self.by_entity.remove(&entity);
+        }
         Ok(())
     }
 
@@ -105,7 +110,7 @@ impl Quotas {
             .clone()
             .into_iter()
             .flat_map(|(entity, values)| {
-                values
+                Arc::unwrap_or_clone(values)
                     .into_iter()
                     .map(move |(key, value)| record(&entity, &key, Some(value)).into())
             })

@@ -39,7 +39,7 @@ impl State {
         let of_each = self
             .configs
             .brokers_with(MIN_INSYNC_REPLICAS)
-            .filter_map(of);
+            .filter_map(|it| of(&it));
         let strictest = of_each.filter(|value| *value > 1).max();
         let file = file.filter(|_| of_all.or(typed).is_none());
         let in_file = file.and_then(|it| parse(it.static_config(MIN_INSYNC_REPLICAS)?));

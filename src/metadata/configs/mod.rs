@@ -1,5 +1,5 @@
 //! Dynamic configurations of topics, brokers, groups and client metrics subscriptions
-//! (`ConfigurationControlManager`). This module stores them, and handles requests that change them. `config_defs` and
+//! (`ConfigurationControlManager`). `stored` keeps them, and this module handles requests that change them. `config_defs` and
 //! `broker_keys` define the keys, `config_rules` validates values, `effective_configs` finds the effective value, and
 //! `describe_configs` reports them.
 
@@ -7,16 +7,15 @@ pub mod config_rules;
 pub mod describe_configs;
 pub mod effective_configs;
 pub mod minimum;
+mod stored;
 
 use std::{collections::BTreeMap, fmt};
 
-use imbl::OrdMap;
-
+pub use self::stored::{Configs, Values};
 use super::{
     ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State,
     access::Access,
     moves::{stored_plan, wishes},
-    nested,
     partitions::eligibility,
 };
 use crate::{
@@ -105,67 +104,6 @@ impl ConfigResource {
             value,
             ..Default::default()
         }
-    }
-}
-
-/// The values of one resource, by key.
-pub type Values = OrdMap<String, String>;
-
-/// Every dynamic configuration.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Configs {
-    by_resource: OrdMap<ConfigResource, Values>,
-}
-
-impl Configs {
-    /// Applies a Config record. Keys unknown to this release are kept too, because brokers may know them and
-    /// snapshots must not lose them.
-    pub(super) fn replay(&mut self, record: &ConfigRecord) -> Result<(), String> {
-        let resource_type = ResourceType(record.resource_type);
-        let resource = ConfigResource::new(resource_type, record.resource_name.clone());
-        let value = record.value.clone();
-        nested::set(&mut self.by_resource, resource, &record.name, value);
-        Ok(())
-    }
-
-    /// Removes the configuration of a deleted topic.
-    pub(super) fn remove_topic(&mut self, name: &str) {
-        self.by_resource
-            .remove(&ConfigResource::new(ResourceType::TOPIC, name));
-    }
-
-    /// Returns the values of a resource; empty if none are set.
-    pub fn of(&self, resource: &ConfigResource) -> Values {
-        self.by_resource.get(resource).cloned().unwrap_or_default()
-    }
-
-    /// Returns the value of one key of a resource.
-    pub fn get(&self, resource: &ConfigResource, name: &str) -> Option<&str> {
-        self.by_resource
-            .get(resource)?
-            .get(name)
-            .map(String::as_str)
-    }
-
-    /// Returns the records that recreate these configurations.
-    pub(super) fn records(&self) -> impl Iterator<Item = MetadataRecord> + Send + use<> {
-        self.by_resource
-            .clone()
-            .into_iter()
-            .flat_map(|(resource, values)| {
-                values
-                    .into_iter()
-                    .map(move |(name, value)| resource.record(&name, Some(value)).into())
-            })
-    }
-
-    /// Returns the individual brokers that have a value for this key.
-    pub fn brokers_with<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a ConfigResource> {
-        self.by_resource
-            .range(ConfigResource::all_brokers()..)
-            .take_while(|(resource, _)| resource.resource_type == ResourceType::BROKER)
-            .filter(|(resource, values)| resource.is_one_broker() && values.contains_key(name))
-            .map(|(resource, _)| resource)
     }
 }
 

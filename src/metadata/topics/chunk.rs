@@ -6,6 +6,8 @@
 
 use std::{iter, ops::Range, sync::Arc};
 
+use smallvec::SmallVec;
+
 use super::mark::Mark;
 use crate::{
     metadata::partitions::{LeaderRecoveryState, Partition, unless_migrating},
@@ -30,16 +32,16 @@ pub(super) struct Chunk {
 struct Assignments {
     replicas: Lists<NodeId>,
     directories: Lists<Uuid>,
-    removing_replicas: Lists<NodeId>,
-    adding_replicas: Lists<NodeId>,
+    removing_replicas: RareLists,
+    adding_replicas: RareLists,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Leadership {
     leaders: Vec<Leader>,
     isr: Lists<NodeId>,
-    elr: Lists<NodeId>,
-    last_known_elr: Lists<NodeId>,
+    elr: RareLists,
+    last_known_elr: RareLists,
 }
 
 /// The values of a partition that are not lists.
@@ -137,6 +139,7 @@ impl Chunk {
         all.adding_replicas.set(index, partition.adding_replicas);
         let all = Arc::make_mut(&mut self.leadership);
         if index >= all.leaders.len() {
+            reserve(&mut all.leaders, index, 1);
             all.leaders.resize(index + 1, Leader::default());
         }
         all.leaders[index] = Leader::of(partition);
@@ -172,19 +175,51 @@ fn changes_assignment(record: &PartitionChangeRecord) -> bool {
         || record.adding_replicas.is_some()
 }
 
+/// Makes room for the items of a partition. A small topic gets no more than it needs.
+fn reserve<T>(items: &mut Vec<T>, index: usize, count: usize) {
+    const SMALL_TOPIC: usize = 8;
+    match index < SMALL_TOPIC {
+        true => items.reserve_exact(count),
+        false => items.reserve(count),
+    }
+}
+
+/// A column whose lists are usually all empty. It then takes only a pointer.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct RareLists(Option<Box<Lists<NodeId>>>);
+
+impl RareLists {
+    #[inline]
+    fn get(&self, index: usize) -> &[NodeId] {
+        self.0.as_ref().map_or(&[], |lists| lists.get(index))
+    }
+
+    #[inline]
+    fn change(&mut self, index: usize, list: &Option<Vec<NodeId>>) {
+        list.iter().for_each(|list| self.set(index, list));
+    }
+
+    fn set(&mut self, index: usize, list: &[NodeId]) {
+        if self.get(index) != list {
+            self.0.get_or_insert_default().set(index, list);
+            self.0.take_if(|lists| lists.items.is_empty());
+        }
+    }
+}
+
 /// One list for each partition, all in one vector.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Lists<T> {
     /// Where each list ends in `items`. Empty lists after the last item have no entry, so an unused column takes no
     /// memory, and equal lists are stored in the same way.
-    ends: Vec<u32>,
+    ends: SmallVec<[u32; 4]>,
     items: Vec<T>,
 }
 
 impl<T: Copy + Default + PartialEq> Lists<T> {
     fn with_room_for(length: usize) -> Lists<T> {
         Lists {
-            ends: Vec::with_capacity(CHUNK),
+            ends: SmallVec::with_capacity(CHUNK),
             items: Vec::with_capacity(CHUNK * length),
         }
     }
@@ -221,6 +256,7 @@ impl<T: Copy + Default + PartialEq> Lists<T> {
         if index >= self.ends.len() {
             if !list.is_empty() {
                 self.ends.resize(index, self.items.len() as u32);
+                reserve(&mut self.items, index, list.len());
                 self.items.extend_from_slice(list);
                 self.ends.push(self.items.len() as u32);
             }

@@ -13,17 +13,19 @@ pub mod create_topics;
 pub mod delete_topics;
 mod isr_sizes;
 mod mark;
+mod marked;
 pub mod placement;
 pub mod topic;
 pub mod topic_names;
 
-use std::{collections::BTreeSet, iter, sync::Arc};
+use std::{cmp::Ordering, collections::BTreeSet, iter, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
 
 pub use self::mark::Mark;
 use self::{
     counts::Counts,
+    marked::Marked,
     topic::{Index, Topic},
 };
 use super::partitions::Partition;
@@ -50,10 +52,9 @@ impl TopicIdPartition {
 pub struct Topics {
     topics: OrdMap<Uuid, Arc<Topic>>,
     ids: OrdMap<Arc<str>, Uuid>,
-    /// Topic names that contain `.` or `_`, by their metric name, in which both become `_`.
-    metric_names: OrdSet<(Arc<str>, Arc<str>)>,
-    /// The topics that have at least one partition with each mark.
-    marked: OrdSet<(Mark, Uuid)>,
+    /// Topic names that contain `.` or `_`.
+    metric_names: OrdSet<ByMetricName>,
+    marked: Marked,
     counts: Counts,
 }
 
@@ -143,22 +144,19 @@ impl Topics {
 
     /// Returns another topic with the same metric name as `name`.
     pub fn colliding(&self, name: &str) -> Option<&Arc<str>> {
-        let metric_name = metric_name(name);
-        let from = (Arc::from(metric_name.as_str()), Arc::from(""));
-        let mut candidates = self.metric_names.range(from..);
-        let same = candidates
-            .next()
-            .filter(|(metric, _)| **metric == *metric_name);
-        same.map(|(_, topic)| topic)
-            .filter(|topic| ***topic != *name)
+        // Of all names with this metric name, the one with only dots comes first.
+        let first = ByMetricName(name.replace('_', ".").into());
+        let ByMetricName(topic) = self.metric_names.range(first..).next()?;
+        (metric_name(topic).eq(metric_name(name)) && **topic != *name).then_some(topic)
     }
 
     /// Returns the partitions with at least one eligible leader replica.
     pub fn with_eligible_replicas(&self) -> impl Iterator<Item = TopicIdPartition> {
-        let first = (Mark::InElr(NodeId(i32::MIN)), Uuid::ZERO);
-        let marked = self.marked.range(first..);
-        let marked = marked.take_while(|(mark, _)| matches!(mark, Mark::InElr(_)));
-        let topics: BTreeSet<Uuid> = marked.map(|(_, topic_id)| *topic_id).collect();
+        let marks = self.marked.of_kind(Mark::InElr);
+        let topics: BTreeSet<Uuid> = marks
+            .flat_map(|mark| self.marked.topics(mark, Uuid::ZERO))
+            .copied()
+            .collect();
         topics.into_iter().flat_map(|topic_id| {
             let partitions = self.partitions(topic_id);
             let eligible = partitions.filter(|(_, partition)| !partition.elr.is_empty());
@@ -171,16 +169,9 @@ impl Topics {
 
     /// Returns the partitions with a replica outside the ISR, once for each such replica.
     pub fn out_of_sync(&self) -> impl Iterator<Item = TopicIdPartition> {
-        let next = |after: Option<NodeId>| {
-            let first = after.map_or(Some(i32::MIN), |id| id.0.checked_add(1))?;
-            let from = (Mark::OutOfSync(NodeId(first)), Uuid::ZERO);
-            match self.marked.range(from..).next()? {
-                (Mark::OutOfSync(id), _) => Some(*id),
-                _ => None,
-            }
-        };
-        let brokers = iter::successors(next(None), move |id| next(Some(*id)));
-        brokers.flat_map(|id| self.with(Mark::OutOfSync(id)))
+        self.marked
+            .of_kind(Mark::OutOfSync)
+            .flat_map(|mark| self.with(mark))
     }
 
     /// Returns the `min.insync.replicas` that a topic sets itself.
@@ -215,8 +206,7 @@ impl Topics {
 
     /// Returns whether a partition has the mark, without examining any.
     pub(super) fn any(&self, mark: Mark) -> bool {
-        let next = self.marked.range((mark, Uuid::ZERO)..).next();
-        next.is_some_and(|(other, _)| *other == mark)
+        self.marked.contains(mark)
     }
 
     pub fn with(&self, mark: Mark) -> impl Iterator<Item = TopicIdPartition> {
@@ -237,9 +227,8 @@ impl Topics {
         mark: Mark,
         first: TopicIdPartition,
     ) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
-        let topics = self.marked.range((mark, first.topic_id)..);
-        let topics = topics.take_while(move |(other, _)| *other == mark);
-        topics.flat_map(move |(_, topic_id)| {
+        let topics = self.marked.topics(mark, first.topic_id);
+        topics.flat_map(move |topic_id| {
             let first_id = match *topic_id == first.topic_id {
                 true => first.partition_id,
                 false => 0,
@@ -265,8 +254,7 @@ impl Topics {
         }
         let name: Arc<str> = name.as_str().into();
         if has_collision_chars(&name) {
-            self.metric_names
-                .insert((metric_name(&name).into(), name.clone()));
+            self.metric_names.insert(ByMetricName(name.clone()));
         }
         self.topics
             .insert(*topic_id, Arc::new(Topic::new(name.clone())));
@@ -331,10 +319,9 @@ impl Topics {
             .ok_or_else(|| format!("there is no topic {id}"))?;
         let name = &topic.name;
         self.ids.remove(name);
-        self.metric_names
-            .remove(&(metric_name(name).into(), name.clone()));
+        self.metric_names.remove(&ByMetricName(name.clone()));
         for (mark, _) in topic.marks() {
-            self.marked.remove(&(mark, id));
+            self.marked.remove(mark, id);
         }
         topic.uncount(&mut self.counts);
         Ok(name.to_string())
@@ -369,9 +356,27 @@ impl Topics {
     }
 }
 
+/// The name of a topic. Those with the same metric name are adjacent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ByMetricName(Arc<str>);
+
+impl Ord for ByMetricName {
+    fn cmp(&self, other: &Self) -> Ordering {
+        metric_name(&self.0)
+            .cmp(metric_name(&other.0))
+            .then_with(|| self.0.cmp(&other.0))
+    }
+}
+
+impl PartialOrd for ByMetricName {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
 /// Returns a topic's name as metrics show it, with `.` replaced by `_` (`Topic.hasCollision`).
-fn metric_name(name: &str) -> String {
-    name.replace('.', "_")
+fn metric_name(name: &str) -> impl Iterator<Item = u8> {
+    name.bytes().map(|it| if it == b'.' { b'_' } else { it })
 }
 
 fn has_collision_chars(name: &str) -> bool {

@@ -1,14 +1,15 @@
 //! One topic: its partitions, and the number of partitions with each of the marks that the index of all topics uses.
 //! A change copies only a small part of the topic; older states share the rest.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
-use imbl::OrdSet;
+use smallvec::SmallVec;
 
 use super::{
     chunk::{CHUNK, Chunk, Leader},
     counts::{Counts, ShortIsrs},
     mark::Mark,
+    marked::Marked,
 };
 use crate::{
     metadata::partitions::Partition,
@@ -19,13 +20,16 @@ use crate::{
     },
 };
 
+/// A topic with this many partitions does not count their marks. Examining them is quick, and needs no memory.
+const FEW_PARTITIONS: i32 = 6;
+
 /// A topic with its partitions.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Topic {
     pub name: Arc<str>,
-    /// Chunks by the number of their first partition.
-    chunks: BTreeMap<i32, Chunk>,
-    /// The number of partitions with each mark, sorted by mark. Marks without partitions are left out.
+    /// The chunks in order, each with the number of its first partition.
+    chunks: SmallVec<[(i32, Chunk); 1]>,
+    /// The number of partitions with each mark, sorted by mark. Marks without partitions are left out. Empty for few partitions.
     marks: Vec<(Mark, u32)>,
     short: ShortIsrs,
 }
@@ -34,7 +38,7 @@ impl Topic {
     pub fn new(name: Arc<str>) -> Topic {
         Topic {
             name,
-            chunks: BTreeMap::new(),
+            chunks: SmallVec::new(),
             marks: Vec::new(),
             short: ShortIsrs::default(),
         }
@@ -42,7 +46,13 @@ impl Topic {
 
     pub fn partition(&self, id: i32) -> Option<Partition<'_>> {
         let (first, index) = locate(id);
-        self.chunks.get(&first)?.get(index)
+        self.chunks[self.find(first).ok()?].1.get(index)
+    }
+
+    /// Returns where the chunk with this first partition is, or belongs.
+    fn find(&self, first: i32) -> Result<usize, usize> {
+        self.chunks
+            .binary_search_by_key(&first, |(first, _)| *first)
     }
 
     /// Returns the partitions, ordered by number.
@@ -79,7 +89,8 @@ impl Topic {
         mark: Mark,
         first_id: i32,
     ) -> impl Iterator<Item = (i32, Partition<'_>)> {
-        let chunks = self.chunks.range(locate(first_id).0..);
+        let (Ok(start) | Err(start)) = self.find(locate(first_id).0);
+        let chunks = self.chunks[start..].iter();
         chunks.flat_map(move |(first, chunk)| {
             let wanted = move |index: &usize| first + *index as i32 >= first_id;
             let indexes = chunk.marked(mark).filter(wanted);
@@ -89,13 +100,18 @@ impl Topic {
 
     /// Returns the highest partition number plus one.
     pub fn end(&self) -> i32 {
-        let last = self.chunks.last_key_value();
+        let last = self.chunks.last();
         last.map_or(0, |(first, chunk)| first + chunk.end() as i32)
     }
 
     /// Returns the marks of its partitions, with the number of partitions that have each.
-    pub fn marks(&self) -> impl Iterator<Item = (Mark, u32)> {
-        self.marks.iter().copied()
+    pub fn marks(&self) -> Vec<(Mark, u32)> {
+        let mut marks = self.marks.clone();
+        if marks.is_empty() {
+            self.partitions()
+                .for_each(|(_, it)| Mark::changes(None, &it, |mark, _| _ = add(&mut marks, mark)));
+        }
+        marks
     }
 
     pub fn min_isr(&self) -> Option<usize> {
@@ -110,20 +126,32 @@ impl Topic {
 
     /// Subtracts its partitions from the numbers of all topics.
     pub fn uncount(&self, counts: &mut Counts) {
-        counts.remove(self.marks());
+        counts.remove(self.marks().into_iter());
         counts.subtract_short(self.short);
     }
 
     /// Stores a whole partition.
     pub fn set(&mut self, id: i32, after: &Partition, index: &mut Index) {
         let (first, place) = locate(id);
-        let chunk = self.chunks.entry(first).or_insert_with(|| match first {
+        let at = self.find(first).unwrap_or_else(|at| {
             // Most topics have few partitions.
-            0 => Chunk::default(),
-            _ => Chunk::with_room_for(after),
+            let chunk = if first == 0 {
+                Chunk::default()
+            } else {
+                Chunk::with_room_for(after)
+            };
+            self.chunks.insert(at, (first, chunk));
+            at
         });
+        if id >= FEW_PARTITIONS && self.marks.is_empty() {
+            self.marks = self.marks();
+        }
+        let chunk = &mut self.chunks[at].1;
         let before = chunk.get(place);
-        index.replace((&mut self.marks, &mut self.short), before.as_ref(), after);
+        index
+            .counts
+            .replace(&mut self.short, before.as_ref(), after);
+        index.replace((&mut self.marks, chunk, id), before.as_ref(), after);
         chunk.set(place, after);
     }
 
@@ -136,10 +164,12 @@ impl Topic {
         let (topic_id, id) = (record.topic_id, record.partition_id);
         let unknown = || format!("topic {topic_id} has no partition {id}");
         let (first, place) = locate(id);
-        let chunk = self.chunks.get_mut(&first).ok_or_else(unknown)?;
+        let at = self.find(first).map_err(|_| unknown())?;
+        let chunk = &mut self.chunks[at].1;
         let before = chunk.get(place).ok_or_else(unknown)?;
         let after = before.merge(record)?;
-        index.replace((&mut self.marks, &mut self.short), Some(&before), &after);
+        index.counts.replace(&mut self.short, Some(&before), &after);
+        index.replace((&mut self.marks, chunk, id), Some(&before), &after);
         chunk.change(place, record, Leader::of(&after));
         Ok(())
     }
@@ -148,25 +178,30 @@ impl Topic {
 /// The marks and counts of all topics. The topic with the id `topic_id` keeps its part of them up to date.
 pub(super) struct Index<'a> {
     pub topic_id: Uuid,
-    pub marked: &'a mut OrdSet<(Mark, Uuid)>,
+    pub marked: &'a mut Marked,
     pub counts: &'a mut Counts,
 }
 
 impl Index<'_> {
-    /// Counts the partition `after` instead of `before`. `marks` and `short` are those of its topic.
+    /// Indexes the partition `after` instead of `before`. `marks` are those of its topic, `chunk` has it, and `id` is its number.
     #[inline]
     fn replace(
         &mut self,
-        (marks, short): (&mut Vec<(Mark, u32)>, &mut ShortIsrs),
+        (marks, chunk, id): (&mut Vec<(Mark, u32)>, &Chunk, i32),
         before: Option<&Partition>,
         after: &Partition,
     ) {
-        self.counts.replace(short, before, after);
+        let has_few = marks.is_empty() && id < FEW_PARTITIONS;
         Mark::changes(before, after, |mark, is_on| {
-            if is_on && add(marks, mark) {
-                self.marked.insert((mark, self.topic_id));
-            } else if !is_on && take(marks, mark) {
-                self.marked.remove(&(mark, self.topic_id));
+            let is_only_one = match (has_few, is_on) {
+                (true, _) => chunk.marked(mark).all(|other| other == id as usize),
+                (false, true) => add(marks, mark),
+                (false, false) => take(marks, mark),
+            };
+            match (is_only_one, is_on) {
+                (true, true) => self.marked.insert(mark, self.topic_id),
+                (true, false) => self.marked.remove(mark, self.topic_id),
+                (false, _) => {}
             }
         });
     }

@@ -1,0 +1,204 @@
+//! The dynamic configurations of all resources. A cluster may have hundreds of thousands of topics with a few short values each, so
+//! those values are packed into one text.
+
+use std::{iter, sync::Arc};
+
+use imbl::OrdMap;
+
+use super::{ConfigResource, ResourceType};
+use crate::protocol::records::{ConfigRecord, MetadataRecord};
+
+/// A change copies the whole text, and a look-up reads it.
+const MAX_PACKED_BYTES: usize = 1024;
+/// Follows each packed key and value.
+const END: char = '\0';
+
+/// The values of one resource, by key.
+pub type Values = OrdMap<String, String>;
+
+/// Every dynamic configuration, by the type and the name of its resource.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Configs(OrdMap<ResourceType, OrdMap<Arc<str>, Stored>>);
+
+#[derive(Clone, Debug)]
+enum Stored {
+    /// Keys and values in turn, ordered by key.
+    Packed(Arc<str>),
+    Map(Arc<Values>),
+}
+
+impl Configs {
+    /// Applies a Config record. Keys unknown to this release are kept too, because brokers may know them and
+    /// snapshots must not lose them.
+    pub(in crate::metadata) fn replay(&mut self, record: &ConfigRecord) {
+        let (resource_type, name) = (
+            ResourceType(record.resource_type),
+            record.resource_name.as_str(),
+        );
+        let by_name = self.0.entry(resource_type).or_default();
+        let stored = match by_name.get_mut(name) {
+            Some(stored) => stored,
+            // The values of brokers are few, and are read as a whole for every topic.
+            None if resource_type == ResourceType::BROKER => by_name
+                .entry(name.into())
+                .or_insert(Stored::Map(Arc::default())),
+            None => by_name
+                .entry(name.into())
+                .or_insert(Stored::Packed(Arc::default())),
+        };
+        stored.set(&record.name, record.value.as_deref());
+        if stored.is_empty() {
+            self.remove(resource_type, name);
+        }
+    }
+
+    pub(in crate::metadata) fn remove(&mut self, resource_type: ResourceType, name: &str) {
+        if let Some(by_name) = self.0.get_mut(&resource_type) {
+            by_name.remove(name);
+            if by_name.is_empty() {
+                self.0.remove(&resource_type);
+            }
+        }
+    }
+
+    /// Returns the values of a resource; empty if none are set.
+    pub fn of(&self, resource: &ConfigResource) -> Values {
+        self.stored(resource)
+            .map(Stored::values)
+            .unwrap_or_default()
+    }
+
+    /// Returns the value of one key of a resource.
+    pub fn get(&self, resource: &ConfigResource, key: &str) -> Option<&str> {
+        self.stored(resource)?.get(key)
+    }
+
+    /// Returns the individual brokers that have a value for this key.
+    pub fn brokers_with(&self, key: &str) -> impl Iterator<Item = ConfigResource> {
+        let brokers = self.0.get(&ResourceType::BROKER).into_iter().flatten();
+        let with_key =
+            brokers.filter(move |(name, stored)| !name.is_empty() && stored.get(key).is_some());
+        with_key.map(|(name, _)| ConfigResource::new(ResourceType::BROKER, &**name))
+    }
+
+    /// Returns the records that recreate these configurations.
+    pub(in crate::metadata) fn records(
+        &self,
+    ) -> impl Iterator<Item = MetadataRecord> + Send + use<> {
+        self.0
+            .clone()
+            .into_iter()
+            .flat_map(|(resource_type, by_name)| {
+                by_name.into_iter().flat_map(move |(name, stored)| {
+                    let resource = ConfigResource::new(resource_type, &*name);
+                    stored
+                        .values()
+                        .into_iter()
+                        .map(move |(key, value)| resource.record(&key, Some(value)).into())
+                })
+            })
+    }
+
+    fn stored(&self, resource: &ConfigResource) -> Option<&Stored> {
+        self.0
+            .get(&resource.resource_type)?
+            .get(resource.name.as_str())
+    }
+}
+
+impl Stored {
+    fn get(&self, key: &str) -> Option<&str> {
+        match self {
+            Stored::Packed(text) => pairs(text)
+                .find(|(it, _)| *it == key)
+                .map(|(_, value)| value),
+            Stored::Map(values) => values.get(key).map(String::as_str),
+        }
+    }
+
+    fn values(&self) -> Values {
+        match self {
+            Stored::Packed(text) => pairs(text).collect(),
+            Stored::Map(values) => Values::clone(values),
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        match self {
+            Stored::Packed(text) => text.is_empty(),
+            Stored::Map(values) => values.is_empty(),
+        }
+    }
+
+    fn set(&mut self, key: &str, value: Option<&str>) {
+        match (&mut *self, value) {
+            (Stored::Map(values), Some(value)) => {
+                _ = Arc::make_mut(values).insert(key.to_owned(), value.to_owned())
+            }
+            (Stored::Map(values), None) => _ = Arc::make_mut(values).remove(key),
+            (Stored::Packed(text), Some(new))
+                if text.len() + key.len() + new.len() > MAX_PACKED_BYTES
+                    || key.contains(END)
+                    || new.contains(END) =>
+            {
+                *self = Stored::Map(Arc::new(
+                    self.values().update(key.to_owned(), new.to_owned()),
+                ));
+            }
+            (Stored::Packed(text), _) => {
+                let (before, after) = (
+                    pairs(text).take_while(|it| it.0 < key),
+                    pairs(text).skip_while(|it| it.0 <= key),
+                );
+                let mut packed = String::with_capacity(MAX_PACKED_BYTES);
+                for word in before
+                    .chain(value.map(|it| (key, it)))
+                    .chain(after)
+                    .flat_map(<[&str; 2]>::from)
+                {
+                    packed.push_str(word);
+                    packed.push(END);
+                }
+                *text = packed.into();
+            }
+        }
+    }
+}
+
+/// Values that were long once stay in a map, so equal values may be stored in both ways.
+impl PartialEq for Stored {
+    fn eq(&self, other: &Stored) -> bool {
+        match (self, other) {
+            (Stored::Packed(one), Stored::Packed(other)) => one == other,
+            _ => self.values() == other.values(),
+        }
+    }
+}
+
+fn pairs(packed: &str) -> impl Iterator<Item = (&str, &str)> {
+    let mut words = packed.split_terminator(END);
+    iter::from_fn(move || Some((words.next()?, words.next()?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection::vec, option, prelude::*};
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn any_values_are_kept_and_equal_those_of_a_snapshot(changes in vec(("[ab]{0,2}|\\x00", option::of("[xy]{0,2}|x{600}|\\x00")), 0..8)) {
+            let topic = ConfigResource::new(ResourceType::TOPIC, "t");
+            let (mut configs, mut expected, mut loaded) = (Configs::default(), Values::new(), Configs::default());
+            for (key, value) in changes {
+                configs.replay(&topic.record(&key, value.clone()));
+                prop_assert_eq!(configs.get(&topic, &key), value.as_deref());
+                expected = expected.alter(|_| value, key);
+                prop_assert_eq!(&configs.of(&topic), &expected);
+            }
+            expected.into_iter().for_each(|(key, value)| loaded.replay(&topic.record(&key, Some(value))));
+            prop_assert_eq!(loaded, configs);
+        }
+    }
+}
