@@ -155,35 +155,39 @@ impl Raft {
     }
 
     /// Answers the request if there is anything new for the replica, and parks it otherwise.
-    fn answer_or_park(&mut self, now: Now, token: Token, mut fetch: ReplicaFetch) {
+    fn answer_or_park(&mut self, now: Now, token: Token, fetch: ReplicaFetch) {
         let position = self.fetch_position(&fetch);
-        fetch.deadline = self.answer_due(now, &fetch);
-        let may_wait =
-            position == FetchPosition::Valid || self.waits_for_snapshot(fetch.replica.id);
-        if may_wait && fetch.deadline > now.time {
-            self.parked.insert(token, fetch);
-        } else {
-            self.answer_fetch(token, fetch, position);
+        if position != FetchPosition::Valid && !self.waits_for_snapshot(fetch.replica.id) {
+            return self.answer_fetch(token, fetch, position);
+        }
+        self.parked.insert(token, fetch);
+        self.hasten_for_news(now, token, &fetch);
+        self.answer_if_due(now, token);
+    }
+
+    /// Brings the answer to a parked fetch forward if there is anything new for its replica.
+    fn hasten_for_news(&mut self, now: Now, token: Token, fetch: &ReplicaFetch) {
+        let has_records = fetch.offset < self.served_end();
+        let has_news = has_records || self.has_risen_above(fetch.high_watermark);
+        if !has_news || self.waits_for_snapshot(fetch.replica.id) {
+            return;
+        }
+        match (self.voters().has(fetch.replica), has_records) {
+            (true, true) => self.parked.hasten(token, now.time),
+            (true, false) => self.parked.hasten(
+                token,
+                now.time.plus_ms(self.options.high_watermark_delay_ms),
+            ),
+            // Brokers act on committed records, so a high watermark is as urgent for them as records are.
+            (false, _) => self.parked.take_turn(token, now.time),
         }
     }
 
-    /// Returns when to answer a replica whose log agrees with this one, if nothing else happens before.
-    fn answer_due(&self, now: Now, fetch: &ReplicaFetch) -> Time {
-        if self.waits_for_snapshot(fetch.replica.id) {
-            return fetch.deadline;
+    fn answer_if_due(&mut self, now: Now, token: Token) {
+        if let Some(fetch) = self.parked.take_if_due(token, now.time) {
+            let position = self.fetch_position(&fetch);
+            self.answer_fetch(token, fetch, position);
         }
-        if fetch.offset < self.served_end() {
-            return now.time;
-        }
-        if !self.has_risen_above(fetch.high_watermark) {
-            return fetch.deadline;
-        }
-        // Brokers act on committed records, so they learn of them at once.
-        let delay_ms = match self.voters().has(fetch.replica) {
-            true => self.options.high_watermark_delay_ms,
-            false => 0,
-        };
-        fetch.deadline.min(now.time.plus_ms(delay_ms))
     }
 
     /// Returns the end of the records that replicas get. The only voter sends none that a power cut could take back. So a
@@ -225,33 +229,23 @@ impl Raft {
 
     /// Answers the parked fetches, now or soon, for which there are new records or a higher high watermark.
     pub(super) fn wake_parked_fetches(&mut self, now: Now) {
-        let mut parked = std::mem::take(&mut self.parked);
-        for fetch in parked.values_mut() {
-            fetch.deadline = self.answer_due(now, fetch);
+        for (token, fetch) in self.parked.listening() {
+            self.hasten_for_news(now, token, &fetch);
         }
-        self.parked = parked;
         self.expire_parked_fetches(now);
     }
 
     /// Answers the parked fetches whose deadline has passed.
     pub(super) fn expire_parked_fetches(&mut self, now: Now) {
-        let parked = self.parked.iter();
-        let tokens: Vec<Token> = parked
-            .filter(|(_, fetch)| fetch.deadline <= now.time)
-            .map(|(token, _)| *token)
-            .collect();
-        for token in tokens {
-            if let Some(fetch) = self.parked.remove(&token) {
-                let position = self.fetch_position(&fetch);
-                self.answer_fetch(token, fetch, position);
-            }
+        for token in self.parked.due(now.time) {
+            self.answer_if_due(now, token);
         }
     }
 
     /// Refuses all parked fetches, because this node no longer leads. The responses name the new leader if it
     /// is known.
     pub(super) fn refuse_parked_fetches(&mut self) {
-        for (token, fetch) in std::mem::take(&mut self.parked) {
+        for (&token, fetch) in std::mem::take(&mut self.parked).all() {
             let error = ErrorCode::NOT_LEADER_OR_FOLLOWER;
             let response = self.fetch_response(fetch.inbound, error, None);
             self.reply(token, response);

@@ -63,7 +63,7 @@ impl Raft {
             let is_ready = requests.ready_at(peer).map(|at| at <= now.time);
             (is_ready, is_dynamic && requests.is_failing(peer)).hash(hasher);
         }
-        let parked = parked.values().map(ReplicaFetch::position);
+        let parked = parked.all().values().map(ReplicaFetch::position);
         let mut parked: Vec<_> = parked.collect();
         parked.sort_unstable();
         parked.hash(hasher);

@@ -30,7 +30,7 @@ impl Raft {
             assert!(self.may_vote(), "an amnesiac is no candidate");
         }
         assert!(
-            self.parked.is_empty() || self.is_leader(),
+            self.parked.all().is_empty() || self.is_leader(),
             "only a leader has parked fetches"
         );
 

@@ -69,6 +69,7 @@ mod fingerprint;
 mod identity;
 mod inbound;
 mod invariants;
+mod parked;
 mod progress;
 mod quorum_epoch;
 mod replicate;
@@ -85,7 +86,6 @@ use amnesia::PeerEpochs;
 pub use amnesia::Recovery;
 pub use effect::{DiskJob, Effect, SnapshotRead};
 pub use epochs::{FetchPosition, LogStatus};
-use fetch::ReplicaFetch;
 use identity::{Doubt, Message, Moved, Verdict, report::Reported};
 pub use identity::{
     claim::Claim,
@@ -93,6 +93,7 @@ pub use identity::{
 };
 use inbound::Inbound;
 use invariants::PreviousState;
+use parked::Parked;
 use requests::Requests;
 pub use requests::{Peer, Purpose, RequestId};
 use role::LeaderLoss;
@@ -197,8 +198,7 @@ pub struct Raft {
     /// The leader and epoch of the last [`Effect::LeaderChanged`].
     told_leader: (Option<NodeId>, Epoch),
     requests: Requests,
-    /// Fetches that wait for new records or a higher high watermark (long polls).
-    parked: BTreeMap<Token, ReplicaFetch>,
+    parked: Parked,
     /// The earliest start of the next election that does not wait for the fetch timeout. See
     /// [`Raft::on_leader_lost`].
     next_early_election: Time,
@@ -307,7 +307,7 @@ impl Raft {
             committed_at_start,
             leader_address: None,
             told_leader: (None, state.epoch),
-            parked: BTreeMap::new(),
+            parked: Parked::default(),
             next_early_election: now.time,
             early_elections: 0,
             failures: Failures::default(),

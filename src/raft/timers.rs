@@ -298,7 +298,7 @@ impl Raft {
         let deadlines = [
             self.next_step().map(|(at, _)| at),
             next_request_at,
-            self.parked.values().map(|fetch| fetch.deadline).min(),
+            self.parked.deadline(),
             self.change_expires_at(),
             self.next_search_at(),
             self.next_look_for_moved_voters_at(),

@@ -7,6 +7,7 @@ mod controller {
     mod empty_brokers;
     pub mod envelope;
     mod fencing;
+    mod many_brokers;
     mod measurements;
     mod never_emits;
     mod read_your_writes;
