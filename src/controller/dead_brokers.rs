@@ -1,7 +1,7 @@
 //! Connects the evidence about the [processes](crate::metadata::brokers::processes) of brokers to the caller's sockets, and to
 //! the fencing.
 
-use std::{collections::BTreeSet, mem::discriminant};
+use std::mem::discriminant;
 
 use super::{Controller, Effect};
 use crate::{
@@ -128,28 +128,38 @@ impl Controller {
 
     /// Returns the doubt that prevents the fencing, if there is one.
     fn fence_dead(&mut self, now: Now, session: Session) -> Option<Doubt> {
-        let (id, responsive) = (session.0, self.responsive_brokers(now));
-        let fenced = self.operate(now, 0, None, |state, cx| {
-            Ok(fencing::fence_dead(state, cx, &responsive, session))
-        });
-        let fenced = fenced.inspect_err(|error| {
-            tracing::error!("cannot fence broker {id} before its session ends: {error}")
-        });
-        fenced.ok()?.0
+        let ((id, epoch), active) = (session, self.active.as_ref()?);
+        let state = active.newest(&self.replayed);
+        let broker = state
+            .brokers
+            .get(id)
+            .filter(|it| it.epoch == epoch && !it.fenced)?;
+        let times = (now.time, self.options.metadata.session_timeout_ms);
+        let doubt = fencing::doubt(
+            state,
+            &active.leader,
+            times,
+            |it| self.is_responsive(now, it),
+            (id, broker),
+        );
+        if doubt.is_none()
+            && let Err(error) = self.operate(now, 0, None, |state, cx| {
+                Ok(fencing::fence_dead(state, cx, session))
+            })
+        {
+            tracing::error!("cannot fence broker {id} before its session ends: {error}");
+        }
+        doubt
     }
 
-    /// Returns the brokers that are connected, and have fetched lately. The sockets of a hung broker stay open. Until the first
-    /// Fetch of a broker, a heartbeat that is not overdue counts.
-    fn responsive_brokers(&self, now: Now) -> BTreeSet<Session> {
+    /// Whether a broker is connected, and has fetched lately. The sockets of a hung broker stay open. Until the first Fetch of
+    /// a broker, a heartbeat that is not overdue counts.
+    fn is_responsive(&self, now: Now, session: Session) -> bool {
         let overdue_ms = self.options.broker_heartbeat_interval_ms + MAX_FETCH_SILENCE_MS;
         let sessions = self.active.as_ref().map(|it| &it.leader.sessions);
-        let is_responsive = |session: &Session| {
-            let beats = || sessions.is_some_and(|it| it.is_valid(*session, now.time, overdue_ms));
-            self.raft
-                .has_fetched_lately(now, session.0)
-                .unwrap_or_else(beats)
-        };
-        self.processes.connected().filter(is_responsive).collect()
+        let beats = || sessions.is_some_and(|it| it.is_valid(session, now.time, overdue_ms));
+        let has_fetched = self.raft.has_fetched_lately(now, session.0);
+        self.processes.is_connected(session) && has_fetched.unwrap_or_else(beats)
     }
 
     fn on_alive(&mut self, now: Now, session: Session) {

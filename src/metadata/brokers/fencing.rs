@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Broker, Session, deaths::Doubt};
 use crate::{
-    metadata::{Cx, Outcome, State, partitions::transition::Transition},
+    metadata::{Cx, LeaderState, Outcome, State, partitions::transition::Transition},
     protocol::NodeId,
+    time::Time,
 };
 
 /// Within a session timeout, at most one of this many brokers is fenced early.
@@ -63,21 +64,8 @@ pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     Outcome::unchanged(false)
 }
 
-/// Fences a broker whose process is dead, unless there is a doubt. The response is that doubt. The brokers in
-/// `responsive` are connected to this node, and have fetched lately.
-pub(crate) fn fence_dead(
-    state: &State,
-    cx: &mut Cx<'_>,
-    responsive: &BTreeSet<Session>,
-    (id, epoch): Session,
-) -> Outcome<Option<Doubt>> {
-    let broker = state.brokers.get(id);
-    let Some(broker) = broker.filter(|it| it.epoch == epoch && !it.fenced) else {
-        return Outcome::unchanged(None);
-    };
-    if let Some(doubt) = doubt(state, cx, responsive, (id, broker)) {
-        return Outcome::unchanged(Some(doubt));
-    }
+/// Fences a broker whose process is dead. The caller has found no [`doubt`].
+pub(crate) fn fence_dead(state: &State, cx: &mut Cx<'_>, (id, epoch): Session) -> Outcome<()> {
     tracing::info!(
         "The process of broker {id} at epoch {epoch} has ended: it has no connection to this controller, and a listener that \
          has answered before refuses connections."
@@ -85,7 +73,7 @@ pub(crate) fn fence_dead(
     tracing::info!("Fencing broker {id} because its process has ended.");
     let timeout_ms = cx.options.session_timeout_ms;
     cx.leader.on_fenced_early((id, epoch), timeout_ms);
-    Outcome::in_steps(fence(state, cx, id, FencingCause::Dead), None)
+    Outcome::in_steps(fence(state, cx, id, FencingCause::Dead), ())
 }
 
 fn fence(state: &State, cx: &mut Cx<'_>, id: NodeId, cause: FencingCause) -> Transition {
@@ -95,22 +83,23 @@ fn fence(state: &State, cx: &mut Cx<'_>, id: NodeId, cause: FencingCause) -> Tra
     transition
 }
 
-fn doubt(
+/// Returns why a broker whose process is dead must not be fenced now. A broker `is_responsive` if it is connected to this node, and
+/// has fetched lately. When many brokers die, this runs for each check of each one, so it ends at the first reason.
+pub(crate) fn doubt(
     state: &State,
-    cx: &Cx<'_>,
-    responsive: &BTreeSet<Session>,
+    leader: &LeaderState,
+    (now, timeout_ms): (Time, u64),
+    is_responsive: impl Fn(Session) -> bool,
     (id, broker): (NodeId, &Broker),
 ) -> Option<Doubt> {
-    let timeout_ms = cx.options.session_timeout_ms;
-    if cx.leader.sessions.was_paused(cx.now.time, timeout_ms) {
+    if leader.sessions.was_paused(now, timeout_ms) {
         return Some(Doubt::Paused);
     }
-    let deaths = &cx.leader.deaths;
+    let deaths = &leader.deaths;
     let unfenced = || state.brokers.iter().filter(|(_, it)| !it.fenced);
     let is_dead = |id: NodeId, it: &Broker| deaths.is_dead((id, it.epoch));
     // The next process of a dead broker fetches before it registers.
-    let is_alive =
-        |id: NodeId, it: &Broker| responsive.contains(&(id, it.epoch)) && !is_dead(id, it);
+    let is_alive = |id: NodeId, it: &Broker| is_responsive((id, it.epoch)) && !is_dead(id, it);
     // A rack may die as a whole. Only a broker in another rack shows that the fault is not on this side.
     let is_in_rack = |it: &Broker| broker.rack.is_some() && it.rack == broker.rack;
     let has_witness =

@@ -13,9 +13,10 @@
 
 use core::net::SocketAddr;
 use std::{
-    cell::LazyCell,
+    cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
     mem,
+    sync::Arc,
 };
 
 use super::{
@@ -33,6 +34,8 @@ const CHECK_PAUSE_MS: (u64, u64) = (10, 40);
 /// After an answer, the pause is at least this long for each broker that is being checked. That limits the probes after a
 /// failover.
 const PAUSE_PER_BROKER_MS: u64 = 10;
+/// The same without an answer. Hundreds of dead brokers must not keep the controller from the live ones.
+const PAUSE_PER_SILENT_BROKER_MS: u64 = 1;
 /// If a broker seemed dead and is alive, it is not checked for this long.
 const DISTRUST_MS: u64 = 600_000;
 
@@ -45,9 +48,12 @@ pub struct Processes {
     is_active: bool,
     /// The number of checks so far.
     checks: u64,
-    /// The number of brokers that are being checked.
-    suspects: u64,
-    deadline: Option<Time>,
+    /// The brokers that are being checked.
+    suspects: BTreeSet<Session>,
+    /// When the next probe of each process is due.
+    deadlines: BTreeSet<(Time, Session)>,
+    /// See [`Processes::shared_addresses`].
+    shared: OnceCell<BTreeSet<SocketAddr>>,
 }
 
 /// What has happened to a connection on which a broker sends heartbeats or fetches the metadata.
@@ -83,6 +89,8 @@ struct Process {
     /// When its first listener answered. The others are open from then on, too.
     listens_since: Option<Time>,
     check: Option<Check>,
+    /// Its entry in the deadlines.
+    planned: Option<Time>,
 }
 
 /// One probe of each listener that has answered.
@@ -104,20 +112,34 @@ impl Processes {
             return;
         }
         let has_new_role = mem::replace(&mut self.is_active, is_active) != is_active;
-        let mut known = mem::take(&mut self.processes);
+        let old = mem::replace(&mut self.brokers, brokers.clone());
+        let mut known = old.iter().peekable();
         for (id, broker) in brokers.iter() {
-            let session = (id, broker.epoch);
-            let mut process = known.remove(&session).unwrap_or_else(|| {
-                let previous = self.brokers.get(id);
-                Process::new(broker, previous.is_some_and(|it| it.in_controlled_shutdown))
-            });
+            while let Some((gone, it)) = known.next_if(|(other, _)| *other < id) {
+                self.forget((gone, it.epoch));
+            }
+            let previous = known.next_if(|(other, _)| *other == id).map(|(_, it)| it);
+            match previous {
+                Some(it) if Arc::ptr_eq(it, broker) && !has_new_role => continue,
+                Some(it) if it.epoch != broker.epoch => self.forget((id, it.epoch)),
+                Some(_) | None => {}
+            }
+            let new = || Process::new(broker, previous.is_some_and(|it| it.in_controlled_shutdown));
+            let process = self.processes.entry((id, broker.epoch)).or_insert_with(new);
             process.is_graceful_restart &= process.is_fenced || !broker.fenced;
             process.is_fenced = broker.fenced;
             process.was_closed_here &= !has_new_role;
-            self.processes.insert(session, process);
+            self.plan(now, (id, broker.epoch));
         }
-        self.brokers = brokers.clone();
-        self.plan(now);
+        known.for_each(|(gone, it)| self.forget((gone, it.epoch)));
+        self.shared.take();
+    }
+
+    fn forget(&mut self, session: Session) {
+        if let Some(at) = self.processes.remove(&session).and_then(|it| it.planned) {
+            self.deadlines.remove(&(at, session));
+        }
+        self.suspects.remove(&session);
     }
 
     pub fn on_connection(
@@ -134,73 +156,70 @@ impl Processes {
                 process.was_closed_here = event == ConnectionEvent::ClosedHere;
             }
         }
-        self.plan(now);
+        self.plan(now, session);
         (event == ConnectionEvent::Heartbeats).then_some(Verdict::Alive)
     }
 
     pub fn on_probe(&mut self, now: Time, probe: &Probe, result: ProbeResult) -> Option<Verdict> {
         let process = self.processes.get_mut(&probe.session)?;
         let verdict = match probe.kind {
-            ProbeKind::Check(_) => process.on_check(now, probe.number, result, self.suspects),
+            ProbeKind::Check(_) => {
+                process.on_check(now, probe.number, result, self.suspects.len() as u64)
+            }
             ProbeKind::Greeting | ProbeKind::Visit(_) => {
+                let known = process.listeners[probe.number as usize].last_address;
+                if matches!(result, ProbeResult::Answered(address) if Some(address) != known) {
+                    self.shared.take();
+                }
                 process.on_listener(now, probe, result);
                 None
             }
         };
-        self.plan(now);
+        self.plan(now, probe.session);
         verdict
     }
 
     /// Returns when the next probe is due.
     pub fn deadline(&self) -> Option<Time> {
-        self.deadline
+        self.deadlines.first().map(|(at, _)| *at)
     }
 
     /// Returns the probes that are due. Each must get its result by [`Processes::on_probe`].
     pub fn take_probes(&mut self, now: Time) -> Vec<Probe> {
-        if self.deadline.is_none_or(|deadline| now < deadline) {
-            return Vec::new();
-        }
-        let shared = LazyCell::new(|| self.shared_addresses());
-        let checked = self.unfenced().filter(|(_, it)| it.is_check_due(now));
-        let checks: Vec<(Session, Vec<Probe>)> = checked
-            .zip(self.checks..)
-            .map(|((session, process), number)| {
-                (session, process.check_probes(session, number, &shared))
-            })
-            .collect();
-        let mut probes = Vec::new();
-        for (session, of_check) in checks {
-            let check = self
-                .processes
-                .get_mut(&session)
-                .and_then(|it| it.check.as_mut());
-            check
-                .expect("it is due")
-                .begin(now, self.checks, of_check.len());
-            self.checks += 1;
-            probes.extend(of_check);
-        }
-        for (session, process) in self.processes.iter_mut().filter(|(_, it)| !it.is_fenced) {
+        let due = self.deadlines.iter().take_while(|(at, _)| *at <= now);
+        let (mut checks, mut others) = (Vec::new(), Vec::new());
+        for session in BTreeSet::from_iter(due.map(|(_, session)| *session)) {
+            let process = &self.processes[&session];
+            let of_check = process
+                .is_check_due(now)
+                .then(|| process.check_probes(session, self.checks, self.shared_addresses()));
+            let process = self.processes.get_mut(&session).expect("it has a deadline");
+            if let (Some(probes), Some(check)) = (of_check, &mut process.check) {
+                check.begin(now, self.checks, probes.len());
+                self.checks += 1;
+                checks.extend(probes);
+            }
             let listeners = process.listeners.iter_mut().enumerate();
-            probes.extend(listeners.filter_map(|(index, it)| it.take_due(now, *session, index)));
+            others.extend(listeners.filter_map(|(index, it)| it.take_due(now, session, index)));
+            self.plan(now, session);
         }
-        self.plan(now);
-        probes
+        checks.extend(others);
+        checks
     }
 
     /// Stops checking a process for a while, because it seemed dead and is alive.
     pub fn distrust(&mut self, now: Time, session: Session) {
         if let Some(process) = self.processes.get_mut(&session) {
             (process.checks_from, process.check) = (now.plus_ms(DISTRUST_MS), None);
-            self.plan(now);
+            self.plan(now, session);
         }
     }
 
-    /// Returns the processes that have an open connection to this node.
-    pub fn connected(&self) -> impl Iterator<Item = Session> {
-        let connected = self.processes.iter().filter(|(_, it)| it.connections > 0);
-        connected.map(|(session, _)| *session)
+    /// Whether a process has an open connection to this node.
+    pub fn is_connected(&self, session: Session) -> bool {
+        self.processes
+            .get(&session)
+            .is_some_and(|it| it.connections > 0)
     }
 
     /// Returns the processes that have lately begun after a controlled shutdown, and that answer at all their listeners.
@@ -223,7 +242,7 @@ impl Processes {
         let shared = self.shared_addresses();
         let detection = |session, it: &Process| match () {
             () if !it.can_be_checked() => Detection::Unreachable,
-            () if it.check_probes(session, 0, &shared).is_empty() => Detection::SharedAddress,
+            () if it.check_probes(session, 0, shared).is_empty() => Detection::SharedAddress,
             () if now < it.checks_from => Detection::Distrusted,
             () => Detection::Immediate,
         };
@@ -239,29 +258,36 @@ impl Processes {
 
     /// Returns the addresses that have answered for several brokers: shared proxies, or `localhost`. They prove nothing about
     /// one of these brokers.
-    fn shared_addresses(&self) -> BTreeSet<SocketAddr> {
-        let (mut first_users, mut shared) = (BTreeMap::new(), BTreeSet::new());
-        for (session, process) in self.unfenced() {
-            let addresses = process.listeners.iter().filter_map(|it| it.last_address);
-            shared.extend(
-                addresses.filter(|it| *first_users.entry(*it).or_insert(session) != session),
-            );
-        }
-        shared
+    fn shared_addresses(&self) -> &BTreeSet<SocketAddr> {
+        self.shared.get_or_init(|| {
+            let (mut first_users, mut shared) = (BTreeMap::new(), BTreeSet::new());
+            for (session, process) in self.unfenced() {
+                let addresses = process.listeners.iter().filter_map(|it| it.last_address);
+                shared.extend(
+                    addresses.filter(|it| *first_users.entry(*it).or_insert(session) != session),
+                );
+            }
+            shared
+        })
     }
 
-    /// Plans checks for the brokers that have no connection, drops those of the others, and sets the deadline.
-    fn plan(&mut self, now: Time) {
-        self.suspects = 0;
-        for process in self.processes.values_mut() {
-            let is_missing = process.connections == 0 && !process.was_closed_here;
-            let is_suspect =
-                self.is_active && !process.is_fenced && is_missing && process.can_be_checked();
-            let first = || Check::after(now.max(process.checks_from), CHECK_PAUSE_MS.0);
-            process.check = is_suspect.then(|| process.check.take().unwrap_or_else(first));
-            self.suspects += u64::from(is_suspect);
+    /// Plans a check if the broker has no connection, or else drops it. Must be called after each change of a process.
+    fn plan(&mut self, now: Time, session: Session) {
+        let process = self.processes.get_mut(&session).expect("it has changed");
+        let is_missing = process.connections == 0 && !process.was_closed_here;
+        let is_suspect =
+            self.is_active && !process.is_fenced && is_missing && process.can_be_checked();
+        let first = || Check::after(now.max(process.checks_from), CHECK_PAUSE_MS.0);
+        process.check = is_suspect.then(|| process.check.take().unwrap_or_else(first));
+        match is_suspect {
+            true => self.suspects.insert(session),
+            false => self.suspects.remove(&session),
+        };
+        let deadline = process.deadline().filter(|_| !process.is_fenced);
+        if let Some(at) = mem::replace(&mut process.planned, deadline) {
+            self.deadlines.remove(&(at, session));
         }
-        self.deadline = self.unfenced().filter_map(|(_, it)| it.deadline()).min();
+        self.deadlines.extend(deadline.map(|at| (at, session)));
     }
 }
 
@@ -277,6 +303,7 @@ impl Process {
             listeners: endpoints.map(Listener::new).collect(),
             listens_since: None,
             check: None,
+            planned: None,
         }
     }
 
@@ -347,7 +374,7 @@ impl Process {
             *check = Check::after(now, pause_ms.max(suspects * PAUSE_PER_BROKER_MS));
             return Some(Verdict::Alive);
         }
-        *check = Check::after(now, pause_ms);
+        *check = Check::after(now, pause_ms.max(suspects * PAUSE_PER_SILENT_BROKER_MS));
         let is_proof =
             results.contains(&ProbeResult::Refused) && !results.contains(&ProbeResult::Nothing);
         is_proof.then_some(Verdict::Dead)
