@@ -118,10 +118,16 @@ fn stored(cluster: &Cluster) -> Result<Option<Known>, ExitCode> {
             changes,
         })),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(fail(format!(
-            "cannot read {}: {error}. Run the command as the user that runs the node, or use --bootstrap-controller.",
-            dir.display()
-        ))),
+        Err(error) => {
+            let remedy = match error.kind() {
+                ErrorKind::PermissionDenied => "as the user that runs the node",
+                _ => "on another controller",
+            };
+            Err(fail(format!(
+                "cannot read {}: {error}. Run the command {remedy}, or use --bootstrap-controller.",
+                dir.display()
+            )))
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 
 use std::{
     fs::{self, DirBuilder, File},
-    io::{self, Write},
+    io::{self, Read, Write},
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
     time::{Duration, Instant},
@@ -148,9 +148,10 @@ fn segments(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(segments)
 }
 
-/// Skips lines that a crash has damaged.
+/// Skips lines that a crash has damaged. A file that is larger than the whole history is damaged, too, so its rest is skipped.
 fn read_segment(path: &Path) -> io::Result<Vec<Change>> {
-    let bytes = fs::read(path)?;
+    let mut bytes = Vec::new();
+    File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
     let lines = bytes.split(|byte| *byte == b'\n');
     Ok(lines.flat_map(serde_json::from_slice).collect())
 }
@@ -203,6 +204,20 @@ mod tests {
         assert_eq!(store.last.map(|it| it.offset), Some(Offset(1)));
         store.append(&[change(2, 9)]).expect("room");
         assert_eq!(offsets(dir.path()), [1, 2]);
+    }
+
+    #[test]
+    fn a_huge_file_is_read_only_in_part() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut store = Store::open(dir.path().to_owned(), None);
+        store.append(&[change(1, 9)]).expect("room");
+        store
+            .segment
+            .expect("a segment")
+            .file
+            .set_len(1 << 40)
+            .expect("a sparse file");
+        assert_eq!(offsets(dir.path()), [1]);
     }
 
     #[test]
