@@ -14,6 +14,8 @@ use crate::words::counted;
 
 /// Size of the buffer for text that has not been written yet.
 const MAX_WAITING_BYTES: usize = 1 << 20;
+/// The lines of a burst share a write. Otherwise each would wake the thread.
+const WRITE_INTERVAL: Duration = Duration::from_millis(1);
 /// How long a process that is about to end waits for its last lines to be written.
 pub const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -72,8 +74,10 @@ impl NonBlockingOutput {
             return self.changed.notify_all();
         }
         queue.waiting.extend_from_slice(lines);
-        drop(queue);
-        self.changed.notify_all();
+        if queue.waiting.len() == lines.len() {
+            drop(queue);
+            self.changed.notify_all();
+        }
     }
 
     /// Waits for a short time until everything is written, and returns whether it is.
@@ -114,6 +118,7 @@ impl NonBlockingOutput {
             }
             self.queue().is_writing = false;
             self.changed.notify_all();
+            thread::sleep(WRITE_INTERVAL);
         }
     }
 

@@ -32,13 +32,14 @@ pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
     let (resource_type, name) = (ResourceType(record.resource_type), &record.resource_name);
     let (resource, key) = (ConfigResource::new(resource_type, name), &record.name);
     let is_wish = resource_type == ResourceType::BROKER && wishes::is_wish(key);
+    let is_secret = is_sensitive(resource_type, key);
     let shown = |value: &str| match is_wish {
         true => value.to_owned(),
-        false => shown(resource_type, key, value),
+        false => shown(is_secret, key, value),
     };
     let values = [state.configs.get(&resource, key), record.value.as_deref()];
     let [old, new] = values.map(|it| it.map(shown));
-    let is_hidden = is_sensitive(resource_type, key) || (old == new && values[0] != values[1]);
+    let is_hidden = is_secret || (old == new && values[0] != values[1]);
     let in_text = |value: &Option<String>| value.as_deref().map(escaped);
     let owner = match resource_type {
         ResourceType::TOPIC => format!("topic {}", escaped(name)),
@@ -78,15 +79,15 @@ pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
 pub(super) fn of_topic(state: &State, topic: &str) -> String {
     let resource = ConfigResource::new(ResourceType::TOPIC, topic);
     let assignment = |(key, value): (String, String)| {
-        let value = shown(ResourceType::TOPIC, &key, &value);
+        let value = shown(is_sensitive(ResourceType::TOPIC, &key), &key, &value);
         format!("; {}={}", escaped(&key), escaped(&value))
     };
     let values = state.configs.of(&resource);
     values.into_iter().map(assignment).collect()
 }
 
-fn shown(resource_type: ResourceType, key: &str, value: &str) -> String {
-    match is_sensitive(resource_type, key) {
+fn shown(is_secret: bool, key: &str, value: &str) -> String {
+    match is_secret {
         true => HIDDEN.to_owned(),
         false => without_credentials(key, value),
     }
