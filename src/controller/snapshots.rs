@@ -423,7 +423,7 @@ pub struct SnapshotLoader {
 }
 
 impl SnapshotLoader {
-    fn new(id: OffsetAndEpoch) -> SnapshotLoader {
+    pub fn new(id: OffsetAndEpoch) -> SnapshotLoader {
         SnapshotLoader {
             loaded: LoadedSnapshot {
                 id,
@@ -435,27 +435,32 @@ impl SnapshotLoader {
         }
     }
 
+    /// See [`Topics::postpone_indexes`](crate::metadata::topics::Topics::postpone_indexes).
+    pub fn postpone_indexes(mut self) -> SnapshotLoader {
+        self.loaded.state.topics.postpone_indexes();
+        self
+    }
+
     /// Loads a whole snapshot.
     pub fn load(
         id: OffsetAndEpoch,
         batches: impl IntoIterator<Item = RecordBatch>,
     ) -> Result<LoadedSnapshot, SnapshotError> {
-        let Ok(loaded) = Self::try_load(id, batches.into_iter().map(Ok::<_, Infallible>));
+        let Ok(loaded) = Self::new(id).try_load(batches.into_iter().map(Ok::<_, Infallible>));
         loaded
     }
 
     /// Loads a whole snapshot from batches that may not be readable. The outer error is that of the first such batch.
     pub fn try_load<E>(
-        id: OffsetAndEpoch,
+        mut self,
         batches: impl IntoIterator<Item = Result<RecordBatch, E>>,
     ) -> Result<Result<LoadedSnapshot, SnapshotError>, E> {
-        let mut loader = SnapshotLoader::new(id);
         for batch in batches {
-            if let Err(error) = loader.add(&batch?) {
+            if let Err(error) = self.add(&batch?) {
                 return Ok(Err(error));
             }
         }
-        Ok(loader.finish())
+        Ok(self.finish())
     }
 
     /// Adds the next batch of the snapshot.

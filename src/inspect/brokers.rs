@@ -53,7 +53,7 @@ pub fn list(
     };
     let rows = state.brokers.iter().map(|it| (it.0, (row(it), it.1)));
     let mut rows: BTreeMap<NodeId, _> = rows.collect();
-    for (_, _, partition) in state.topics.by_name() {
+    for partition in state.topics.all_partitions() {
         for (id, directory) in partition.replicas.iter().zip(partition.directories()) {
             let Some((row, broker)) = rows.get_mut(id) else {
                 continue;

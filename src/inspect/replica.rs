@@ -123,6 +123,7 @@ impl<H: ReplayHook + Default> Replica<H> {
             content: content.unwrap_or_default(),
             hook: H::default(),
         };
+        replica.content.state.topics.postpone_indexes();
         let done = if snapshot.is_some() { 0.8 } else { 0.0 };
         replica.catch_up(&|part| progress(done + part * (1.0 - done)))?;
         Ok(replica)
@@ -185,6 +186,8 @@ fn load(
         read += batch.as_ref().map_or(0, |batch| batch.bytes().len());
         progress(read as f64 / size as f64);
     });
-    let loaded = SnapshotLoader::try_load(id, batches)?;
+    let loaded = SnapshotLoader::new(id)
+        .postpone_indexes()
+        .try_load(batches)?;
     loaded.map_err(|error| ReadError::Unreadable(error.to_string()))
 }

@@ -114,7 +114,10 @@ impl State {
             UnregisterController(record) => self.controllers.replay_unregister(record),
             Topic(record) => {
                 self.topics.replay_topic(record)?;
-                self.copy_min_isr(&record.name);
+                let topic = ConfigResource::new(ResourceType::TOPIC, &record.name);
+                if let earlier @ Some(_) = self.configs.get(&topic, MIN_INSYNC_REPLICAS) {
+                    self.topics.set_min_isr(&record.name, earlier);
+                }
                 Ok(())
             }
             Partition(record) => self.topics.replay_partition(record),
@@ -133,10 +136,13 @@ impl State {
                 Ok(())
             }
             Config(record) => {
-                self.configs.replay(record);
+                self.configs.replay(record, &self.topics);
                 self.wishes.replay(record);
-                if record.name == MIN_INSYNC_REPLICAS {
-                    self.copy_min_isr(&record.resource_name);
+                if record.name == MIN_INSYNC_REPLICAS
+                    && record.resource_type == ResourceType::TOPIC.0
+                {
+                    self.topics
+                        .set_min_isr(&record.resource_name, record.value.as_deref());
                 }
                 Ok(())
             }
@@ -155,14 +161,6 @@ impl State {
             // A NoOp record only advances the offset. ZooKeeper migration (KIP-866) ended with Kafka 4.0.
             NoOp(_) | ZkMigrationState(_) => Ok(()),
         }
-    }
-
-    /// Tells a topic its own `min.insync.replicas`, which it needs to count the partitions below it.
-    fn copy_min_isr(&mut self, topic: &str) {
-        let resource = ConfigResource::new(ResourceType::TOPIC, topic);
-        let value = self.configs.get(&resource, MIN_INSYNC_REPLICAS);
-        let min_isr = value.map(|text| text.trim().parse().unwrap_or(1).max(1));
-        self.topics.set_min_isr(topic, min_isr);
     }
 
     /// Returns the state after records that were made of this one.

@@ -227,7 +227,7 @@ fn load(
     id: OffsetAndEpoch,
     mut batches: snapshot_file::Batches,
 ) -> Result<LoadedSnapshot, LogError> {
-    let loaded = SnapshotLoader::try_load(id, batches.by_ref())?;
+    let loaded = SnapshotLoader::new(id).try_load(batches.by_ref())?;
     loaded.map_err(|error| batches.corrupt(error.reason))
 }
 

@@ -240,7 +240,10 @@ impl Copy {
             return Ok(());
         };
         // The leader may have deleted the snapshot, or resigned.
-        let Ok(loaded) = SnapshotLoader::try_load(id, self.log.snapshot(id)) else {
+        let Ok(loaded) = SnapshotLoader::new(id)
+            .postpone_indexes()
+            .try_load(self.log.snapshot(id))
+        else {
             return Ok(());
         };
         let state = loaded.map_err(|error| error.to_string())?.state;
@@ -358,7 +361,10 @@ fn normalized(mut record: MetadataRecord) -> MetadataRecord {
 }
 
 fn load(log: &mut RemoteLog, id: OffsetAndEpoch) -> Result<State, String> {
-    match SnapshotLoader::try_load(id, log.snapshot(id)) {
+    match SnapshotLoader::new(id)
+        .postpone_indexes()
+        .try_load(log.snapshot(id))
+    {
         Err(error) => Err(error.to_string()),
         Ok(loaded) => loaded
             .map(|loaded| loaded.state)

@@ -1,12 +1,15 @@
 //! The dynamic configurations of all resources. A cluster may have hundreds of thousands of topics with a few short values each, so
-//! those values are packed into one text.
+//! those values are packed into one text. Topics are usually created in series with equal values, and then share that text.
 
 use std::{iter, sync::Arc};
 
 use imbl::OrdMap;
 
 use super::{ConfigResource, ResourceType};
-use crate::protocol::records::{ConfigRecord, MetadataRecord};
+use crate::{
+    metadata::topics::Topics,
+    protocol::records::{ConfigRecord, MetadataRecord},
+};
 
 /// A change copies the whole text, and a look-up reads it.
 const MAX_PACKED_BYTES: usize = 1024;
@@ -17,8 +20,19 @@ const END: char = '\0';
 pub type Values = OrdMap<String, String>;
 
 /// Every dynamic configuration, by the type and the name of its resource.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Configs(OrdMap<ResourceType, OrdMap<Arc<str>, Stored>>);
+#[derive(Clone, Debug, Default)]
+pub struct Configs {
+    by_type: OrdMap<ResourceType, OrdMap<Arc<str>, Stored>>,
+    /// The newest packed text, and what that was when the newest resource was added.
+    newest: Option<Arc<str>>,
+    previous: Option<Arc<str>>,
+}
+
+impl PartialEq for Configs {
+    fn eq(&self, other: &Configs) -> bool {
+        self.by_type == other.by_type
+    }
+}
 
 #[derive(Clone, Debug)]
 enum Stored {
@@ -29,34 +43,44 @@ enum Stored {
 
 impl Configs {
     /// Applies a Config record. Keys unknown to this release are kept too, because brokers may know them and
-    /// snapshots must not lose them.
-    pub(in crate::metadata) fn replay(&mut self, record: &ConfigRecord) {
+    /// snapshots must not lose them. A topic shares its name with its entry here.
+    pub(in crate::metadata) fn replay(&mut self, record: &ConfigRecord, topics: &Topics) {
         let (resource_type, name) = (
             ResourceType(record.resource_type),
             record.resource_name.as_str(),
         );
-        let by_name = self.0.entry(resource_type).or_default();
+        let by_name = self.by_type.entry(resource_type).or_default();
         let stored = match by_name.get_mut(name) {
             Some(stored) => stored,
             // The values of brokers are few, and are read as a whole for every topic.
             None if resource_type == ResourceType::BROKER => by_name
                 .entry(name.into())
                 .or_insert(Stored::Map(Arc::default())),
-            None => by_name
-                .entry(name.into())
-                .or_insert(Stored::Packed(Arc::default())),
+            None => {
+                self.previous = self.newest.take();
+                let name = topics.shared_name(name).unwrap_or_else(|| name.into());
+                by_name
+                    .entry(name)
+                    .or_insert(Stored::Packed(Arc::default()))
+            }
         };
         stored.set(&record.name, record.value.as_deref());
+        if let Stored::Packed(text) = stored {
+            if let Some(equal) = self.previous.as_ref().filter(|it| *it == text) {
+                *text = equal.clone();
+            }
+            self.newest = Some(text.clone());
+        }
         if stored.is_empty() {
             self.remove(resource_type, name);
         }
     }
 
     pub(in crate::metadata) fn remove(&mut self, resource_type: ResourceType, name: &str) {
-        if let Some(by_name) = self.0.get_mut(&resource_type) {
+        if let Some(by_name) = self.by_type.get_mut(&resource_type) {
             by_name.remove(name);
             if by_name.is_empty() {
-                self.0.remove(&resource_type);
+                self.by_type.remove(&resource_type);
             }
         }
     }
@@ -75,7 +99,11 @@ impl Configs {
 
     /// Returns the individual brokers that have a value for this key.
     pub fn brokers_with(&self, key: &str) -> impl Iterator<Item = ConfigResource> {
-        let brokers = self.0.get(&ResourceType::BROKER).into_iter().flatten();
+        let brokers = self
+            .by_type
+            .get(&ResourceType::BROKER)
+            .into_iter()
+            .flatten();
         let with_key =
             brokers.filter(move |(name, stored)| !name.is_empty() && stored.get(key).is_some());
         with_key.map(|(name, _)| ConfigResource::new(ResourceType::BROKER, &**name))
@@ -85,7 +113,7 @@ impl Configs {
     pub(in crate::metadata) fn records(
         &self,
     ) -> impl Iterator<Item = MetadataRecord> + Send + use<> {
-        self.0
+        self.by_type
             .clone()
             .into_iter()
             .flat_map(|(resource_type, by_name)| {
@@ -100,7 +128,7 @@ impl Configs {
     }
 
     fn stored(&self, resource: &ConfigResource) -> Option<&Stored> {
-        self.0
+        self.by_type
             .get(&resource.resource_type)?
             .get(resource.name.as_str())
     }
@@ -192,12 +220,12 @@ mod tests {
             let topic = ConfigResource::new(ResourceType::TOPIC, "t");
             let (mut configs, mut expected, mut loaded) = (Configs::default(), Values::new(), Configs::default());
             for (key, value) in changes {
-                configs.replay(&topic.record(&key, value.clone()));
+                configs.replay(&topic.record(&key, value.clone()), &Topics::default());
                 prop_assert_eq!(configs.get(&topic, &key), value.as_deref());
                 expected = expected.alter(|_| value, key);
                 prop_assert_eq!(&configs.of(&topic), &expected);
             }
-            expected.into_iter().for_each(|(key, value)| loaded.replay(&topic.record(&key, Some(value))));
+            expected.into_iter().for_each(|(key, value)| loaded.replay(&topic.record(&key, Some(value)), &Topics::default()));
             prop_assert_eq!(loaded, configs);
         }
     }

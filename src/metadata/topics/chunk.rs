@@ -120,7 +120,15 @@ impl Chunk {
         let mut bits = match mark {
             // The most frequent question needs only one column.
             Mark::InIsr(broker) => self.leadership.isr.containing(broker).fold(0, add),
-            _ => (0..self.end()).filter(is_marked).fold(0, add),
+            Mark::OutOfSync(broker) | Mark::Imbalanced(broker) | Mark::Unreported(broker) => self
+                .assignments
+                .replicas
+                .containing(broker)
+                .filter(is_marked)
+                .fold(0, add),
+            Mark::InElr(_) | Mark::LedBy(_) | Mark::Leaderless | Mark::Reassigning => {
+                (0..self.end()).filter(is_marked).fold(0, add)
+            }
         };
         iter::from_fn(move || {
             let index = (bits != 0).then_some(bits.trailing_zeros())?;

@@ -26,7 +26,7 @@ pub struct Counts {
 pub(super) struct ShortIsrs {
     sizes: IsrSizes,
     /// The `min.insync.replicas` that the topic sets.
-    pub min_isr: Option<usize>,
+    pub min_isr: Option<u32>,
 }
 
 /// How often partitions have got a leader from outside their ISR.
@@ -57,7 +57,7 @@ impl Counts {
     pub(super) fn add_short(&mut self, ShortIsrs { sizes, min_isr }: ShortIsrs) {
         self.under_replicated += sizes.total();
         match min_isr {
-            Some(min_isr) => self.under_own_minimum += sizes.below(min_isr),
+            Some(min_isr) => self.under_own_minimum += sizes.below(min_isr as usize),
             None => self.of_other_topics.add(sizes),
         }
     }
@@ -66,7 +66,7 @@ impl Counts {
     pub(super) fn subtract_short(&mut self, ShortIsrs { sizes, min_isr }: ShortIsrs) {
         self.under_replicated -= sizes.total();
         match min_isr {
-            Some(min_isr) => self.under_own_minimum -= sizes.below(min_isr),
+            Some(min_isr) => self.under_own_minimum -= sizes.below(min_isr as usize),
             None => self.of_other_topics.subtract(sizes),
         }
     }

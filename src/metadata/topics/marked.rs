@@ -1,47 +1,84 @@
 //! The index of the topics that have at least one partition with each [`Mark`].
+//!
+//! A small topic has a dozen entries. Topic ids are random, so an entry keeps only the first four bytes of one. A reader
+//! examines all topics whose ids begin with these bytes.
+
+use std::ops::RangeInclusive;
 
 use imbl::{OrdMap, OrdSet};
 
 use super::mark::Mark;
 use crate::protocol::{NodeId, Uuid};
 
-/// A mark without topics has no entry.
+type Prefix = u32;
+
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Marked(OrdMap<Mark, OrdSet<Uuid>>);
+pub(super) struct Marked {
+    /// A mark without topics has no entry.
+    prefixes: OrdMap<Mark, OrdSet<Prefix>>,
+    /// For each entry that stands for several topics, the number of those after the first.
+    shared: OrdMap<(Mark, Prefix), u32>,
+}
 
 impl Marked {
+    /// The topic must not have the mark yet.
     pub fn insert(&mut self, mark: Mark, topic_id: Uuid) {
-        match self.0.get_mut(&mark) {
-            Some(topics) => _ = topics.insert(topic_id),
-            None => _ = self.0.insert(mark, OrdSet::unit(topic_id)),
+        let prefix = prefix_of(topic_id);
+        match self
+            .prefixes
+            .get_mut(&mark)
+            .map(|it| it.insert(prefix).is_none())
+        {
+            None => _ = self.prefixes.insert(mark, OrdSet::unit(prefix)),
+            Some(true) => {}
+            Some(false) => *self.shared.entry((mark, prefix)).or_default() += 1,
         }
     }
 
+    /// The topic must have the mark.
     pub fn remove(&mut self, mark: Mark, topic_id: Uuid) {
-        if let Some(topics) = self.0.get_mut(&mark) {
-            topics.remove(&topic_id);
-            if topics.is_empty() {
-                self.0.remove(&mark);
+        let prefix = prefix_of(topic_id);
+        match self.shared.get(&(mark, prefix)).copied() {
+            Some(1) => _ = self.shared.remove(&(mark, prefix)),
+            Some(count) => _ = self.shared.insert((mark, prefix), count - 1),
+            None => {
+                let prefixes = &mut self.prefixes[&mark];
+                prefixes.remove(&prefix);
+                if prefixes.is_empty() {
+                    self.prefixes.remove(&mark);
+                }
             }
         }
     }
 
     pub fn contains(&self, mark: Mark) -> bool {
-        self.0.contains_key(&mark)
+        self.prefixes.contains_key(&mark)
     }
 
     /// Returns the marks of one kind that any partition has, such as [`Mark::InElr`] for each broker.
     pub fn of_kind(&self, kind: fn(NodeId) -> Mark) -> impl Iterator<Item = Mark> {
-        self.0
+        self.prefixes
             .range(kind(NodeId(i32::MIN))..=kind(NodeId(i32::MAX)))
             .map(|(mark, _)| *mark)
     }
 
-    /// Returns the topics with a mark, in order, and leaves out those before `first`.
-    pub fn topics(&self, mark: Mark, first: Uuid) -> impl Iterator<Item = &Uuid> {
-        self.0
+    /// Returns narrow ranges of ids that contain the topics with a mark, in order. Leaves out the ids before `first`.
+    pub fn ranges(&self, mark: Mark, first: Uuid) -> impl Iterator<Item = RangeInclusive<Uuid>> {
+        let prefixes = self
+            .prefixes
             .get(&mark)
             .into_iter()
-            .flat_map(move |topics| topics.range(first..))
+            .flat_map(move |it| it.range(prefix_of(first)..));
+        prefixes.map(move |prefix| padded(*prefix, u8::MIN).max(first)..=padded(*prefix, u8::MAX))
     }
+}
+
+fn prefix_of(Uuid([a, b, c, d, ..]): Uuid) -> Prefix {
+    Prefix::from_be_bytes([a, b, c, d])
+}
+
+fn padded(prefix: Prefix, padding: u8) -> Uuid {
+    let mut id = [padding; 16];
+    id[..4].copy_from_slice(&prefix.to_be_bytes());
+    Uuid(id)
 }

@@ -14,18 +14,24 @@ pub mod delete_topics;
 mod isr_sizes;
 mod mark;
 mod marked;
+mod metric_names;
 pub mod placement;
 pub mod topic;
 pub mod topic_names;
 
-use std::{cmp::Ordering, collections::BTreeSet, iter, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    iter,
+    sync::{Arc, OnceLock},
+};
 
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdMap;
 
 pub use self::mark::Mark;
 use self::{
     counts::Counts,
     marked::Marked,
+    metric_names::MetricNames,
     topic::{Index, Topic},
 };
 use super::partitions::Partition;
@@ -48,17 +54,73 @@ impl TopicIdPartition {
 }
 
 /// Every topic with its partitions.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Topics {
     topics: OrdMap<Uuid, Arc<Topic>>,
     ids: OrdMap<Arc<str>, Uuid>,
-    /// Topic names that contain `.` or `_`.
-    metric_names: OrdSet<ByMetricName>,
-    marked: Marked,
+    /// Empty from [`Topics::postpone_indexes`] to their next use.
+    indexes: OnceLock<Indexes>,
     counts: Counts,
 }
 
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Indexes {
+    marked: Marked,
+    metric_names: MetricNames,
+}
+
+impl Default for Topics {
+    fn default() -> Topics {
+        Topics {
+            topics: OrdMap::new(),
+            ids: OrdMap::new(),
+            indexes: Indexes::default().into(),
+            counts: Counts::default(),
+        }
+    }
+}
+
+impl PartialEq for Topics {
+    fn eq(&self, other: &Topics) -> bool {
+        (&self.topics, &self.ids, self.counts) == (&other.topics, &other.ids, other.counts)
+            && self.indexes() == other.indexes()
+    }
+}
+
 impl Topics {
+    /// Drops the indexes until a question needs them. They take half of the time of a replay, and most readers never use them.
+    /// A controller must not do this: it would stall while it builds them.
+    pub fn postpone_indexes(&mut self) {
+        self.indexes.take();
+    }
+
+    fn indexes(&self) -> &Indexes {
+        self.indexes.get_or_init(|| {
+            let mut indexes = Indexes::default();
+            for (id, topic) in &self.topics {
+                indexes.metric_names.insert(&topic.name);
+                topic
+                    .marks()
+                    .into_iter()
+                    .for_each(|(mark, _)| indexes.marked.insert(mark, *id));
+            }
+            indexes
+        })
+    }
+
+    /// Returns the topics that may have a partition with the mark, in order, and leaves out those before `first`.
+    fn candidates(&self, mark: Mark, first: Uuid) -> impl Iterator<Item = (&Uuid, &Arc<Topic>)> {
+        self.indexes()
+            .marked
+            .ranges(mark, first)
+            .flat_map(|ids| self.topics.range(ids))
+    }
+
+    /// Returns the stored name of a topic, so that others can share it.
+    pub(super) fn shared_name(&self, name: &str) -> Option<Arc<str>> {
+        self.ids.get_key_value(name).map(|(name, _)| name.clone())
+    }
+
     pub fn id(&self, name: &str) -> Option<Uuid> {
         self.ids.get(name).copied()
     }
@@ -119,6 +181,14 @@ impl Topics {
         topic.flat_map(|topic| topic.partitions())
     }
 
+    /// Returns all partitions. This is faster than [`Topics::by_name`].
+    pub fn all_partitions(&self) -> impl Iterator<Item = Partition<'_>> {
+        self.topics
+            .values()
+            .flat_map(|topic| topic.partitions())
+            .map(|(_, partition)| partition)
+    }
+
     /// Returns all partitions with the names of their topics, ordered by name and number.
     pub fn by_name(&self) -> impl Iterator<Item = (&str, TopicIdPartition, Partition<'_>)> {
         self.iter().flat_map(move |(name, topic_id)| {
@@ -144,18 +214,15 @@ impl Topics {
 
     /// Returns another topic with the same metric name as `name`.
     pub fn colliding(&self, name: &str) -> Option<&Arc<str>> {
-        // Of all names with this metric name, the one with only dots comes first.
-        let first = ByMetricName(name.replace('_', ".").into());
-        let ByMetricName(topic) = self.metric_names.range(first..).next()?;
-        (metric_name(topic).eq(metric_name(name)) && **topic != *name).then_some(topic)
+        self.indexes().metric_names.colliding(name)
     }
 
     /// Returns the partitions with at least one eligible leader replica.
     pub fn with_eligible_replicas(&self) -> impl Iterator<Item = TopicIdPartition> {
-        let marks = self.marked.of_kind(Mark::InElr);
+        let marks = self.indexes().marked.of_kind(Mark::InElr);
         let topics: BTreeSet<Uuid> = marks
-            .flat_map(|mark| self.marked.topics(mark, Uuid::ZERO))
-            .copied()
+            .flat_map(|mark| self.candidates(mark, Uuid::ZERO))
+            .map(|(id, _)| *id)
             .collect();
         topics.into_iter().flat_map(|topic_id| {
             let partitions = self.partitions(topic_id);
@@ -169,7 +236,8 @@ impl Topics {
 
     /// Returns the partitions with a replica outside the ISR, once for each such replica.
     pub fn out_of_sync(&self) -> impl Iterator<Item = TopicIdPartition> {
-        self.marked
+        self.indexes()
+            .marked
             .of_kind(Mark::OutOfSync)
             .flat_map(|mark| self.with(mark))
     }
@@ -179,8 +247,10 @@ impl Topics {
         self.topics.get(&topic_id)?.min_isr()
     }
 
-    pub(super) fn set_min_isr(&mut self, name: &str, min_isr: Option<usize>) {
-        if let Some(id) = self.id(name).filter(|id| self.min_isr(*id) != min_isr)
+    /// Tells a topic its own `min.insync.replicas`, which it needs to count the partitions below it.
+    pub(super) fn set_min_isr(&mut self, name: &str, value: Option<&str>) {
+        let min_isr = value.map(|text| text.trim().parse().unwrap_or(1).max(1));
+        if let Some(id) = self.id(name)
             && let Ok((topic, index)) = self.topic_mut(id)
         {
             topic.set_min_isr(min_isr, index.counts);
@@ -192,7 +262,9 @@ impl Topics {
     }
 
     pub fn without_leader(&self) -> impl Iterator<Item = TopicIdPartition> {
-        self.with(Mark::Leaderless)
+        // The count spares most commands the indexes.
+        let any = (self.counts.offline > 0).then(|| self.with(Mark::Leaderless));
+        any.into_iter().flatten()
     }
 
     /// Returns the partitions that are being reassigned.
@@ -206,7 +278,7 @@ impl Topics {
 
     /// Returns whether a partition has the mark, without examining any.
     pub(super) fn any(&self, mark: Mark) -> bool {
-        self.marked.contains(mark)
+        self.indexes().marked.contains(mark)
     }
 
     pub fn with(&self, mark: Mark) -> impl Iterator<Item = TopicIdPartition> {
@@ -227,13 +299,13 @@ impl Topics {
         mark: Mark,
         first: TopicIdPartition,
     ) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
-        let topics = self.marked.topics(mark, first.topic_id);
-        topics.flat_map(move |topic_id| {
+        let topics = self.candidates(mark, first.topic_id);
+        topics.flat_map(move |(topic_id, topic)| {
             let first_id = match *topic_id == first.topic_id {
                 true => first.partition_id,
                 false => 0,
             };
-            let marked = self.topics[topic_id].marked_from(mark, first_id);
+            let marked = topic.marked_from(mark, first_id);
             marked.map(|(partition_id, partition)| {
                 let key = TopicIdPartition {
                     topic_id: *topic_id,
@@ -253,8 +325,8 @@ impl Topics {
             return Err(format!("a topic with the id {topic_id} already exists"));
         }
         let name: Arc<str> = name.as_str().into();
-        if has_collision_chars(&name) {
-            self.metric_names.insert(ByMetricName(name.clone()));
+        if let Some(indexes) = self.indexes.get_mut() {
+            indexes.metric_names.insert(&name);
         }
         self.topics
             .insert(*topic_id, Arc::new(Topic::new(name.clone())));
@@ -319,9 +391,12 @@ impl Topics {
             .ok_or_else(|| format!("there is no topic {id}"))?;
         let name = &topic.name;
         self.ids.remove(name);
-        self.metric_names.remove(&ByMetricName(name.clone()));
-        for (mark, _) in topic.marks() {
-            self.marked.remove(mark, id);
+        if let Some(indexes) = self.indexes.get_mut() {
+            indexes.metric_names.remove(name);
+            topic
+                .marks()
+                .into_iter()
+                .for_each(|(mark, _)| indexes.marked.remove(mark, id));
         }
         topic.uncount(&mut self.counts);
         Ok(name.to_string())
@@ -332,7 +407,7 @@ impl Topics {
         let topic = topic.ok_or_else(|| format!("there is no topic with the id {topic_id}"))?;
         let index = Index {
             topic_id,
-            marked: &mut self.marked,
+            marked: self.indexes.get_mut().map(|it| &mut it.marked),
             counts: &mut self.counts,
         };
         Ok((Arc::make_mut(topic), index))
@@ -354,31 +429,4 @@ impl Topics {
             iter::once(record.into()).chain(partitions)
         })
     }
-}
-
-/// The name of a topic. Those with the same metric name are adjacent.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct ByMetricName(Arc<str>);
-
-impl Ord for ByMetricName {
-    fn cmp(&self, other: &Self) -> Ordering {
-        metric_name(&self.0)
-            .cmp(metric_name(&other.0))
-            .then_with(|| self.0.cmp(&other.0))
-    }
-}
-
-impl PartialOrd for ByMetricName {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-/// Returns a topic's name as metrics show it, with `.` replaced by `_` (`Topic.hasCollision`).
-fn metric_name(name: &str) -> impl Iterator<Item = u8> {
-    name.bytes().map(|it| if it == b'.' { b'_' } else { it })
-}
-
-fn has_collision_chars(name: &str) -> bool {
-    name.contains(['.', '_'])
 }

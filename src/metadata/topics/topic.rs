@@ -115,12 +115,12 @@ impl Topic {
     }
 
     pub fn min_isr(&self) -> Option<usize> {
-        self.short.min_isr
+        self.short.min_isr.map(|it| it as usize)
     }
 
     pub fn set_min_isr(&mut self, min_isr: Option<usize>, counts: &mut Counts) {
         counts.subtract_short(self.short);
-        self.short.min_isr = min_isr;
+        self.short.min_isr = min_isr.map(|it| it.try_into().unwrap_or(u32::MAX));
         counts.add_short(self.short);
     }
 
@@ -178,7 +178,7 @@ impl Topic {
 /// The marks and counts of all topics. The topic with the id `topic_id` keeps its part of them up to date.
 pub(super) struct Index<'a> {
     pub topic_id: Uuid,
-    pub marked: &'a mut Marked,
+    pub marked: Option<&'a mut Marked>,
     pub counts: &'a mut Counts,
 }
 
@@ -192,16 +192,19 @@ impl Index<'_> {
         after: &Partition,
     ) {
         let has_few = marks.is_empty() && id < FEW_PARTITIONS;
+        if has_few && self.marked.is_none() {
+            return;
+        }
         Mark::changes(before, after, |mark, is_on| {
             let is_only_one = match (has_few, is_on) {
                 (true, _) => chunk.marked(mark).all(|other| other == id as usize),
                 (false, true) => add(marks, mark),
                 (false, false) => take(marks, mark),
             };
-            match (is_only_one, is_on) {
-                (true, true) => self.marked.insert(mark, self.topic_id),
-                (true, false) => self.marked.remove(mark, self.topic_id),
-                (false, _) => {}
+            match (self.marked.as_mut().filter(|_| is_only_one), is_on) {
+                (Some(marked), true) => marked.insert(mark, self.topic_id),
+                (Some(marked), false) => marked.remove(mark, self.topic_id),
+                (None, _) => {}
             }
         });
     }
