@@ -34,6 +34,9 @@ pub struct LeaderState {
     pub(super) leaders_of_reassignments: BTreeSet<(TopicIdPartition, Epoch)>,
     /// The last replica for whose directory this leader has asked since its activation.
     pub(super) last_asked_directory: Option<(NodeId, TopicIdPartition)>,
+    /// Where the two periodic passes over the partitions without a leader continue.
+    pub(super) next_unfinished_election: Option<TopicIdPartition>,
+    pub(super) next_missing_leader: Option<TopicIdPartition>,
     /// What clients with a `controller_mutation_rate` have done lately.
     pub(super) mutations: MutationCounts,
 }

@@ -177,9 +177,17 @@ impl Acls {
         self.by_pattern.range(first..).map(|(acl, id)| (acl, *id))
     }
 
-    /// Returns the entries that a filter selects. If it names a resource or a principal, only their entries are examined.
+    /// Returns the entries that a filter selects.
     pub fn matching(&self, filter: &AclFilter) -> Vec<(Arc<Acl>, Uuid)> {
-        let keep = |(acl, id): (&Arc<Acl>, Uuid)| filter.matches(acl).then(|| (acl.clone(), id));
+        let selected = self
+            .candidates(filter)
+            .into_iter()
+            .filter(|(acl, _)| filter.matches(acl));
+        selected.map(|(acl, id)| (acl.clone(), id)).collect()
+    }
+
+    /// Returns the entries of the resource or principal that a filter names. If it names neither, returns all.
+    pub(super) fn candidates(&self, filter: &AclFilter) -> Vec<(&Arc<Acl>, Uuid)> {
         match (&filter.resource_name, &filter.principal) {
             (Some(name), principal) => {
                 let types = self
@@ -196,7 +204,7 @@ impl Acls {
                     self.from(pattern, principal.as_deref().unwrap_or_default())
                         .take_while(move |(acl, _)| is_wanted(acl))
                 });
-                entries.filter_map(keep).collect()
+                entries.collect()
             }
             (None, Some(principal)) => {
                 let first = ByPrincipal(Arc::new(Pattern::first(i8::MIN).first_key(principal)));
@@ -206,14 +214,9 @@ impl Acls {
                     .map(|(acl, id)| (&acl.0, *id));
                 later
                     .take_while(|(acl, _)| acl.principal == *principal)
-                    .filter_map(keep)
                     .collect()
             }
-            (None, None) => self
-                .by_pattern
-                .iter()
-                .filter_map(|(acl, id)| keep((acl, *id)))
-                .collect(),
+            (None, None) => self.by_pattern.iter().map(|(acl, id)| (acl, *id)).collect(),
         }
     }
 

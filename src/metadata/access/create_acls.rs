@@ -28,6 +28,9 @@ pub fn create_acls(
         if checked.is_ok() && !state.acls.contains(&acl) && created.insert(acl.clone()) {
             records.push(record(new_id(state, cx), &acl).into());
         }
+        if records.len() > MAX_RECORDS_PER_USER_OP {
+            return Err(ApiError::excessive());
+        }
         results.push(match checked {
             Ok(()) => AclCreationResult::default(),
             Err(error) => AclCreationResult {
@@ -36,9 +39,6 @@ pub fn create_acls(
                 ..Default::default()
             },
         });
-    }
-    if records.len() > MAX_RECORDS_PER_USER_OP {
-        return Err(ApiError::excessive());
     }
     let response = CreateAclsResponse {
         results,

@@ -10,13 +10,17 @@ use crate::{
     security::{Acl, AclFilter, Operation, PatternType, Permission, ResourceType},
 };
 
+/// How many entries the filters of one request may examine, and how many they may select. An entry counts for each filter.
+const MAX_EXAMINED: usize = 2_000_000;
+const MAX_SELECTED: usize = 100_000;
+
 pub fn delete_acls(
     state: &State,
     _: &mut Cx,
     request: &DeleteAclsRequest,
 ) -> Result<Outcome<DeleteAclsResponse>, ApiError> {
     let mut deleted: BTreeSet<Uuid> = BTreeSet::new();
-    let mut filter_results = Vec::new();
+    let (mut filter_results, mut examined, mut selected) = (Vec::new(), 0, 0);
     for wanted in &request.filters {
         let filter = filter(wanted);
         if let Err(message) = check(&filter) {
@@ -27,13 +31,20 @@ pub fn delete_acls(
             });
             continue;
         }
-        let found = state.acls.matching(&filter);
+        let mut found = state.acls.candidates(&filter);
+        examined += found.len();
+        found.retain(|(acl, _)| filter.matches(acl));
+        selected += found.len();
         deleted.extend(found.iter().map(|(_, id)| *id));
         if deleted.len() > MAX_RECORDS_PER_USER_OP {
             let message = format!(
                 "Cannot remove more than {MAX_RECORDS_PER_USER_OP} acls in a single delete operation."
             );
             return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
+        }
+        if examined > MAX_EXAMINED || selected > MAX_SELECTED {
+            let message = "The request has too many broad filters. Send fewer at once, or name a principal or a resource in each.";
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
         }
         filter_results.push(DeleteAclsFilterResult {
             error_message: None,
@@ -75,7 +86,7 @@ fn check(filter: &AclFilter) -> Result<(), &'static str> {
     }
 }
 
-fn matching_acl((acl, _): (Arc<Acl>, Uuid)) -> DeleteAclsMatchingAcl {
+fn matching_acl((acl, _): (&Arc<Acl>, Uuid)) -> DeleteAclsMatchingAcl {
     DeleteAclsMatchingAcl {
         error_message: None,
         resource_type: acl.resource_type.0,

@@ -147,7 +147,7 @@ pub(super) fn check_cordoned_log_dirs(
     if alteration.forwarded || wanted.is_empty() {
         return Ok(());
     }
-    let parts = |text: &str| -> Vec<String> {
+    let parts = |text: &str| -> BTreeSet<String> {
         text.trim()
             .split(',')
             .map(|part| part.trim().to_owned())
@@ -155,7 +155,7 @@ pub(super) fn check_cordoned_log_dirs(
     };
     let current = alteration.existing.get(CORDONED_LOG_DIRS);
     let current = current.map(|text| parts(text)).unwrap_or_default();
-    match parts(wanted).iter().all(|part| current.contains(part)) {
+    match parts(wanted).is_subset(&current) {
         true => Ok(()),
         // Both spaces are in Kafka's message.
         false => invalid_config(format!(
@@ -212,7 +212,7 @@ fn topic_key(state: &State, name: &str) -> Option<&'static ConfigKey> {
 }
 
 fn validate_topic(alteration: &Alteration, new: &Values) -> Result<(), ApiError> {
-    let mut values = parse_set(
+    let values = parse_set(
         alteration,
         |name| topic_key(alteration.state, name),
         new,
@@ -230,11 +230,10 @@ fn validate_topic(alteration: &Alteration, new: &Values) -> Result<(), ApiError>
             "Invalid value {version} for configuration {name}: Version {version} is not a valid version"
         ));
     }
-    for key in TOPIC_KEYS.iter().filter(|key| new.get(key.name).is_none()) {
-        let value = alteration.options.static_topic_config(key);
-        values.extend(value.map(|value| (key.name, value)));
-    }
-    let topic = TopicRules(values);
+    let topic = TopicRules {
+        own: values,
+        options: alteration.options,
+    };
     let (min_lag, max_lag) = (
         topic.whole("min.compaction.lag.ms"),
         topic.whole("max.compaction.lag.ms"),
@@ -251,19 +250,29 @@ fn validate_topic(alteration: &Alteration, new: &Values) -> Result<(), ApiError>
     }
 }
 
-/// All values of one topic, parsed.
-struct TopicRules(BTreeMap<&'static str, Value>);
+/// The values of one topic.
+struct TopicRules<'a> {
+    own: BTreeMap<&'static str, Value>,
+    options: &'a Options,
+}
 
-impl TopicRules {
+impl TopicRules<'_> {
+    fn get(&self, name: &str) -> Option<Value> {
+        self.own
+            .get(name)
+            .cloned()
+            .or_else(|| self.options.static_topic_config(find(TOPIC_KEYS, name)?))
+    }
+
     fn whole(&self, name: &str) -> i64 {
-        match self.0.get(name) {
-            Some(Value::Whole(value)) => *value,
+        match self.get(name) {
+            Some(Value::Whole(value)) => value,
             other => unreachable!("{name} is a number, not {other:?}"),
         }
     }
 
     fn flag(&self, name: &str) -> bool {
-        self.0.get(name) == Some(&Value::Boolean(true))
+        self.get(name) == Some(Value::Boolean(true))
     }
 
     fn check_tiered(&self, alteration: &Alteration) -> Result<(), ApiError> {
@@ -276,7 +285,7 @@ impl TopicRules {
                     .to_owned(),
             );
         }
-        if let Some(Value::List(policies)) = self.0.get(CLEANUP_POLICY)
+        if let Some(Value::List(policies)) = self.get(CLEANUP_POLICY)
             && policies.iter().any(|policy| policy != "delete")
         {
             return invalid_config(

@@ -1,7 +1,10 @@
 //! DescribeConfigs (32), answered like `ConfigHelper` of Kafka 4.4.0 on a controller. It describes topics, groups,
 //! client metrics subscriptions and this node.
 
-use std::collections::BTreeSet;
+use std::{
+    cell::OnceCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use super::{
     ConfigResource, ResourceType, Values,
@@ -27,6 +30,8 @@ use crate::{
 /// Maximum number of entries in a response, enough for thousands of topics. A few bytes of a request can ask for
 /// hundreds of entries, and the controller does nothing else while it builds them. Kafka has no limit.
 const MOST_ENTRIES: usize = 250_000;
+/// Long values count as several entries.
+const BYTES_PER_ENTRY: usize = 100;
 
 /// Answers from the metadata of this node, which need not be the leader. If any resource type is unknown, the whole
 /// request fails.
@@ -47,6 +52,7 @@ pub fn describe_configs(
             node: applied(&state.node_values(options), true),
             cluster: applied(&state.cluster_values(), false),
         },
+        topic_defaults: OnceCell::new(),
         include_synonyms: request.include_synonyms,
         include_documentation: request.include_documentation,
     };
@@ -200,10 +206,14 @@ struct Entry<'a> {
     documentation: Option<&'a str>,
 }
 
+/// The value of a key that a resource does not set, and its synonyms.
+type Inherited = (Option<String>, Vec<DescribeConfigsSynonym>);
+
 /// The context of all results of one request.
 struct Describer<'a> {
     state: &'a State,
     layers: Layers<'a>,
+    topic_defaults: OnceCell<BTreeMap<&'static str, Inherited>>,
     include_synonyms: bool,
     include_documentation: bool,
 }
@@ -228,7 +238,12 @@ impl Describer<'_> {
         };
         match configs {
             Ok(mut configs) => {
-                *room = room.saturating_sub(configs.len());
+                let bytes: usize = configs
+                    .iter()
+                    .flat_map(|it| &it.value)
+                    .map(String::len)
+                    .sum();
+                *room = room.saturating_sub(configs.len().max(bytes / BYTES_PER_ENTRY));
                 let keys: BTreeSet<&String> = wanted.configuration_keys.iter().flatten().collect();
                 configs.retain(|config| keys.is_empty() || keys.contains(&config.name));
                 result.configs = configs;
@@ -290,7 +305,7 @@ impl Describer<'_> {
             .state
             .configs
             .of(&ConfigResource::new(ResourceType::TOPIC, name));
-        let inherited = |key: &ConfigKey| {
+        let look_up = |key: &ConfigKey| {
             let value = self.layers.inherited(key);
             let synonyms = topic_synonyms(key.name).first();
             (
@@ -300,6 +315,13 @@ impl Describer<'_> {
                     .unwrap_or_default(),
             )
         };
+        let defaults = self.topic_defaults.get_or_init(|| {
+            TOPIC_KEYS
+                .iter()
+                .map(|key| (key.name, look_up(key)))
+                .collect()
+        });
+        let inherited = |key: &ConfigKey| defaults[key.name].clone();
         self.keyed(TOPIC_KEYS, &own, ConfigSource::DynamicTopic, inherited)
     }
 
@@ -350,7 +372,7 @@ impl Describer<'_> {
         table: &'static [ConfigKey],
         own: &Values,
         source: ConfigSource,
-        inherited: impl Fn(&ConfigKey) -> (Option<String>, Vec<DescribeConfigsSynonym>),
+        inherited: impl Fn(&ConfigKey) -> Inherited,
     ) -> Vec<DescribeConfigsResourceResult> {
         let known = table
             .iter()

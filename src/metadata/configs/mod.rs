@@ -9,7 +9,10 @@ pub mod effective_configs;
 pub mod minimum;
 mod stored;
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 pub use self::stored::{Configs, Values};
 use super::{
@@ -298,6 +301,9 @@ fn alter<'a>(
         if result.is_ok() {
             records.extend(alteration.into_records());
         }
+        if records.len() > MAX_RECORDS_PER_USER_OP {
+            return Err(ApiError::excessive());
+        }
         results.push((all[at].clone(), result));
     }
     let cleared = clear_elr(state, &records);
@@ -472,14 +478,20 @@ impl Alteration<'_> {
         let default = || config_rules::default_of(self.resource.resource_type, name);
         let text = current.or_else(default).unwrap_or_default();
         let mut parts: Vec<&str> = text.split(',').filter(|part| !part.is_empty()).collect();
-        for part in java_split(by) {
-            let at = parts.iter().position(|known| *known == part);
-            match (op_type, at) {
-                (OpType::Append, None) => parts.push(part),
-                (OpType::Subtract, Some(at)) => drop(parts.remove(at)),
-                (OpType::Append, Some(_)) | (OpType::Subtract, None) => {}
-                (OpType::Set | OpType::Delete, _) => {}
-            }
+        if op_type == OpType::Append {
+            let mut known = BTreeSet::from_iter(parts.clone());
+            parts.extend(java_split(by).filter(|part| known.insert(part)));
+        } else {
+            // Each mention removes one occurrence.
+            let mut mentions: BTreeMap<&str, usize> = BTreeMap::new();
+            java_split(by).for_each(|part| *mentions.entry(part).or_default() += 1);
+            parts.retain(|part| match mentions.get_mut(part) {
+                None | Some(0) => true,
+                Some(left) => {
+                    *left -= 1;
+                    false
+                }
+            });
         }
         Ok(parts.join(","))
     }

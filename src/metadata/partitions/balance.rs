@@ -115,7 +115,7 @@ fn is_active(state: &State, (id, epoch): Session) -> bool {
 fn return_to(state: &State, cx: &Cx<'_>, ids: impl Iterator<Item = NodeId>) -> Outcome<bool> {
     let changes = Changes::new(state, cx);
     let elected = ids
-        .filter(|id| !state.wishes.maintains(*id))
+        .filter(|id| state.brokers.is_active(*id) && !state.wishes.maintains(*id))
         .flat_map(|id| {
             let imbalanced = state.topics.marked(Mark::Imbalanced(id));
             let in_sync = imbalanced.filter(move |(_, it)| it.isr.contains(&id));

@@ -25,12 +25,13 @@ pub fn elect_leaders(
         return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     };
     let (mut records, changes) = (Vec::new(), Changes::new(state, cx));
-    let mut elect = |topic: &str, partition_id: i32| {
+    let mut elect = |partition_id: i32, found: Result<(TopicIdPartition, Partition), ApiError>| {
         let elected = match records.len() > MAX_RECORDS_PER_USER_OP {
             // The whole request fails below.
             true => Err(ApiError::excessive()),
-            false => find(state, topic, partition_id)
-                .and_then(|(key, partition)| elect_leader(&changes, key, &partition, election)),
+            false => {
+                found.and_then(|(key, partition)| elect_leader(&changes, key, &partition, election))
+            }
         };
         let elected = elected.map(|record| records.push(record.into()));
         result(partition_id, elected.err())
@@ -43,7 +44,7 @@ pub fn elect_leaders(
                 partition_result: asked
                     .partitions
                     .iter()
-                    .map(|id| elect(&asked.topic, *id))
+                    .map(|id| elect(*id, find(state, &asked.topic, *id)))
                     .collect(),
                 ..Default::default()
             })
@@ -52,13 +53,25 @@ pub fn elect_leaders(
             .topics
             .iter()
             .map(|(topic, topic_id)| {
-                let all = state.topics.partitions(topic_id);
-                let results = all.map(|(partition_id, _)| elect(topic, partition_id));
+                let needed = state
+                    .topics
+                    .partitions(topic_id)
+                    .filter(|(_, it)| is_needed(election, it));
+                let results = needed.map(|(partition_id, it)| {
+                    elect(
+                        partition_id,
+                        Ok((
+                            TopicIdPartition {
+                                topic_id,
+                                partition_id,
+                            },
+                            it,
+                        )),
+                    )
+                });
                 ReplicaElectionResult {
                     topic: topic.to_string(),
-                    partition_result: results
-                        .filter(|result| result.error_code != ErrorCode::ELECTION_NOT_NEEDED)
-                        .collect(),
+                    partition_result: results.collect(),
                     ..Default::default()
                 }
             })
@@ -114,23 +127,40 @@ fn elect_leader(
     partition: &Partition,
     election: Election,
 ) -> Result<PartitionChangeRecord, ApiError> {
-    let (not_needed, not_available) = match election {
-        Election::Unclean => (
-            partition.leader.is_some(),
-            ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
-        ),
-        Election::Preferred | Election::Online => (
-            partition.has_preferred_leader(),
-            ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
-        ),
+    let not_available = match election {
+        Election::Unclean => ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
+        Election::Preferred | Election::Online => ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
     };
     let refuse = |code: ErrorCode| ApiError::new(code, code.message());
-    if not_needed {
+    if !is_needed(election, partition) {
         return Err(refuse(ErrorCode::ELECTION_NOT_NEEDED));
+    }
+    // While a rack is down, a third of all partitions end here. That spares the look-up of their settings.
+    if keeps_leader(changes.state, partition) {
+        return Err(refuse(not_available));
     }
     let mut change = changes.of(key, partition);
     change.rules.election = election;
     change
         .build_if_elected()
         .ok_or_else(|| refuse(not_available))
+}
+
+fn is_needed(election: Election, partition: &Partition) -> bool {
+    match election {
+        Election::Unclean => partition.leader.is_none(),
+        Election::Preferred | Election::Online => !partition.has_preferred_leader(),
+    }
+}
+
+/// Whether the preferred replica is behind, and nothing speaks against the present leader.
+fn keeps_leader(state: &State, partition: &Partition) -> bool {
+    let may_stay = |id| {
+        state.brokers.is_active(id)
+            && !state.wishes.maintains(id)
+            && state.missing_directory(partition, id).is_none()
+    };
+    !partition.isr.contains(&partition.replicas[0])
+        && !partition.is_reassigning()
+        && partition.leader.is_some_and(may_stay)
 }

@@ -10,6 +10,8 @@
 //! Kafka discards their eligible replicas too, and such a partition may never get a leader again. This module restores
 //! them with PartitionChange records after the ClearElr, so that every controller and broker replays the same.
 
+use std::collections::BTreeSet;
+
 use super::Partition;
 use crate::{
     metadata::{State, topics::TopicIdPartition},
@@ -36,7 +38,7 @@ pub(crate) fn keep_what_holds(
         MetadataRecord::ClearElr(record) => Some(record.topic_name.as_str()),
         _ => None,
     });
-    let cleared: Vec<_> = cleared.collect();
+    let cleared: BTreeSet<_> = cleared.collect();
     if cleared.is_empty() {
         return;
     }

@@ -19,24 +19,22 @@ pub(super) const MAX_ELECTIONS_PER_RUN: usize = 1_000;
 /// Holds the clean elections that the previous controller has left. When a broker is unfenced, they may take several batches. The
 /// response is true if there may be more to do.
 pub fn finish_elections(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
-    let changes = Changes::new(state, cx);
-    let elected = elect(
-        &changes,
-        state.topics.marked(Mark::Leaderless),
+    let (records, next) = elect_some(
+        state,
+        cx,
+        cx.leader.next_unfinished_election,
         Some(Election::Online),
     );
-    let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
-    let more = records.len() == MAX_ELECTIONS_PER_RUN;
-    Outcome::split(records, more)
+    cx.leader.next_unfinished_election = next;
+    Outcome::split(records, next.is_some())
 }
 
 /// Elects leaders for partitions without one. If the topic allows unclean elections, the new leader may lack
 /// messages. The response is true if there may be more to do.
 pub fn elect_missing_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
-    let changes = Changes::new(state, cx);
-    let elected = elect(&changes, state.topics.marked(Mark::Leaderless), None);
-    let mut records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
-    let more = records.len() == MAX_ELECTIONS_PER_RUN;
+    let (mut records, next) = elect_some(state, cx, cx.leader.next_missing_leader, None);
+    cx.leader.next_missing_leader = next;
+    let more = next.is_some();
     if !more {
         records.extend(end_reassignments(state, cx));
         cx.leader.forget_outdated(state);
@@ -44,12 +42,33 @@ pub fn elect_missing_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     Outcome::split(records, more)
 }
 
+/// Holds elections in some partitions without a leader, from `first` on. Also returns where to continue. After a stop of all
+/// brokers, one pass would take so long that each new leader is deposed.
+fn elect_some(
+    state: &State,
+    cx: &Cx<'_>,
+    first: Option<TopicIdPartition>,
+    election: Option<Election>,
+) -> (Vec<MetadataRecord>, Option<TopicIdPartition>) {
+    let changes = Changes::new(state, cx);
+    let mut leaderless = state
+        .topics
+        .marked_from(Mark::Leaderless, first.unwrap_or_default());
+    let records = elect(
+        &changes,
+        leaderless.by_ref().take(MAX_ELECTIONS_PER_RUN),
+        election,
+    )
+    .collect();
+    (records, leaderless.next().map(|(key, _)| key))
+}
+
 /// Holds an election in each partition: of this kind, or else as its topic says. Returns the records of the new leaders.
 pub(super) fn elect<'a>(
-    changes: &'a Changes,
-    partitions: impl Iterator<Item = (TopicIdPartition, Partition<'a>)> + 'a,
+    changes: &Changes,
+    partitions: impl Iterator<Item = (TopicIdPartition, Partition<'a>)>,
     election: Option<Election>,
-) -> impl Iterator<Item = MetadataRecord> + 'a {
+) -> impl Iterator<Item = MetadataRecord> {
     partitions.filter_map(move |(key, partition)| {
         let mut change = changes.of(key, &partition);
         change.rules.election = election.unwrap_or(change.rules.election);

@@ -2,7 +2,7 @@
 //! `ReplicationControlManager.alterPartitionReassignments`). A reassignment begins here. It is completed by the first
 //! partition change that finds all new replicas in sync and a remaining one able to lead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Partition, Replicas,
@@ -257,12 +257,12 @@ pub fn list_partition_reassignments(
     request: &ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
     let mut topics: BTreeMap<String, Vec<OngoingPartitionReassignment>> = BTreeMap::new();
-    let mut tell = |key: TopicIdPartition| {
-        let (name, partition) = (state.topics.name(key.topic_id), state.topics.partition(key));
-        let Some((name, partition)) = name.zip(partition) else {
-            return;
-        };
-        if partition.is_reassigning() {
+    let mut told = BTreeSet::new();
+    let tell = |(key, partition): (TopicIdPartition, Partition)| {
+        if partition.is_reassigning()
+            && let Some(name) = state.topics.name(key.topic_id)
+            && told.insert(key)
+        {
             let ongoing = topics.entry(name.to_string()).or_default();
             ongoing.push(OngoingPartitionReassignment {
                 partition_index: key.partition_id,
@@ -274,20 +274,19 @@ pub fn list_partition_reassignments(
         }
     };
     match &request.topics {
-        None => state.topics.reassigning().for_each(tell),
+        _ if state.topics.counts().reassigning == 0 => {}
+        None => state.topics.each(state.topics.reassigning()).for_each(tell),
         Some(wanted) => {
-            for topic in wanted {
-                let Some(topic_id) = state.topics.id(&topic.name) else {
-                    continue;
-                };
-                for partition_id in &topic.partition_indexes {
-                    let partition_id = *partition_id;
-                    tell(TopicIdPartition {
-                        topic_id,
-                        partition_id,
-                    });
-                }
-            }
+            let known = wanted
+                .iter()
+                .filter_map(|it| Some((state.topics.id(&it.name)?, &it.partition_indexes)));
+            let keys = known.flat_map(|(topic_id, ids)| {
+                ids.iter().map(move |&partition_id| TopicIdPartition {
+                    topic_id,
+                    partition_id,
+                })
+            });
+            state.topics.each(keys).for_each(tell);
         }
     }
     let ongoing = topics

@@ -1,7 +1,7 @@
 //! Places the replicas of new partitions on brokers. They are spread over racks, then over brokers, so that leaders
 //! and followers are balanced (`StripedReplicaPlacer`, KIP-36).
 
-use std::collections::BTreeMap;
+use std::{cell::Cell, collections::BTreeMap};
 
 use rand::{Rng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
@@ -12,21 +12,31 @@ use crate::{
     words::brokers,
 };
 
-/// Chooses the replicas of one partition after the other.
-pub(super) struct Placer<'a> {
-    rng: &'a mut ChaCha8Rng,
+/// The replicas that one request may place: 10,000 partitions with twenty each.
+const MAX_REPLICAS: usize = 200_000;
+
+/// The brokers that may get replicas. All topics of a request share them.
+pub(super) struct UsableBrokers {
     racks: Vec<Rack>,
-    brokers: usize,
+    count: usize,
     unfenced: usize,
     /// The brokers that get no replicas because they are drained.
     drained: Vec<NodeId>,
+    placed_replicas: Cell<usize>,
+}
+
+/// Chooses the replicas of one partition after the other.
+pub(super) struct Placer<'a> {
+    rng: &'a mut ChaCha8Rng,
+    usable: &'a UsableBrokers,
+    racks: Vec<Rack>,
     /// Number of partitions placed since the last shuffle.
     round: usize,
     /// The rack where the search for the next partition's leader begins.
     first_rack: usize,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Rack {
     unfenced: Ring,
     fenced: Ring,
@@ -34,7 +44,7 @@ struct Rack {
 
 /// A circular list of brokers. Each partition goes through it at most once, starting one broker later than the last
 /// one.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Ring {
     brokers: Vec<NodeId>,
     start: usize,
@@ -70,10 +80,10 @@ impl Rack {
     }
 }
 
-impl<'a> Placer<'a> {
-    pub(super) fn new(state: &State, rng: &'a mut ChaCha8Rng) -> Placer<'a> {
+impl UsableBrokers {
+    pub(super) fn of(state: &State) -> UsableBrokers {
         let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
-        let (mut brokers, mut unfenced) = (0, 0);
+        let (mut count, mut unfenced) = (0, 0);
         // A broker in controlled shutdown gets no replicas. A fenced broker does, since it is expected to return.
         let usable = |broker: &crate::metadata::brokers::Broker| {
             (broker.fenced || !broker.in_controlled_shutdown) && broker.has_uncordoned_directory()
@@ -84,7 +94,7 @@ impl<'a> Placer<'a> {
             .filter(|(id, broker)| usable(broker) && !state.wishes.avoids(*id))
         {
             let rack = racks.entry(broker.rack.as_deref()).or_default();
-            brokers += 1;
+            count += 1;
             if broker.fenced {
                 rack.fenced.brokers.push(id);
             } else {
@@ -92,7 +102,20 @@ impl<'a> Placer<'a> {
                 rack.unfenced.brokers.push(id);
             }
         }
-        let mut racks: Vec<Rack> = racks.into_values().collect();
+        let ids = state.brokers.iter().map(|(id, _)| id);
+        UsableBrokers {
+            racks: racks.into_values().collect(),
+            count,
+            placed_replicas: Cell::new(0),
+            unfenced,
+            drained: ids.filter(|id| state.wishes.avoids(*id)).collect(),
+        }
+    }
+}
+
+impl<'a> Placer<'a> {
+    pub(super) fn new(usable: &'a UsableBrokers, rng: &'a mut ChaCha8Rng) -> Placer<'a> {
+        let mut racks = usable.racks.clone();
         for ring in racks.iter_mut().flat_map(Rack::rings) {
             if !ring.brokers.is_empty() {
                 ring.start = rng.random_range(0..ring.brokers.len());
@@ -105,16 +128,9 @@ impl<'a> Placer<'a> {
         };
         Placer {
             rng,
+            usable,
             racks,
-            brokers,
-            unfenced,
             round: 0,
-            drained: state
-                .brokers
-                .iter()
-                .map(|(id, _)| id)
-                .filter(|id| state.wishes.avoids(*id))
-                .collect(),
             first_rack,
         }
     }
@@ -122,7 +138,16 @@ impl<'a> Placer<'a> {
     /// Returns the replicas of the next partition, with the leader first.
     pub(super) fn place(&mut self, replication_factor: i16) -> Result<Vec<NodeId>, ApiError> {
         self.check(replication_factor)?;
-        if self.round == self.unfenced && self.unfenced > 1 {
+        self.usable
+            .placed_replicas
+            .update(|it| it + replication_factor as usize);
+        if self.usable.placed_replicas.get() > MAX_REPLICAS {
+            let message = format!(
+                "One request may create at most {MAX_REPLICAS} replicas. Create fewer partitions at once."
+            );
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
+        }
+        if self.round == self.usable.unfenced && self.usable.unfenced > 1 {
             self.shuffle();
             self.round = 0;
         }
@@ -178,24 +203,24 @@ impl<'a> Placer<'a> {
                  positive."
             ));
         }
-        let drained = match &self.drained[..] {
+        let drained = match &self.usable.drained[..] {
             [] => String::new(),
             ids => format!(
                 " kraftd keeps {} empty until `kraftd broker resume`.",
                 brokers(ids)
             ),
         };
-        if self.unfenced == 0 {
+        if self.usable.unfenced == 0 {
             return refuse(format!(
                 "All brokers are currently fenced, or have all their log directories cordoned.{drained}"
             ));
         }
-        if replication_factor as usize > self.brokers {
+        if replication_factor as usize > self.usable.count {
             return refuse(format!(
                 "The target replication factor of {replication_factor} cannot be reached because \
                  only {} broker(s) are registered or some brokers have all their log directories \
                  cordoned.{drained}",
-                self.brokers
+                self.usable.count
             ));
         }
         Ok(())
