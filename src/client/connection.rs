@@ -19,7 +19,7 @@ use crate::{
         ErrorCode,
         api::{ApiKey, Request, Response},
         frame,
-        header::ResponseHeader,
+        header::{COMMAND_CLIENT_ID, ResponseHeader},
         schema::Message,
         wire::{Malformed, Reader},
     },
@@ -215,7 +215,7 @@ impl Client {
     }
 
     pub fn send(&mut self, request: &Request, version: i16) -> Result<(), RequestError> {
-        let message = request.encode_with_header(version, 0, "kraftd")?;
+        let message = request.encode_with_header(version, 0, COMMAND_CLIENT_ID)?;
         Ok(self.stream.write_all(&frame::frame(&message))?)
     }
 

@@ -32,6 +32,12 @@ const LIMITS: Limits = Limits {
     record_bytes: MAX_BATCH_BYTES,
 };
 
+/// Without a linger time, the records of administrators wait at most this long for the commit of earlier ones. The followers could not
+/// fetch them before anyway, and one batch costs every node less than many.
+const MAX_WAIT_FOR_COMMIT_MS: u64 = 2;
+/// A larger operation would gain nothing by waiting.
+const FEW_RECORDS: i32 = 16;
+
 /// Batches for the log, and the states that they lead to.
 pub(super) struct Accumulator {
     epoch: Epoch,
@@ -60,6 +66,8 @@ pub(super) struct Draft {
     staged: Vec<Staged>,
     /// Whether all records must be in one batch.
     atomic: bool,
+    /// Whether they may wait for the commit of earlier records.
+    pub(super) may_wait: bool,
 }
 
 impl Draft {
@@ -80,8 +88,8 @@ impl Draft {
             self.state.record_version(record),
         );
         if let Some(full) = self.batcher.push(record, version).map_err(internal_error)? {
-            if self.atomic && full.count() as usize == MAX_RECORDS_PER_USER_OP {
-                return Err(ApiError::excessive());
+            if self.atomic {
+                return Err(exceeds(&full));
             }
             self.stage(full);
         }
@@ -99,17 +107,22 @@ impl Draft {
         self.staged.push(Staged { batch, state });
     }
 
-    fn finish(mut self) -> Result<Vec<Staged>, ApiError> {
+    fn finish(mut self) -> Vec<Staged> {
         self.end_batch();
-        if self.atomic && self.staged.len() > 1 {
-            let message = format!(
-                "The records of the operation exceed {MAX_BATCH_BYTES} bytes, the limit of one atomic batch. Split it \
-                 into smaller operations."
-            );
-            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
-        }
-        Ok(self.staged)
+        self.staged
     }
+}
+
+/// Returns the error for an atomic operation that has filled a batch, and has more records.
+fn exceeds(full: &RecordBatch) -> ApiError {
+    if full.count() as usize == MAX_RECORDS_PER_USER_OP {
+        return ApiError::excessive();
+    }
+    let message = format!(
+        "The records of the operation exceed {MAX_BATCH_BYTES} bytes, the limit of one atomic batch. Split it into smaller \
+         operations."
+    );
+    ApiError::new(ErrorCode::POLICY_VIOLATION, message)
 }
 
 impl Accumulator {
@@ -142,17 +155,24 @@ impl Accumulator {
             batcher: Batcher::new(LIMITS, start, self.epoch, now.wall_clock_ms),
             staged: Vec::new(),
             atomic,
+            may_wait: false,
         }
     }
 
-    /// Adds the records of one operation. In case of an error, none of them is added.
-    pub(super) fn add(&mut self, now: Now, draft: Draft) -> Result<(), ApiError> {
-        let mut staged = draft.finish()?;
-        if self.staged.is_empty() && !staged.is_empty() {
-            self.due = Some(now.time.plus_ms(self.linger_ms.unwrap_or(0)));
+    /// Adds the records of one operation.
+    pub(super) fn add(&mut self, now: Now, draft: Draft) {
+        let (may_wait, mut staged) = (draft.may_wait, draft.finish());
+        let is_small = matches!(&staged[..], [only] if only.batch.count() <= FEW_RECORDS);
+        let wait_ms = if may_wait && is_small {
+            MAX_WAIT_FOR_COMMIT_MS
+        } else {
+            0
+        };
+        if !staged.is_empty() {
+            let due = now.time.plus_ms(self.linger_ms.unwrap_or(wait_ms));
+            self.due = Some(self.due.map_or(due, |earlier| earlier.min(due)));
         }
         self.staged.append(&mut staged);
-        Ok(())
     }
 
     /// Returns when [`Accumulator::take`] will have batches.
@@ -167,7 +187,11 @@ impl Accumulator {
 
     /// Returns the batches for the log, if they have waited long enough.
     pub(super) fn take(&mut self, now: Now) -> Vec<RecordBatch> {
-        if self.due.is_none_or(|due| due > now.time) {
+        let has_reason_to_wait = self.linger_ms.is_some() || !self.pending.is_empty();
+        if self
+            .due
+            .is_none_or(|due| due > now.time && has_reason_to_wait)
+        {
             return Vec::new();
         }
         self.due = None;
@@ -244,7 +268,7 @@ mod tests {
         let next = accumulator.next_offset(Offset(5));
         let mut draft = accumulator.draft(Now::default(), base, next, atomic);
         let pushed = records.iter().try_for_each(|record| draft.push(record));
-        let added = pushed.and_then(|()| accumulator.add(Now::default(), draft));
+        let added = pushed.map(|()| accumulator.add(Now::default(), draft));
         added.map_err(|error| error.code)
     }
 

@@ -88,19 +88,14 @@ impl Active {
     }
 
     /// Stages the records of a draft, and returns their end offset.
-    pub(super) fn add(
-        &mut self,
-        now: Now,
-        draft: Draft,
-        log_end: Offset,
-    ) -> Result<Offset, ApiError> {
+    pub(super) fn add(&mut self, now: Now, draft: Draft, log_end: Offset) -> Offset {
         let start = self.accumulator.next_offset(log_end);
-        self.accumulator.add(now, draft)?;
+        self.accumulator.add(now, draft);
         let end = self.accumulator.next_offset(log_end);
         if end > start {
             self.periodic.appended(now);
         }
-        Ok(end)
+        end
     }
 
     /// Must be called when the last records of an operation are staged. They end at `end`.
@@ -208,19 +203,19 @@ impl Controller {
         if let Some(active) = &mut self.active
             && active.steps.has_work()
         {
-            return active.steps.hold(caller.clone(), reply_to, request);
+            return active.steps.hold(now, caller.clone(), reply_to, request);
         }
         if let Some(until) = self.hold_until(now, caller, &request)
             && let Some(active) = &mut self.active
         {
             let caller = caller.clone();
-            return active.leaving.hold(Held {
+            let held = Held {
                 caller,
                 reply_to,
                 request,
                 write,
-                until,
-            });
+            };
+            return active.leaving.hold(held, until);
         }
         let voters = match self.voters_for_log(now, &request) {
             Ok(voters) => voters,
@@ -316,12 +311,13 @@ impl Controller {
         if let Some(transition) = &mut transition {
             transition.step(&self.options.metadata, write)?;
         }
-        let end_offset = active.add(now, draft, log_end)?;
+        let administrator = client.filter(|(api_key, _)| apis::is_administrative(*api_key));
+        draft.may_wait = administrator.is_some() && transition.is_none();
+        let end_offset = active.add(now, draft, log_end);
         active
             .leader
             .minimums
             .on_records(&newest, next_offset, &records);
-        let administrator = client.filter(|(api_key, _)| apis::is_administrative(*api_key));
         let author = administrator.map(|(_, sender)| Author::of(sender, next_offset));
         self.replayed
             .note_author(self.raft.epoch(), next_offset..end_offset, author.as_ref());
@@ -346,7 +342,7 @@ impl Controller {
         Ok((response, end_offset))
     }
 
-    /// Passes the batches that have waited long enough to raft. By default, no batch waits. When raft takes a
+    /// Passes the batches that have waited long enough to raft. When raft takes a
     /// batch, it may notice that it has lost its followers, and resign. The remaining batches are then dropped.
     /// Requests that wait for them get an error when the change of leader is handled.
     pub(super) fn append_due_batches(&mut self, now: Now) {
@@ -376,8 +372,15 @@ impl Controller {
         }
     }
 
+    /// Must be called with a new reading of the clock when an input or a timeout has been handled.
+    pub fn on_work_done(&mut self, now: Time) {
+        if let Some(active) = &mut self.active {
+            active.periodic.on_work_done(now);
+        }
+    }
+
     pub(super) fn run_periodic_tasks(&mut self, now: Now) {
-        let due = self.active.as_ref().map(|active| active.periodic.due(now));
+        let due = self.active.as_mut().map(|active| active.periodic.due(now));
         for task in due.unwrap_or_default() {
             if self.is_between_steps() {
                 return;

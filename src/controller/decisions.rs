@@ -98,13 +98,9 @@ impl Decisions {
             tracing::warn!("{} {}", leader.warning(), leader.remedy());
         }
         for id in &self.unfenced {
-            let waits_for_directory = |key: &TopicIdPartition| {
-                let partition = state.topics.partition(*key);
-                let is_missing = |partition| state.missing_directory(&partition, *id).is_some();
-                partition.is_some_and(is_missing)
-            };
-            let stay = state.topics.without_leader().filter(waits_for_directory);
-            self.without_leader.extend(stay);
+            let leaderless = state.topics.each(state.topics.without_leader());
+            let stay = leaderless.filter(|(_, it)| state.missing_directory(it, *id).is_some());
+            self.without_leader.extend(stay.map(|(key, _)| key));
         }
         let is_offline = |key: &TopicIdPartition| {
             let partition = state.topics.partition(*key);

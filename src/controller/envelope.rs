@@ -70,7 +70,10 @@ pub(super) fn open(
     if principal.is_none() && ABOUT_PRINCIPALS.contains(&api.key) {
         return Err(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE);
     }
-    let request = Request::decode(api.key, api_version, &mut reader)
+    let request = super::limits::decode(api.key, api_version, &mut reader)
+        .inspect_err(|error| {
+            tracing::info!("cannot read a request that a broker has forwarded: {error}")
+        })
         .map_err(|_| ErrorCode::UNSUPPORTED_VERSION)?;
     Ok(Forwarded {
         forwarding: Forwarding {

@@ -25,6 +25,7 @@ pub mod gate;
 mod journal;
 mod lanes;
 mod leaving;
+pub mod limits;
 mod measurements;
 mod periodic;
 mod postponed;
@@ -94,8 +95,8 @@ pub struct Options {
     pub listeners: Vec<controller_registration::Listener>,
     pub periodic: PeriodicOptions,
     pub snapshots: SnapshotOptions,
-    /// `controller.quorum.append.linger.ms`, if it is set. Without it, the records of each operation are appended
-    /// at once, and the disk syncs all records together that have arrived in the meantime.
+    /// `controller.quorum.append.linger.ms`, if it is set. Without it, records wait only while earlier ones are being
+    /// committed.
     pub append_linger_ms: Option<u64>,
     /// `broker.heartbeat.interval.ms`. Heartbeats that have waited for half of this time are refused.
     pub broker_heartbeat_interval_ms: u64,
@@ -412,7 +413,10 @@ impl Controller {
     /// Passes a request to its handler.
     fn serve(&mut self, now: Now, caller: &Caller, reply_to: ReplyTo, request: Request) {
         let api = apis::row_of(&request);
-        if let Err(ApiError { code, message }) = gate::check(&self.rules, api, &caller.sender) {
+        let admitted = gate::check(&self.rules, api, &caller.sender);
+        if let Err(ApiError { code, message }) =
+            admitted.and_then(|()| limits::check(&caller.sender, &request))
+        {
             let refusal = reply_to.fail(&request, code, &message);
             return self.effects.push_back(refusal);
         }

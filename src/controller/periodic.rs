@@ -10,6 +10,10 @@ use crate::{
 /// Pause before a task runs again if there was more to do than one run may do.
 const AGAIN_SOON_MS: u64 = 10;
 
+/// After a run, all tasks rest for as long as it took, up to this time. Otherwise a slow task would be due again at once, and
+/// would run before each input.
+const MAX_REST_MS: u64 = 200;
+
 /// How often each task runs. Names are those of `server.properties`.
 #[derive(Clone, Copy, Debug)]
 pub struct PeriodicOptions {
@@ -71,6 +75,8 @@ const OF_WISHES: [Task; 2] = [Task::HandOverLeaders, Task::MoveReplicas];
 pub(super) struct Periodic {
     interval_ms: BTreeMap<Task, u64>,
     due: BTreeMap<Task, Time>,
+    running_since: Option<Time>,
+    rests_until: Time,
 }
 
 impl Periodic {
@@ -108,17 +114,36 @@ impl Periodic {
         if let Some(at) = due.get_mut(&Task::ElectMissingLeaders) {
             *at = now.time.plus_ms(session_timeout_ms);
         }
-        Periodic { interval_ms, due }
+        Periodic {
+            interval_ms,
+            due,
+            running_since: None,
+            rests_until: now.time,
+        }
     }
 
     pub(super) fn deadline(&self) -> Option<Time> {
-        self.due.values().min().copied()
+        self.due
+            .values()
+            .min()
+            .map(|due| self.rests_until.max(*due))
     }
 
     /// Returns the tasks that are due. Each must be reported to [`Periodic::done`] after it has run.
-    pub(super) fn due(&self, now: Now) -> Vec<Task> {
-        let due = self.due.iter().filter(|(_, due)| **due <= now.time);
-        due.map(|(task, _)| *task).collect()
+    pub(super) fn due(&mut self, now: Now) -> Vec<Task> {
+        let due = self
+            .due
+            .iter()
+            .filter(|(_, due)| self.rests_until.max(**due) <= now.time);
+        let due: Vec<Task> = due.map(|(task, _)| *task).collect();
+        self.running_since = (!due.is_empty()).then_some(now.time);
+        due
+    }
+
+    pub(super) fn on_work_done(&mut self, now: Time) {
+        if let Some(since) = self.running_since.take() {
+            self.rests_until = now.plus_ms(now.ms_since(since).min(MAX_REST_MS));
+        }
     }
 
     /// Schedules the next run of a task that has run. `again_soon` means that it has not finished its work.
@@ -152,5 +177,29 @@ impl Periodic {
     /// Postpones the next NoOp record, because another record was written.
     pub(super) fn appended(&mut self, now: Now) {
         self.done(now, Task::WriteNoOp, false);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_task_leaves_half_of_the_time_to_the_inputs() {
+        let at = |ms| Now {
+            time: Time(0).plus_ms(ms),
+            ..Now::default()
+        };
+        let mut periodic = Periodic::new(PeriodicOptions::default(), 9_000, at(0));
+        let tasks = periodic.due(at(0));
+        tasks
+            .iter()
+            .for_each(|task| periodic.done(at(0), *task, true));
+        periodic.on_work_done(at(30).time);
+        assert_eq!(periodic.deadline(), Some(at(60).time));
+        assert_eq!(
+            (periodic.due(at(59)), periodic.due(at(60))),
+            (Vec::new(), tasks)
+        );
     }
 }

@@ -21,7 +21,7 @@ const LARGE_BATCH_BYTES: usize = 256 << 10;
 /// How long a standby waits for the next large batch.
 const PAUSE_MS: u64 = 50;
 /// A standby replays at once if this much is waiting. That limits its memory, and the time that it needs to take over.
-const MAX_UNREPLAYED_BYTES: usize = 32 << 20;
+const MAX_UNREPLAYED_BYTES: usize = 16 << 20;
 
 /// When to replay committed records.
 #[derive(Default)]

@@ -230,12 +230,13 @@ impl Replayed {
                 "no gap before the log"
             );
         }
-        let last_two = self.unreplayed.iter().rev().take(2);
-        let ends: Vec<_> = last_two
-            .map(|batch| (batch.base_offset(), batch.end_offset()))
-            .collect();
-        if let [(base, _), (_, end)] = ends[..] {
-            assert_eq!(base, end, "no gap within the log");
+        let mut newest_first = self.unreplayed.iter().rev();
+        if let (Some(last), Some(previous)) = (newest_first.next(), newest_first.next()) {
+            assert_eq!(
+                last.base_offset(),
+                previous.end_offset(),
+                "no gap within the log"
+            );
         }
     }
 }

@@ -2,17 +2,17 @@
 //! partitions. The followers copy one step while the leader makes the next.
 //!
 //! Requests that change metadata wait until the last step is written, and so do periodic tasks. So the partitions get the same
-//! records as from one large step. In the server, the reads of administrators wait, too, because their lane comes last.
+//! records as from one large step.
 //!
 //! If another controller takes over in between, the log has only the first steps. A fencing continues when the broker asks for
 //! it again or its new session times out, and a shutdown continues at the broker's next heartbeat. After an unfencing, the new
 //! controller elects the missing leaders by itself. A registration, a removal and the failure of a disk are on record only after
 //! their last step, so their senders repeat them.
 
-use std::{collections::VecDeque, mem};
+use std::mem;
 
 use super::{
-    Controller, Effect,
+    Controller, Effect, Lane, Lanes,
     caller::{Caller, ReplyTo},
     decisions::Decisions,
     deferred::MAX_DEFERRED_REPLIES,
@@ -30,8 +30,8 @@ use crate::{
 #[derive(Default)]
 pub(super) struct Steps {
     pub(super) unfinished: Option<Unfinished>,
-    /// The requests that arrived between the steps, oldest first. Each [`Effect::Resume`] serves one.
-    held: VecDeque<(Caller, ReplyTo, Request)>,
+    /// The requests that arrived between the steps. Each [`Effect::Resume`] serves one.
+    held: Lanes<(Caller, ReplyTo, Request)>,
     awaits_resume: bool,
     /// The end offset of the last transition that took several steps.
     last_end: Offset,
@@ -58,8 +58,13 @@ impl Steps {
         self.unfinished.is_some() || !self.held.is_empty()
     }
 
-    pub(super) fn hold(&mut self, caller: Caller, reply_to: ReplyTo, request: Request) {
-        self.held.push_back((caller, reply_to, request));
+    /// The requests of brokers keep their order, and need not wait for those of administrators.
+    pub(super) fn hold(&mut self, now: Now, caller: Caller, reply_to: ReplyTo, request: Request) {
+        let lane = match Lane::of_request(request.api_key()) {
+            Lane::Quorum | Lane::Broker | Lane::Probes => Lane::Broker,
+            Lane::Admin => Lane::Admin,
+        };
+        self.held.push(now.time, lane, (caller, reply_to, request));
     }
 
     /// Returns [`Effect::Resume`] if work is left and the controller has not asked to be resumed yet.
@@ -71,7 +76,7 @@ impl Steps {
     pub(super) fn fail(self, message: &str) -> impl Iterator<Item = Effect> {
         let cause = self.unfinished.and_then(|unfinished| unfinished.cause);
         let cause = cause.map(|(reply_to, request, _)| (reply_to, request));
-        let held = self.held.into_iter();
+        let held = self.held.into_inputs();
         let held = held.map(|(_, reply_to, request)| (reply_to, request));
         let all = cause.into_iter().chain(held);
         all.map(|(reply_to, request)| reply_to.fail(&request, ErrorCode::NOT_CONTROLLER, message))
@@ -86,7 +91,7 @@ impl Controller {
             if let Some(unfinished) = active.steps.unfinished.take() {
                 self.write_step(now, unfinished);
             } else {
-                self.serve_oldest_held(now);
+                self.serve_next_held(now);
             }
         }
         self.settle(now);
@@ -104,10 +109,10 @@ impl Controller {
         self.is_between_steps() || last_end.is_some_and(|end| self.stable_end() < end)
     }
 
-    fn serve_oldest_held(&mut self, now: Now) {
+    fn serve_next_held(&mut self, now: Now) {
         // While the others are set aside, this request is not held again.
         let mut held = mem::take(&mut self.steps().held);
-        if let Some((caller, reply_to, request)) = held.pop_front() {
+        if let Some((caller, reply_to, request)) = held.pop(now.time) {
             self.recorder.begin(caller.received);
             self.serve(now, &caller, reply_to, request);
         }
@@ -135,7 +140,7 @@ impl Controller {
             draft.push(record)
         });
         let start = active.accumulator.next_offset(log_end);
-        let written = drafted.and_then(|()| active.add(now, draft, log_end));
+        let written = drafted.map(|()| active.add(now, draft, log_end));
         let offsets = start..active.accumulator.next_offset(log_end);
         self.replayed
             .note_author(self.raft.epoch(), offsets, unfinished.author.as_ref());

@@ -30,7 +30,7 @@ use self::shared::{Contact, SharedState, session_of};
 use crate::{
     controller::{Caller, Controller, Effect},
     metadata::brokers::Session,
-    protocol::api::Request,
+    protocol::{Offset, api::Request},
     raft::Token,
     stopping::{Cluster, ControllerStop, Step},
     time::{Now, Time},
@@ -45,6 +45,8 @@ pub struct Driver {
     heartbeats: BTreeMap<Token, Session>,
     /// Whether the controller has had an input since its state was last published.
     has_new_input: bool,
+    /// The end of the committed metadata at that time.
+    published_end: Option<Offset>,
     /// When the disk began to save the quorum state. The next effect is taken when it is done.
     saves_since: Option<Time>,
     /// Set once the node has been told to stop.
@@ -61,6 +63,7 @@ impl Driver {
             shared,
             heartbeats: BTreeMap::new(),
             has_new_input: true,
+            published_end: None,
             saves_since: None,
             stop: None,
             next_stop_check: None,
@@ -104,7 +107,9 @@ impl Driver {
         }
         loop {
             if mem::take(&mut self.has_new_input) {
-                self.shared.publish(&self.controller);
+                self.controller.on_work_done(now.time);
+                let published_end = self.published_end.replace(self.controller.stable_end());
+                self.shared.publish(&self.controller, published_end);
             }
             if let Some(effect) = self.controller.next_effect() {
                 let answered = effects::answered(&effect);
@@ -159,7 +164,7 @@ fn cluster(controller: &Controller) -> Cluster {
     let mut cluster = Cluster {
         has_leader: controller.leader().is_some(),
         has_uncommitted_steps: controller.has_uncommitted_steps(),
-        registered_brokers: controller.stable_state().brokers.iter().count(),
+        registered_brokers: controller.stable_state().brokers.count(),
         ..Cluster::default()
     };
     let brokers = controller.stable_state().brokers.iter();

@@ -69,7 +69,7 @@ broker_keys! {
     "controller.performance.always.log.threshold.ms" Long Some("2000"), AtLeast(0), ReadOnly, JavaController;
     "controller.performance.sample.period.ms" Long Some("60000"), AtLeast(100), ReadOnly, JavaController;
     "controller.quorum.append.linger.ms" Int Some("25"), AtLeast(0), ReadOnly, Controller,
-        "How long records wait so that more can be written together. kraftd waits only if this is set.";
+        "How long records wait so that more can be written together. Unless this is set, only administrators' records wait, for an earlier commit and at most 2 ms.";
     "controller.quorum.auto.join.enable" Boolean Some("false"), Anything, ReadOnly, Controller,
         "Whether a controller joins the voters by itself if they are kept in the log (KIP-853).";
     "controller.quorum.bootstrap.servers" List Some(""), Addresses, ReadOnly, Controller,

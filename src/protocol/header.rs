@@ -25,3 +25,6 @@ message! {
         token_authenticated: bool,
     }
 }
+
+/// The client id of `kraftd status` and the other commands. A controller reserves connections for it.
+pub const COMMAND_CLIENT_ID: &str = "kraftd";

@@ -123,6 +123,11 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Lowers the memory budget for all lists that are read from now on.
+    pub fn limit_budget(&mut self, bytes: usize) {
+        self.budget = self.budget.min(bytes);
+    }
+
     /// Returns the number of bytes that have not been read.
     pub fn remaining(&self) -> usize {
         self.left.len()
@@ -203,7 +208,8 @@ impl<'a> Reader<'a> {
         let announced = count.saturating_sub(elements.len());
         let more = elements.len().max(first).min(announced).max(1);
         let left = self.budget.checked_sub(more * size_of::<T>());
-        self.budget = left.ok_or_else(|| Malformed::new("takes too much memory for its size"))?;
+        self.budget =
+            left.ok_or_else(|| Malformed::new("takes too much memory. Send fewer items at once"))?;
         elements.reserve_exact(more);
         Ok(())
     }

@@ -157,7 +157,9 @@ impl Raft {
     /// Answers the request if there is anything new for the replica, and parks it otherwise.
     fn answer_or_park(&mut self, now: Now, token: Token, fetch: ReplicaFetch) {
         let position = self.fetch_position(&fetch);
-        if position != FetchPosition::Valid && !self.waits_for_snapshot(fetch.replica.id) {
+        let is_urgent = position != FetchPosition::Valid
+            || fetch.offset < self.served_end() && self.voters().has(fetch.replica);
+        if is_urgent && !self.waits_for_snapshot(fetch.replica.id) {
             return self.answer_fetch(token, fetch, position);
         }
         self.parked.insert(token, fetch);

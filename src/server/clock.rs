@@ -11,6 +11,12 @@ pub struct Clock {
     start: Instant,
 }
 
+impl Default for Clock {
+    fn default() -> Clock {
+        Clock::start()
+    }
+}
+
 impl Clock {
     pub fn start() -> Clock {
         Clock {

@@ -10,6 +10,7 @@ use std::{
 };
 
 use super::{
+    clock::Clock,
     input::Input,
     load::{Load, LoadNumbers},
     quick::is_quick,
@@ -41,6 +42,7 @@ pub type Shortcut = Box<dyn Fn(Instant, Input) -> Idle + Send + Sync>;
 #[derive(Default)]
 pub struct Inbox {
     waiting: Mutex<Waiting>,
+    clock: Clock,
     arrived: Condvar,
     shortcut: OnceLock<Shortcut>,
 }
@@ -99,9 +101,12 @@ impl Inbox {
         let lane = match &input {
             Input::Request { request, .. } => Lane::of_request(request.api_key()),
             Input::Resume => Lane::OF_RESUME,
+            Input::Probed(..) => Lane::Probes,
             _ => Lane::Quorum,
         };
-        waiting.lanes.push(lane, Arrived { input, at });
+        waiting
+            .lanes
+            .push(self.clock.time(), lane, Arrived { input, at });
         if waiting.lanes.len() > FEW.max(2 * waiting.wanted) {
             waiting.lanes.retain(|arrived| arrived.input.must_process());
             waiting.wanted = waiting.lanes.len();
@@ -149,7 +154,7 @@ impl Inbox {
                 }
             };
         }
-        let next = waiting.lanes.pop();
+        let next = waiting.lanes.pop(self.clock.time());
         waiting.load.work(next.as_ref().map(|arrived| arrived.at));
         next.map(|arrived| arrived.input)
     }

@@ -14,7 +14,7 @@ use super::{
     connection::{
         self, Acceptor,
         accept::{ConnectionQuotas, accept},
-        turns::Turns,
+        logins::Logins,
     },
     die, disk,
     inbox::Inbox,
@@ -31,7 +31,7 @@ use super::{
     status::{self, DiskWait, Socket, Source},
 };
 use crate::{
-    config::Config,
+    config::{Config, ControllerListener},
     console,
     driver::shared::SharedState,
     stopping::{CONTROLLER_TIMEOUT, DISK_TIMEOUT},
@@ -129,7 +129,14 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
         disk_wait: disk_wait.clone(),
     });
     runtime.spawn(status::log_when_asked(asked, source.clone()));
-    let (next_token, turns) = (Arc::default(), Arc::new(Turns::default()));
+    let next_token = Arc::default();
+    let has_logins = |it: &ControllerListener| it.tls.is_some() || it.sasl.is_some();
+    let logins = config
+        .listeners()
+        .any(has_logins)
+        .then(Logins::start)
+        .transpose()?
+        .map(Arc::new);
     let stores = StoreWatcher::new(config, listeners.iter().map(|it| it.tls.clone()).collect());
     for keys in listeners.iter().filter_map(|it| it.signing_keys.clone()) {
         runtime.spawn(keys.refresh());
@@ -152,7 +159,7 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
             max_idle: Duration::from_millis(config.max_connection_idle_ms),
             frame_timeout: connection::FRAME_TIMEOUT,
             next_token: Arc::clone(&next_token),
-            turns: turns.clone(),
+            logins: logins.clone().filter(|_| has_logins(settings)),
         };
         (bound.sockets, Arc::new(acceptor))
     });

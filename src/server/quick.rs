@@ -4,7 +4,7 @@
 use super::{input::Input, replies::read_bytes};
 use crate::{
     controller::{LogEvent, MAX_QUICK_REPLAY_BYTES},
-    metadata::configs::MIN_INSYNC_REPLICAS,
+    metadata::configs::{MIN_INSYNC_REPLICAS, ResourceType},
     protocol::api::{Request, Response},
 };
 
@@ -36,8 +36,9 @@ fn is_quick_request(request: &Request) -> bool {
             let [resource] = &request.resources[..] else {
                 return false;
             };
-            // A new `min.insync.replicas` may change every partition.
-            resource.configs.len() <= FEW_CHANGES
+            // A new `min.insync.replicas` may change every partition. The patterns of client metrics are compiled.
+            ResourceType(resource.resource_type) != ResourceType::CLIENT_METRICS
+                && resource.configs.len() <= FEW_CHANGES
                 && resource.configs.iter().all(|config| {
                     let bytes = config.value.as_ref().map_or(0, String::len);
                     config.name != MIN_INSYNC_REPLICAS && bytes <= SHORT_VALUE_BYTES

@@ -7,6 +7,7 @@ mod controller {
     mod empty_brokers;
     pub mod envelope;
     mod fencing;
+    mod limits;
     mod many_brokers;
     mod measurements;
     mod never_emits;
@@ -25,6 +26,7 @@ mod metadata {
     mod configs;
     mod features;
     mod image;
+    mod indexes;
     mod planner;
     mod properties;
     mod reassignments;

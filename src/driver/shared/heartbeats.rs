@@ -52,6 +52,8 @@ struct Inner {
     /// The number of heartbeats of each session that wait for an answer of the controller. Each connection has at
     /// most one.
     waiting: BTreeMap<Session, usize>,
+    /// When the waiting heartbeats count as new contacts again.
+    next_renewal: Time,
     /// The brokers after the controller's last change. `None` while this controller is not active.
     brokers: Option<KnownBrokers>,
     /// When the controller began with its current input. `None` while it is idle.
@@ -64,6 +66,9 @@ const MAX_CONTACTS: usize = 100_000;
 /// Heartbeats are answered here only if the controller has been busy for less than this. If it is stalled,
 /// another controller may have become active. Brokers look for that one only if this one stops answering.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Hundreds of heartbeats may wait, so their contacts are renewed only this often, and not for each input.
+const RENEWAL_INTERVAL_MS: u64 = 10;
 
 impl Heartbeats {
     /// Records a heartbeat, and returns its answer if nothing changes. If this returns `None`, the controller
@@ -108,10 +113,14 @@ impl Heartbeats {
     }
 
     /// Takes the contacts recorded since the last call. Brokers whose heartbeats still wait count as heard from
-    /// at `now`.
+    /// at most [`RENEWAL_INTERVAL_MS`] before `now`.
     pub fn take_contacts(&self, now: Time) -> BTreeMap<Session, Contact> {
         let mut inner = lock(&self.inner);
         let mut contacts = mem::take(&mut inner.contacts);
+        if now < inner.next_renewal {
+            return contacts;
+        }
+        inner.next_renewal = now.plus_ms(RENEWAL_INTERVAL_MS);
         for session in inner.waiting.keys() {
             let contact = contacts.entry(*session).or_insert(Contact {
                 at: now,
@@ -217,19 +226,25 @@ mod tests {
         let heartbeats = Heartbeats::default();
         let session = (NodeId(1), BrokerEpoch(7));
         assert!(
-            heartbeats.on_heartbeat(&beat(), Time(1)).is_none(),
+            heartbeats.on_heartbeat(&beat(), Time(10_000)).is_none(),
             "no controller is active"
         );
-        assert_eq!(heartbeats.take_contacts(Time(2))[&session].at, Time(2));
+        assert_eq!(
+            heartbeats.take_contacts(Time(20_000))[&session].at,
+            Time(20_000)
+        );
         heartbeats.publish(brokers());
-        heartbeats.on_heartbeat(&beat(), Time(3));
-        let both = heartbeats.take_contacts(Time(4))[&session];
-        assert_eq!((both.at, both.progress), (Time(4), Some(Offset(9))));
+        heartbeats.on_heartbeat(&beat(), Time(30_000));
+        let both = heartbeats.take_contacts(Time(40_000))[&session];
+        assert_eq!((both.at, both.progress), (Time(40_000), Some(Offset(9))));
 
-        heartbeats.on_heartbeat(&beat(), Time(5));
+        heartbeats.on_heartbeat(&beat(), Time(50_000));
         heartbeats.on_answered(session);
-        assert_eq!(heartbeats.take_contacts(Time(6))[&session].at, Time(5));
-        assert!(heartbeats.take_contacts(Time(7)).is_empty());
+        assert_eq!(
+            heartbeats.take_contacts(Time(60_000))[&session].at,
+            Time(50_000)
+        );
+        assert!(heartbeats.take_contacts(Time(70_000)).is_empty());
     }
 
     #[test]

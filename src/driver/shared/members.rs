@@ -1,17 +1,28 @@
 //! The brokers and controllers of the cluster. The server reserves connections for these nodes, and tells the controller which
 //! brokers have one.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
-};
+use std::{collections::BTreeMap, sync::Mutex};
 
 use super::lock;
 use crate::{
-    metadata::brokers::{Brokers, Session, processes::ConnectionEvent},
+    metadata::{
+        State,
+        brokers::{Brokers, Session, processes::ConnectionEvent},
+        controllers::Controllers,
+    },
     protocol::{NodeId, Uuid, api::Request, messages::fetch::FetchRequest},
+    raft::VoterSet,
     security::{Principal, Sender},
 };
+
+/// A sender for which connections are reserved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Member {
+    Controller(NodeId),
+    Broker(NodeId),
+    /// All commands of kraftd together.
+    Operator,
+}
 
 /// The nodes of the cluster, whether or not this controller is active.
 #[derive(Debug, Default)]
@@ -22,17 +33,20 @@ pub struct Members {
 #[derive(Debug, Default)]
 struct Inner {
     brokers: Brokers,
-    /// The voters, and the controllers that want to become voters.
-    controllers: BTreeSet<NodeId>,
+    voters: Vec<NodeId>,
+    /// Some of these may want to become voters.
+    controllers: Controllers,
     /// The directory id and the principal with which each broker fetches.
     fetchers: BTreeMap<Session, (Uuid, Option<Principal>)>,
 }
 
 impl Members {
-    /// Returns whether this is a registered broker or a controller.
-    pub fn contains(&self, id: NodeId) -> bool {
+    pub fn get(&self, id: NodeId) -> Option<Member> {
         let inner = lock(&self.inner);
-        inner.brokers.contains(id) || inner.controllers.contains(&id)
+        match inner.voters.contains(&id) || inner.controllers.contains(id) {
+            true => Some(Member::Controller(id)),
+            false => inner.brokers.contains(id).then_some(Member::Broker(id)),
+        }
     }
 
     /// Returns the session of a registered broker, if this is a heartbeat or a Fetch in its name. A Fetch names no broker
@@ -65,7 +79,18 @@ impl Members {
         }
     }
 
-    pub(super) fn publish(&self, brokers: &Brokers, controllers: BTreeSet<NodeId>) {
+    pub(super) fn publish_voters(&self, voters: &VoterSet) {
+        lock(&self.inner).voters.splice(.., voters.ids());
+    }
+
+    pub(super) fn publish(
+        &self,
+        State {
+            brokers,
+            controllers,
+            ..
+        }: &State,
+    ) {
         let mut inner = lock(&self.inner);
         if !inner.brokers.is_same(brokers) {
             inner.brokers = brokers.clone();
@@ -73,7 +98,7 @@ impl Members {
                 |(id, epoch): &Session| brokers.get(*id).is_some_and(|it| it.epoch == *epoch);
             inner.fetchers.retain(|session, _| is_current(session));
         }
-        inner.controllers = controllers;
+        inner.controllers = controllers.clone();
     }
 }
 
@@ -95,13 +120,10 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        metadata::State,
-        protocol::{
-            BrokerEpoch, Offset,
-            messages::fetch::{FetchPartition, FetchTopic},
-            records::RegisterBrokerRecord,
-        },
+    use crate::protocol::{
+        BrokerEpoch, Offset,
+        messages::fetch::{FetchPartition, FetchTopic},
+        records::RegisterBrokerRecord,
     };
 
     #[test]
@@ -117,7 +139,7 @@ mod tests {
         state
             .replay(Offset(7), &record.into())
             .expect("a registration");
-        members.publish(&state.brokers, BTreeSet::new());
+        members.publish(&state);
         let counts = |replica_directory_id: Uuid, sender: &Sender| {
             let partitions = vec![FetchPartition {
                 replica_directory_id,

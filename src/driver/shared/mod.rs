@@ -16,10 +16,10 @@ pub use client_quotas::ClientQuotas;
 pub use configs::DynamicConfigs;
 pub use credentials::Credentials;
 pub use heartbeats::{Contact, Heartbeats, session_of};
-pub use members::Members;
+pub use members::{Member, Members};
 
 use super::RestoredAccounts;
-use crate::controller::Controller;
+use crate::{controller::Controller, protocol::Offset};
 
 /// What the connections know about the controller, and what they record for it.
 #[derive(Debug, Default)]
@@ -42,20 +42,22 @@ impl SharedState {
         }
     }
 
-    /// Publishes the controller's current state to the connections.
+    /// Publishes the controller's current state to the connections. `published_end` is the end of the committed metadata at the
+    /// previous call.
     ///
     /// The order matters. The rules come before the brokers, so a new leader answers no heartbeat under older rules.
     /// The credentials come last, so a client that authenticates with a new one is subject to its quotas at once.
-    pub(super) fn publish(&self, controller: &Controller) {
+    pub(super) fn publish(&self, controller: &Controller, published_end: Option<Offset>) {
         let state = controller.stable_state();
-        let registered = state.controllers.iter().map(|it| it.controller_id);
-        let controllers = registered.chain(controller.raft().voters().ids());
         self.rules.publish(controller.rules());
         self.heartbeats.publish(controller.known_brokers());
-        self.members.publish(&state.brokers, controllers.collect());
-        self.quotas.publish(&state.quotas);
-        self.configs.publish(&state.configs);
-        self.credentials.publish(state, controller.stable_end());
+        self.members.publish_voters(controller.raft().voters());
+        if published_end != Some(controller.stable_end()) {
+            self.members.publish(state);
+            self.quotas.publish(&state.quotas);
+            self.configs.publish(&state.configs);
+            self.credentials.publish(state, controller.stable_end());
+        }
     }
 }
 

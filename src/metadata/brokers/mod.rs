@@ -90,6 +90,10 @@ pub struct Brokers {
 }
 
 impl Brokers {
+    pub fn count(&self) -> usize {
+        self.brokers.len()
+    }
+
     pub fn get(&self, id: NodeId) -> Option<&Arc<Broker>> {
         self.brokers.get(&id)
     }

@@ -45,6 +45,15 @@ impl Progress {
         self.applied.get(&id).is_some_and(|it| *it >= offset)
     }
 
+    /// Returns the end of the records that a broker has reported as applied.
+    pub fn applied_end(&self, id: NodeId) -> Offset {
+        Offset(
+            self.applied
+                .get(&id)
+                .map_or(0, |last| last.0.saturating_add(1)),
+        )
+    }
+
     /// Returns the lowest metadata offset among the active brokers, or `None` if one of them has not reported any
     /// yet. Without active brokers it is the maximum offset, as in Kafka.
     pub(super) fn lowest_active_offset(&self, brokers: &Brokers) -> Option<Offset> {

@@ -1,6 +1,6 @@
 //! Broker sessions: when the active controller has last had a heartbeat from each broker (`BrokerHeartbeatTracker`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Brokers, Session};
 use crate::time::Time;
@@ -14,6 +14,10 @@ const PAUSE_MS: u64 = 1_000;
 pub(crate) struct Sessions {
     /// The time of the last heartbeat of each session.
     contacts: BTreeMap<Session, Time>,
+    /// The sessions that began with the activation of this leader, and have had no heartbeat since.
+    awaited: BTreeSet<Session>,
+    /// When the last of those brokers has sent its first heartbeat.
+    last_arrival: Option<Time>,
     /// When this process last noted that it runs. If that was long ago, this process was paused, not the brokers.
     last_check: Option<Time>,
     /// When this process last continued after a pause.
@@ -24,8 +28,11 @@ impl Sessions {
     /// Returns the sessions of a new leader. Every unfenced broker starts with a full session timeout.
     pub fn activate(brokers: &Brokers, now: Time) -> Sessions {
         let unfenced = brokers.iter().filter(|(_, broker)| !broker.fenced);
+        let awaited = BTreeSet::from_iter(unfenced.map(|(id, it)| (id, it.epoch)));
         Sessions {
-            contacts: unfenced.map(|(id, it)| ((id, it.epoch), now)).collect(),
+            contacts: awaited.iter().map(|session| (*session, now)).collect(),
+            awaited,
+            last_arrival: None,
             last_check: Some(now),
             paused_at: None,
         }
@@ -35,6 +42,9 @@ impl Sessions {
     pub fn on_contact(&mut self, session: Session, at: Time) {
         let last = self.contacts.entry(session).or_insert(at);
         *last = (*last).max(at);
+        if self.awaited.remove(&session) {
+            self.last_arrival = self.last_arrival.max(Some(at));
+        }
     }
 
     /// Returns the time of the last heartbeat, unless the session has ended.
@@ -66,13 +76,22 @@ impl Sessions {
         }
     }
 
-    /// Returns the session with the oldest heartbeat, if that is at least `timeout_ms` ago.
+    /// Returns the session with the oldest heartbeat, if that is at least `timeout_ms` ago. While brokers still arrive at this new
+    /// leader, the others may wait for their TLS handshakes, so their sessions do not expire.
     pub(super) fn expired(&self, now: Time, timeout_ms: u64) -> Option<Session> {
-        let (session, last) = self.contacts.iter().min_by_key(|(_, last)| **last)?;
+        let are_arriving = self
+            .last_arrival
+            .is_some_and(|at| now.ms_since(at) < timeout_ms / CHECKS_PER_SESSION);
+        let contacts = self
+            .contacts
+            .iter()
+            .filter(|(it, _)| !(are_arriving && self.awaited.contains(it)));
+        let (session, last) = contacts.min_by_key(|(_, last)| **last)?;
         (now.ms_since(*last) >= timeout_ms).then_some(*session)
     }
 
     pub fn end(&mut self, session: Session) {
         self.contacts.remove(&session);
+        self.awaited.remove(&session);
     }
 }

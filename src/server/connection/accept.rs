@@ -19,21 +19,23 @@ use tokio::{
 use tracing::warn;
 
 use super::{
-    Acceptor, Connection,
+    Acceptor,
     connection_slots::{ConnectionSlots, Slot},
     end::{AddressLimit, End},
     listener, open_files,
 };
 use crate::{
     config::{Config, ConnectionLimits},
-    driver::shared::SharedState,
-    protocol::NodeId,
+    driver::shared::{Member, SharedState},
+    protocol::{NodeId, header::COMMAND_CLIENT_ID},
     words::counted,
 };
 
 /// How long to wait after an error before accepting again. Other connections may release file descriptors
 /// meanwhile.
 const PAUSE: Duration = Duration::from_millis(100);
+
+const ACCEPTS_IN_A_ROW: u64 = 8;
 
 /// If an address already has its maximum of connections, how long another one may take to identify itself as a
 /// node of the cluster.
@@ -67,11 +69,12 @@ pub async fn accept(
 }
 
 async fn accept_at(listener: TcpListener, accept_loop: Arc<AcceptLoop>) {
-    loop {
+    for count in 1_u64.. {
+        accept_loop.quotas.slots.wait_for_descriptor().await;
         match listener.accept().await {
             Ok((stream, peer)) => match accept_loop.quotas.slots.enter().await {
                 Some(slot) => {
-                    tokio::spawn(accept_loop.clone().host(stream, peer, slot));
+                    tokio::spawn(accept_loop.clone().host(stream, peer, Arc::new(slot)));
                 }
                 None => accept_loop.log_refusal(peer),
             },
@@ -84,10 +87,10 @@ async fn accept_at(listener: TcpListener, accept_loop: Arc<AcceptLoop>) {
                 sleep(PAUSE).await;
             }
         }
-        // Let other tasks run between two connections. If thousands of clients connect at once, other work is
-        // then delayed by one connection at a time. A connection that was closed to make room also releases its
-        // file descriptor before the next one is accepted.
-        yield_now().await;
+        // If thousands of clients connect at once, other work waits for only a few at a time.
+        if count % ACCEPTS_IN_A_ROW == 0 {
+            yield_now().await;
+        }
     }
 }
 
@@ -121,7 +124,7 @@ impl OncePerMinute {
 }
 
 impl AcceptLoop {
-    async fn host(self: Arc<AcceptLoop>, stream: TcpStream, peer: SocketAddr, slot: Slot) {
+    async fn host(self: Arc<AcceptLoop>, stream: TcpStream, peer: SocketAddr, slot: Arc<Slot>) {
         if let Err(error) = listener::set_up(&stream) {
             return End::from(error).log(peer);
         }
@@ -137,12 +140,8 @@ impl AcceptLoop {
         }
     }
 
-    async fn serve(&self, stream: TcpStream, peer: SocketAddr, slot: &Slot) -> End {
-        let identify = async {
-            let mut connection = Connection::open(self.acceptor.clone(), stream, slot).await?;
-            let client_id = connection.client_id(slot).await?;
-            Ok::<_, End>((connection, client_id))
-        };
+    async fn serve(&self, stream: TcpStream, peer: SocketAddr, slot: &Arc<Slot>) -> End {
+        let identify = self.acceptor.identify(stream, slot.clone());
         let Acceptor { shared, clock, .. } = &*self.acceptor;
         let admitted = self.quotas.count(peer.ip()).and_then(|open| {
             let allowed = shared
@@ -162,8 +161,8 @@ impl AcceptLoop {
             Err(end) => return end,
         };
         loop {
-            let node = node_of(client_id.as_deref(), &self.acceptor.shared);
-            if let (Err(limit), None) = (&admitted, node) {
+            let member = member_of(client_id.as_deref(), &self.acceptor.shared);
+            if let (Err(limit), None | Some(Member::Operator)) = (&admitted, member) {
                 if let AddressLimit::Rate(_) = limit {
                     // Otherwise the client would connect again at once.
                     sleep(IDENTIFY_TIMEOUT).await;
@@ -171,8 +170,8 @@ impl AcceptLoop {
                 return End::Crowded(*limit);
             }
             // Repeat this, because the controller learns which nodes are in the cluster only some time after its start.
-            match timeout(RECHECK_INTERVAL, connection.take(slot, node)).await {
-                Ok(Ok(())) if node.is_some() => return connection.serve(slot).await,
+            match timeout(RECHECK_INTERVAL, connection.take(slot, member)).await {
+                Ok(Ok(())) if member.is_some() => return connection.serve(slot).await,
                 Ok(Ok(())) => {
                     return tokio::select! {
                         end = connection.serve(slot) => end,
@@ -191,13 +190,13 @@ impl AcceptLoop {
         if node_id(client_id).is_none() {
             return future::pending().await;
         }
-        let node = loop {
+        let member = loop {
             sleep(RECHECK_INTERVAL).await;
-            if let Some(node) = node_of(client_id, &self.acceptor.shared) {
-                break node;
+            if let Some(member) = member_of(client_id, &self.acceptor.shared) {
+                break member;
             }
         };
-        match slot.take(Some(node)).await {
+        match slot.take(Some(member)).await {
             Ok(()) => future::pending().await,
             Err(revoked) => revoked.into(),
         }
@@ -207,7 +206,7 @@ impl AcceptLoop {
         if self.messages.is_due("refused") {
             warn!(
                 "out of connection slots: closing client connections, including one from {peer}. This node serves {}, and \
-                 reserves its other file descriptors for voters, registered brokers and the log. To serve more clients, \
+                 reserves its other file descriptors for voters, registered brokers and the log. To serve more clients or brokers, \
                  raise the limit of open files (ulimit -n, or LimitNOFILE= in systemd)",
                 counted(self.quotas.slots.clients(), "client")
             );
@@ -215,9 +214,12 @@ impl AcceptLoop {
     }
 }
 
-/// Returns the node that a client id stands for, if that is in the cluster.
-fn node_of(client_id: Option<&str>, shared: &SharedState) -> Option<NodeId> {
-    node_id(client_id).filter(|id| shared.members.contains(*id))
+/// Returns the member that a client id stands for.
+fn member_of(client_id: Option<&str>, shared: &SharedState) -> Option<Member> {
+    match client_id {
+        Some(COMMAND_CLIENT_ID) => Some(Member::Operator),
+        _ => shared.members.get(node_id(client_id)?),
+    }
 }
 
 /// Returns the id of the node that a client id names: `raft-client-1` or `1` is node 1.

@@ -96,7 +96,6 @@ impl Connection {
                 None => end,
             })?;
             slot.touch();
-            self.acceptor.turns.next().await;
             let session = match authentication.is_raw {
                 true => self.on_message(&frame, &mut authentication, sasl).await?,
                 false => self.on_request(frame, &mut authentication, sasl).await?,

@@ -1,10 +1,10 @@
 //! Decides which connections are served when there is no room for all. Each connection is accepted first, and
-//! its first request shows whether it comes from a node of the cluster (another voter or a registered broker)
-//! or from a client. Nodes always get a slot. Clients share the slots that nodes leave free. Further clients
-//! wait for a slot, as long as there are file descriptors for them.
+//! its first request shows whether it comes from a [`Member`] or from a client. Controllers and the operator always get a
+//! slot, and registered brokers get all but a few. Clients share the slots that members leave free. Further clients and
+//! brokers wait for a slot, as long as there are file descriptors for them.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -14,17 +14,22 @@ use tokio::{
     time::timeout,
 };
 
-use crate::protocol::NodeId;
+use crate::driver::shared::Member;
 
-/// The most slots that one node can have. Java's brokers use five, voters two. If a node has more connections, the
+/// The most slots that one member can have. Java's brokers use five, voters two. If a node has more connections, the
 /// oldest ones count as clients: either the node was restarted and has left them behind, or another program
 /// uses its name.
-const SLOTS_PER_NODE: usize = 8;
+const SLOTS_PER_MEMBER: usize = 8;
 
 /// One in this many slots is reserved for connections that have not identified themselves yet, ...
 const RESERVED_PART: usize = 4;
 /// ... up to this many.
 const MAX_RESERVED: usize = 1_000;
+/// Brokers may take these slots, except for this many.
+const MAX_KEPT_FROM_BROKERS: usize = 64;
+
+/// How many more sockets than slots there may be.
+const MAX_CLOSING: usize = 8;
 
 /// How long a new connection keeps its slot without sending a request, or the next message of its TLS handshake or
 /// SASL exchange. This is enough time for one from another host.
@@ -45,6 +50,8 @@ pub struct ConnectionSlots {
 #[derive(Default)]
 struct State {
     next_ticket: u64,
+    /// The sockets, including those that have lost their slot and are not closed yet.
+    sockets: usize,
     /// Connections without a slot that have not sent a request yet, or have not authenticated.
     newcomers: BTreeMap<u64, OpenConnection>,
     /// Clients without a slot.
@@ -52,7 +59,8 @@ struct State {
     /// Clients with a slot. Also connections that found a free slot on arrival and have not sent a request
     /// yet.
     clients: BTreeMap<u64, OpenConnection>,
-    nodes: BTreeMap<u64, (NodeId, OpenConnection)>,
+    members: BTreeMap<u64, (Member, OpenConnection)>,
+    tickets_by_member: BTreeSet<(Member, u64)>,
 }
 
 struct OpenConnection {
@@ -100,9 +108,21 @@ impl ConnectionSlots {
         }
     }
 
+    /// Waits until there is a file descriptor for another socket. One that has lost its slot may wait for the thread of logins to close it.
+    pub async fn wait_for_descriptor(&self) {
+        loop {
+            let changed = self.changed.notified();
+            if self.state().sockets < self.all + MAX_CLOSING {
+                return;
+            }
+            changed.await;
+        }
+    }
+
     fn admit(self: &Arc<ConnectionSlots>, state: &mut State) -> Slot {
         let ticket = state.next_ticket;
         state.next_ticket += 1;
+        state.sockets += 1;
         let has_slot = state.clients.len() < self.client_slots(state);
         let (sender, is_served) = watch::channel(has_slot);
         let connection = OpenConnection {
@@ -126,19 +146,22 @@ impl ConnectionSlots {
         self.state().clients.len()
     }
 
-    /// The number of slots for clients: those that are neither used by nodes nor reserved for new connections.
+    /// The number of slots for clients: those that are neither used by members nor reserved for new connections.
     fn client_slots(&self, state: &State) -> usize {
         let reserved = (self.all / RESERVED_PART).min(MAX_RESERVED);
-        let left = self.all.saturating_sub(reserved + state.nodes.len());
+        let left = self.all.saturating_sub(reserved + state.members.len());
         left.min(self.max_clients)
     }
 
-    /// Gives a slot to a connection that has identified itself as a node. A client without a slot has to wait
+    /// Gives a slot to a connection that has identified itself as a member. A client without a slot has to wait
     /// for one.
-    fn identify(&self, ticket: u64, node: Option<NodeId>) -> Result<(), Revoked> {
+    fn identify(&self, ticket: u64, member: Option<Member>) -> Result<(), Revoked> {
         let mut state = self.state();
-        match node {
-            Some(id) => {
+        let kept = (self.all / RESERVED_PART).min(MAX_KEPT_FROM_BROKERS);
+        let fits =
+            |it: &Member| !matches!(it, Member::Broker(_)) || state.members.len() + kept < self.all;
+        match member.filter(fits) {
+            Some(member) => {
                 let State {
                     clients,
                     newcomers,
@@ -148,7 +171,7 @@ impl ConnectionSlots {
                 let connection = clients.remove(&ticket);
                 let connection = connection.or_else(|| newcomers.remove(&ticket));
                 let connection = connection.or_else(|| waiting.remove(&ticket));
-                state.add_node(id, ticket, connection.ok_or(Revoked)?);
+                state.add_member(member, ticket, connection.ok_or(Revoked)?);
             }
             None if state.has_client(ticket) => return Ok(()),
             None => {
@@ -192,7 +215,7 @@ impl State {
     }
 
     fn count(&self) -> usize {
-        self.newcomers.len() + self.waiting.len() + self.clients.len() + self.nodes.len()
+        self.newcomers.len() + self.waiting.len() + self.clients.len() + self.members.len()
     }
 
     /// Makes room for one more connection, or returns how long to wait until that may be possible. Returns
@@ -211,23 +234,31 @@ impl State {
         Some(wait)
     }
 
-    fn add_node(&mut self, id: NodeId, ticket: u64, connection: OpenConnection) {
-        let own = self.nodes.iter().filter(|(_, (other, _))| *other == id);
-        let own: Vec<u64> = own.map(|(ticket, _)| *ticket).collect();
-        if own.len() >= SLOTS_PER_NODE
-            && let Some((_, oldest)) = self.nodes.remove(&own[0])
+    fn add_member(&mut self, member: Member, ticket: u64, connection: OpenConnection) {
+        let own = self
+            .tickets_by_member
+            .range((member, 0)..=(member, u64::MAX));
+        if let Some(&(_, oldest)) = own.rev().nth(SLOTS_PER_MEMBER - 1)
+            && let Some(connection) = self.remove_member(oldest)
         {
-            self.clients.insert(own[0], oldest);
+            self.clients.insert(oldest, connection);
         }
         connection.is_served.send_replace(true);
-        self.nodes.insert(ticket, (id, connection));
+        self.members.insert(ticket, (member, connection));
+        self.tickets_by_member.insert((member, ticket));
+    }
+
+    fn remove_member(&mut self, ticket: u64) -> Option<OpenConnection> {
+        let (member, connection) = self.members.remove(&ticket)?;
+        self.tickets_by_member.remove(&(member, ticket));
+        Some(connection)
     }
 }
 
 impl Slot {
-    /// Identifies the connection as `node` of the cluster, or as a client, and waits until it may be served.
-    pub async fn take(&self, node: Option<NodeId>) -> Result<(), Revoked> {
-        self.slots.identify(self.ticket, node)?;
+    /// Identifies the connection as a member or as a client, and waits until it may be served.
+    pub async fn take(&self, member: Option<Member>) -> Result<(), Revoked> {
+        self.slots.identify(self.ticket, member)?;
         let mut is_served = self.is_served.clone();
         let served = is_served.wait_for(|is_served| *is_served).await;
         served.map(drop).map_err(|_| Revoked)
@@ -260,13 +291,13 @@ impl Drop for Slot {
             newcomers,
             waiting,
             clients,
-            nodes,
             ..
         } = &mut *state;
         for connections in [newcomers, waiting, clients] {
             connections.remove(&self.ticket);
         }
-        nodes.remove(&self.ticket);
+        state.remove_member(self.ticket);
+        state.sockets -= 1;
         self.slots.rebalance(&mut state);
     }
 }
@@ -282,6 +313,7 @@ mod tests {
     use tokio::runtime;
 
     use super::*;
+    use crate::protocol::NodeId;
 
     fn now<F: Future>(future: F) -> Poll<F::Output> {
         pin!(future).poll(&mut Context::from_waker(Waker::noop()))
@@ -297,7 +329,7 @@ mod tests {
     /// Registers and identifies a connection. Returns whether it is served at once.
     fn connect(slots: &Arc<ConnectionSlots>, node: Option<i32>) -> (Slot, bool) {
         let slot = enter(slots);
-        let served = now(slot.take(node.map(NodeId))) == Poll::Ready(Ok(()));
+        let served = now(slot.take(node.map(NodeId).map(Member::Broker))) == Poll::Ready(Ok(()));
         (slot, served)
     }
 
@@ -319,6 +351,31 @@ mod tests {
         );
         let revoked: Vec<bool> = clients[..6].iter().map(|(it, _)| is_revoked(it)).collect();
         assert_eq!(revoked, [true, true, true, false, false, false]);
+    }
+
+    #[test]
+    fn too_many_brokers_keep_out_neither_voters_nor_the_operator() {
+        let slots = Arc::new(ConnectionSlots::new(16, usize::MAX));
+        let brokers: Vec<_> = (100..200).map(|id| connect(&slots, Some(id))).collect();
+        assert_eq!(brokers.iter().filter(|(_, served)| *served).count(), 12);
+        let others =
+            [Member::Controller(NodeId(1)), Member::Operator].map(|it| (it, enter(&slots)));
+        assert!(
+            others
+                .iter()
+                .all(|(member, slot)| now(slot.take(Some(*member))) == Poll::Ready(Ok(())))
+        );
+    }
+
+    #[test]
+    fn a_socket_counts_until_it_is_closed() {
+        let slots = Arc::new(ConnectionSlots::new(4, 1));
+        let mut clients: Vec<_> = (0..4 + MAX_CLOSING)
+            .map(|_| connect(&slots, None))
+            .collect();
+        assert!(now(slots.wait_for_descriptor()).is_pending());
+        clients.retain(|(slot, _)| !is_revoked(slot));
+        assert!(now(slots.wait_for_descriptor()).is_ready());
     }
 
     #[test]
@@ -361,7 +418,7 @@ mod tests {
         assert!(next.is_some() && before.elapsed() >= SILENCE_TIMEOUT);
         assert!(is_revoked(&silent[1]) && !is_revoked(&silent[0]));
         assert_eq!(
-            now(silent[1].take(Some(NodeId(1)))),
+            now(silent[1].take(Some(Member::Operator))),
             Poll::Ready(Err(Revoked))
         );
     }

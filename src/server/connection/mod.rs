@@ -8,9 +8,10 @@ mod broker_link;
 mod connection_slots;
 mod end;
 pub mod in_flight;
+mod large_messages;
 pub mod listener;
+pub mod logins;
 mod open_files;
-pub mod turns;
 
 use std::{
     future,
@@ -36,7 +37,8 @@ use self::{
     broker_link::BrokerLink,
     connection_slots::Slot,
     end::{AuthenticationError, End, foreign},
-    turns::Turns,
+    large_messages::{LARGE_REQUEST_BYTES, SLOW_RESPONSE, timed},
+    logins::Logins,
 };
 use super::{
     clock::Clock,
@@ -47,12 +49,12 @@ use super::{
 };
 use crate::{
     controller::{
-        Caller,
+        Caller, Lane,
         apis::{self, Right},
+        limits,
     },
-    driver::shared::SharedState,
+    driver::shared::{Member, SharedState},
     protocol::{
-        NodeId,
         api::{ApiKey, Request, Response},
         frame,
         header::RequestHeader,
@@ -85,13 +87,32 @@ pub struct Acceptor {
     pub max_idle: Duration,
     /// [`FRAME_TIMEOUT`].
     pub frame_timeout: Duration,
-    /// Shared by all listeners, like `turns`.
+    /// Shared by all listeners, like `logins`.
     pub next_token: Arc<AtomicU64>,
-    /// For TLS handshakes and SASL exchanges.
-    pub turns: Arc<Turns>,
+    /// `None` if the listener uses neither TLS nor SASL.
+    pub logins: Option<Arc<Logins>>,
 }
 
 impl Acceptor {
+    /// Opens a connection, and returns it with its client id.
+    async fn identify(
+        self: &Arc<Self>,
+        socket: TcpStream,
+        slot: Arc<Slot>,
+    ) -> Result<(Connection, Option<String>), End> {
+        let acceptor = self.clone();
+        // The task of each connection would otherwise keep the memory of this future.
+        let identify = Box::pin(async move {
+            let mut connection = Connection::open(acceptor, socket, &slot).await?;
+            let client_id = connection.client_id(&slot).await?;
+            Ok((connection, client_id))
+        });
+        match &self.logins {
+            Some(logins) => logins.run(identify).await,
+            None => identify.await,
+        }
+    }
+
     /// Performs the TLS handshake with a client, and records its identity.
     async fn secure(
         &self,
@@ -101,7 +122,13 @@ impl Acceptor {
         slot: &Slot,
     ) -> Result<Stream, End> {
         let limit = self.frame_timeout;
-        let mut handshake = pin!(self.turns.run(tls.accept(socket)));
+        let mut handshake = pin!(async {
+            socket.peek(&mut [0]).await?;
+            if let Some(logins) = &self.logins {
+                logins.wait_for_turn().await;
+            }
+            tls.accept(socket).await
+        });
         // This is polled when a message arrives, and again when it has its turn.
         let handshake = future::poll_fn(|context| {
             slot.touch();
@@ -195,9 +222,9 @@ impl Connection {
     }
 
     /// Waits for a slot. Fails if the client disconnects first.
-    async fn take(&mut self, slot: &Slot, node: Option<NodeId>) -> Result<(), End> {
+    async fn take(&mut self, slot: &Slot, member: Option<Member>) -> Result<(), End> {
         tokio::select! {
-            taken = slot.take(node) => Ok(taken?),
+            taken = slot.take(member) => Ok(taken?),
             end = self.hung_up() => Err(end),
         }
     }
@@ -219,7 +246,7 @@ impl Connection {
             None => self.next_frame(self.acceptor.max_frame_bytes).await?,
         };
         if self.must_reauthenticate(&frame)? {
-            self.authenticate(Some(frame), slot).await
+            Box::pin(self.authenticate(Some(frame), slot)).await
         } else {
             self.answer(frame).await
         }
@@ -231,12 +258,13 @@ impl Connection {
         let (key, version) = (header.api_key(), header.request_api_version);
         self.sender.client_id = header.client_id;
         let begun = Instant::now();
-        let mut busy = Duration::ZERO;
+        let (mut busy, is_large) = (Duration::ZERO, frame.len() > LARGE_REQUEST_BYTES);
         let (answer, version) = match apis::served_versions(key) {
             None => return Err(End::NotServed(key)),
             Some(served) if served.contains(&version) => {
-                let request = Request::decode(key, version, &mut reader)?;
-                busy = begun.elapsed();
+                let body = reader.rest();
+                let decode = move || limits::decode(key, version, &mut Reader::new(&body));
+                let request = timed(is_large, &mut busy, decode).await??;
                 (self.ask(version, request).await?, version)
             }
             // A client cannot know beforehand which versions of ApiVersions are served (KIP-511).
@@ -253,11 +281,12 @@ impl Connection {
             }
         };
         let Answer { response, permit } = answer;
-        let begun = Instant::now();
-        let parts = response.encode_frame(version, header.correlation_id)?;
-        let pause = self.pause_after(key, &response, busy + begun.elapsed());
-        // `parts` no longer needs the response: short fields were copied, and long ones are shared.
-        drop(response);
+        let throttle = throttle_of(&response);
+        let may_be_large =
+            is_large || begun.elapsed() > SLOW_RESPONSE && Lane::of_request(key) == Lane::Admin;
+        let encode = move || response.encode_frame(version, header.correlation_id);
+        let parts = timed(may_be_large, &mut busy, encode).await??;
+        let pause = throttle.max(self.pause_after(key, busy));
         self.send(parts).await?;
         drop(permit);
         if pause.is_zero() {
@@ -269,18 +298,11 @@ impl Connection {
 
     /// Returns for how long the client may send no further request, because it has used up a quota. `busy` is the
     /// processor time of its request. Nodes of the cluster have no quota of that (`sendResponseExemptThrottle`).
-    fn pause_after(&self, key: ApiKey, response: &Response, busy: Duration) -> Duration {
-        let throttle_time_ms = match response {
-            Response::CreateTopics(response) => response.throttle_time_ms,
-            Response::CreatePartitions(response) => response.throttle_time_ms,
-            Response::DeleteTopics(response) => response.throttle_time_ms,
-            _ => 0,
-        };
-        let pause = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap_or(0));
+    fn pause_after(&self, key: ApiKey, busy: Duration) -> Duration {
         let Acceptor { shared, clock, .. } = &*self.acceptor;
         match apis::find(key).map(|api| api.right) {
-            Some(Right::Cluster(Operation::CLUSTER_ACTION)) => pause,
-            _ => pause.max(shared.quotas.on_request(&self.sender, busy, clock.time())),
+            Some(Right::Cluster(Operation::CLUSTER_ACTION)) => Duration::ZERO,
+            _ => shared.quotas.on_request(&self.sender, busy, clock.time()),
         }
     }
 
@@ -376,6 +398,17 @@ impl Connection {
     }
 }
 
+/// Returns for how long a response tells its client to pause.
+fn throttle_of(response: &Response) -> Duration {
+    let throttle_time_ms = match response {
+        Response::CreateTopics(response) => response.throttle_time_ms,
+        Response::CreatePartitions(response) => response.throttle_time_ms,
+        Response::DeleteTopics(response) => response.throttle_time_ms,
+        _ => 0,
+    };
+    Duration::from_millis(u64::try_from(throttle_time_ms).unwrap_or(0))
+}
+
 #[cfg(test)]
 mod tests {
     use std::{fs, io::Write, net::SocketAddr, thread};
@@ -404,7 +437,7 @@ mod tests {
             max_idle: Duration::from_millis(100),
             frame_timeout: Duration::from_millis(50),
             next_token: Arc::default(),
-            turns: Arc::default(),
+            logins: None,
         })
     }
 
@@ -523,6 +556,7 @@ mod tests {
         let mut acceptor = Arc::into_inner(an_acceptor()).expect("a new one");
         acceptor.tls = Some(Arc::new(Tls::new(&settings).expect("certificates")));
         acceptor.frame_timeout = FRAME_TIMEOUT;
+        acceptor.logins = Some(Arc::new(Logins::start().expect("a thread")));
         (Arc::new(acceptor), client)
     }
 
@@ -573,6 +607,34 @@ mod tests {
                 rounds += 1;
             }
             assert!(rounds >= CLIENTS, "{rounds}");
+        });
+    }
+
+    #[test]
+    fn handshakes_go_on_while_the_network_thread_is_busy() {
+        a_runtime().block_on(async {
+            let (acceptor, config) = with_tls();
+            let mut clients = Vec::new();
+            for _ in 0..10 {
+                let (socket, mut client, mut session) = a_client(&config).await;
+                session.write_tls(&mut client).expect("sends");
+                socket.peek(&mut [0]).await.expect("its first message");
+                let acceptor = acceptor.clone();
+                tokio::spawn(async move {
+                    acceptor
+                        .identify(socket, Arc::new(a_slot().await))
+                        .await
+                        .map(drop)
+                });
+                clients.push(client);
+            }
+            yield_now().await;
+            // These calls block this thread.
+            assert!(
+                clients
+                    .iter()
+                    .all(|it| it.peek(&mut [0]).is_ok_and(|count| count > 0))
+            );
         });
     }
 

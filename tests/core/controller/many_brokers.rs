@@ -1,4 +1,4 @@
-//! Under load, a thousand observers share responses. A lone change reaches all of them at once.
+//! Many brokers share responses under load, and take long to reach a new leader.
 
 use kraftd::{
     protocol::{NodeId, Offset, api::Response},
@@ -6,7 +6,10 @@ use kraftd::{
 };
 use testing::requests::{BROKER, SET, alter, fetch_request};
 
-use crate::quorum::{CLUSTER_ID, Quorum};
+use crate::{
+    broker::Broker,
+    quorum::{CLUSTER_ID, Quorum},
+};
 
 const OBSERVERS: usize = 1_000;
 
@@ -81,4 +84,35 @@ fn observers_share_responses_only_under_load() {
     quorum.run_for(160);
     fleet.fetch(&mut quorum);
     assert!(fleet.know(end), "no observer waits for more than one round");
+}
+
+/// Two brokers a second reach a new leader. The last broker is dead. Returns after how many seconds it is fenced.
+fn seconds_until_fenced(live_brokers: usize) -> usize {
+    let mut quorum = Quorum::of(3);
+    let brokers = Vec::from_iter(
+        (100..)
+            .take(live_brokers + 1)
+            .map(|id| Broker::start(id, &mut quorum)),
+    );
+    let first = quorum.active();
+    quorum.kill(first);
+    let successor = quorum.active();
+    for arrived in 1..100 {
+        quorum.run_for(500);
+        let known = &quorum.node(successor).stable_state().brokers;
+        if let Some(fenced) = brokers.iter().position(|it| !known.is_active(it.id)) {
+            assert_eq!(fenced, live_brokers, "a live broker is fenced");
+            return arrived / 2;
+        }
+        brokers[..arrived.min(live_brokers)]
+            .iter()
+            .for_each(|it| _ = it.unfence(&mut quorum));
+    }
+    panic!("the dead broker is not fenced");
+}
+
+#[test]
+fn first_sessions_last_while_brokers_arrive_at_a_new_leader() {
+    assert!((9..=10).contains(&seconds_until_fenced(4)));
+    assert!((16..=17).contains(&seconds_until_fenced(30)));
 }

@@ -13,6 +13,7 @@ use kraftd::{
     },
     raft::Token,
 };
+use testing::requests::{SET, TOPIC, allocate, alter, assigned, create};
 
 use crate::{
     broker::{Broker, create_topic, topic, topic_errors},
@@ -236,4 +237,52 @@ fn a_new_write_does_not_overtake_a_held_one() {
     assert_eq!(topic_errors(&quorum.answer(held)), [ErrorCode::NONE]);
     let refused = topic_errors(&quorum.answer(new));
     assert_eq!(refused, [ErrorCode::TOPIC_ALREADY_EXISTS]);
+}
+
+#[test]
+fn after_the_steps_brokers_do_not_wait_for_administrators() {
+    let (mut quorum, broker) = cluster(7);
+    let active = quorum.active();
+    ask_for_fencing(&mut quorum, &broker);
+    let created = quorum.send(active, 7, topic("c", 1, 1));
+    quorum.send(active, 0, allocate(broker.id.0, broker.epoch));
+    quorum.answer(created);
+    let names = Vec::from_iter(quorum.records(active).iter().map(|(_, it)| it.name()));
+    assert!(
+        names.ends_with(&["ProducerIds", "Topic", "Partition"]),
+        "{names:?}"
+    );
+}
+
+/// The first run of the periodic task examines only partitions that cannot get a leader.
+#[test]
+fn periodic_elections_continue_where_they_have_stopped() {
+    let mut quorum = Quorum::with(1, |settings| {
+        settings.periodic.unclean_leader_election_interval_ms = 1_000
+    });
+    let [last, behind] = [11, 12].map(|id| Broker::start(id, &mut quorum));
+    let other = Broker::start(13, &mut quorum);
+    let mut replicas = vec![&[11, 13][..]; 2_500];
+    replicas.push(&[11, 12]);
+    let topic = assigned("t", &replicas);
+    quorum.call(7, create(vec![topic], false));
+    for broker in [&behind, &other, &last] {
+        let token = ask_for_fencing(&mut quorum, broker);
+        quorum.answer(token);
+    }
+    quorum.run_for(10_000);
+    behind.unfence(&mut quorum);
+    let active = quorum.active();
+    let offline = |quorum: &Quorum| quorum.node(active).stable_state().topics.counts().offline;
+    quorum.call(
+        1,
+        alter(
+            (TOPIC, "t"),
+            &[("unclean.leader.election.enable", SET, Some("true"))],
+            false,
+        ),
+    );
+    assert_eq!(offline(&quorum), 2_501);
+    quorum.run_for(1_100);
+    assert_eq!(offline(&quorum), 2_500);
 }

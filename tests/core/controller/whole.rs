@@ -631,6 +631,27 @@ fn requests_within_the_linger_time_share_a_batch() {
 }
 
 #[test]
+fn requests_that_arrive_during_a_commit_share_the_next_batch() {
+    for (append_linger_ms, expected) in [(None, &[2, 4][..]), (Some(0), &[2, 2, 2])] {
+        let mut quorum = Quorum::with(3, |settings| settings.append_linger_ms = append_linger_ms);
+        let active = quorum.active();
+        Broker::start(11, &mut quorum);
+        quorum.settle();
+        let batches = quorum.nodes[&active].appended.len();
+        let tokens = ["a", "b", "c"].map(|name| quorum.send(active, 7, topic(name, 1, 1)));
+        quorum.settle();
+        assert!(
+            tokens.into_iter().all(|it| quorum.answered(it).is_some()),
+            "no time has passed"
+        );
+        let counts = quorum.nodes[&active].appended[batches..]
+            .iter()
+            .map(|it| it.count());
+        assert_eq!(Vec::from_iter(counts), expected);
+    }
+}
+
+#[test]
 fn describe_quorum_returns_the_leader_and_voters() {
     let mut quorum = Quorum::of(3);
     let active = quorum.active();

@@ -62,10 +62,11 @@ impl World {
         let lane = match &event {
             Event::Request { request, .. } if !one_lane => Lane::of_request(request.api_key()),
             Event::Resume { .. } => Lane::OF_RESUME,
+            Event::Probed { .. } => Lane::Probes,
             _ => Lane::Quorum,
         };
         let id = node.id;
-        node.inbox.push(lane, event);
+        node.inbox.push(now, lane, event);
         self.schedule_inbox(id);
         None
     }
@@ -91,7 +92,7 @@ impl World {
         node.looks_at = None;
         if node.busy_until <= now
             && !node.waits_for_disk
-            && let Some(mut event) = node.inbox.pop()
+            && let Some(mut event) = node.inbox.pop(now)
             && !self.receive(&mut event)
         {
             self.dispatch(event);

@@ -187,9 +187,21 @@ fn raft_survives_every_seed() {
 #[test]
 fn controllers_survive_every_seed() {
     let seeds = seeds(CONTROLLER_SEEDS);
-    let coverage = run_seeds("controllers_survive_every_seed", seeds.clone(), |seed| {
+    let mut coverage = run_seeds("controllers_survive_every_seed", seeds.clone(), |seed| {
         Plan::with_controllers(seed).mixed()
     });
+    // These seeds damage about thirty disks, so they may miss a kind of damage. A long run with only that fault has each kind.
+    if must_reach_rare_cases(&seeds, CONTROLLER_SEEDS) {
+        let likely = Plan {
+            nodes: 3,
+            snapshot_bytes: 4_000,
+            faults: Default::default(),
+            faults_until_ms: 300_000,
+            ends_at_ms: 320_000,
+            ..Plan::with_controllers(0)
+        };
+        coverage.add(&run(likely.with(Fault::DamageDisk, 2_000)).coverage);
+    }
     let reached = |usual, of| {
         assert_reached(&coverage, seeds.clone(), usual, of, &[Fault::Snapshot]);
     };

@@ -164,6 +164,21 @@ fn registered_brokers_can_connect_despite_too_many_clients() {
     assert!(!served("108"), "no broker of that name is registered");
 }
 
+#[test]
+fn the_status_is_served_despite_too_many_clients() {
+    let site = Site::formatted();
+    let _node = start_limited(&site);
+    site.wait_until_it_leads();
+    let _crowd = Crowd::new(2 * FEW_FILES, &[site.port]);
+    site.wait_for_lines("reserves its other file descriptors for voters");
+    let status = kraftd(&[
+        "status",
+        "--bootstrap-controller",
+        &format!("127.0.0.1:{}", site.port),
+    ]);
+    assert!(run_to_end("kraftd status", status).contains("leader"));
+}
+
 /// Measures how long a quorum has no leader after the leader was killed, while this many clients are connected.
 /// Returns the median of several runs.
 fn time_without_leader(clients: usize) -> Duration {

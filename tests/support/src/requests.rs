@@ -12,6 +12,7 @@ use kraftd::protocol::{
 /// An id that no voter and no broker in the tests has.
 const OBSERVER: NodeId = NodeId(9_999);
 
+pub const ANY: i8 = 1;
 pub const TOPIC: i8 = 2;
 pub const BROKER: i8 = 4;
 pub const SET: i8 = 0;
@@ -426,23 +427,41 @@ pub fn delete_scram(user: &str, mechanism: i8) -> Request {
 
 /// Allows a user to read a topic.
 pub fn allow_reading(user: &str, topic: &str) -> Request {
-    const LITERAL: i8 = 3;
-    const READ: i8 = 3;
-    const ALLOW: i8 = 3;
     let request = create_acls::CreateAclsRequest {
-        creations: vec![create_acls::AclCreation {
-            resource_type: TOPIC,
-            resource_name: topic.to_owned(),
-            resource_pattern_type: LITERAL,
-            principal: format!("User:{user}"),
-            host: "*".to_owned(),
-            operation: READ,
-            permission_type: ALLOW,
-            ..Default::default()
-        }],
+        creations: vec![right_to_read(user, topic)],
         ..Default::default()
     };
     request.into()
+}
+
+pub fn right_to_read(user: &str, topic: &str) -> create_acls::AclCreation {
+    const LITERAL: i8 = 3;
+    const READ: i8 = 3;
+    const ALLOW: i8 = 3;
+    create_acls::AclCreation {
+        resource_type: TOPIC,
+        resource_name: topic.to_owned(),
+        resource_pattern_type: LITERAL,
+        principal: format!("User:{user}"),
+        host: "*".to_owned(),
+        operation: READ,
+        permission_type: ALLOW,
+        ..Default::default()
+    }
+}
+
+/// Returns the filter that selects all ACLs.
+pub fn any_acl() -> delete_acls::DeleteAclsFilter {
+    delete_acls::DeleteAclsFilter {
+        resource_type_filter: ANY,
+        pattern_type_filter: ANY,
+        operation: ANY,
+        permission_type: ANY,
+        resource_name_filter: None,
+        principal_filter: None,
+        host_filter: None,
+        ..Default::default()
+    }
 }
 
 /// Adds a controller with a listener `CONTROLLER` to the voters.
