@@ -2,6 +2,8 @@
 //!
 //! Run it with `scripts/bench.sh etcd`, which needs a JDK, Maven and Go (see scripts/setup.sh). Each contender has three
 //! nodes. The rounds of the contenders alternate. `benches/etcd` has the clients, and runs etcd itself.
+//!
+//! `KRAFTD_OTHER_BUILD=PROGRAM` compares with another build of kraftd instead of Java.
 
 use std::{
     path::{Path, PathBuf},
@@ -23,8 +25,8 @@ mod support;
 const ROUNDS: usize = 6;
 /// Number of clients that write at the same time.
 const CROWDS: [usize; 3] = [1, 8, 32];
-/// Number of writes of all clients together, in each round.
-const WRITES: usize = 640;
+/// Number of writes of each client in a round. A round must last long enough to include the work of the history thread.
+const WRITES: usize = 500;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Contender {
@@ -32,7 +34,7 @@ struct Contender {
     servers: Servers,
     /// How long each write took, one list for each of [`CROWDS`].
     writes: [Vec<Duration>; CROWDS.len()],
-    /// How long all [`WRITES`] took, one list for each of [`CROWDS`].
+    /// How long each round took, one list for each of [`CROWDS`].
     rounds: [Vec<Duration>; CROWDS.len()],
 }
 
@@ -46,9 +48,11 @@ fn main() {
     let mut java = Settings::new(Kind::Java(kafka::RELEASE), 3, 0);
     java.controller_jvm = DEFAULT_JVM;
     let java = java.with("controller.quorum.append.linger.ms=0");
+    let (rival, settings) =
+        support::other_build().map_or(("Java", java), |kind| ("other", Settings::new(kind, 3, 0)));
     let kraftd = Settings::new(Kind::Kraftd, 3, 0);
     let mut contenders = [
-        ("Java", Servers::Controllers(Cluster::start(&java))),
+        (rival, Servers::Controllers(Cluster::start(&settings))),
         ("etcd", Servers::Etcd(Etcd::start(&program))),
         ("kraftd", Servers::Controllers(Cluster::start(&kraftd))),
     ]
@@ -88,7 +92,7 @@ impl Contender {
             let (kind, address) = self.servers.address();
             let mut command = Command::new(program);
             command.args(["write", kind, &address]);
-            command.args([clients, WRITES / clients].map(|number| number.to_string()));
+            command.args([clients, WRITES].map(|number| number.to_string()));
             let output = run_to_end(self.name, command);
             let mut times = output.lines().map(|line| {
                 let nanoseconds = line.parse().expect("a number");
@@ -183,7 +187,7 @@ fn report(contenders: &mut [Contender]) {
                 contender.name,
                 quantile(writes, 0.5),
                 quantile(writes, 0.99),
-                WRITES as f64 * 1e3 / quantile(rounds, 0.5)
+                (clients * WRITES) as f64 * 1e3 / quantile(rounds, 0.5)
             );
         }
     }

@@ -2,7 +2,6 @@
 //! meanwhile. `scripts/bench.sh inspect` uses a million partitions, `scripts/bench.sh inspect 50000 10` that many, in topics of ten.
 
 use std::{
-    fs,
     process::Stdio,
     thread,
     time::{Duration, Instant},
@@ -13,7 +12,7 @@ use support::{
     Kind, Settings,
     client::Client,
     cluster::{Cluster, ELECTION_TIMEOUT},
-    is_committed, machine, process, quantile, requests, write,
+    is_committed, machine, peak_resident_kib, process, quantile, requests, write,
 };
 
 mod support;
@@ -95,7 +94,7 @@ fn main() {
             .spawn()
             .expect("starts");
         let times = commit_until(&mut client, || {
-            peak_kib = peak_memory_kib(child.id()).unwrap_or(peak_kib);
+            peak_kib = peak_resident_kib(child.id()).unwrap_or(peak_kib);
             child.try_wait().expect("a child").is_some()
         });
         assert!(child.wait().expect("a child").success(), "{words} failed");
@@ -144,10 +143,4 @@ fn commit_until(client: &mut Client, mut is_done: impl FnMut() -> bool) -> Vec<D
     }
     times.sort();
     times
-}
-
-fn peak_memory_kib(pid: u32) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find(|line| line.starts_with("VmHWM:"))?;
-    line.split_whitespace().nth(1)?.parse().ok()
 }

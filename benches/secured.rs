@@ -5,10 +5,7 @@
 //!
 //! `KRAFTD_OTHER_BUILD=PROGRAM` compares with another build of kraftd instead of Java.
 
-use std::{
-    env,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use kraftd::protocol::messages::api_versions::ApiVersionsRequest;
 use support::{
@@ -34,12 +31,10 @@ struct Contender {
 }
 
 fn main() {
-    let other_build = env::var("KRAFTD_OTHER_BUILD")
-        .ok()
-        .map(|program| &*program.leak());
+    let other_build = support::other_build();
     let rival = || {
-        if let Some(program) = other_build {
-            return Settings::new(Kind::OtherBuild(program), 3, 0);
+        if let Some(kind) = other_build {
+            return Settings::new(kind, 3, 0);
         }
         let mut settings = Settings::new(Kind::Java(kafka::RELEASE), 3, 0);
         settings.controller_jvm = DEFAULT_JVM;

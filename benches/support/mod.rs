@@ -3,7 +3,7 @@
 #![allow(dead_code, unused_imports, reason = "each bench uses a part")]
 
 use std::{
-    fs,
+    env, fs,
     ops::Range,
     thread,
     time::{Duration, Instant},
@@ -75,15 +75,24 @@ pub fn pause_at_random(range: Range<Duration>) {
 }
 
 pub fn resident_kib(pid: u32) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("a running process");
-    let line = status
-        .lines()
-        .find(|line| line.starts_with("VmRSS:"))
-        .expect("VmRSS");
-    line.split_whitespace()
-        .nth(1)
-        .and_then(|kib| kib.parse().ok())
-        .expect("a number")
+    status_number(pid, "VmRSS:").expect("a running process")
+}
+
+/// Returns `None` if the process has ended.
+pub fn peak_resident_kib(pid: u32) -> Option<u64> {
+    status_number(pid, "VmHWM:")
+}
+
+fn status_number(pid: u32, name: &str) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let line = status.lines().find(|line| line.starts_with(name))?;
+    line.split_whitespace().nth(1)?.parse().ok()
+}
+
+/// Returns the build of kraftd that `KRAFTD_OTHER_BUILD` names.
+pub fn other_build() -> Option<Kind> {
+    let program = env::var("KRAFTD_OTHER_BUILD").ok()?;
+    Some(Kind::OtherBuild(program.leak()))
 }
 
 /// Returns a quantile of sorted values, in milliseconds.
