@@ -1,5 +1,5 @@
-//! The queues in front of a controller. There are four lanes, so that an admin who creates ten thousand topics
-//! delays neither the quorum nor the brokers' sessions. No lane starves: one that has waited gets a share of the time.
+//! The queues in front of a controller. There are four lanes, so that a flood of administrative requests delays
+//! neither the quorum nor the brokers' sessions. A lane that has waited gets a share of the time, so none starves.
 
 use std::{collections::VecDeque, time::Duration};
 

@@ -52,8 +52,8 @@ impl Steps {
         self.held.len() >= MAX_DEFERRED_REPLIES
     }
 
-    /// Returns whether a new write must be held. It must not overtake older ones: the registration of a broker's dead process
-    /// would replace that of its new one.
+    /// Returns whether a new write must be held. It must not overtake older ones of its lane: the registration of a
+    /// broker's dead process would replace that of its new one.
     pub(super) fn has_work(&self) -> bool {
         self.unfinished.is_some() || !self.held.is_empty()
     }

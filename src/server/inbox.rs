@@ -106,7 +106,7 @@ impl Inbox {
         };
         waiting
             .lanes
-            .push(self.clock.time(), lane, Arrived { input, at });
+            .push(self.clock.time_at(at), lane, Arrived { input, at });
         if waiting.lanes.len() > FEW.max(2 * waiting.wanted) {
             waiting.lanes.retain(|arrived| arrived.input.must_process());
             waiting.wanted = waiting.lanes.len();

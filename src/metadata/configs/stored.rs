@@ -23,8 +23,9 @@ pub type Values = OrdMap<String, String>;
 #[derive(Clone, Debug, Default)]
 pub struct Configs {
     by_type: OrdMap<ResourceType, OrdMap<Arc<str>, Stored>>,
-    /// The newest packed text, and what that was when the newest resource was added.
+    /// The text that was packed last.
     newest: Option<Arc<str>>,
+    /// The last text before the newest resource was added. An equal text shares its memory.
     previous: Option<Arc<str>>,
 }
 

@@ -262,9 +262,7 @@ impl Topics {
     }
 
     pub fn without_leader(&self) -> impl Iterator<Item = TopicIdPartition> {
-        // The count spares most commands the indexes.
-        let any = (self.counts.offline > 0).then(|| self.with(Mark::Leaderless));
-        any.into_iter().flatten()
+        self.with(Mark::Leaderless)
     }
 
     /// Returns the partitions that are being reassigned.

@@ -40,7 +40,7 @@ impl Logins {
         task.join_all().await.remove(0)
     }
 
-    /// Waits until a handshake may begin. Those that have begun go first. Otherwise, all clients of a crowd would finish last.
+    /// Waits until a handshake may begin. Those that have begun go first. Otherwise, none would finish before all have begun.
     pub async fn wait_for_turn(&self) {
         let _turn = self.turns.lock().await;
         yield_now().await;
