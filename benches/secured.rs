@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use kraftd::protocol::messages::api_versions::ApiVersionsRequest;
 use support::{
     DEFAULT_JVM, Kind, Settings,
-    certificates::{own_config, stores},
     cluster::{Cluster, ELECTION_TIMEOUT},
     is_committed, kafka, machine, quantile, write,
 };
@@ -45,10 +44,10 @@ fn main() {
         (other_build.map_or("Java", |_| "other"), rival()),
         (
             other_build.map_or("Java, TLS", |_| "other, TLS"),
-            over_tls(rival()),
+            over_mutual_tls(rival()),
         ),
         ("kraftd", kraftd()),
-        ("kraftd, TLS", over_tls(kraftd())),
+        ("kraftd, TLS", over_mutual_tls(kraftd())),
     ]
     .map(|(name, settings)| Contender {
         name,
@@ -84,12 +83,8 @@ fn main() {
     }
 }
 
-fn over_tls(mut settings: Settings) -> Settings {
-    settings.controller_properties.extend(stores("node.jks"));
-    settings.tls = Some(own_config());
-    settings
-        .with("listener.security.protocol.map=CONTROLLER:SSL")
-        .with("ssl.client.auth=required")
+fn over_mutual_tls(settings: Settings) -> Settings {
+    support::over_tls(settings).with("ssl.client.auth=required")
 }
 
 impl Contender {

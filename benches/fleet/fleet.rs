@@ -20,7 +20,7 @@ use crate::{
     Shape,
     broker::{Broker, HEARTBEAT_INTERVAL},
     support::{
-        self, DEFAULT_JVM, Kind, Settings, certificates,
+        self, DEFAULT_JVM, Kind, Settings,
         cluster::{Cluster, Node},
         requests,
     },
@@ -239,14 +239,10 @@ fn settings(kind: Kind, shape: Shape) -> Settings {
         .with("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .with("super.users=User:ANONYMOUS");
     settings.controller_jvm = DEFAULT_JVM;
-    if !shape.tls {
-        return settings;
+    match shape.tls {
+        true => support::over_tls(settings),
+        false => settings,
     }
-    settings
-        .controller_properties
-        .extend(certificates::stores("node.jks"));
-    settings.tls = Some(certificates::own_config());
-    settings.with("listener.security.protocol.map=CONTROLLER:SSL")
 }
 
 pub fn topic_name(number: usize) -> String {

@@ -14,7 +14,6 @@ use std::{
 };
 
 use kraftd::{controller::apis::served_versions, protocol::NodeId};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::{runtime, task::LocalSet, time::sleep};
 
 use self::{
@@ -102,15 +101,7 @@ const ROLLED_BROKERS: usize = 3;
 const REST: Duration = Duration::from_secs(11);
 
 fn main() {
-    let limit = getrlimit(Resource::Nofile);
-    setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: limit.maximum,
-            ..limit
-        },
-    )
-    .expect("the hard limit");
+    process::raise_limit_of_open_files();
     let parts = Vec::from_iter(
         env::args()
             .skip(1)

@@ -34,6 +34,15 @@ pub const DEFAULT_JVM: &[&str] = &[
     "-Djava.awt.headless=true",
 ];
 
+/// Puts TLS on the controllers' listener.
+pub fn over_tls(mut settings: Settings) -> Settings {
+    settings
+        .controller_properties
+        .extend(certificates::stores("node.jks"));
+    settings.tls = Some(certificates::own_config());
+    settings.with("listener.security.protocol.map=CONTROLLER:SSL")
+}
+
 /// Returns a request that changes one record: it toggles the value of a dynamic config.
 pub fn write(number: usize) -> Request {
     write_many(number, 1)

@@ -3,6 +3,7 @@
 mod controller {
     mod access;
     mod api_document;
+    mod batches;
     mod departures;
     mod empty_brokers;
     pub mod envelope;

@@ -290,7 +290,7 @@ fn from(user: &str, request: &Request, version: i16) -> EnvelopeRequest {
 }
 
 /// Brokers connect as User:ANONYMOUS, and forward requests of users.
-fn quorum_with_authorizer(size: i32) -> Quorum {
+pub(super) fn quorum_with_authorizer(size: i32) -> Quorum {
     Quorum::with(size, |settings| {
         settings.metadata.authorizer = Some(Arc::new(Authorizer {
             super_users: [Principal::anonymous()].into(),

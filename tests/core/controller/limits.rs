@@ -1,7 +1,5 @@
 //! Requests that would keep the controller from the quorum are refused before the work begins.
 
-use std::sync::Arc;
-
 use kraftd::{
     controller::limits::{self, MAX_CHEAP_ITEMS, MAX_ITEMS},
     protocol::{
@@ -14,10 +12,10 @@ use kraftd::{
         },
         wire::{Reader, Writer},
     },
-    security::{Authorizer, Principal},
 };
 use testing::requests::*;
 
+use super::access::quorum_with_authorizer;
 use crate::quorum::Quorum;
 
 fn decodes(version: i16, request: Request) -> bool {
@@ -94,13 +92,7 @@ fn items_count_even_if_they_change_nothing() {
 
 #[test]
 fn repeated_filters_do_not_multiply_the_response() {
-    let authorizer = Authorizer {
-        super_users: [Principal::anonymous()].into(),
-        ..Default::default()
-    };
-    let mut quorum = Quorum::with(1, |settings| {
-        settings.metadata.authorizer = Some(Arc::new(authorizer))
-    });
+    let mut quorum = quorum_with_authorizer(1);
     let creations = (0..1_000)
         .map(|it| right_to_read(&it.to_string(), "t"))
         .collect();

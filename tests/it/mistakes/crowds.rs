@@ -12,7 +12,6 @@ use std::{
 };
 
 use kraftd::protocol::{Uuid, api::Request, frame, messages::api_versions::ApiVersionsRequest};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -24,7 +23,7 @@ use tokio::{
 use super::site::{CLUSTER_ID, Site, TIMEOUT, kraftd};
 use testing::{
     client::Client,
-    process::{Process, free_port, new_command, run_to_end, wait_for},
+    process::{Process, free_port, new_command, raise_limit_of_open_files, run_to_end, wait_for},
     requests::registration,
 };
 
@@ -228,7 +227,7 @@ struct Crowd {
 
 impl Crowd {
     fn new(clients: usize, ports: &[u16]) -> Crowd {
-        raise_limit_of_files();
+        raise_limit_of_open_files();
         let served = Arc::new(AtomicUsize::new(0));
         let (end, ended) = oneshot::channel::<()>();
         let (ports, counter) = (ports.to_vec(), served.clone());
@@ -265,15 +264,6 @@ impl Drop for Crowd {
             let _ended = thread.join();
         }
     }
-}
-
-fn raise_limit_of_files() {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    setrlimit(Resource::Nofile, raised).expect("a higher limit of open files");
 }
 
 async fn come_again(ports: Vec<u16>, first: usize, served: Arc<AtomicUsize>) {

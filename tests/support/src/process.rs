@@ -15,7 +15,7 @@ use std::{
 };
 
 use kraftd::server::signals::is_ignored;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit};
 use tokio::{
     runtime,
     signal::unix::{SignalKind, signal},
@@ -45,6 +45,13 @@ pub fn new_command(program: impl AsRef<OsStr>) -> Command {
         }
     });
     Command::new(program)
+}
+
+/// Lets this process open as many files as it may.
+pub fn raise_limit_of_open_files() {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    setrlimit(Resource::Nofile, limit).expect("a higher limit of open files");
 }
 
 /// A running process. Dropping it kills it.

@@ -1,0 +1,52 @@
+//! The records of several requests may share a batch.
+
+use kraftd::protocol::{ErrorCode, records::MetadataRecord};
+
+use crate::{
+    broker::{Broker, topic, topic_errors},
+    quorum::Quorum,
+};
+
+#[test]
+fn requests_within_the_linger_time_share_a_batch() {
+    let mut quorum = Quorum::with(1, |settings| settings.append_linger_ms = Some(25));
+    let active = quorum.active();
+    Broker::start(1, &mut quorum);
+    let batches = quorum.nodes[&active].appended.len();
+    let tokens: Vec<_> = ["a", "b", "c"]
+        .into_iter()
+        .map(|name| quorum.send(active, 7, topic(name, 1, 1)))
+        .collect();
+    for token in tokens {
+        assert_eq!(topic_errors(&quorum.answer(token)), [ErrorCode::NONE]);
+    }
+    let appended = &quorum.nodes[&active].appended[batches..];
+    let with_topics = appended.iter().filter(|batch| {
+        let records = batch.metadata_records().expect("our own");
+        records
+            .iter()
+            .any(|(_, record)| matches!(record, MetadataRecord::Topic(_)))
+    });
+    assert_eq!(with_topics.count(), 1);
+}
+
+#[test]
+fn requests_that_arrive_during_a_commit_share_the_next_batch() {
+    for (append_linger_ms, expected) in [(None, &[2, 4][..]), (Some(0), &[2, 2, 2])] {
+        let mut quorum = Quorum::with(3, |settings| settings.append_linger_ms = append_linger_ms);
+        let active = quorum.active();
+        Broker::start(11, &mut quorum);
+        quorum.settle();
+        let batches = quorum.nodes[&active].appended.len();
+        let tokens = ["a", "b", "c"].map(|name| quorum.send(active, 7, topic(name, 1, 1)));
+        quorum.settle();
+        assert!(
+            tokens.into_iter().all(|it| quorum.answered(it).is_some()),
+            "no time has passed"
+        );
+        let counts = quorum.nodes[&active].appended[batches..]
+            .iter()
+            .map(|it| it.count());
+        assert_eq!(Vec::from_iter(counts), expected);
+    }
+}
