@@ -1,5 +1,5 @@
 //! The table of the APIs that a controller serves: the versions of each API, how long a request may wait, the right
-//! that its sender needs, its handler, and its error response. ApiVersions responses are derived from this table, and
+//! that its sender needs, its handler, its error response, and its limits. ApiVersions responses are derived from this table, and
 //! so is docs/APIS.md. A request for any other API closes the connection.
 //!
 //! Some clients send requests for APIs that no node has advertised, and brokers forward them. Every API that
@@ -11,6 +11,9 @@ use std::{fmt, ops::RangeInclusive};
 use super::{
     error_response::{self, Failure},
     lanes::Lane,
+    limits::{
+        DENSE, Limits, MAX_CHEAP_ITEMS, MAX_ITEMS, ONE_NODE, USUAL, WHOLE_CLUSTER, sum, weight,
+    },
     reads::{self, View},
 };
 use crate::{
@@ -50,6 +53,7 @@ pub struct Api {
     pub(super) handler: Handler,
     /// Builds the response to a request that failed as a whole.
     error_response: fn(&Request, Failure) -> Response,
+    pub(super) limits: Limits,
 }
 
 /// The right that an API needs.
@@ -149,6 +153,17 @@ macro_rules! timeout_of {
     };
 }
 
+macro_rules! size {
+    ($Api:ident, |$body:ident| $size:expr) => {
+        |request| {
+            let Request::$Api($body) = request else {
+                mismatch(request)
+            };
+            $size
+        }
+    };
+}
+
 /// An error response that consists of its top-level error. The second argument says what its `error_message` holds:
 /// the failure's message, the default message of the error code, or null.
 macro_rules! error_in {
@@ -179,11 +194,11 @@ macro_rules! error_from {
 }
 
 /// Declares the table, sorted by key. A row is `key versions, forwardable, lane, timeout, right, handler, error
-/// response`.
+/// response, limits`.
 macro_rules! apis {
     ($(
         $KEY:ident $versions:expr, $forwardable:expr, $lane:expr, $timeout:expr, $right:expr, $handler:expr,
-        $error_response:expr;
+        $error_response:expr, $limits:expr;
     )*) => {
         /// All APIs that are served, sorted by key.
         pub const APIS: &[Api] = &[ $( Api {
@@ -195,6 +210,7 @@ macro_rules! apis {
             right: $right,
             handler: $handler,
             error_response: $error_response,
+            limits: $limits,
         }, )* ];
     };
 }
@@ -218,130 +234,146 @@ const NO_AUTHORIZER: &str = "No Authorizer is configured.";
 
 apis! {
     FETCH 4..=18, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
-        error_from!(Fetch, error_response::fetch);
+        error_from!(Fetch, error_response::fetch), ONE_NODE;
     SASL_HANDSHAKE 0..=1, DIRECT, Lane::Admin, Timeout::None, Right::None,
         read!(SaslHandshake, reads::sasl_handshake),
-        error_in!(sasl_handshake::SaslHandshakeResponse);
+        error_in!(sasl_handshake::SaslHandshakeResponse), USUAL;
     API_VERSIONS 0..=5, DIRECT, Lane::Broker, Timeout::None, Right::None,
         read!(ApiVersions, api_versions),
-        error_in!(api_versions::ApiVersionsResponse);
+        error_in!(api_versions::ApiVersionsResponse), USUAL;
     CREATE_TOPICS 2..=7, FORWARDABLE, Lane::Admin, timeout_of!(CreateTopics),
         Right::Items("CREATE on the cluster or on the topic"),
         write!(CreateTopics, create_topics::create_topics),
-        error_from!(CreateTopics, error_response::create_topics);
+        error_from!(CreateTopics, error_response::create_topics),
+        USUAL.items(MAX_ITEMS, size!(CreateTopics, |it| sum(&it.topics, |it| weight(&it.configs))));
     DELETE_TOPICS 1..=6, FORWARDABLE, Lane::Admin, timeout_of!(DeleteTopics),
         Right::Items("DELETE on the cluster or on the topic"),
         write!(DeleteTopics, delete_topics::delete_topics),
-        error_from!(DeleteTopics, error_response::delete_topics);
+        error_from!(DeleteTopics, error_response::delete_topics),
+        USUAL.items(MAX_ITEMS, size!(DeleteTopics, |it| it.topics.len() + it.topic_names.len()));
     DESCRIBE_ACLS 1..=3, DIRECT, Lane::Admin, Timeout::None,
         Right::Acls(Operation::DESCRIBE, "No Authorizer is configured on the broker"),
         read!(DescribeAcls, reads::describe_acls),
-        error_in!(describe_acls::DescribeAclsResponse, message);
+        error_in!(describe_acls::DescribeAclsResponse, message), USUAL;
     CREATE_ACLS 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Acls(Operation::ALTER, NO_AUTHORIZER),
         write!(CreateAcls, create_acls::create_acls),
-        error_from!(CreateAcls, error_response::create_acls);
+        error_from!(CreateAcls, error_response::create_acls),
+        USUAL.items(MAX_CHEAP_ITEMS, size!(CreateAcls, |it| it.creations.len()));
     DELETE_ACLS 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Acls(Operation::ALTER, NO_AUTHORIZER),
         write!(DeleteAcls, delete_acls::delete_acls),
-        error_from!(DeleteAcls, error_response::delete_acls);
+        error_from!(DeleteAcls, error_response::delete_acls),
+        USUAL.items(MAX_ITEMS, size!(DeleteAcls, |it| it.filters.len()));
     DESCRIBE_CONFIGS 1..=4, DIRECT, Lane::Admin, Timeout::None, DESCRIBE_CONFIGS,
         read!(DescribeConfigs, reads::describe_configs),
-        error_from!(DescribeConfigs, error_response::describe_configs);
+        error_from!(DescribeConfigs, error_response::describe_configs),
+        USUAL.items(MAX_ITEMS, size!(DescribeConfigs, |it| it.resources.len()));
     ALTER_CONFIGS 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, ALTER_CONFIGS,
         write!(AlterConfigs, configs::alter_configs),
-        error_from!(AlterConfigs, error_response::alter_configs);
+        error_from!(AlterConfigs, error_response::alter_configs),
+        USUAL.items(MAX_ITEMS, size!(AlterConfigs, |it| sum(&it.resources, |it| weight(&it.configs))));
     SASL_AUTHENTICATE 0..=2, DIRECT, Lane::Admin, Timeout::None, Right::None,
         read!(SaslAuthenticate, reads::sasl_authenticate),
-        error_in!(sasl_authenticate::SaslAuthenticateResponse, message);
+        error_in!(sasl_authenticate::SaslAuthenticateResponse, message), USUAL;
     CREATE_PARTITIONS 0..=3, FORWARDABLE, Lane::Admin, timeout_of!(CreatePartitions),
         Right::Items("ALTER on the topic"),
         write!(CreatePartitions, create_partitions::create_partitions),
-        error_from!(CreatePartitions, error_response::create_partitions);
+        error_from!(CreatePartitions, error_response::create_partitions),
+        USUAL.items(MAX_ITEMS, size!(CreatePartitions, |it| it.topics.len()));
     CREATE_DELEGATION_TOKEN 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Items("CREATE_TOKENS on the user, if the token is for another user"),
         write!(CreateDelegationToken, delegation_tokens::create_delegation_token),
-        error_from!(CreateDelegationToken, error_response::create_delegation_token);
+        error_from!(CreateDelegationToken, error_response::create_delegation_token), USUAL;
     RENEW_DELEGATION_TOKEN 1..=2, FORWARDABLE, Lane::Admin, Timeout::None, OWN_TOKENS,
         write!(RenewDelegationToken, delegation_tokens::renew_delegation_token),
-        error_in!(renew_delegation_token::RenewDelegationTokenResponse);
+        error_in!(renew_delegation_token::RenewDelegationTokenResponse), USUAL;
     EXPIRE_DELEGATION_TOKEN 1..=2, FORWARDABLE, Lane::Admin, Timeout::None, OWN_TOKENS,
         write!(ExpireDelegationToken, delegation_tokens::expire_delegation_token),
-        error_in!(expire_delegation_token::ExpireDelegationTokenResponse);
+        error_in!(expire_delegation_token::ExpireDelegationTokenResponse), USUAL;
     DESCRIBE_DELEGATION_TOKEN 1..=3, DIRECT, Lane::Admin, Timeout::None, Right::None,
         Handler::BrokersOnly,
-        error_in!(describe_delegation_token::DescribeDelegationTokenResponse);
+        error_in!(describe_delegation_token::DescribeDelegationTokenResponse), USUAL;
     ELECT_LEADERS 0..=2, FORWARDABLE, Lane::Admin, timeout_of!(ElectLeaders), ALTER,
         write!(ElectLeaders, elect_leaders::elect_leaders),
-        error_from!(ElectLeaders, error_response::elect_leaders);
+        error_from!(ElectLeaders, error_response::elect_leaders),
+        DENSE.items(MAX_CHEAP_ITEMS, size!(ElectLeaders, |it| {
+            sum(it.topic_partitions.as_deref().unwrap_or_default(), |it| it.partitions.len())
+        }));
     INCREMENTAL_ALTER_CONFIGS 0..=1, FORWARDABLE, Lane::Admin, Timeout::None, ALTER_CONFIGS,
         write!(IncrementalAlterConfigs, configs::incremental_alter_configs),
-        error_from!(IncrementalAlterConfigs, error_response::incremental_alter_configs);
+        error_from!(IncrementalAlterConfigs, error_response::incremental_alter_configs),
+        WHOLE_CLUSTER.items(MAX_ITEMS, size!(IncrementalAlterConfigs, |it| sum(&it.resources, |it| weight(&it.configs))));
     ALTER_PARTITION_REASSIGNMENTS 0..=1, FORWARDABLE, Lane::Admin,
         timeout_of!(AlterPartitionReassignments), ALTER,
         write!(AlterPartitionReassignments, reassignments::alter_partition_reassignments),
-        error_from!(AlterPartitionReassignments, error_response::alter_partition_reassignments);
+        error_from!(AlterPartitionReassignments, error_response::alter_partition_reassignments),
+        USUAL.items(MAX_ITEMS, size!(AlterPartitionReassignments, |it| sum(&it.topics, |it| it.partitions.len())));
     LIST_PARTITION_REASSIGNMENTS 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, DESCRIBE,
         read!(ListPartitionReassignments, reads::list_partition_reassignments),
-        error_from!(ListPartitionReassignments, error_response::list_partition_reassignments);
+        error_from!(ListPartitionReassignments, error_response::list_partition_reassignments), WHOLE_CLUSTER;
     ALTER_CLIENT_QUOTAS 0..=1, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Cluster(Operation::ALTER_CONFIGS),
         write!(AlterClientQuotas, alter_quotas::alter_client_quotas),
-        error_from!(AlterClientQuotas, error_response::alter_client_quotas);
+        error_from!(AlterClientQuotas, error_response::alter_client_quotas),
+        USUAL.items(MAX_ITEMS, size!(AlterClientQuotas, |it| sum(&it.entries, |it| it.ops.len())));
     DESCRIBE_USER_SCRAM_CREDENTIALS 0..=0, DIRECT, Lane::Admin, Timeout::None, Right::None,
         Handler::BrokersOnly,
-        error_in!(describe_user_scram_credentials::DescribeUserScramCredentialsResponse, null_message);
+        error_in!(describe_user_scram_credentials::DescribeUserScramCredentialsResponse, null_message), USUAL;
     ALTER_USER_SCRAM_CREDENTIALS 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
         write!(AlterUserScramCredentials, alter_scram::alter_user_scram_credentials),
-        error_from!(AlterUserScramCredentials, error_response::alter_user_scram_credentials);
+        error_from!(AlterUserScramCredentials, error_response::alter_user_scram_credentials),
+        USUAL.items(MAX_ITEMS, size!(AlterUserScramCredentials, |it| it.deletions.len() + it.upsertions.len()));
     VOTE 0..=2, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
-        error_in!(vote::VoteResponse);
+        error_in!(vote::VoteResponse), USUAL;
     BEGIN_QUORUM_EPOCH 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
-        error_in!(begin_quorum_epoch::BeginQuorumEpochResponse);
+        error_in!(begin_quorum_epoch::BeginQuorumEpochResponse), ONE_NODE;
     END_QUORUM_EPOCH 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
-        error_in!(end_quorum_epoch::EndQuorumEpochResponse);
+        error_in!(end_quorum_epoch::EndQuorumEpochResponse), ONE_NODE;
     DESCRIBE_QUORUM 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, DESCRIBE, Handler::Raft,
-        error_in!(describe_quorum::DescribeQuorumResponse, default_message);
+        error_in!(describe_quorum::DescribeQuorumResponse, default_message), USUAL;
     ALTER_PARTITION 2..=3, DIRECT, Lane::Broker, Timeout::None, CLUSTER_ACTION,
         write!(AlterPartition, alter_partition::alter_partition),
-        error_in!(alter_partition::AlterPartitionResponse);
+        error_in!(alter_partition::AlterPartitionResponse), WHOLE_CLUSTER;
     UPDATE_FEATURES 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
         write!(UpdateFeatures, features::update_features),
-        error_in!(update_features::UpdateFeaturesResponse, message);
+        error_in!(update_features::UpdateFeaturesResponse, message), USUAL;
     ENVELOPE 0..=0, DIRECT, Lane::Admin, Timeout::None, CLUSTER_ACTION, Handler::Envelope,
-        error_in!(envelope::EnvelopeResponse);
+        error_in!(envelope::EnvelopeResponse), USUAL;
     FETCH_SNAPSHOT 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
-        error_in!(fetch_snapshot::FetchSnapshotResponse);
+        error_in!(fetch_snapshot::FetchSnapshotResponse), USUAL;
     DESCRIBE_CLUSTER 0..=2, DIRECT, Lane::Admin, Timeout::None, ALTER,
         read!(DescribeCluster, reads::describe_cluster),
-        error_in!(describe_cluster::DescribeClusterResponse, message);
+        error_in!(describe_cluster::DescribeClusterResponse, message), USUAL;
     BROKER_REGISTRATION 0..=4, DIRECT, Lane::Broker, Timeout::None, CLUSTER_ACTION,
         write!(BrokerRegistration, registration::register_broker),
-        error_in!(broker_registration::BrokerRegistrationResponse);
+        error_in!(broker_registration::BrokerRegistrationResponse), ONE_NODE;
     BROKER_HEARTBEAT 0..=2, DIRECT, Lane::Quorum, Timeout::Heartbeat, CLUSTER_ACTION,
         write!(BrokerHeartbeat, heartbeats::broker_heartbeat),
-        error_in!(broker_heartbeat::BrokerHeartbeatResponse);
-    UNREGISTER_BROKER 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
+        error_in!(broker_heartbeat::BrokerHeartbeatResponse), ONE_NODE;
+    UNREGISTER_BROKER 0..=0, FORWARDABLE, Lane::Broker, Timeout::None, ALTER,
         write!(UnregisterBroker, registration::unregister_broker),
-        error_in!(unregister_broker::UnregisterBrokerResponse, message);
+        error_in!(unregister_broker::UnregisterBrokerResponse, message), USUAL;
     ALLOCATE_PRODUCER_IDS 0..=0, FORWARDABLE, Lane::Broker, Timeout::None, CLUSTER_ACTION,
         write!(AllocateProducerIds, producer_ids::allocate_producer_ids),
-        error_in!(allocate_producer_ids::AllocateProducerIdsResponse);
+        error_in!(allocate_producer_ids::AllocateProducerIdsResponse), USUAL;
     CONTROLLER_REGISTRATION 0..=0, DIRECT, Lane::Broker, Timeout::None, CLUSTER_ACTION,
         write!(ControllerRegistration, controllers::register_controller),
-        error_in!(controller_registration::ControllerRegistrationResponse, default_message);
+        error_in!(controller_registration::ControllerRegistrationResponse, default_message), ONE_NODE;
     ASSIGN_REPLICAS_TO_DIRS 0..=0, DIRECT, Lane::Broker, Timeout::None, CLUSTER_ACTION,
         write!(AssignReplicasToDirs, assign_replicas_to_dirs::assign_replicas_to_dirs),
-        error_in!(assign_replicas_to_dirs::AssignReplicasToDirsResponse);
+        error_in!(assign_replicas_to_dirs::AssignReplicasToDirsResponse), USUAL;
     ADD_RAFT_VOTER 0..=1, FORWARDABLE, Lane::Admin, Timeout::None, ALTER, Handler::Raft,
-        error_in!(add_raft_voter::AddRaftVoterResponse, message);
+        error_in!(add_raft_voter::AddRaftVoterResponse, message),
+        ONE_NODE.listeners(size!(AddRaftVoter, |it| sum(&it.listeners, |it| it.name.len() + it.host.len())));
     REMOVE_RAFT_VOTER 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER, Handler::Raft,
-        error_in!(remove_raft_voter::RemoveRaftVoterResponse, message);
+        error_in!(remove_raft_voter::RemoveRaftVoterResponse, message), USUAL;
     UPDATE_RAFT_VOTER 0..=0, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
-        error_in!(update_raft_voter::UpdateRaftVoterResponse);
+        error_in!(update_raft_voter::UpdateRaftVoterResponse),
+        ONE_NODE.listeners(size!(UpdateRaftVoter, |it| sum(&it.listeners, |it| it.name.len() + it.host.len())));
     UNREGISTER_CONTROLLER 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
         write!(UnregisterController, controllers::unregister_controller),
-        error_in!(unregister_controller::UnregisterControllerResponse, message);
+        error_in!(unregister_controller::UnregisterControllerResponse, message), USUAL;
 }
 
 /// Returns the row of an API, or `None` if the API is not served.
