@@ -9,6 +9,8 @@ use crate::time::Time;
 const PATIENCE_MS: u64 = 20;
 /// If an input has kept others waiting, its lane does not overtake for this many times as long. So it gets up to a quarter of the time.
 const PAUSE_FACTOR: u32 = 3;
+/// Pauses add up, and count only beyond this time. So many short inputs can overtake in a row.
+const CREDIT: Duration = Duration::from_millis(3);
 /// Enough time for the fetches of all voters and brokers.
 const MAX_PROTECTION: Duration = Duration::from_millis(50);
 
@@ -17,7 +19,7 @@ const MAX_PROTECTION: Duration = Duration::from_millis(50);
 pub enum Lane {
     /// The quorum itself, and the requests that keep brokers alive.
     Quorum,
-    /// Other requests of brokers.
+    /// Other requests of brokers. The removal of a broker is among them, so that its next registration cannot overtake it.
     Broker,
     /// The results of probes. When a rack dies, hundreds of them wait, and each fences a broker.
     Probes,
@@ -72,12 +74,13 @@ impl<T> Lanes<T> {
             && lane != QUORUM
         {
             let delay = now - taken.max(oldest);
-            self.paused_until[lane] = now + delay * PAUSE_FACTOR;
+            self.paused_until[lane] =
+                self.paused_until[lane].clamp(now, now + CREDIT) + delay * PAUSE_FACTOR;
             self.protected_until = now + delay.min(MAX_PROTECTION);
         }
         let (most_urgent, _) = waiting.next()?;
         let overdue = waiting.filter(|(lane, since)| {
-            now.ms_since(*since) >= PATIENCE_MS && self.paused_until[*lane] < now
+            now.ms_since(*since) >= PATIENCE_MS && self.paused_until[*lane] < now + CREDIT
         });
         let overtaking = overdue
             .min_by_key(|(lane, _)| self.paused_until[*lane])
@@ -137,6 +140,19 @@ mod tests {
         ALL.into_iter()
             .for_each(|lane| lanes.push(Time(1), lane, lane));
         assert_eq!(lanes.pop(Time(0).plus_ms(1_000)), Some(Lane::Quorum));
+    }
+
+    #[test]
+    fn short_inputs_get_several_turns_between_two_long_ones() {
+        let mut lanes = Lanes::default();
+        for lane in [Lane::Broker, Lane::Probes].repeat(1_000) {
+            lanes.push(Time(0), lane, lane);
+        }
+        let every_20_us = (0..).map(|turn| Time(20 * turn).plus_ms(PATIENCE_MS));
+        let turns = every_20_us
+            .take_while(|now| lanes.pop(*now) == Some(Lane::Probes))
+            .count();
+        assert!((20..200).contains(&turns), "{turns}");
     }
 
     #[test]
