@@ -35,6 +35,33 @@ pub struct EffectiveConfig {
     pub source: ConfigSource,
 }
 
+/// The settings of a topic that the controller acts on.
+#[derive(Clone, Copy, Debug)]
+pub struct Replication {
+    /// How many replicas must be in sync for a write to succeed (`ReplicationControlManager.getTopicEffectiveMinIsr`).
+    pub min_insync_replicas: i32,
+    /// Whether a replica that is not in sync may lead (`ConfigurationControlManager.uncleanLeaderElectionEnabledForTopic`).
+    pub allows_unclean: bool,
+}
+
+impl Replication {
+    const DEFAULT: Replication = Replication {
+        min_insync_replicas: 1,
+        allows_unclean: false,
+    };
+
+    /// Replaces the settings that have a `value`.
+    fn with<T: AsRef<str>>(mut self, value: impl Fn(&str) -> Option<T>) -> Replication {
+        if let Some(text) = value(MIN_INSYNC_REPLICAS) {
+            self.min_insync_replicas = text.as_ref().trim().parse().unwrap_or(1);
+        }
+        if let Some(text) = value(UNCLEAN_LEADER_ELECTION_ENABLE) {
+            self.allows_unclean = text.as_ref().eq_ignore_ascii_case("true");
+        }
+        self
+    }
+}
+
 const HOUR_MS: i64 = 3_600_000;
 const MINUTE_MS: i64 = 60_000;
 
@@ -193,28 +220,25 @@ impl State {
         }
     }
 
-    /// Returns the effective value of a topic key. The topic need not exist.
-    fn topic_config(&self, options: &Options, topic: &str, name: &str) -> Option<String> {
-        let key = find(TOPIC_KEYS, name)?;
-        let resource = ConfigResource::new(ResourceType::TOPIC, topic);
-        if let Some(own) = self.configs.get(&resource, name) {
-            return Some(own.to_owned());
-        }
-        self.layers(options).below(key).value
+    /// Returns the settings of topics that have none of their own.
+    pub fn default_replication(&self, options: &Options) -> Replication {
+        let layers = self.layers(options);
+        Replication::DEFAULT.with(|name| layers.below(find(TOPIC_KEYS, name)?).value)
     }
 
-    /// Returns how many replicas must be in sync for a write to the topic to succeed
-    /// (`ReplicationControlManager.getTopicEffectiveMinIsr`).
+    /// Returns the settings of a topic, which need not exist.
+    pub fn replication(&self, default: Replication, topic: &str) -> Replication {
+        default.with(self.configs.of_topic(topic))
+    }
+
     pub fn min_insync_replicas(&self, options: &Options, topic: &str) -> i32 {
-        let value = self.topic_config(options, topic, MIN_INSYNC_REPLICAS);
-        value.and_then(|text| text.trim().parse().ok()).unwrap_or(1)
+        self.replication(self.default_replication(options), topic)
+            .min_insync_replicas
     }
 
-    /// Whether a replica that is not in sync may become leader of a partition of the topic
-    /// (`ConfigurationControlManager.uncleanLeaderElectionEnabledForTopic`).
     pub fn unclean_leader_election_enabled(&self, options: &Options, topic: &str) -> bool {
-        let value = self.topic_config(options, topic, UNCLEAN_LEADER_ELECTION_ENABLE);
-        value.is_some_and(|text| text.eq_ignore_ascii_case("true"))
+        self.replication(self.default_replication(options), topic)
+            .allows_unclean
     }
 
     /// Returns every effective value for a topic with these configurations, by name, as in a CreateTopics response

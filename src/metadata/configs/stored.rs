@@ -98,6 +98,15 @@ impl Configs {
         self.stored(resource)?.get(key)
     }
 
+    /// Finds a topic, and returns the function from a key to its value.
+    pub fn of_topic<'a>(&'a self, name: &str) -> impl Fn(&str) -> Option<&'a str> {
+        let stored = self
+            .by_type
+            .get(&ResourceType::TOPIC)
+            .and_then(|it| it.get(name));
+        move |key| stored?.get(key)
+    }
+
     /// Returns the individual brokers that have a value for this key.
     pub fn brokers_with(&self, key: &str) -> impl Iterator<Item = ConfigResource> {
         let brokers = self

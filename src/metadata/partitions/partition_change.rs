@@ -24,7 +24,8 @@ use super::{
 };
 use crate::{
     metadata::{
-        Cx, Options, State, broker_quirks, brokers::deaths::Deaths, topics::TopicIdPartition,
+        Cx, Options, State, broker_quirks, brokers::deaths::Deaths,
+        configs::effective_configs::Replication, topics::TopicIdPartition,
     },
     protocol::{NodeId, Uuid, records::PartitionChangeRecord},
 };
@@ -42,6 +43,7 @@ pub(super) struct Changes<'a> {
     options: &'a Options,
     pub notes: &'a Notes,
     deaths: &'a Deaths,
+    default: Replication,
     /// The rules of the last topic. Partitions usually come topic by topic.
     last_rules: Cell<Option<(Uuid, Rules)>>,
 }
@@ -62,6 +64,7 @@ impl<'a> Changes<'a> {
             options,
             notes,
             deaths,
+            default: state.default_replication(options),
             last_rules: Cell::new(None),
         }
     }
@@ -73,11 +76,11 @@ impl<'a> Changes<'a> {
         {
             return rules;
         }
-        let (state, options) = (self.state, self.options);
-        let topic = state.topics.name(topic_id).map_or("", |name| name);
+        let topic = self.state.topics.name(topic_id).map_or("", |name| name);
+        let settings = self.state.replication(self.default, topic);
         let rules = Rules {
-            min_isr: state.min_insync_replicas(options, topic).max(0) as usize,
-            election: match state.unclean_leader_election_enabled(options, topic) {
+            min_isr: settings.min_insync_replicas.max(0) as usize,
+            election: match settings.allows_unclean {
                 true => Election::Unclean,
                 false => Election::Online,
             },
