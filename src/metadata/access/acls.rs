@@ -177,17 +177,16 @@ impl Acls {
         self.by_pattern.range(first..).map(|(acl, id)| (acl, *id))
     }
 
-    /// Returns the entries that a filter selects.
-    pub fn matching(&self, filter: &AclFilter) -> Vec<(Arc<Acl>, Uuid)> {
-        let selected = self
-            .candidates(filter)
-            .into_iter()
-            .filter(|(acl, _)| filter.matches(acl));
-        selected.map(|(acl, id)| (acl.clone(), id)).collect()
+    /// Returns the entries that a filter selects, and the number of those that it has examined.
+    pub(super) fn matching(&self, filter: &AclFilter) -> (Vec<(&Arc<Acl>, Uuid)>, usize) {
+        let mut found = self.candidates(filter);
+        let examined = found.len();
+        found.retain(|(acl, _)| filter.matches(acl));
+        (found, examined)
     }
 
     /// Returns the entries of the resource or principal that a filter names. If it names neither, returns all.
-    pub(super) fn candidates(&self, filter: &AclFilter) -> Vec<(&Arc<Acl>, Uuid)> {
+    fn candidates(&self, filter: &AclFilter) -> Vec<(&Arc<Acl>, Uuid)> {
         match (&filter.resource_name, &filter.principal) {
             (Some(name), principal) => {
                 let types = self
@@ -420,7 +419,7 @@ mod tests {
             let (resource_type, pattern_type) = (ResourceType(resource_type), PatternType(pattern_type));
             let (host, operation, permission) = (None, Operation::ANY, Permission::ANY);
             let filter = AclFilter { resource_type, pattern_type, resource_name, principal, host, operation, permission };
-            let mut found = Vec::from_iter(acls.matching(&filter).into_iter().map(|(_, id)| id));
+            let mut found = Vec::from_iter(acls.matching(&filter).0.into_iter().map(|(_, id)| id));
             found.sort();
             let all = acls.by_id.iter().filter(|(_, acl)| filter.matches(acl));
             prop_assert_eq!(found, Vec::from_iter(all.map(|(id, _)| *id)));

@@ -31,9 +31,8 @@ pub fn delete_acls(
             });
             continue;
         }
-        let mut found = state.acls.candidates(&filter);
-        examined += found.len();
-        found.retain(|(acl, _)| filter.matches(acl));
+        let (found, cost) = state.acls.matching(&filter);
+        examined += cost;
         selected += found.len();
         deleted.extend(found.iter().map(|(_, id)| *id));
         if deleted.len() > MAX_RECORDS_PER_USER_OP {

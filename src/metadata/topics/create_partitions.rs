@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     TopicIdPartition, assignments,
     create_topics::MAX_PARTITIONS_PER_REQUEST,
-    placement::{Placer, UsableBrokers},
+    placement::{Placement, Placer},
 };
 use crate::{
     metadata::{ApiError, Cx, Outcome, State, access::mutation_quota::MutationQuota},
@@ -48,9 +48,9 @@ pub fn create_partitions(
     }
     check_total(state, &ours)?;
     let mut quota = MutationQuota::of_sender(state, cx, STRICT_QUOTA_SINCE);
-    let usable = UsableBrokers::of(state);
+    let placement = Placement::of(state);
     for topic in ours {
-        let created = create(state, cx, &mut quota, &usable, topic);
+        let created = create(state, cx, &mut quota, &placement, topic);
         let outcome = created.map(|mut created| records.append(&mut created));
         results.push(result(&topic.name, outcome));
     }
@@ -94,7 +94,7 @@ fn create(
     state: &State,
     cx: &mut Cx<'_>,
     quota: &mut MutationQuota,
-    usable: &UsableBrokers,
+    placement: &Placement,
     topic: &CreatePartitionsTopic,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let unknown = || ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "");
@@ -133,7 +133,7 @@ fn create(
         .map_or(0, |partition| partition.replication_factor());
     let partitions: Vec<PartitionRecord> = match &topic.assignments {
         None => {
-            let mut placer = Placer::new(usable, cx.rng);
+            let mut placer = Placer::new(placement, cx.rng);
             let place = |_| {
                 placer
                     .place(factor as i16)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     assignments,
-    placement::{Placer, UsableBrokers},
+    placement::{Placement, Placer},
     topic_names,
 };
 use crate::{
@@ -46,9 +46,9 @@ pub fn create_topics(
     check_total(&ours, cx.options.num_partitions)?;
     let (mut records, mut results) = (Vec::new(), Vec::new());
     let mut quota = MutationQuota::of_sender(state, cx, STRICT_QUOTA_SINCE);
-    let usable = UsableBrokers::of(state);
+    let placement = Placement::of(state);
     for topic in ours {
-        match create_topic(state, cx, &mut quota, &usable, topic) {
+        match create_topic(state, cx, &mut quota, &placement, topic) {
             Ok((result, mut created)) => {
                 results.push(result);
                 records.append(&mut created);
@@ -123,7 +123,7 @@ fn create_topic(
     state: &State,
     cx: &mut Cx<'_>,
     quota: &mut MutationQuota,
-    usable: &UsableBrokers,
+    placement: &Placement,
     topic: &CreatableTopic,
 ) -> Result<(CreatableTopicResult, Vec<MetadataRecord>), ApiError> {
     check_name(state, &topic.name)?;
@@ -133,7 +133,7 @@ fn create_topic(
         false => configs::validate_topic_configs(state, cx.options, &topic.name, &configs)?,
     };
     let partitions = match topic.assignments.is_empty() {
-        true => place(state, cx, usable, topic)?,
+        true => place(state, cx, placement, topic)?,
         false => assigned(state, topic)?,
     };
     quota.count(cx, partitions.len())?;
@@ -231,7 +231,7 @@ fn check_collision(state: &State, name: &str) -> Result<(), ApiError> {
 fn place(
     state: &State,
     cx: &mut Cx<'_>,
-    usable: &UsableBrokers,
+    placement: &Placement,
     topic: &CreatableTopic,
 ) -> Result<Vec<PartitionRecord>, ApiError> {
     if topic.replication_factor < -1 || topic.replication_factor == 0 {
@@ -252,7 +252,7 @@ fn place(
         topic.replication_factor.into(),
         cx.options.default_replication_factor.into(),
     ) as i16;
-    let mut placer = Placer::new(usable, cx.rng);
+    let mut placer = Placer::new(placement, cx.rng);
     (0..count)
         .map(|_| {
             placer

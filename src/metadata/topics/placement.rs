@@ -15,8 +15,8 @@ use crate::{
 /// The replicas that one request may place: 10,000 partitions with twenty each.
 const MAX_REPLICAS: usize = 200_000;
 
-/// The brokers that may get replicas. All topics of a request share them.
-pub(super) struct UsableBrokers {
+/// What all topics of one request share: the brokers that may get replicas, and the number of replicas so far.
+pub(super) struct Placement {
     racks: Vec<Rack>,
     count: usize,
     unfenced: usize,
@@ -28,7 +28,7 @@ pub(super) struct UsableBrokers {
 /// Chooses the replicas of one partition after the other.
 pub(super) struct Placer<'a> {
     rng: &'a mut ChaCha8Rng,
-    usable: &'a UsableBrokers,
+    placement: &'a Placement,
     racks: Vec<Rack>,
     /// Number of partitions placed since the last shuffle.
     round: usize,
@@ -80,8 +80,8 @@ impl Rack {
     }
 }
 
-impl UsableBrokers {
-    pub(super) fn of(state: &State) -> UsableBrokers {
+impl Placement {
+    pub(super) fn of(state: &State) -> Placement {
         let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
         let (mut count, mut unfenced) = (0, 0);
         // A broker in controlled shutdown gets no replicas. A fenced broker does, since it is expected to return.
@@ -103,7 +103,7 @@ impl UsableBrokers {
             }
         }
         let ids = state.brokers.iter().map(|(id, _)| id);
-        UsableBrokers {
+        Placement {
             racks: racks.into_values().collect(),
             count,
             placed_replicas: Cell::new(0),
@@ -114,8 +114,8 @@ impl UsableBrokers {
 }
 
 impl<'a> Placer<'a> {
-    pub(super) fn new(usable: &'a UsableBrokers, rng: &'a mut ChaCha8Rng) -> Placer<'a> {
-        let mut racks = usable.racks.clone();
+    pub(super) fn new(placement: &'a Placement, rng: &'a mut ChaCha8Rng) -> Placer<'a> {
+        let mut racks = placement.racks.clone();
         for ring in racks.iter_mut().flat_map(Rack::rings) {
             if !ring.brokers.is_empty() {
                 ring.start = rng.random_range(0..ring.brokers.len());
@@ -128,7 +128,7 @@ impl<'a> Placer<'a> {
         };
         Placer {
             rng,
-            usable,
+            placement,
             racks,
             round: 0,
             first_rack,
@@ -138,16 +138,16 @@ impl<'a> Placer<'a> {
     /// Returns the replicas of the next partition, with the leader first.
     pub(super) fn place(&mut self, replication_factor: i16) -> Result<Vec<NodeId>, ApiError> {
         self.check(replication_factor)?;
-        self.usable
+        self.placement
             .placed_replicas
             .update(|it| it + replication_factor as usize);
-        if self.usable.placed_replicas.get() > MAX_REPLICAS {
+        if self.placement.placed_replicas.get() > MAX_REPLICAS {
             let message = format!(
                 "One request may create at most {MAX_REPLICAS} replicas. Create fewer partitions at once."
             );
             return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
         }
-        if self.round == self.usable.unfenced && self.usable.unfenced > 1 {
+        if self.round == self.placement.unfenced && self.placement.unfenced > 1 {
             self.shuffle();
             self.round = 0;
         }
@@ -203,24 +203,24 @@ impl<'a> Placer<'a> {
                  positive."
             ));
         }
-        let drained = match &self.usable.drained[..] {
+        let drained = match &self.placement.drained[..] {
             [] => String::new(),
             ids => format!(
                 " kraftd keeps {} empty until `kraftd broker resume`.",
                 brokers(ids)
             ),
         };
-        if self.usable.unfenced == 0 {
+        if self.placement.unfenced == 0 {
             return refuse(format!(
                 "All brokers are currently fenced, or have all their log directories cordoned.{drained}"
             ));
         }
-        if replication_factor as usize > self.usable.count {
+        if replication_factor as usize > self.placement.count {
             return refuse(format!(
                 "The target replication factor of {replication_factor} cannot be reached because \
                  only {} broker(s) are registered or some brokers have all their log directories \
                  cordoned.{drained}",
-                self.usable.count
+                self.placement.count
             ));
         }
         Ok(())
