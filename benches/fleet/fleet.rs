@@ -114,8 +114,8 @@ impl Fleet {
         self.brokers.borrow()[&id].0.clone()
     }
 
-    /// Starts brokers within one heartbeat interval. Returns when all replicas are in sync.
-    pub async fn start_brokers(&self, ids: &[NodeId], fetch: bool) {
+    /// Starts brokers within one heartbeat interval.
+    pub async fn launch_brokers(&self, ids: &[NodeId], fetch: bool) {
         let mut ticks = interval(HEARTBEAT_INTERVAL / ids.len() as u32);
         for id in ids {
             ticks.tick().await;
@@ -132,6 +132,11 @@ impl Fleet {
                 .borrow_mut()
                 .insert(*id, (broker.clone(), spawn_local(broker.run())));
         }
+    }
+
+    /// Starts brokers, and returns when all replicas are in sync.
+    pub async fn start_brokers(&self, ids: &[NodeId], fetch: bool) {
+        self.launch_brokers(ids, fetch).await;
         let are_back = |state: &State| {
             state.topics.counts().under_replicated == 0
                 && ids.iter().all(|id| state.brokers.is_active(*id))
@@ -225,7 +230,7 @@ impl Fleet {
         self.past_processor_time + pids.map(usage::processor_time).sum::<Duration>()
     }
 
-    async fn wait_for(&self, what: &str, is_done: impl Fn(&State) -> bool) {
+    pub async fn wait_for(&self, what: &str, is_done: impl Fn(&State) -> bool) {
         let began = Instant::now();
         while !is_done(&self.world.state.borrow()) {
             assert!(began.elapsed() < TIMEOUT, "timed out waiting for {what}");

@@ -304,6 +304,15 @@ async fn requests(kind: Kind, shape: Shape) -> Figures {
         "elections after kill -9 of the leader",
         (world.end.get().epoch.0 - epoch.0).into(),
     );
+    let (began, all) = (Instant::now(), [others, shape.rack()].concat());
+    fleet.launch_brokers(&all, false).await;
+    fleet
+        .wait_for("leaders", |state| state.topics.counts().offline == 0)
+        .await;
+    figures.time(
+        "all brokers start: all partitions have leaders",
+        began.elapsed(),
+    );
     figures.add(
         "live brokers fenced",
         world.live_brokers_fenced.get().into(),

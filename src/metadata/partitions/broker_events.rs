@@ -24,6 +24,7 @@ use crate::{
 pub(crate) const FENCE: i8 = 1;
 pub(crate) const UNFENCE: i8 = -1;
 const IN_CONTROLLED_SHUTDOWN: i8 = 1;
+const FEW_LEADERLESS: u64 = 1_000;
 
 impl Transition {
     /// The broker leaves all ISRs, and is fenced. Both belong together: Java's leaders also wait for an unfenced follower
@@ -44,9 +45,9 @@ impl Transition {
         self.then([
             Part::Reread,
             Part::Write(self.registration_change(|it| it.fenced = UNFENCE)),
-            Part::Edit(Mark::Leaderless, Edit::Join),
-            log("handleBrokerUnfenced"),
         ]);
+        self.edit_leaderless(Edit::Join);
+        self.then([log("handleBrokerUnfenced")]);
     }
 
     /// The broker leaves all ISRs, but is not fenced yet.
@@ -67,7 +68,8 @@ impl Transition {
 
     /// The partitions that have a replica on the broker and no leader get one, if their topics allow that.
     pub(crate) fn elect_missing_leaders(&mut self) {
-        self.then([Part::Reread, Part::Edit(Mark::Leaderless, Edit::Elect)]);
+        self.then([Part::Reread]);
+        self.edit_leaderless(Edit::Elect);
     }
 
     /// A new process replaces the `previous` one. The state of this transition must have the new registration already. The log
@@ -153,8 +155,9 @@ impl Transition {
         ]);
         // A replacement may have waited for a replica on these disks.
         if !self.notes.replacements.is_empty() {
-            let elect = Part::Edit(Mark::Leaderless, Edit::ElectReplacement);
-            self.then([Part::Reread, elect, log]);
+            self.then([Part::Reread]);
+            self.edit_leaderless(Edit::ElectReplacement);
+            self.then([log]);
         }
     }
 
@@ -162,7 +165,19 @@ impl Transition {
     /// kept waiting.
     fn edit_dependent(&mut self, edit: Edit) {
         self.edit([Mark::InIsr(self.id), Mark::InElr(self.id)], edit.clone());
-        self.edit([Mark::Leaderless], Edit::IfIncomplete(edit.into()));
+        self.edit_leaderless(Edit::IfIncomplete(edit.into()));
+    }
+
+    /// Kafka examines all partitions without a leader. If they are many, this examines only those of the broker. Otherwise the
+    /// start of a cluster would cost the product of its brokers and its partitions.
+    fn edit_leaderless(&mut self, edit: Edit) {
+        match self.state.topics.counts().offline {
+            ..=FEW_LEADERLESS => self.edit([Mark::Leaderless], edit),
+            _ => self.edit(
+                [Mark::InIsr(self.id), Mark::OutOfSync(self.id)],
+                Edit::IfLeaderless(edit.into()),
+            ),
+        }
     }
 
     fn edit<const N: usize>(&mut self, marks: [Mark; N], edit: Edit) {

@@ -286,3 +286,47 @@ fn periodic_elections_continue_where_they_have_stopped() {
     quorum.run_for(1_100);
     assert_eq!(offline(&quorum), 2_500);
 }
+
+#[test]
+fn after_a_full_stop_an_unfencing_examines_only_the_partitions_of_its_broker() {
+    let (mut quorum, _) = cluster(7);
+    let [small, large] = [21, 22].map(|id| Broker::start(id, &mut quorum));
+    let mut replicas = vec![&[22][..]; 1_001];
+    replicas.push(&[21]);
+    quorum.call(7, create(vec![assigned("t", &replicas)], false));
+    for broker in [&small, &large] {
+        let token = ask_for_fencing(&mut quorum, broker);
+        quorum.answer(token);
+    }
+    let active = quorum.active();
+    let heartbeat = small.heartbeat(&mut quorum);
+    let token = quorum.send(active, 2, heartbeat);
+    assert!(!quorum.node(active).is_between_steps());
+    quorum.answer(token);
+    assert_eq!(
+        quorum.node(active).stable_state().topics.counts().offline,
+        1_001
+    );
+}
+
+#[test]
+fn the_removal_of_a_broker_keeps_its_place_among_the_requests_of_brokers() {
+    let (mut quorum, broker) = cluster(7);
+    let (active, leaving) = (quorum.active(), Broker::start(21, &mut quorum));
+    ask_for_fencing(&mut quorum, &broker);
+    quorum.send(
+        active,
+        0,
+        UnregisterBrokerRequest {
+            broker_id: leaving.id,
+            ..Default::default()
+        },
+    );
+    let later = quorum.send(active, 0, allocate(broker.id.0, broker.epoch));
+    quorum.answer(later);
+    let names = Vec::from_iter(quorum.records(active).iter().map(|(_, it)| it.name()));
+    assert!(
+        names.ends_with(&["UnregisterBroker", "ProducerIds"]),
+        "{names:?}"
+    );
+}

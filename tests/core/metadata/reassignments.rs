@@ -193,6 +193,7 @@ fn old_replicas_are_removed_when_the_new_ones_are_in_sync() {
         1
     );
     assert_eq!(listed(&cluster, Some(&[("t", &[1])])), 0);
+    assert_eq!(listed(&cluster, Some(&[("t", &[0, 0]), ("t", &[0])])), 1);
     in_sync(&mut cluster, &[1, 2, 3, 4]);
     assert!(partition(&cluster).is_reassigning(), "5 is missing");
     in_sync(&mut cluster, &[1, 2, 3, 4, 5]);
