@@ -98,7 +98,7 @@ impl Decisions {
             tracing::warn!("{} {}", leader.warning(), leader.remedy());
         }
         for id in &self.unfenced {
-            let leaderless = state.topics.each(state.topics.without_leader());
+            let leaderless = state.topics.without_leader_on(*id);
             let stay = leaderless.filter(|(_, it)| state.missing_directory(it, *id).is_some());
             self.without_leader.extend(stay.map(|(key, _)| key));
         }

@@ -135,6 +135,10 @@ fn elect_leader(
     if !is_needed(election, partition) {
         return Err(refuse(ErrorCode::ELECTION_NOT_NEEDED));
     }
+    // While a rack is down, a third of all partitions end here. A whole election for each would double the time of the request.
+    if keeps_leader(changes.state, partition) {
+        return Err(refuse(not_available));
+    }
     let mut change = changes.of(key, partition);
     change.rules.election = election;
     change
@@ -147,4 +151,16 @@ fn is_needed(election: Election, partition: &Partition) -> bool {
         Election::Unclean => partition.leader.is_none(),
         Election::Preferred | Election::Online => !partition.has_preferred_leader(),
     }
+}
+
+/// Whether the preferred replica is behind, and nothing speaks against the present leader.
+fn keeps_leader(state: &State, partition: &Partition) -> bool {
+    let may_stay = |id| {
+        state.brokers.is_active(id)
+            && !state.wishes.maintains(id)
+            && state.missing_directory(partition, id).is_none()
+    };
+    !partition.isr.contains(&partition.replicas[0])
+        && !partition.is_reassigning()
+        && partition.leader.is_some_and(may_stay)
 }
