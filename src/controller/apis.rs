@@ -144,22 +144,18 @@ macro_rules! read {
 
 macro_rules! timeout_of {
     ($Api:ident) => {
-        Timeout::OfRequest(|request| {
-            let Request::$Api(body) = request else {
-                mismatch(request)
-            };
-            body.timeout_ms
-        })
+        Timeout::OfRequest(of_body!($Api, |body| body.timeout_ms))
     };
 }
 
-macro_rules! size {
-    ($Api:ident, |$body:ident| $size:expr) => {
+/// A function of a request that is known to be of this API.
+macro_rules! of_body {
+    ($Api:ident, |$body:ident| $value:expr) => {
         |request| {
             let Request::$Api($body) = request else {
                 mismatch(request)
             };
-            $size
+            $value
         }
     };
 }
@@ -245,12 +241,12 @@ apis! {
         Right::Items("CREATE on the cluster or on the topic"),
         write!(CreateTopics, create_topics::create_topics),
         error_from!(CreateTopics, error_response::create_topics),
-        USUAL.items(MAX_ITEMS, size!(CreateTopics, |it| sum(&it.topics, |it| weight(&it.configs))));
+        USUAL.items(MAX_ITEMS, of_body!(CreateTopics, |it| sum(&it.topics, |it| weight(&it.configs))));
     DELETE_TOPICS 1..=6, FORWARDABLE, Lane::Admin, timeout_of!(DeleteTopics),
         Right::Items("DELETE on the cluster or on the topic"),
         write!(DeleteTopics, delete_topics::delete_topics),
         error_from!(DeleteTopics, error_response::delete_topics),
-        USUAL.items(MAX_ITEMS, size!(DeleteTopics, |it| it.topics.len() + it.topic_names.len()));
+        USUAL.items(MAX_ITEMS, of_body!(DeleteTopics, |it| it.topics.len() + it.topic_names.len()));
     DESCRIBE_ACLS 1..=3, DIRECT, Lane::Admin, Timeout::None,
         Right::Acls(Operation::DESCRIBE, "No Authorizer is configured on the broker"),
         read!(DescribeAcls, reads::describe_acls),
@@ -259,20 +255,20 @@ apis! {
         Right::Acls(Operation::ALTER, NO_AUTHORIZER),
         write!(CreateAcls, create_acls::create_acls),
         error_from!(CreateAcls, error_response::create_acls),
-        USUAL.items(MAX_CHEAP_ITEMS, size!(CreateAcls, |it| it.creations.len()));
+        USUAL.items(MAX_CHEAP_ITEMS, of_body!(CreateAcls, |it| it.creations.len()));
     DELETE_ACLS 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Acls(Operation::ALTER, NO_AUTHORIZER),
         write!(DeleteAcls, delete_acls::delete_acls),
         error_from!(DeleteAcls, error_response::delete_acls),
-        USUAL.items(MAX_ITEMS, size!(DeleteAcls, |it| it.filters.len()));
+        USUAL.items(MAX_ITEMS, of_body!(DeleteAcls, |it| it.filters.len()));
     DESCRIBE_CONFIGS 1..=4, DIRECT, Lane::Admin, Timeout::None, DESCRIBE_CONFIGS,
         read!(DescribeConfigs, reads::describe_configs),
         error_from!(DescribeConfigs, error_response::describe_configs),
-        USUAL.items(MAX_ITEMS, size!(DescribeConfigs, |it| it.resources.len()));
+        USUAL.items(MAX_ITEMS, of_body!(DescribeConfigs, |it| it.resources.len()));
     ALTER_CONFIGS 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, ALTER_CONFIGS,
         write!(AlterConfigs, configs::alter_configs),
         error_from!(AlterConfigs, error_response::alter_configs),
-        USUAL.items(MAX_ITEMS, size!(AlterConfigs, |it| sum(&it.resources, |it| weight(&it.configs))));
+        USUAL.items(MAX_ITEMS, of_body!(AlterConfigs, |it| sum(&it.resources, |it| weight(&it.configs))));
     SASL_AUTHENTICATE 0..=2, DIRECT, Lane::Admin, Timeout::None, Right::None,
         read!(SaslAuthenticate, reads::sasl_authenticate),
         error_in!(sasl_authenticate::SaslAuthenticateResponse, message), USUAL;
@@ -280,7 +276,7 @@ apis! {
         Right::Items("ALTER on the topic"),
         write!(CreatePartitions, create_partitions::create_partitions),
         error_from!(CreatePartitions, error_response::create_partitions),
-        USUAL.items(MAX_ITEMS, size!(CreatePartitions, |it| it.topics.len()));
+        USUAL.items(MAX_ITEMS, of_body!(CreatePartitions, |it| it.topics.len()));
     CREATE_DELEGATION_TOKEN 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
         Right::Items("CREATE_TOKENS on the user, if the token is for another user"),
         write!(CreateDelegationToken, delegation_tokens::create_delegation_token),
@@ -297,18 +293,18 @@ apis! {
     ELECT_LEADERS 0..=2, FORWARDABLE, Lane::Admin, timeout_of!(ElectLeaders), ALTER,
         write!(ElectLeaders, elect_leaders::elect_leaders),
         error_from!(ElectLeaders, error_response::elect_leaders),
-        DENSE.items(MAX_CHEAP_ITEMS, size!(ElectLeaders, |it| {
+        DENSE.items(MAX_CHEAP_ITEMS, of_body!(ElectLeaders, |it| {
             sum(it.topic_partitions.as_deref().unwrap_or_default(), |it| it.partitions.len())
         }));
     INCREMENTAL_ALTER_CONFIGS 0..=1, FORWARDABLE, Lane::Admin, Timeout::None, ALTER_CONFIGS,
         write!(IncrementalAlterConfigs, configs::incremental_alter_configs),
         error_from!(IncrementalAlterConfigs, error_response::incremental_alter_configs),
-        WHOLE_CLUSTER.items(MAX_ITEMS, size!(IncrementalAlterConfigs, |it| sum(&it.resources, |it| weight(&it.configs))));
+        WHOLE_CLUSTER.items(MAX_ITEMS, of_body!(IncrementalAlterConfigs, |it| sum(&it.resources, |it| weight(&it.configs))));
     ALTER_PARTITION_REASSIGNMENTS 0..=1, FORWARDABLE, Lane::Admin,
         timeout_of!(AlterPartitionReassignments), ALTER,
         write!(AlterPartitionReassignments, reassignments::alter_partition_reassignments),
         error_from!(AlterPartitionReassignments, error_response::alter_partition_reassignments),
-        USUAL.items(MAX_ITEMS, size!(AlterPartitionReassignments, |it| sum(&it.topics, |it| it.partitions.len())));
+        USUAL.items(MAX_ITEMS, of_body!(AlterPartitionReassignments, |it| sum(&it.topics, |it| it.partitions.len())));
     LIST_PARTITION_REASSIGNMENTS 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, DESCRIBE,
         read!(ListPartitionReassignments, reads::list_partition_reassignments),
         error_from!(ListPartitionReassignments, error_response::list_partition_reassignments), WHOLE_CLUSTER;
@@ -316,14 +312,14 @@ apis! {
         Right::Cluster(Operation::ALTER_CONFIGS),
         write!(AlterClientQuotas, alter_quotas::alter_client_quotas),
         error_from!(AlterClientQuotas, error_response::alter_client_quotas),
-        USUAL.items(MAX_ITEMS, size!(AlterClientQuotas, |it| sum(&it.entries, |it| it.ops.len())));
+        USUAL.items(MAX_ITEMS, of_body!(AlterClientQuotas, |it| sum(&it.entries, |it| it.ops.len())));
     DESCRIBE_USER_SCRAM_CREDENTIALS 0..=0, DIRECT, Lane::Admin, Timeout::None, Right::None,
         Handler::BrokersOnly,
         error_in!(describe_user_scram_credentials::DescribeUserScramCredentialsResponse, null_message), USUAL;
     ALTER_USER_SCRAM_CREDENTIALS 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
         write!(AlterUserScramCredentials, alter_scram::alter_user_scram_credentials),
         error_from!(AlterUserScramCredentials, error_response::alter_user_scram_credentials),
-        USUAL.items(MAX_ITEMS, size!(AlterUserScramCredentials, |it| it.deletions.len() + it.upsertions.len()));
+        USUAL.items(MAX_ITEMS, of_body!(AlterUserScramCredentials, |it| it.deletions.len() + it.upsertions.len()));
     VOTE 0..=2, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
         error_in!(vote::VoteResponse), USUAL;
     BEGIN_QUORUM_EPOCH 0..=1, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
@@ -365,12 +361,12 @@ apis! {
         error_in!(assign_replicas_to_dirs::AssignReplicasToDirsResponse), USUAL;
     ADD_RAFT_VOTER 0..=1, FORWARDABLE, Lane::Admin, Timeout::None, ALTER, Handler::Raft,
         error_in!(add_raft_voter::AddRaftVoterResponse, message),
-        ONE_NODE.listeners(size!(AddRaftVoter, |it| sum(&it.listeners, |it| it.name.len() + it.host.len())));
+        ONE_NODE.listeners(of_body!(AddRaftVoter, |it| sum(&it.listeners, |it| it.name.len() + it.host.len())));
     REMOVE_RAFT_VOTER 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER, Handler::Raft,
         error_in!(remove_raft_voter::RemoveRaftVoterResponse, message), USUAL;
     UPDATE_RAFT_VOTER 0..=0, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
         error_in!(update_raft_voter::UpdateRaftVoterResponse),
-        ONE_NODE.listeners(size!(UpdateRaftVoter, |it| sum(&it.listeners, |it| it.name.len() + it.host.len())));
+        ONE_NODE.listeners(of_body!(UpdateRaftVoter, |it| sum(&it.listeners, |it| it.name.len() + it.host.len())));
     UNREGISTER_CONTROLLER 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
         write!(UnregisterController, controllers::unregister_controller),
         error_in!(unregister_controller::UnregisterControllerResponse, message), USUAL;

@@ -19,7 +19,7 @@ const MAX_PROTECTION: Duration = Duration::from_millis(50);
 pub enum Lane {
     /// The quorum itself, and the requests that keep brokers alive.
     Quorum,
-    /// Other requests of brokers. The removal of a broker is among them, so that its next registration cannot overtake it.
+    /// Other requests of brokers. The removal of a broker keeps its place among them, once it is out of its envelope.
     Broker,
     /// The results of probes. When a rack dies, hundreds of them wait, and each fences a broker.
     Probes,

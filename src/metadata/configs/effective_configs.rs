@@ -231,14 +231,9 @@ impl State {
         default.with(self.configs.of_topic(topic))
     }
 
-    pub fn min_insync_replicas(&self, options: &Options, topic: &str) -> i32 {
+    /// Like [`State::replication`], for a caller that needs only one topic.
+    pub fn replication_of(&self, options: &Options, topic: &str) -> Replication {
         self.replication(self.default_replication(options), topic)
-            .min_insync_replicas
-    }
-
-    pub fn unclean_leader_election_enabled(&self, options: &Options, topic: &str) -> bool {
-        self.replication(self.default_replication(options), topic)
-            .allows_unclean
     }
 
     /// Returns every effective value for a topic with these configurations, by name, as in a CreateTopics response

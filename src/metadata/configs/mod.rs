@@ -314,8 +314,12 @@ fn alter<'a>(
     }
     if let Some(after) = after {
         eligibility::keep_what_holds(state, &mut records, |topic, partition| {
-            let minimum =
-                |state: &State| state.min_insync_replicas(cx.options, topic).max(0) as usize;
+            let minimum = |state: &State| {
+                state
+                    .replication_of(cx.options, topic)
+                    .min_insync_replicas
+                    .max(0) as usize
+            };
             let (old, new) = (minimum(state), minimum(&after));
             old == new || partition.isr.len() < old.min(new).min(partition.replicas.len())
         });

@@ -88,22 +88,20 @@ impl Configs {
 
     /// Returns the values of a resource; empty if none are set.
     pub fn of(&self, resource: &ConfigResource) -> Values {
-        self.stored(resource)
+        self.stored(resource.resource_type, &resource.name)
             .map(Stored::values)
             .unwrap_or_default()
     }
 
     /// Returns the value of one key of a resource.
     pub fn get(&self, resource: &ConfigResource, key: &str) -> Option<&str> {
-        self.stored(resource)?.get(key)
+        self.stored(resource.resource_type, &resource.name)?
+            .get(key)
     }
 
     /// Finds a topic, and returns the function from a key to its value.
     pub fn of_topic<'a>(&'a self, name: &str) -> impl Fn(&str) -> Option<&'a str> {
-        let stored = self
-            .by_type
-            .get(&ResourceType::TOPIC)
-            .and_then(|it| it.get(name));
+        let stored = self.stored(ResourceType::TOPIC, name);
         move |key| stored?.get(key)
     }
 
@@ -137,10 +135,8 @@ impl Configs {
             })
     }
 
-    fn stored(&self, resource: &ConfigResource) -> Option<&Stored> {
-        self.by_type
-            .get(&resource.resource_type)?
-            .get(resource.name.as_str())
+    fn stored(&self, resource_type: ResourceType, name: &str) -> Option<&Stored> {
+        self.by_type.get(&resource_type)?.get(name)
     }
 }
 

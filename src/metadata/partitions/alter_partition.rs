@@ -17,7 +17,7 @@ pub fn alter_partition(
     request: &AlterPartitionRequest,
 ) -> Result<Outcome<AlterPartitionResponse>, ApiError> {
     heartbeats::check_epoch(state, request.broker_id, request.broker_epoch)?;
-    let mut records = Vec::new();
+    let (mut records, changes) = (Vec::new(), Changes::new(state, cx));
     let topics = request
         .topics
         .iter()
@@ -27,7 +27,8 @@ pub fn alter_partition(
                 .partitions
                 .iter()
                 .map(|asked| {
-                    let altered = alter(state, cx, request.broker_id, topic, asked, &mut records);
+                    let altered =
+                        alter(&changes, cx, request.broker_id, topic, asked, &mut records);
                     altered.unwrap_or_else(|error_code| ResponsePartitionData {
                         partition_index: asked.partition_index,
                         error_code,
@@ -46,13 +47,14 @@ pub fn alter_partition(
 }
 
 fn alter(
-    state: &State,
+    changes: &Changes,
     cx: &Cx<'_>,
     broker_id: NodeId,
     topic: &RequestTopicData,
     asked: &RequestPartitionData,
     records: &mut Vec<MetadataRecord>,
 ) -> Result<ResponsePartitionData, ErrorCode> {
+    let state = changes.state;
     if state.topics.name(topic.topic_id).is_none() {
         return Err(ErrorCode::UNKNOWN_TOPIC_ID);
     }
@@ -64,10 +66,10 @@ fn alter(
         .topics
         .partition(key)
         .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-    let (isr, changes) = (proposed_isr(asked, cx.api_version), Changes::new(state, cx));
+    let isr = proposed_isr(asked, cx.api_version);
     let recovery = match check(state, broker_id, partition, asked, &isr) {
         Err(ErrorCode::INELIGIBLE_REPLICA) => {
-            let record = ask_for_replacements(&changes, key, partition, &isr);
+            let record = ask_for_replacements(changes, key, partition, &isr);
             records.extend(record.map(MetadataRecord::from));
             return Err(ErrorCode::INELIGIBLE_REPLICA);
         }

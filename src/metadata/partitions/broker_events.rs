@@ -173,10 +173,7 @@ impl Transition {
     fn edit_leaderless(&mut self, edit: Edit) {
         match self.state.topics.counts().offline {
             ..=FEW_LEADERLESS => self.edit([Mark::Leaderless], edit),
-            _ => self.edit(
-                [Mark::InIsr(self.id), Mark::OutOfSync(self.id)],
-                Edit::IfLeaderless(edit.into()),
-            ),
+            _ => self.edit([Mark::LeaderlessOn(self.id)], edit),
         }
     }
 

@@ -28,8 +28,6 @@ pub(super) enum Edit {
     Restart(Restart),
     /// Only partitions in which the replica is neither in the ISR nor in the ELR get this edit.
     IfIncomplete(Box<Edit>),
-    /// Only partitions without a leader get this edit.
-    IfLeaderless(Box<Edit>),
     /// The partition gets a leader if its topic allows that.
     Elect,
     /// A replacement leads, if it has waited only for the replica.
@@ -89,9 +87,6 @@ impl Edit {
                 let is_complete = partition.isr.contains(&id) || partition.elr.contains(&id);
                 partition.replicas.contains(&id) && !is_complete
             }
-            Edit::IfLeaderless(edit) => {
-                partition.leader.is_none() && edit.concerns(changes, id, key, partition)
-            }
             Edit::Elect => partition.replicas.contains(&id),
             Edit::ElectReplacement => changes.notes.has_replacement(key, partition),
         }
@@ -106,7 +101,7 @@ impl Edit {
                 change.set_directory(id, LOST);
             }
             Edit::Restart(restart) => restart.edit(id, &mut change),
-            Edit::IfIncomplete(edit) | Edit::IfLeaderless(edit) => return edit.record(id, change),
+            Edit::IfIncomplete(edit) => return edit.record(id, change),
             Edit::Elect => return change.build_if_elected().map(MetadataRecord::from),
             Edit::ElectReplacement => change.rules.election = Election::Online,
             Edit::AskForDirectory => {

@@ -120,7 +120,10 @@ impl Chunk {
         let mut bits = match mark {
             // The most frequent question needs only one column.
             Mark::InIsr(broker) => self.leadership.isr.containing(broker).fold(0, add),
-            Mark::OutOfSync(broker) | Mark::Imbalanced(broker) | Mark::Unreported(broker) => self
+            Mark::OutOfSync(broker)
+            | Mark::LeaderlessOn(broker)
+            | Mark::Imbalanced(broker)
+            | Mark::Unreported(broker) => self
                 .assignments
                 .replicas
                 .containing(broker)

@@ -123,7 +123,11 @@ impl Counts {
                 }
                 Mark::Imbalanced(_) => self.imbalanced -= count,
                 Mark::Reassigning => self.reassigning -= count,
-                Mark::InIsr(_) | Mark::OutOfSync(_) | Mark::InElr(_) | Mark::Unreported(_) => {}
+                Mark::InIsr(_)
+                | Mark::OutOfSync(_)
+                | Mark::InElr(_)
+                | Mark::LeaderlessOn(_)
+                | Mark::Unreported(_) => {}
             }
         }
     }

@@ -16,6 +16,8 @@ pub enum Mark {
     InElr(NodeId),
     LedBy(NodeId),
     Leaderless,
+    /// The partition has no leader, and the broker has a replica.
+    LeaderlessOn(NodeId),
     /// The broker is the preferred leader, and does not lead.
     Imbalanced(NodeId),
     /// The partition is being reassigned.
@@ -36,6 +38,7 @@ impl Mark {
             Mark::InElr(broker) => partition.elr.contains(&broker),
             Mark::LedBy(broker) => partition.leader == Some(broker),
             Mark::Leaderless => partition.leader.is_none(),
+            Mark::LeaderlessOn(broker) => replicas_if_leaderless(partition).contains(&broker),
             Mark::Imbalanced(_) => imbalanced(partition) == Some(self),
             Mark::Reassigning => partition.is_reassigning(),
             Mark::Unreported(broker) => partition.is_directory_unreported(broker),
@@ -70,6 +73,11 @@ impl Mark {
         };
         compare(Mark::InIsr, before.map_or(&[], |it| it.isr), after.isr);
         compare(Mark::InElr, before.map_or(&[], |it| it.elr), after.elr);
+        compare(
+            Mark::LeaderlessOn,
+            before.map_or(&[], replicas_if_leaderless),
+            replicas_if_leaderless(after),
+        );
         let was_out_of_sync = before.map(out_of_sync).unwrap_or_default();
         compare(Mark::OutOfSync, &was_out_of_sync, &out_of_sync(after));
         // Most changes keep these two lists, and then both partitions borrow the same ones.
@@ -87,6 +95,11 @@ impl Mark {
 fn imbalanced(partition: &Partition) -> Option<Mark> {
     let preferred = partition.replicas.first().copied();
     (!partition.has_preferred_leader()).then(|| Mark::Imbalanced(preferred.unwrap_or(NodeId::NONE)))
+}
+
+#[inline]
+fn replicas_if_leaderless<'a>(partition: &Partition<'a>) -> &'a [NodeId] {
+    partition.leader.map_or(partition.replicas, |_| &[])
 }
 
 /// Returns the replicas that are not in the ISR.

@@ -265,16 +265,12 @@ impl Topics {
         self.with(Mark::Leaderless)
     }
 
-    /// Returns the partitions without a leader that have a replica on a broker. The cost does not depend on other brokers.
+    /// Returns the partitions without a leader that have a replica on a broker.
     pub fn without_leader_on(
         &self,
         broker: NodeId,
     ) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
-        let marks = [Mark::InIsr(broker), Mark::OutOfSync(broker)].into_iter();
-        let own = marks
-            .filter(|_| self.any(Mark::Leaderless))
-            .flat_map(|mark| self.marked(mark));
-        own.filter(|(_, it)| it.leader.is_none())
+        self.marked(Mark::LeaderlessOn(broker))
     }
 
     /// Returns the partitions that are being reassigned.

@@ -454,7 +454,13 @@ fn min_insync_replicas_is_restricted_while_elr_is_enabled() {
     let set = config(BROKER, "", "min.insync.replicas", Some("3"));
     assert_eq!(records[..2], [set, ClearElrRecord::default().into()]);
     assert!(is_separator(&records[2..]));
-    assert_eq!(cluster.state.min_insync_replicas(&cluster.options, "t"), 3);
+    assert_eq!(
+        cluster
+            .state
+            .replication_of(&cluster.options, "t")
+            .min_insync_replicas,
+        3
+    );
 }
 
 #[test]

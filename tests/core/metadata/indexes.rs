@@ -59,7 +59,7 @@ proptest! {
         for record in &records {
             prop_assert_eq!(state.replay(Offset(0), record), late.replay(Offset(0), record));
         }
-        let kinds = [Mark::InIsr, Mark::OutOfSync, Mark::LedBy, Mark::Imbalanced, Mark::Unreported, |_| Mark::Leaderless];
+        let kinds = [Mark::InIsr, Mark::OutOfSync, Mark::LedBy, Mark::Imbalanced, Mark::Unreported, Mark::LeaderlessOn, |_| Mark::Leaderless];
         for mark in kinds.into_iter().flat_map(|kind| [1, 2, 3].map(NodeId).map(kind)) {
             let scanned = state.topics.by_name().filter(|(_, _, it)| mark.is_on(it)).map(|(_, key, _)| key);
             prop_assert_eq!(Vec::from_iter(state.topics.with(mark)), Vec::from_iter(scanned));

@@ -248,7 +248,7 @@ impl Story {
         let topic = before.topics.name(key.topic_id).expect("the topic");
         let options = Default::default();
         let allowed = was.last_known_elr == [leader]
-            || before.unclean_leader_election_enabled(&options, topic)
+            || before.replication_of(&options, topic).allows_unclean
             || self.script.ends_with("elect-leaders unclean\n");
         let marked = is.leader_recovery_state == LeaderRecoveryState::Recovering;
         assert!(allowed && marked, "an unclean leader {context}");

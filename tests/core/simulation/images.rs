@@ -341,7 +341,7 @@ fn check_partition(id: TopicIdPartition, old: Option<Partition>, after: &State) 
         if let Some(leader) = elected_uncleanly(&old, partition) {
             let (name, options) = (after.topics.name(id.topic_id), Options::default());
             let name = name.expect("its topic");
-            let may = after.unclean_leader_election_enabled(&options, name)
+            let may = after.replication_of(&options, name).allows_unclean
                 || old.last_known_elr[..] == [leader];
             assert!(
                 may && partition.leader_recovery_state == LeaderRecoveryState::Recovering,

@@ -54,7 +54,9 @@ impl Messages {
             return;
         }
         let topic = state.topics.name(id.topic_id).expect("its topic");
-        let minimum = state.min_insync_replicas(&Options::default(), topic) as usize;
+        let minimum = state
+            .replication_of(&Options::default(), topic)
+            .min_insync_replicas as usize;
         let is_enough = partition.isr.len() >= minimum.min(partition.replicas.len());
         if partition.leader.is_some() && is_enough {
             let mut holders: Holders = partition.isr.iter().copied().collect();

@@ -49,7 +49,9 @@ impl KafkaPartition {
         let is_gone = |id: &NodeId| [update.removed, update.crashed].contains(&Some(*id));
         isr.retain(|id| !is_gone(id));
         let has_elr = state.features.is_elr_enabled();
-        let minimum = state.min_insync_replicas(&Default::default(), "a") as usize;
+        let minimum = state
+            .replication_of(&Default::default(), "a")
+            .min_insync_replicas as usize;
         if has_elr {
             self.elr.extend(&self.isr);
             self.elr
@@ -196,7 +198,9 @@ impl Cluster {
             }
             _ => false,
         };
-        let allows_unclean = state.unclean_leader_election_enabled(&Default::default(), "a");
+        let allows_unclean = state
+            .replication_of(&Default::default(), "a")
+            .allows_unclean;
         for partition in self.kafka.values_mut() {
             let is_unclean = allows_unclean && !partition.awaits(&self.awaited_sessions);
             partition.on_record(state, record, is_orderly, is_unclean);

@@ -346,7 +346,9 @@ impl Cluster {
 
     pub fn allows_unclean_elections(&self) -> bool {
         let state = self.world.state();
-        state.unclean_leader_election_enabled(&Default::default(), "a")
+        state
+            .replication_of(&Default::default(), "a")
+            .allows_unclean
     }
 
     pub fn partitions(state: &State) -> Vec<(TopicIdPartition, Partition<'_>)> {

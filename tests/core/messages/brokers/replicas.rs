@@ -156,7 +156,9 @@ impl Cluster {
             .filter(|id| followers.contains(id))
             .collect();
         self.copy(leader, key, &reachable);
-        let minimum = state.min_insync_replicas(&Default::default(), "a") as usize;
+        let minimum = state
+            .replication_of(&Default::default(), "a")
+            .min_insync_replicas as usize;
         let is_enough = in_sync.len() >= minimum.min(partition.replicas.len());
         let is_deposed = self
             .lossy_epochs
