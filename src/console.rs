@@ -1,19 +1,25 @@
 //! Standard output and standard error. Unlike `println!`, nothing here panics if a write fails: the
 //! reader may have exited (`| head`), or the output may go to a file on a full disk. A server does
-//! not wait for slow readers either ([`unblock`]).
+//! not wait for slow readers either ([`unblock`]), and may copy its log to a file.
 
+mod log_file;
 mod unblocked;
 
 use std::{
     fmt,
     io::{self, ErrorKind, Write},
     os::fd::{AsFd, BorrowedFd},
+    path::PathBuf,
     process::{self, ExitCode},
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Mutex, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     thread,
     time::Duration,
 };
 
+use log_file::LogFile;
 use rustix::io::Errno;
 use unblocked::NonBlockingOutput;
 
@@ -24,6 +30,12 @@ static STDOUT_ERROR_REPORTED: AtomicBool = AtomicBool::new(false);
 
 static LOG: NonBlockingOutput = NonBlockingOutput::new("standard output", |lines| {
     print(lines);
+});
+static LOG_FILE: OnceLock<Mutex<LogFile>> = OnceLock::new();
+static LOG_COPY: NonBlockingOutput = NonBlockingOutput::new("the log file", |lines| {
+    if let Some(Ok(mut file)) = LOG_FILE.get().map(Mutex::lock) {
+        let _lost = file.append(lines);
+    }
 });
 /// What a command prints.
 static RESULTS: NonBlockingOutput = NonBlockingOutput::new("standard output", |lines| {
@@ -69,6 +81,15 @@ pub fn unblock() -> io::Result<()> {
     COMPLAINTS.start()
 }
 
+/// Also writes the log to a file. A process calls this at most once.
+pub fn copy_log_to(path: PathBuf) -> io::Result<()> {
+    const MAX_FILE_BYTES: u64 = 64 << 20;
+    let file = LogFile::open(path, MAX_FILE_BYTES)?;
+    LOG_COPY.start()?;
+    LOG_FILE.get_or_init(|| Mutex::new(file));
+    Ok(())
+}
+
 /// Like [`unblock`], also for what a command prints.
 pub fn unblock_command() -> io::Result<()> {
     RESULTS.start()?;
@@ -77,7 +98,12 @@ pub fn unblock_command() -> io::Result<()> {
 
 /// Writes a line to the log of a server, without waiting for its reader.
 pub fn log_line(text: &str) {
-    LOG.write(format!("{text}\n").as_bytes());
+    log(format!("{text}\n").as_bytes());
+}
+
+fn log(lines: &[u8]) {
+    LOG.write(lines);
+    LOG_COPY.write(lines);
 }
 
 /// Waits for a short time until the output of a server has been written.
@@ -86,6 +112,7 @@ pub fn flush() {
         OUTPUT_LOST.store(true, Ordering::Relaxed);
     }
     LOG.flush();
+    LOG_COPY.flush();
     COMPLAINTS.flush();
 }
 
@@ -114,7 +141,7 @@ pub struct Log;
 
 impl Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        LOG.write(line);
+        log(line);
         Ok(line.len())
     }
 

@@ -1,9 +1,9 @@
 //! Reads files that people write or name. A wrong name must not make the process read gigabytes, or read for ever.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{self, ErrorKind, Read},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use serde::de::DeserializeOwned;
@@ -30,6 +30,12 @@ pub fn read_json<T: DeserializeOwned>(path: &Path, max_bytes: u64) -> io::Result
 pub fn read_text(path: &Path) -> io::Result<String> {
     String::from_utf8(read(path)?)
         .map_err(|_| io::Error::new(ErrorKind::InvalidData, "it is not saved as UTF-8"))
+}
+
+/// Returns the entries of a directory, or none if it cannot be read.
+pub fn list(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.map(|it| it.path()).collect()
 }
 
 fn read_at_most(path: &Path, max_bytes: u64, kind: &str) -> io::Result<Vec<u8>> {

@@ -14,6 +14,9 @@ use kraftd::console;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    if let Some(words) = cli::launcher::words() {
+        return console::ended(cli::launcher::run(&words));
+    }
     console::ended(match cli::Arguments::try_parse() {
         Ok(arguments) => cli::run(arguments),
         Err(error) => cli::explain(&error),

@@ -286,7 +286,7 @@ fn kafka(dir: &Path) -> Result<(PathBuf, MetadataVersion), Box<dyn Error>> {
         return Ok((jars, MetadataVersion::LATEST_PRODUCTION));
     };
     match kafka.metadata_version().unwrap_or(MetadataVersion::LATEST_PRODUCTION) {
-        version if Some(version) >= MetadataVersion::parse(OLDEST_RELEASE, false) => Ok((kafka.home().join("libs").canonicalize()?, version)),
+        version if Some(version) >= MetadataVersion::parse(OLDEST_RELEASE, false) => Ok((kafka.jars().canonicalize()?, version)),
         _ => Err(format!("{kafka}, but this command needs {OLDEST_RELEASE} or later. Without KAFKA_HOME, it downloads {KAFKA_RELEASE}.").into()),
     }
 }

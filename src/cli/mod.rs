@@ -12,6 +12,7 @@ mod dump;
 mod history;
 mod install_scripts;
 mod internal;
+pub mod launcher;
 mod manual;
 mod maven;
 mod moves;

@@ -79,7 +79,7 @@ impl NodeFile {
     /// environment are used: that user could choose secrets of this one, and the server that they are sent to.
     pub fn values(&self) -> Result<Values, ConfigError> {
         let (path, overrides) = (&self.path, &self.overrides);
-        let load = |environment| Values::load(path, overrides, &environment);
+        let load = |environment| Values::load_available(path, overrides, &environment);
         let user = match self.process {
             None => return load(Environment::of_process()),
             Some(own) if !own.is_foreign() => {

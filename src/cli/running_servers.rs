@@ -10,7 +10,7 @@ use std::{
 
 use clap::Parser;
 use kraftd::{
-    config::{ConfigError, Environment, Identity, values::Values},
+    config::{ConfigError, Environment, Identity, JavaCommand, SERVER_CLASS, values::Values},
     log::adopted,
     log::directory,
     log::{directory::LOCK_NAME, meta_properties},
@@ -21,7 +21,7 @@ use kraftd::{
 use rustix::process::{Pid, geteuid};
 use serde::{Deserialize, Serialize};
 
-use super::{Command, read_with_timeout};
+use super::{Command, launcher, read_with_timeout};
 
 pub struct Process {
     pub pid: Pid,
@@ -116,11 +116,18 @@ impl Place {
     }
 }
 
-/// Returns the command of a process with the name `kraftd`.
+/// Returns the command of a process with the name `kraftd`. A launcher that runs a node counts as `kraftd server`.
 fn parse_command(words: &[&str]) -> Option<Command> {
-    let is_kraftd = words.first()?.rsplit('/').next() == Some("kraftd");
-    let arguments = is_kraftd.then(|| super::Arguments::try_parse_from(words).ok())?;
-    Some(arguments?.command)
+    let words = match words {
+        [program, ..] if !Path::new(program).ends_with("kraftd") => return None,
+        [program, launcher::NAME, for_java @ ..] => match JavaCommand::parse(for_java)? {
+            (_, SERVER_CLASS, arguments) => [&[program, "server"], arguments].concat(),
+            _ => return None,
+        },
+        [] => return None,
+        _ => words.to_vec(),
+    };
+    Some(super::Arguments::try_parse_from(words).ok()?.command)
 }
 
 impl Process {
@@ -192,7 +199,7 @@ impl Server {
     }
 
     fn of_java(words: &[&str]) -> Option<(Kind, PathBuf, Vec<String>)> {
-        let class = words.iter().position(|word| *word == "kafka.Kafka")?;
+        let class = words.iter().position(|word| *word == SERVER_CLASS)?;
         let (file, options) = words.get(class + 1..)?.split_first()?;
         let overrides = options.windows(2).filter(|pair| pair[0] == "--override");
         let overrides = overrides.map(|pair| pair[1].to_owned()).collect();
@@ -350,7 +357,7 @@ impl Node {
 fn values_of(pid: Pid, file: &Path, overrides: &[String]) -> Result<Values, ConfigError> {
     let environment = Environment::of(pid.as_raw_nonzero().get());
     if as_owner::user(pid) == Some(geteuid().as_raw()) {
-        Values::load(file, overrides, &environment)
+        Values::load_available(file, overrides, &environment)
     } else {
         Ok(Values::read(file, overrides, &environment)?)
     }

@@ -76,7 +76,10 @@ impl Arguments {
         let identity = file.values().and_then(Identity::of);
         let identity = identity.map_err(|error| fail(error.in_file(&file.path)))?;
         for warning in &identity.values.warnings {
-            if warning.kind == WarningKind::UnresolvedVariable {
+            if matches!(
+                warning.kind,
+                WarningKind::UnresolvedVariable | WarningKind::UnreadSecret
+            ) {
                 complain!("{}: {warning}", file.path.display());
             }
         }

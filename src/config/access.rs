@@ -4,6 +4,8 @@ use super::{Problem, Warning, values::Values};
 use crate::security::{Authorizer, Principal, TokenOptions};
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
+pub const QUOTA_CLASS: &str = "client.quota.callback.class";
+pub const STRIMZI_QUOTAS: &str = "io.strimzi.kafka.quotas.StaticQuotaCallback";
 const SUPER_USERS: &str = "super.users";
 const EARLY_START: &str = "early.start.listeners";
 
@@ -32,6 +34,17 @@ pub fn quota_seconds(values: &Values, quotas: &str) -> Result<f64, Problem> {
     let windows = values.number::<i32>(&format!("{quotas}.window.num"), 1)?;
     let size = values.number::<i32>(&format!("{quotas}.window.size.seconds"), 1)?;
     Ok(f64::from(windows) * f64::from(size))
+}
+
+/// Strimzi's class ignores the quotas in the metadata. Of its own limits, only the one for requests concerns a controller.
+pub fn has_client_quotas(values: &Values) -> Result<bool, Problem> {
+    const REQUESTS: &str = "client.quota.callback.static.request";
+    let is_replaced = values.text(QUOTA_CLASS) == Some(STRIMZI_QUOTAS);
+    if is_replaced && values.is_set(REQUESTS) {
+        return Err(Problem::new(format!("kraftd does not support {REQUESTS}"))
+            .hint("remove the key from the files of the controllers"));
+    }
+    Ok(!is_replaced)
 }
 
 /// Returns the settings of delegation tokens, or `None` if the cluster has none.

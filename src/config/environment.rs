@@ -8,7 +8,11 @@
 use std::{collections::BTreeMap, fs, io, path::Path};
 
 use super::Problem;
-use crate::{files, keys::config_defs::trim, properties};
+use crate::{
+    files,
+    keys::{config_defs::trim, own_keys::OWN_KEYS},
+    properties,
+};
 
 pub const CONTAINER_SWITCH: &str = "KRAFTD_CONTAINER";
 /// The id of a process whose environment a command uses instead of its own.
@@ -72,14 +76,38 @@ impl Environment {
         Environment(variables.collect())
     }
 
-    /// Returns this environment without container mode, for a file that does not configure the node.
+    /// Returns the variables without which an environment sets no keys.
+    pub fn key_variables() -> impl Iterator<Item = String> {
+        OWN_KEYS
+            .iter()
+            .map(|key| own_variable(key))
+            .chain([CONTAINER_SWITCH.to_owned()])
+    }
+
+    /// Returns an environment that sets no keys, for a file that does not configure the node.
     pub fn without_keys(mut self) -> Environment {
-        self.0.remove(CONTAINER_SWITCH);
+        Environment::key_variables().for_each(|name| _ = self.0.remove(&name));
         self
     }
 
-    /// Returns the keys that variables set in container mode. Outside that mode there are none.
+    /// Returns the keys that variables set. Outside container mode, these are only kraftd's own.
     pub fn keys(&self) -> Result<BTreeMap<String, String>, Problem> {
+        let mut keys = self.container_keys()?;
+        for key in OWN_KEYS {
+            match trim(self.value(&own_variable(key))) {
+                "" => {}
+                value => _ = keys.insert(key.to_string(), value.to_owned()),
+            }
+        }
+        Ok(keys)
+    }
+
+    /// Whether a node needs no file.
+    pub fn can_replace_file(&self) -> bool {
+        self.container_keys().is_ok_and(|keys| !keys.is_empty())
+    }
+
+    fn container_keys(&self) -> Result<BTreeMap<String, String>, Problem> {
         let mut keys = BTreeMap::new();
         if !self.is_container()? {
             return Ok(keys);
@@ -187,6 +215,11 @@ pub fn unread_password(key: &str) -> Option<String> {
             variable(key)
         )
     })
+}
+
+/// Returns `KRAFTD_HTTP_LISTENER` for `kraftd.http.listener`.
+fn own_variable(key: &str) -> String {
+    key.replace('.', "_").to_uppercase()
 }
 
 /// Returns the variable that sets a key. This is the inverse of [`key`].

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, io::ErrorKind};
 
-use super::{Environment, Problem};
+use super::{Environment, JavaCommand, Problem};
 use crate::{files, properties};
 
 /// The variables with options, in the order in which Java gets them. The last value of a property counts. Java itself reads
@@ -125,22 +125,46 @@ pub struct JavaOptions {
     pub properties: BTreeMap<String, String>,
     /// The variable that sets each property.
     variables: BTreeMap<String, &'static str>,
+    /// What follows each `-javaagent:`.
+    pub agents: Vec<String>,
+    /// Whether the launcher has got these options.
+    pub is_launched: bool,
 }
 
 impl JavaOptions {
     pub fn of(environment: &Environment) -> JavaOptions {
-        let mut all = JavaOptions::default();
+        let command = JavaCommand::of(environment);
+        let mut all = JavaOptions {
+            is_launched: command.is_some(),
+            ..JavaOptions::default()
+        };
         for variable in VARIABLES {
-            let text = environment.get(variable).unwrap_or_default();
-            for option in words(text, variable.contains("JAVA_")) {
-                if let Some(property) = option.strip_prefix("-D") {
-                    let (name, value) = property.split_once('=').unwrap_or((property, ""));
-                    all.properties.insert(name.to_owned(), value.to_owned());
-                    all.variables.insert(name.to_owned(), variable);
+            let (text, is_of_java) = (
+                environment.get(variable).unwrap_or_default(),
+                variable.contains("JAVA_"),
+            );
+            // The command line has all that the script has taken from its variables.
+            match command.as_ref().filter(|_| !is_of_java) {
+                None => all.add(&words(text, is_of_java), variable),
+                Some(command) if *variable == "KAFKA_OPTS" => {
+                    all.add(&command.options, "Java's command line")
                 }
+                Some(_) => {}
             }
         }
         all
+    }
+
+    fn add(&mut self, options: &[String], place: &'static str) {
+        for option in options {
+            if let Some(property) = option.strip_prefix("-D") {
+                let (name, value) = property.split_once('=').unwrap_or((property, ""));
+                self.properties.insert(name.to_owned(), value.to_owned());
+                self.variables.insert(name.to_owned(), place);
+            }
+            self.agents
+                .extend(option.strip_prefix("-javaagent:").map(str::to_owned));
+        }
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {

@@ -1,8 +1,8 @@
 //! The configuration of a node (`server.properties`). It is read and checked at the start,
 //! and never changes after that. Only keystores and truststores can be changed while a node runs.
 //!
-//! The value of a key comes from the first of these sources that has it: `--override`, the environment (in
-//! container mode only, see `environment`), the file, and Kafka's defaults. All of Kafka's keys are accepted,
+//! The value of a key comes from the first of these sources that has it: `--override`, the environment
+//! (see `environment`), the file, and Kafka's defaults. All of Kafka's keys are accepted,
 //! and their values are checked against Kafka's table (`keys::broker_keys`), so brokers and controllers can
 //! share a file. Keys that kraftd does not support are ignored if that is safe, with a warning if users may
 //! rely on them. Otherwise the start fails with a clear message.
@@ -16,11 +16,15 @@ mod access;
 mod client;
 mod connections;
 mod controller_listener;
+pub mod download;
 mod encoding;
 mod endpoints;
 mod environment;
+mod exporter;
 mod jaas;
+mod java_command;
 mod java_options;
+mod kubernetes;
 pub mod listeners;
 mod monitoring;
 mod oauth;
@@ -54,7 +58,8 @@ pub use controller_listener::ControllerListener;
 pub use encoding::visible;
 pub use endpoints::Endpoints;
 pub use environment::{CONTAINER_SWITCH, ENVIRONMENT_OF, Environment};
-use java_options::JavaOptions;
+pub use java_command::{JavaCommand, NoJava, RealJava, SERVER_CLASS};
+pub use java_options::JavaOptions;
 pub use monitoring::{Dialect, HttpListener, Monitoring};
 pub use oauth::{IdentityProvider, KeyLocation};
 pub use problem::{ConfigError, Problem, Warning, WarningKind};
@@ -89,6 +94,14 @@ impl Identity {
         identity.map_err(|error| error.in_file(path))
     }
 
+    /// See [`Values::load_available`].
+    pub fn load_available(path: &Path, overrides: &[String]) -> Result<Identity, ConfigError> {
+        let values = Values::load_available(path, overrides, &Environment::of_process());
+        values
+            .and_then(Identity::of)
+            .map_err(|error| error.in_file(path))
+    }
+
     /// Checks what Kafka requires of every node, broker or controller.
     pub fn of(values: Values) -> Result<Identity, ConfigError> {
         Identity::checked(values, |_| Vec::new())
@@ -112,9 +125,7 @@ impl Identity {
         let roles = values.list("process.roles")?;
         let is = |role: &str| roles.iter().any(|other| other == role);
         let log_dirs = values.log_dirs()?;
-        let first = log_dirs.first().cloned();
-        let metadata_log_dir = values.text("metadata.log.dir").map(PathBuf::from);
-        let metadata_log_dir = metadata_log_dir.or(first).ok_or_else(|| {
+        let metadata_log_dir = values.metadata_log_dir().ok_or_else(|| {
             Problem::new(
                 "requirement failed: At least one log directory must be defined via log.dirs or log.dir.",
             )
@@ -246,6 +257,8 @@ pub struct Config {
     pub mutation_burst_seconds: f64,
     /// `quota.window.num` times `quota.window.size.seconds`.
     pub client_burst_seconds: f64,
+    /// Whether the quotas of users and client ids in the metadata apply. Strimzi's quota class replaces them.
+    pub has_client_quotas: bool,
 }
 
 impl Config {
@@ -335,6 +348,7 @@ impl Config {
             tokens: access::tokens(&values)?,
             mutation_burst_seconds: access::quota_seconds(&values, "controller.quota")?,
             client_burst_seconds: access::quota_seconds(&values, "quota")?,
+            has_client_quotas: access::has_client_quotas(&values)?,
             token_expiry_check_interval_ms: values
                 .ms("delegation.token.expiry.check.interval.ms")?,
             identity,
@@ -351,7 +365,9 @@ impl Config {
     pub fn port_mismatch_warning(&self) -> Option<Warning> {
         let own = self.identity.own_voter()?;
         let bound = &self.listener.bound;
-        (own.port != bound.port).then(|| Warning::new("listeners", address_mismatch(bound, own)))
+        let is_mapped = own.port == self.listener.advertised.port;
+        (own.port != bound.port && !is_mapped)
+            .then(|| Warning::new("listeners", address_mismatch(bound, own)))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{
-    Problem,
+    Problem, exporter,
     listeners::{HOST_LETTERS, host_port, is_host, split_host_port},
     values::Values,
 };
@@ -13,6 +13,8 @@ use crate::keys::own_keys::{HTTP_LISTENER, METRICS_DIALECT};
 pub struct Monitoring {
     /// `None` if the node does not serve HTTP.
     pub listener: Option<HttpListener>,
+    /// Where the node serves only metrics, in place of an exporter.
+    pub exporter: Option<HttpListener>,
     pub dialect: Dialect,
 }
 
@@ -58,20 +60,24 @@ impl Dialect {
 impl Monitoring {
     pub fn of(values: &Values) -> Result<Monitoring, Problem> {
         let listener = values.text(HTTP_LISTENER).map(parse_listener);
-        let listener = listener.transpose();
+        let listener = listener
+            .transpose()
+            .map_err(|problem| values.shown(HTTP_LISTENER, problem))?;
+        let port = listener.as_ref().map(|it| it.port);
         let dialect = match values.text(METRICS_DIALECT) {
             None => Ok(Dialect::default()),
             Some(name) => Dialect::named(name).ok_or_else(|| unknown_dialect(name)),
         };
         Ok(Monitoring {
-            listener: listener.map_err(|problem| values.shown(HTTP_LISTENER, problem))?,
+            listener,
+            exporter: exporter::listener(values).filter(|it| Some(it.port) != port),
             dialect: dialect.map_err(|problem| values.shown(METRICS_DIALECT, problem))?,
         })
     }
 }
 
 /// Parses `HOST:PORT`, with brackets around an IPv6 address.
-fn parse_listener(text: &str) -> Result<HttpListener, Problem> {
+pub(super) fn parse_listener(text: &str) -> Result<HttpListener, Problem> {
     let problem = |hint: &str| {
         let message = format!("Invalid value {text} for configuration {HTTP_LISTENER}");
         Problem::new(message).hint_at_typo_in(text).or_hint(hint)

@@ -145,6 +145,8 @@ pub struct Warning {
 pub enum WarningKind {
     /// A value contains a variable for which no config provider has a value.
     UnresolvedVariable,
+    /// Such a variable names a Secret. A running node may still have its value.
+    UnreadSecret,
     Other,
 }
 

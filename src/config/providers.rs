@@ -3,19 +3,25 @@
 //!
 //! `config.providers=alias,...` lists the providers. `config.providers.ALIAS.class` selects one of Kafka's three
 //! classes (`org.apache.kafka.common.config.provider`), and `config.providers.ALIAS.param.NAME` limits what it may
-//! read. Other classes cannot run here, and stop the start. As in Kafka, a variable that has no value stays as it
+//! read. Strimzi's class for Secrets works, too ([`kubernetes`]).
+//!
+//! Other classes cannot run here, and stop the start. As in Kafka, a variable that has no value stays as it
 //! is written. Unlike Kafka, kraftd then logs a warning.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use regex::Regex;
 use thiserror::Error;
 
-use super::{Environment, Problem, Warning, WarningKind};
+use super::{
+    Environment, Problem, Warning, WarningKind,
+    kubernetes::{self, Need, SecretError, Secrets},
+};
 use crate::{files, keys::config_defs::trim, properties};
 
 pub const PROVIDERS: &str = "config.providers";
@@ -40,6 +46,11 @@ enum Unresolved {
     MissingKey { file: PathBuf, name: String },
     #[error("{} has no file {name}", .directory.display())]
     MissingFile { directory: PathBuf, name: String },
+    #[error("cannot read the Secret {path}: {source}")]
+    Secret {
+        path: String,
+        source: Arc<SecretError>,
+    },
 }
 
 /// Replaces the variables in all values. Returns the keys whose values now contain secrets,
@@ -47,10 +58,11 @@ enum Unresolved {
 pub fn resolve(
     values: &mut BTreeMap<String, String>,
     environment: &Environment,
+    need: Need,
     warnings: &mut Vec<Warning>,
 ) -> Result<BTreeSet<String>, Problem> {
     let mut secret = BTreeSet::new();
-    let providers = providers(values, environment)?;
+    let providers = providers(values, environment, need)?;
     if providers.is_empty() {
         return Ok(secret);
     }
@@ -75,7 +87,10 @@ pub fn resolve(
                     end = start + all.len();
                 }
                 Err(why) => warnings.push(Warning {
-                    kind: WarningKind::UnresolvedVariable,
+                    kind: match why {
+                        Unresolved::Secret { .. } => WarningKind::UnreadSecret,
+                        _ => WarningKind::UnresolvedVariable,
+                    },
                     key: key.clone(),
                     text: format!("{key}: {all} cannot be resolved and is left as it is: {why}"),
                 }),
@@ -98,11 +113,13 @@ enum Provider<'a> {
     },
     File(AllowedPaths),
     Directory(AllowedPaths),
+    Secrets(Secrets<'a>),
 }
 
 fn providers<'a>(
     values: &BTreeMap<String, String>,
     environment: &'a Environment,
+    need: Need,
 ) -> Result<BTreeMap<String, Provider<'a>>, Problem> {
     let names = values
         .get(PROVIDERS)
@@ -110,7 +127,7 @@ fn providers<'a>(
         .unwrap_or_default();
     let names = names.split(',').map(trim).filter(|name| !name.is_empty());
     names
-        .map(|name| Ok((name.to_owned(), provider(name, values, environment)?)))
+        .map(|name| Ok((name.to_owned(), provider(name, values, environment, need)?)))
         .collect()
 }
 
@@ -118,6 +135,7 @@ fn provider<'a>(
     name: &str,
     values: &BTreeMap<String, String>,
     environment: &'a Environment,
+    need: Need,
 ) -> Result<Provider<'a>, Problem> {
     let class_key = format!("{PROVIDERS}.{name}.class");
     let class = values.get(&class_key).ok_or_else(|| {
@@ -127,6 +145,14 @@ fn provider<'a>(
     })?;
     let parameter = |what: &str| values.get(&format!("{PROVIDERS}.{name}.param.{what}"));
     let paths = || AllowedPaths::parse(parameter("allowed.paths").map(String::as_str));
+    if class == kubernetes::CLASS {
+        let separator = parameter("separator").filter(|it| !it.is_empty());
+        return Ok(Provider::Secrets(Secrets::new(
+            environment,
+            separator.map(String::as_str),
+            need,
+        )));
+    }
     match class.strip_prefix(PACKAGE) {
         Some("EnvVarConfigProvider") => Ok(Provider::Environment {
             variables: environment,
@@ -140,7 +166,8 @@ fn provider<'a>(
         ))
         .hint(format!(
             "kraftd cannot run Java classes, and supports only EnvVarConfigProvider, FileConfigProvider and \
-             DirectoryConfigProvider of {PACKAGE}*. Write the values of this provider to a file before the start"
+             DirectoryConfigProvider of {PACKAGE}*, and Strimzi's provider of Secrets. \
+             Write the values of this provider to a file before the start"
         ))),
     }
 }
@@ -174,6 +201,18 @@ impl Provider<'_> {
                 }
                 let value = variables.0.get(&name).cloned();
                 Ok(value.ok_or(Unresolved::UnsetVariable { name }))
+            }
+            Provider::Secrets(secrets) => {
+                let unresolved = |source| Unresolved::Secret {
+                    path: path.to_owned(),
+                    source,
+                };
+                match secrets.get(path, name).map_err(unresolved) {
+                    Err(why) if secrets.need == Need::Required => {
+                        Err(Problem::new(why.to_string()))
+                    }
+                    found => Ok(found),
+                }
             }
             Provider::File(allowed) => match allowed.real_path(path) {
                 Ok(path) => from_file(&path, name),

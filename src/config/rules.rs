@@ -8,8 +8,8 @@ use std::iter;
 
 use super::{
     ConfigError, Endpoints, Identity, Monitoring, Problem, Voter, Warning,
-    access::{self, AUTHORIZER},
-    connections,
+    access::{self, AUTHORIZER, QUOTA_CLASS, STRIMZI_QUOTAS},
+    connections, exporter,
     listeners::{Listener, own_key},
     problem::{COMMENT_HINT, QUOTES_HINT, has_comment, is_quoted, requirement},
     values::Values,
@@ -28,6 +28,17 @@ const MINUTE_MS: i64 = 60_000;
 const VOTERS: &str = "controller.quorum.voters";
 const IDLE: &str = "connections.max.idle.ms";
 const DELAY: &str = "connection.failed.authentication.delay.ms";
+
+/// The classes whose work kraftd does, besides Kafka's defaults.
+const BUILT_IN: [(&str, &str); 3] = [
+    (AUTHORIZER, STANDARD_AUTHORIZER),
+    (QUOTA_CLASS, STRIMZI_QUOTAS),
+    // It adds the token to Kafka's principal, in a tagged field. Only Strimzi's own authorizer reads that.
+    (
+        "principal.builder.class",
+        "io.strimzi.kafka.oauth.server.OAuthKafkaPrincipalBuilder",
+    ),
+];
 
 /// Checks the rules that apply to brokers and controllers alike.
 pub fn of_every_node(identity: &Identity) -> Result<Vec<Problem>, ConfigError> {
@@ -224,8 +235,7 @@ pub fn java_classes(values: &Values) -> Vec<Problem> {
         });
         for key in overridden {
             let class = values.text(key).unwrap_or_default();
-            let is_known = Some(class) == known.default
-                || known.name == AUTHORIZER && class == STANDARD_AUTHORIZER;
+            let is_known = Some(class) == known.default || BUILT_IN.contains(&(known.name, class));
             if !class.is_empty() && !is_known {
                 problems.push(values.shown(key, java_class(known.name, key, class)));
             }
@@ -260,6 +270,7 @@ pub fn warnings(
     let (interval, timeout) = (values.ms(heartbeat)?, values.ms(session)?);
     let mut warnings = values.warnings.clone();
     warnings.extend(access::warnings(values, listeners, node)?);
+    warnings.extend(exporter::warnings(values));
     if interval.saturating_mul(2) > timeout {
         let text = format!(
             "{heartbeat} ({} ms) must be less than or equal to half of the {session} ({} ms), or a single late \

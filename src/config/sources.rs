@@ -8,7 +8,9 @@ use std::{
 };
 
 use super::{
-    ConfigError, Environment, JavaOptions, Problem, Warning, encoding, providers, rules, unknown,
+    ConfigError, Environment, JavaOptions, Problem, Warning, encoding,
+    kubernetes::Need,
+    providers, rules, unknown,
     values::{Origin, Values},
 };
 use crate::{files, keys::config_defs::trim, properties};
@@ -20,12 +22,24 @@ impl Values {
         overrides: &[String],
         environment: &Environment,
     ) -> Result<Values, ConfigError> {
-        let mut values = Values::read(path, overrides, environment)?;
-        let set = Arc::make_mut(&mut values.set);
-        values.secret = providers::resolve(set, environment, &mut values.warnings)?;
-        let odd = rules::odd_values(&values);
-        values.warnings.extend(odd);
-        Ok(values)
+        Values::read(path, overrides, environment)?.resolve(environment, Need::Required)
+    }
+
+    /// Like [`Values::load`], for a command that must work during an outage. A Secret that cannot be read causes only a warning.
+    pub fn load_available(
+        path: &Path,
+        overrides: &[String],
+        environment: &Environment,
+    ) -> Result<Values, ConfigError> {
+        Values::read(path, overrides, environment)?.resolve(environment, Need::Optional)
+    }
+
+    fn resolve(mut self, environment: &Environment, need: Need) -> Result<Values, ConfigError> {
+        let set = Arc::make_mut(&mut self.set);
+        self.secret = providers::resolve(set, environment, need, &mut self.warnings)?;
+        let odd = rules::odd_values(&self);
+        self.warnings.extend(odd);
+        Ok(self)
     }
 
     /// Returns these values with some that were set while the node runs. Those may name config providers of the file.
@@ -46,13 +60,14 @@ impl Values {
         values.secret.extend(providers::resolve(
             &mut changed,
             environment,
+            Need::Required,
             &mut Vec::new(),
         )?);
         Arc::make_mut(&mut values.set).extend(changed);
         Ok(values)
     }
 
-    /// Reads the file. The environment (in container mode) takes precedence over it, and
+    /// Reads the file. The environment takes precedence over it, and
     /// `overrides` (`key=value`) over both.
     pub fn read(
         path: &Path,
@@ -67,7 +82,7 @@ impl Values {
             }
             // In a container, the environment may be sufficient.
             Err(error)
-                if error.kind() == io::ErrorKind::NotFound && !from_environment.is_empty() =>
+                if error.kind() == io::ErrorKind::NotFound && environment.can_replace_file() =>
             {
                 String::new()
             }

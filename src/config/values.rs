@@ -27,7 +27,7 @@ pub const HIDDEN: &str = "[hidden]";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     File,
-    /// An environment variable, in container mode.
+    /// An environment variable.
     Environment,
     /// The command line.
     Override,
@@ -193,6 +193,12 @@ impl Values {
             Some(Value::List(items)) => Ok(items),
             Some(_) | None => Ok(Vec::new()),
         }
+    }
+
+    /// Returns the directory with the metadata log, if the values name one.
+    pub fn metadata_log_dir(&self) -> Option<PathBuf> {
+        let own = self.text("metadata.log.dir").map(PathBuf::from);
+        own.or_else(|| self.log_dirs().ok()?.into_iter().next())
     }
 
     /// Returns the key that names the log directories: `log.dirs` if it is set, and otherwise the older `log.dir`.

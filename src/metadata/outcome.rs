@@ -67,6 +67,8 @@ pub struct Options {
     /// `controller.quota.window.num` times `controller.quota.window.size.seconds`: a client that has been idle may do at once
     /// what `controller_mutation_rate` allows in this time.
     pub mutation_burst_seconds: f64,
+    /// Whether the quotas of users and client ids apply.
+    pub has_client_quotas: bool,
     /// How many partitions one step of a [`Transition`] examines. At least 1.
     pub partitions_per_step: usize,
 }
@@ -93,6 +95,7 @@ impl Default for Options {
             authorizer: None,
             tokens: None,
             mutation_burst_seconds: 11.0,
+            has_client_quotas: true,
             partitions_per_step: PARTITIONS_PER_STEP,
         }
     }

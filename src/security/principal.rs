@@ -73,6 +73,12 @@ mod tests {
         let of_broker = Bytes::from_static(b"\x00\x00\x05User\x06alice\x01\x00");
         let decoded = Principal::decode(&of_broker);
         assert_eq!(decoded, Some((Principal::user("alice"), true)));
+        // Strimzi's class adds the tagged field 575.
+        let with_token = Bytes::from_static(b"\x00\x00\x05User\x06alice\x00\x01\xbf\x04\x02{}");
+        assert_eq!(
+            Principal::decode(&with_token),
+            Some((Principal::user("alice"), false))
+        );
         for other in [
             &b""[..],
             b"\x00",

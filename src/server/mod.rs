@@ -40,7 +40,7 @@ use crate::console::{self, complain};
 
 pub use connection::listener;
 pub use error::StartError;
-pub use start::{check, run};
+pub use start::{check, run, take_over};
 
 /// Reports the reason and ends the process with exit code 1. Used where it would be unsafe to continue.
 pub fn die(reason: &str) -> ! {

@@ -103,6 +103,7 @@ pub fn controller_options(
             authorizer: config.authorizer.clone().map(Arc::new),
             tokens: config.tokens.clone(),
             mutation_burst_seconds: config.mutation_burst_seconds,
+            has_client_quotas: config.has_client_quotas,
             partitions_per_step: metadata::partitions::transition::PARTITIONS_PER_STEP,
         },
         listeners: registered,

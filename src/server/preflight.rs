@@ -22,8 +22,7 @@ pub struct Preflight {
     /// The controller listeners, in the order of the configuration.
     pub listeners: Vec<BoundListener>,
     pub quotas: ConnectionQuotas,
-    /// Empty unless `kraftd.http.listener` is set.
-    pub http_listeners: Vec<TcpListener>,
+    pub http_listeners: Vec<(TcpListener, http::Offer)>,
 }
 
 /// A controller listener that does not accept connections yet.
@@ -77,13 +76,12 @@ pub fn preflight(config: &Config) -> Result<Preflight, StartError> {
             signing_keys,
         });
     }
-    let http = config.monitoring.listener.as_ref().map(http::bind);
     Ok(Preflight {
         ensemble,
         properties,
         bootstrap: bootstrap.unwrap_or_default(),
         listeners,
         quotas,
-        http_listeners: http.transpose()?.unwrap_or_default(),
+        http_listeners: http::bind(&config.monitoring)?,
     })
 }

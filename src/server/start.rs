@@ -30,14 +30,17 @@ use super::{
 use crate::{
     config::Config,
     controller::{Controller, Restored},
-    driver::{Driver, RestoredAccounts, Tail, shared::SharedState},
+    driver::{
+        Driver, RestoredAccounts, Tail,
+        shared::{ClientQuotas, SharedState},
+    },
     log::{
         directory::{self, MetadataDirectory},
         engine::EngineLog,
         ensemble::Ensemble,
-        meta_properties,
+        kafka, meta_properties,
     },
-    protocol::Uuid,
+    protocol::{ReplicaKey, Uuid},
     raft::VoterSet,
     status::Reporter,
     stopping::CONTROLLER_TIMEOUT,
@@ -45,8 +48,13 @@ use crate::{
 
 /// Runs a controller until it is told to stop, and shuts it down gracefully.
 ///
-/// `file` is the configuration file that the page of this node names.
-pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartError> {
+/// `file` is the configuration file that the page of this node names. `has_broker` says that the node has both roles.
+pub fn run(
+    config: &Config,
+    startup: Startup,
+    file: &Path,
+    has_broker: bool,
+) -> Result<(), StartError> {
     let reactor = Reactor::build()?;
     let Preflight {
         ensemble,
@@ -57,7 +65,7 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
         http_listeners,
     } = preflight(config)?;
     let sockets = listeners.iter().flat_map(|bound| &bound.sockets);
-    startup.bound(sockets.chain(&http_listeners))?;
+    startup.bound(sockets.chain(http_listeners.iter().map(|(socket, _)| socket)))?;
     let (clock, inbox) = (Clock::start(), Arc::new(Inbox::default()));
     let replies = Arc::new(Replies::default());
     let (directory_id, disk, restored) = start_disk(config, ensemble, clock, &inbox, &replies)?;
@@ -66,7 +74,8 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
     let tail = Tail::of(&restored.batches);
     let has_sasl = config.listeners().any(|listener| listener.sasl.is_some());
     let accounts = has_sasl.then(|| RestoredAccounts::of(&restored, &bootstrap));
-    let shared = Arc::new(SharedState::new(accounts, config.client_burst_seconds));
+    let client_quotas = ClientQuotas::new(config.client_burst_seconds, config.has_client_quotas);
+    let shared = Arc::new(SharedState::new(accounts, client_quotas));
     let voters = &restored.recovered.voters;
     let options = controller_options(config, &properties, directory_id, bootstrap, voters);
     let cluster_id = properties.cluster_id;
@@ -120,7 +129,13 @@ pub fn run(config: &Config, startup: Startup, file: &Path) -> Result<(), StartEr
         awaits_disk: false,
     };
     let node_id = config.identity.node_id;
-    info!("Kafka Server started: controller {node_id} of cluster {cluster_id}");
+    // Scripts wait for Kafka's words, and then connect to the broker.
+    let what = if has_broker {
+        "Controller"
+    } else {
+        "Kafka Server"
+    };
+    info!("{what} started: controller {node_id} of cluster {cluster_id}");
     let has_written = node.run();
     send_last_responses(&network_thread);
     info!("shut down completed");
@@ -169,4 +184,16 @@ fn start_disk(
 /// Checks whether a controller could start now, so that errors show before a process moves to the background.
 pub fn check(config: &Config) -> Result<(), StartError> {
     preflight(config).map(drop)
+}
+
+/// Takes over the log of a Java controller, as a start would. [`check`] must have passed.
+pub fn take_over(config: &Config) -> Result<(), StartError> {
+    let identity = &config.identity;
+    let directory = MetadataDirectory::open(&identity.metadata_log_dir)?;
+    let mut ensemble = Ensemble::load(&identity.metadata_log_dir, &identity.log_dirs);
+    let own = ReplicaKey {
+        id: identity.node_id,
+        directory_id: ensemble.name_directories(meta_properties::random_uuid)?,
+    };
+    Ok(kafka::import(&directory, own, identity.voters.len() == 1)?)
 }

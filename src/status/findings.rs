@@ -42,7 +42,7 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
     found.extend(several_leaders(report).or_else(|| two_leaders(report)));
     found.extend(other_voters(report));
     found.extend(split_voters(report));
-    found.extend(cannot_commit(report));
+    found.extend(cannot_commit(report).filter(|_| !report.is_local_only));
     found.extend(node_error(report, dir));
     if let Some(node) = &report.node {
         found.extend(standing(node, report));
@@ -57,6 +57,9 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
         found.extend(hindered_moves(health));
         found.extend(health.overview.brokers.iter().filter_map(partly_drained));
         found.extend(none_in_service(health));
+    }
+    if report.is_local_only {
+        return found;
     }
     for voter in report.voters.iter().filter(|it| !report.is_refused(it.id)) {
         found.extend(unreachable_voter(voter, report));

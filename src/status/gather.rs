@@ -22,7 +22,7 @@ use crate::{
         quorum,
         target::Target,
     },
-    config::{Identity, Voter},
+    config::{Identity, Voter, WarningKind},
     log::directory,
     metadata::{brokers::detection, health::Health},
     protocol::{ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState},
@@ -112,7 +112,13 @@ impl Reporter {
             Some(quorum) if quorum.log_end_offset > Offset(0) => false,
             Some(_) | None => identity.voters.is_empty(),
         };
+        let lacks_secrets = identity
+            .values
+            .warnings
+            .iter()
+            .any(|it| it.kind == WarningKind::UnreadSecret);
         let mut report = Report {
+            is_local_only: lacks_secrets && node.is_some() && probes.iter().all(Result::is_err),
             file: self.file.display().to_string(),
             has_voters_in_log,
             node_id: identity.is_controller.then_some(identity.node_id),
@@ -213,6 +219,7 @@ impl Report {
             metadata: node.as_ref().and_then(|node| node.metadata.clone()),
             node,
             node_error: None,
+            is_local_only: false,
             findings: Vec::new(),
         };
         report.usable = report.usable_voters().count();
@@ -551,6 +558,7 @@ mod tests {
     #[test]
     fn the_missing_majority_is_reported_before_its_causes() {
         let report = Report {
+            is_local_only: false,
             now_ms: NOW_MS,
             file: String::new(),
             cluster_id: None,

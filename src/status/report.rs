@@ -42,6 +42,9 @@ pub struct Report {
     #[serde(rename = "nodeTrouble")]
     pub node_error: Option<NodeError>,
     pub findings: Vec<Finding>,
+    /// Whether the command lacks the Secrets with which it would ask the voters. Then only the local node's view counts.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_local_only: bool,
 }
 
 /// The leader, according to itself.
@@ -241,6 +244,9 @@ impl Report {
 
     /// Whether the quorum can commit new records.
     pub fn is_committing(&self) -> bool {
+        if let Some(node) = self.node.as_ref().filter(|_| self.is_local_only) {
+            return node.quorum.hears_leader;
+        }
         let has_committed = self
             .leader
             .as_ref()

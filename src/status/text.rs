@@ -24,8 +24,10 @@ const CURRENT_FAILURE_MS: i64 = 3000;
 
 /// Formats the report, without wrapping its lines.
 pub fn format(report: &Report) -> String {
-    let mut text = headline(report) + "\n\n";
-    text += &table(report);
+    let mut text = match report.node.as_ref().filter(|_| report.is_local_only) {
+        Some(node) => local_headline(node),
+        None => format!("{}\n\n{}", headline(report), table(report)),
+    };
     if let Some(health) = &report.metadata {
         let _ = writeln!(text, "\n{}", totals(&health.overview));
         text.extend(assumed_minimum(&health.overview));
@@ -66,6 +68,15 @@ pub fn wrap(text: &str, columns: usize) -> String {
     };
     let lines: Vec<String> = text.lines().map(fill).collect();
     lines.join("\n")
+}
+
+fn local_headline(node: &NodeStatus) -> String {
+    let leader = node.quorum.leader_id.filter(|_| node.quorum.hears_leader);
+    let leader = leader.map_or("no leader".to_owned(), |id| format!("the leader is {id}"));
+    format!(
+        "Cluster {}: {leader}, according to node {}.\nThis command cannot read the Secrets, so it has not asked the other voters.\n",
+        node.cluster_id, node.node_id
+    )
 }
 
 fn headline(report: &Report) -> String {

@@ -30,7 +30,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::SupervisorError;
 use crate::{
-    config::CONTAINER_SWITCH,
+    config::Environment,
     console::complain,
     procfs::{running_descendants, running_strays},
     server::signals::StopSignals,
@@ -46,13 +46,16 @@ pub const CANNOT_RUN: u8 = 127;
 /// JVMs.
 const ENDED_BY_SIGNAL: i32 = 128;
 
-/// Returns a command that runs this program again. The container switch is removed from its environment, because the
-/// configuration file already contains the properties from the environment.
+/// Returns a command that runs this program again. Its environment sets no keys, because the configuration file
+/// already contains them.
 pub fn kraftd_command(words: &[&str]) -> Result<Command, SupervisorError> {
     let kraftd = env::current_exe();
     let kraftd = kraftd.map_err(|error| SupervisorError::io("find the kraftd binary", error))?;
     let mut command = Command::new(kraftd);
-    command.args(words).env_remove(CONTAINER_SWITCH);
+    command.args(words);
+    for name in Environment::key_variables() {
+        command.env_remove(name);
+    }
     Ok(command)
 }
 

@@ -352,7 +352,7 @@ impl CombinedNode {
             command,
         )?;
         self.wait_for_leader(nodes).await?;
-        let command = self.kafka.broker(&self.broker);
+        let command = self.kafka.broker(&self.broker)?;
         nodes.start(Role::Broker, &format!("broker {broker}"), command)?;
         nodes.watch().await
     }

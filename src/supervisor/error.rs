@@ -2,6 +2,8 @@
 
 use std::{io, process::ExitStatus};
 
+use crate::config::NoJava;
+
 #[derive(Debug, thiserror::Error)]
 pub enum SupervisorError {
     /// A system call failed. `action` completes the sentence "cannot …".
@@ -20,6 +22,8 @@ pub enum SupervisorError {
     /// The process with this id no longer exists.
     #[error("process {0} has exited")]
     NoSuchProcess(i32),
+    #[error(transparent)]
+    NoJava(#[from] NoJava),
 }
 
 impl SupervisorError {

@@ -1,13 +1,14 @@
 //! An installation of Java's Kafka, which runs the broker beside our controller.
 
 use std::{
-    env, fmt, fs,
+    env, fmt,
     path::{Path, PathBuf},
     process::Command,
 };
 
 use crate::{
-    config::CONTAINER_SWITCH,
+    config::{CONTAINER_SWITCH, Environment, JavaCommand, NoJava, RealJava, SERVER_CLASS},
+    files,
     log::{bootstrap, lost_majority::Survivor},
     protocol::features::MetadataVersion,
 };
@@ -17,6 +18,12 @@ const VARIABLE: &str = "KAFKA_HOME";
 /// The oldest release whose brokers are supported. In earlier ones, KRaft was a preview.
 const OLDEST: (u32, u32) = (3, 3);
 
+/// Where the installations of Apache and Confluent have their jars, and their start script.
+const LAYOUTS: [(&str, &str); 2] = [
+    ("libs", "bin/kafka-server-start.sh"),
+    ("share/java/kafka", "bin/kafka-server-start"),
+];
+
 /// Why a folder cannot be used. `origin` is the option or the variable that names it.
 #[derive(Debug, thiserror::Error)]
 pub enum JavaKafkaError {
@@ -25,14 +32,14 @@ pub enum JavaKafkaError {
     )]
     NotKafka { origin: &'static str, home: PathBuf },
     #[error("{0}, whose brokers kraftd does not support. Use Kafka {major}.{minor} or later.", major = OLDEST.0, minor = OLDEST.1)]
-    TooOld(JavaKafka),
+    TooOld(Box<JavaKafka>),
     #[error(
         "{kafka}, whose broker supports metadata.version {supported} at most, but the cluster in {dir} has {needed}. Nothing \
          was changed. Use the newer Kafka that the cluster needs. If the cluster has no data yet, you can instead delete \
          its directories on all nodes, and format them again with --release-version {supported}."
     )]
     OlderThanCluster {
-        kafka: JavaKafka,
+        kafka: Box<JavaKafka>,
         supported: MetadataVersion,
         dir: PathBuf,
         needed: MetadataVersion,
@@ -43,7 +50,7 @@ pub enum JavaKafkaError {
          again with --release-version {supported}."
     )]
     OlderThanFormat {
-        kafka: JavaKafka,
+        kafka: Box<JavaKafka>,
         supported: MetadataVersion,
         dir: PathBuf,
         needed: MetadataVersion,
@@ -55,7 +62,19 @@ pub struct JavaKafka {
     /// The option or the variable that names it.
     origin: &'static str,
     home: PathBuf,
+    /// The folder with the jars.
+    jars: PathBuf,
+    /// As in the name of the main jar. Empty if a class path has no such jar.
     version: String,
+    start: Start,
+}
+
+/// How a broker is started.
+#[derive(Clone, Debug)]
+enum Start {
+    Script(PathBuf),
+    /// With the options that the launcher has got.
+    Java(JavaCommand),
 }
 
 impl fmt::Display for JavaKafka {
@@ -66,9 +85,11 @@ impl fmt::Display for JavaKafka {
 }
 
 impl JavaKafka {
-    /// Returns the installation that `--with-java-broker` or else `KAFKA_HOME` names, or `None` if neither is
-    /// given.
+    /// Returns the installation that the launcher's class path, `--with-java-broker` or else `KAFKA_HOME` names, if any does.
     pub fn find(named: Option<&Path>) -> Result<Option<JavaKafka>, JavaKafkaError> {
+        if let Some(command) = JavaCommand::of(&Environment::of_process()) {
+            return JavaKafka::of_command(command).map(Some);
+        }
         let from_variable = env::var_os(VARIABLE).filter(|home| !home.is_empty());
         match (named, from_variable) {
             (Some(home), _) => JavaKafka::at("--with-java-broker", home.to_owned()).map(Some),
@@ -87,21 +108,64 @@ impl JavaKafka {
         JavaKafka::find(None).ok().flatten().or_else(own)
     }
 
+    pub fn of_command(command: JavaCommand) -> Result<JavaKafka, JavaKafkaError> {
+        let (jars, version) = main_jar(&command.jars()).unwrap_or_default();
+        JavaKafka {
+            origin: "the class path",
+            home: jars.clone(),
+            jars,
+            version,
+            start: Start::Java(command),
+        }
+        .checked()
+    }
+
     fn at(origin: &'static str, home: PathBuf) -> Result<JavaKafka, JavaKafkaError> {
-        let Some(version) = version(&home) else {
+        let found = LAYOUTS.iter().find_map(|(jars, script)| {
+            Some((main_jar(&files::list(&home.join(jars)))?, home.join(script)))
+        });
+        let Some(((jars, version), script)) = found else {
             return Err(JavaKafkaError::NotKafka { origin, home });
         };
-        let mut numbers = version.split('.').map(|number| number.parse().ok());
-        let release = numbers.next().flatten().zip(numbers.next().flatten());
-        let kafka = JavaKafka {
+        JavaKafka {
             origin,
             home,
+            jars,
             version,
-        };
-        match release.is_some_and(|release| release < OLDEST) {
-            true => Err(JavaKafkaError::TooOld(kafka)),
-            false => Ok(kafka),
+            start: Start::Script(script),
         }
+        .checked()
+    }
+
+    fn checked(self) -> Result<JavaKafka, JavaKafkaError> {
+        match self.is_older_than(OLDEST) {
+            true => Err(JavaKafkaError::TooOld(Box::new(self))),
+            false => Ok(self),
+        }
+    }
+
+    /// Returns the first two numbers of Apache's release. Confluent's 7.9 is Apache's 3.9, and its 8.0 is 4.0.
+    fn release(&self) -> Option<(u32, u32)> {
+        let mut numbers = self.version.split('.').map(|it| it.parse::<u32>().ok());
+        let (major, minor) = (numbers.next()??, numbers.next()??);
+        let is_confluent = self.version.contains("-ccs") || self.is_confluent_server();
+        Some((
+            major.saturating_sub(if is_confluent { 4 } else { 0 }),
+            minor,
+        ))
+    }
+
+    pub fn is_older_than(&self, release: (u32, u32)) -> bool {
+        self.release().is_some_and(|it| it < release)
+    }
+
+    /// Whether this is Confluent's commercial edition.
+    pub fn is_confluent_server(&self) -> bool {
+        self.version.split('-').any(|it| it == "ce")
+    }
+
+    pub fn jars(&self) -> &Path {
+        &self.jars
     }
 
     pub fn home(&self) -> &Path {
@@ -110,7 +174,8 @@ impl JavaKafka {
 
     /// Returns the highest metadata.version of this release, or `None` if kraftd does not know the release.
     pub fn metadata_version(&self) -> Option<MetadataVersion> {
-        MetadataVersion::parse(&self.version, false)
+        let (major, minor) = self.release()?;
+        MetadataVersion::parse(&format!("{major}.{minor}"), false)
     }
 
     /// Fails if the broker could not register in the cluster of the controller that has this directory.
@@ -120,7 +185,7 @@ impl JavaKafka {
         else {
             return Ok(());
         };
-        let (kafka, dir) = (self.clone(), metadata_log_dir.to_owned());
+        let (kafka, dir) = (Box::new(self.clone()), metadata_log_dir.to_owned());
         // The controller reports a log that cannot be read.
         let in_log = Survivor::read(&dir)
             .ok()
@@ -144,26 +209,33 @@ impl JavaKafka {
 
     /// Returns the command that runs a broker with this configuration in the foreground. Kafka's scripts
     /// replace themselves by `java`, so no shell remains.
-    pub fn broker(&self, properties: &Path) -> Command {
-        let mut command = Command::new(self.home.join("bin/kafka-server-start.sh"));
+    pub fn broker(&self, properties: &Path) -> Result<Command, NoJava> {
+        let mut command = match &self.start {
+            Start::Script(script) => Command::new(script),
+            Start::Java(java) => RealJava::find()?.command(
+                java.options
+                    .iter()
+                    .map(String::as_str)
+                    .chain([SERVER_CLASS]),
+            ),
+        };
         // That script may be ours, and must not let the variables of a container override the generated file.
         command.arg(properties).env_remove(CONTAINER_SWITCH);
-        command
+        Ok(command)
     }
 }
 
-/// Returns the release of an installation, for example `4.3.1` if it holds `libs/kafka_2.13-4.3.1.jar`.
-fn version(home: &Path) -> Option<String> {
-    let files = fs::read_dir(home.join("libs")).ok()?;
-    let names = files
-        .flatten()
-        .filter_map(|file| file.file_name().into_string().ok());
-    let mut versions = names.filter_map(|name| {
-        let (_scala, version) = name.strip_prefix("kafka_")?.split_once('-')?;
-        let version = version.strip_suffix(".jar")?;
-        version
-            .starts_with(|char: char| char.is_ascii_digit())
-            .then(|| version.to_owned())
-    });
-    versions.next()
+/// Returns the folder and the version of Kafka's main jar, for example `4.3.1` for `kafka_2.13-4.3.1.jar`.
+fn main_jar(files: &[PathBuf]) -> Option<(PathBuf, String)> {
+    files.iter().find_map(|file| {
+        let (_scala, version) = file
+            .file_name()?
+            .to_str()?
+            .strip_prefix("kafka_")?
+            .split_once('-')?;
+        let version = version
+            .strip_suffix(".jar")
+            .filter(|it| it.starts_with(|char: char| char.is_ascii_digit()))?;
+        Some((file.parent()?.to_owned(), version.to_owned()))
+    })
 }

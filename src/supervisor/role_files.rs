@@ -83,18 +83,16 @@ impl RoleFiles {
         layout: Layout,
         made: &str,
     ) -> Result<RoleFiles, ConfigError> {
-        let environment = environment.keys()?;
+        let keys = environment.keys()?;
         let bytes = match files::read(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound && !environment.is_empty() => {
+            Err(error) if error.kind() == ErrorKind::NotFound && environment.can_replace_file() => {
                 Vec::new()
             }
             read => read.map_err(|error| Problem::unreadable(path, error))?,
         };
         // Decode one character per byte, so that comments in any encoding are preserved.
         let mut text = properties::latin_1(&bytes);
-        let environment = environment
-            .iter()
-            .map(|(key, value)| format!("{key}={value}"));
+        let environment = keys.iter().map(|(key, value)| format!("{key}={value}"));
         for assignment in environment.chain(overrides.iter().cloned()) {
             text = format!(
                 // The empty line ends a last line with a trailing backslash, which would continue on the next

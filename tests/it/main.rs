@@ -11,6 +11,7 @@ mod cli {
     pub mod home;
     mod inspect;
     mod install_scripts;
+    mod launcher;
     mod manual;
     mod moves;
     mod plans;
@@ -32,6 +33,7 @@ mod config {
     mod slips;
     mod sources;
     mod start;
+    mod strimzi;
 }
 
 mod log {

@@ -1,6 +1,7 @@
 //! `kraftd adopt FILE`: takes over a stopped Java node with both roles, or gives it back. [`kraftd::log::adopted`] has the
 //! steps on the disk, and [`quorum`] those with the other voters.
 
+pub mod at_start;
 mod check;
 mod node;
 mod quorum;
@@ -48,6 +49,9 @@ pub struct Arguments {
     /// How long to wait for each step that needs the other voters.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     timeout: u64,
+    /// Whether this process goes on to run the node. Then another user may own the directory.
+    #[arg(skip)]
+    is_user_of_node: bool,
 }
 
 pub fn run(arguments: &Arguments) -> ExitCode {
@@ -55,18 +59,23 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     done.map_or_else(fail, |()| ExitCode::SUCCESS)
 }
 
-fn change(node: &Node) -> Outcome {
-    let arguments = node.arguments;
-    match (arguments.undo, node.is_done()) {
+/// Fails if the node cannot be changed as the arguments say.
+fn check(node: &Node) -> Outcome {
+    match (node.arguments.undo, node.is_done()) {
         (false, false) => node
             .check_adoptable()
-            .and_then(|()| voter::refuse_observer(node))?,
-        (false, true) => {}
-        (true, false) => node.refuse_partitions_without_log()?,
+            .and_then(|()| voter::refuse_observer(node)),
+        (false, true) => Ok(()),
+        (true, false) => node.refuse_partitions_without_log(),
         (true, true) => node
             .check_is_of_java()
-            .and_then(|()| node.refuse_partitions_without_log())?,
+            .and_then(|()| node.refuse_partitions_without_log()),
     }
+}
+
+fn change(node: &Node) -> Outcome {
+    let arguments = node.arguments;
+    check(node)?;
     if arguments.json {
         return Verdict::of(node).print(true);
     }
@@ -80,8 +89,8 @@ fn change(node: &Node) -> Outcome {
     let handover = node.lock()?;
     node.refuse_running_voters()?;
     match arguments.undo {
-        true => undo(node, handover),
-        false => adopt(node, handover),
+        true => undo(node, handover).map(|()| advise_after_return(node)),
+        false => adopt(node, handover).map(|()| advise_after_adoption(node)),
     }
 }
 
@@ -107,7 +116,6 @@ fn intention(node: &Node) -> String {
 }
 
 fn adopt(node: &Node, mut handover: Handover) -> Outcome {
-    let (id, file) = (node.id(), node.file());
     voter::remove(node, &mut handover, Stage::Adopting)?;
     handover.take()?;
     let done = if node.log.has_records() {
@@ -124,7 +132,11 @@ fn adopt(node: &Node, mut handover: Handover) -> Outcome {
         handover.copy_for_broker(&handover.controller_dir().join(BROKER_DIR))?;
     }
     voter::add(node, &handover)?;
-    handover.finish_adoption()?;
+    Ok(handover.finish_adoption()?)
+}
+
+fn advise_after_adoption(node: &Node) {
+    let (id, file) = (node.id(), node.file());
     advise_on_brokers(node);
     say!("Adopted node {id}. Start it with kraftd and the same file, {file}.");
     if let Some(kafka) = node
@@ -137,11 +149,9 @@ fn adopt(node: &Node, mut handover: Handover) -> Outcome {
             shell_word(kafka.home().display())
         );
     }
-    Ok(())
 }
 
 fn undo(node: &Node, mut handover: Handover) -> Outcome {
-    let (id, file) = (node.id(), node.file());
     handover.refuse_lost_log()?;
     let is_half_taken = node.noted != Some(Stage::Returning) && handover.owner()?.is_none();
     if is_half_taken && (handover.is_moved() || !voter::is_unchanged(node)?) {
@@ -156,7 +166,11 @@ fn undo(node: &Node, mut handover: Handover) -> Outcome {
         handover.restore_id()?;
         voter::add(node, &handover)?;
     }
-    handover.finish_return()?;
+    Ok(handover.finish_return()?)
+}
+
+fn advise_after_return(node: &Node) {
+    let (id, file) = (node.id(), node.file());
     advise_on_brokers(node);
     say!("Gave node {id} back. Start it with Java's Kafka and the same file, {file}.");
     if let Some(kafka) = node
@@ -168,7 +182,6 @@ fn undo(node: &Node, mut handover: Handover) -> Outcome {
             shell_word(kafka.home().display())
         );
     }
-    Ok(())
 }
 
 /// Brokers name static voters by their ids, so they must follow the change.

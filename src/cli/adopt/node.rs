@@ -17,8 +17,12 @@ use kraftd::{
         kafka,
         lost_majority::Survivor,
         meta_properties::{self, MetaProperties},
+        snapshot_file,
     },
-    protocol::{NodeId, features::MetadataVersion},
+    protocol::{
+        NodeId,
+        control_records::{ControlRecord, VotersRecord},
+    },
     server::security::Tls,
     status,
     supervisor::{
@@ -76,7 +80,7 @@ impl<'a> Node<'a> {
             .into());
         }
         let dir = &identity.metadata_log_dir;
-        if let Some(advice) = advice_for_owner(dir) {
+        if let Some(advice) = advice_for_owner(dir).filter(|_| !arguments.is_user_of_node) {
             return Err(format!("Nothing was changed. {advice}.").into());
         }
         let ensemble = Ensemble::load(dir, &identity.log_dirs);
@@ -99,10 +103,11 @@ impl<'a> Node<'a> {
             properties,
             log,
         };
-        if !node.log.has_records()
-            && let Ok(mut running) = node.quorum().metadata()
-        {
-            node.follow(&mut running)?;
+        if !node.log.has_records() {
+            match node.quorum().metadata() {
+                Ok(mut running) => node.follow(&mut running)?,
+                Err(_) => node.log.voters = node.standalone_voters()?,
+            }
         }
         let offset = node.adoption.controller_id.0 - node.id().0;
         if arguments.id_offset.is_some_and(|typed| typed != offset) {
@@ -112,6 +117,16 @@ impl<'a> Node<'a> {
             ).into());
         }
         Ok(node)
+    }
+
+    /// Returns the first voters of a node that was formatted with `--standalone`, unless its file names further controllers.
+    fn standalone_voters(&self) -> Outcome<Option<VotersRecord>> {
+        let is_alone = self.identity().bootstrap_servers.len() == 1;
+        let mut first = snapshot_file::first_voters(&self.log.dir)?.into_iter();
+        Ok(first.find_map(|record| match record {
+            ControlRecord::KRaftVoters(it) if is_alone && it.voters.len() == 1 => Some(it),
+            _ => None,
+        }))
     }
 
     /// Takes from a running quorum what the node's log would say: where the voters are, and which ids are in use.
@@ -245,20 +260,7 @@ impl<'a> Node<'a> {
         for settings in self.config.listeners().filter_map(|it| it.tls.as_ref()) {
             Tls::new(settings)?;
         }
-        let (oldest, newest) = (MetadataVersion::MINIMUM, MetadataVersion::LATEST_PRODUCTION);
-        if self.log.has_records()
-            && !self
-                .log
-                .metadata_version
-                .is_some_and(|it| (oldest..=newest).contains(&it))
-        {
-            return Err(format!(
-                "kraftd supports metadata.version {oldest} to {newest}, and the log in {} has none of these. If the cluster is \
-                 older, upgrade it with kafka-features.sh first.",
-                self.dir().display()
-            )
-            .into());
-        }
+        kafka::refuse_unknown_version(self.dir(), &self.log)?;
         let is_stopped = !self.is_running();
         if let Some(loss) = self
             .log
@@ -425,11 +427,19 @@ impl<'a> Node<'a> {
         format!("controller.quorum.voters={}", voters.join(","))
     }
 
-    /// Returns a manual step if a static quorum has such brokers.
-    pub fn step_for_brokers(&self) -> Option<String> {
+    /// Returns the brokers without a controller, if the voters are static.
+    pub fn brokers_to_change(&self) -> Vec<NodeId> {
         let is_alone = |id: &NodeId| self.identity().voters.iter().all(|voter| voter.id != *id);
-        let alone: Vec<NodeId> = self.log.brokers.iter().copied().filter(is_alone).collect();
-        (!self.adoption.has_voters_in_log && !alone.is_empty()).then(|| {
+        let brokers = self.log.brokers.iter().copied();
+        brokers
+            .filter(|id| !self.adoption.has_voters_in_log && is_alone(id))
+            .collect()
+    }
+
+    /// Returns a manual step if there are such brokers.
+    pub fn step_for_brokers(&self) -> Option<String> {
+        let alone = self.brokers_to_change();
+        (!alone.is_empty()).then(|| {
             format!(
                 "Do this by hand: stop each broker without a controller ({}), delete {}/quorum-state in its directory, and \
                  start it with:\n  {}",

@@ -265,8 +265,8 @@ impl Controller {
         let dir = handover.controller_dir();
         let (file, output) = (dir.join(CONTROLLER_FILE), dir.join("adopt.out"));
         files.controller.write(&file)?;
-        let mut command = kraftd_command(&["server", "--supervised"])?;
-        command.arg(file);
+        let mut command = kraftd_command(&["server", "--supervised", "--half-of"])?;
+        command.arg(&arguments.file).arg(file);
         for key in ["node.id", "broker.id"] {
             command.args(["--override", &format!("{key}={id}")]);
         }

@@ -205,7 +205,13 @@ fn own_addresses(nodes: &[Node], names: &Names, findings: &mut Findings) {
             continue;
         }
         let elsewhere = !is_any(&listener.host) && names.are_two(&listener.host, &voter.host);
-        if listener.port != voter.port || elsewhere {
+        let mut advertised = node.advertised.iter();
+        let is_mapped = advertised.any(|it| {
+            it.name == listener.name
+                && it.port == voter.port
+                && !names.are_two(&it.host, &voter.host)
+        });
+        if (listener.port != voter.port || elsewhere) && !is_mapped {
             findings.error(node.file, address_mismatch(listener, voter));
         }
     }
@@ -317,7 +323,7 @@ fn neighbours<'a>(
 fn addresses<'a>(node: &'a Node) -> impl Iterator<Item = (&'static str, &'a str, u16)> {
     let listeners = node.listeners.iter();
     let listeners = listeners.map(|listener| ("listeners", listener.host.as_str(), listener.port));
-    let http = node.http_listener.iter();
+    let http = node.monitoring.iter().flat_map(|it| &it.listener);
     listeners.chain(http.map(|http| (HTTP_LISTENER, http.host.as_str(), http.port)))
 }
 

@@ -169,7 +169,7 @@ fn ports(node: &Node, findings: &mut Findings) {
             findings.error(node.file, why.to_string());
         }
     }
-    if let Some(Err(why)) = node.http_listener.as_ref().map(http::bind) {
+    if let Some(Err(why)) = node.monitoring.as_ref().map(http::bind) {
         findings.error(node.file, why.to_string());
     }
 }

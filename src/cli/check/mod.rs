@@ -17,7 +17,7 @@ use std::{
 
 use kraftd::{
     config::{
-        CheckedFile, Environment, HttpListener, Monitoring, Problem, Voter, Warning, java_classes,
+        CheckedFile, Environment, Monitoring, Problem, Voter, Warning, java_classes,
         listeners::{self, Listener, Protocols, in_order, is_any},
         values::Values,
         visible, voters,
@@ -197,7 +197,7 @@ pub struct Node<'a> {
     pub listeners: Vec<Listener>,
     pub advertised: Vec<Listener>,
     /// Where a controller serves HTTP.
-    pub http_listener: Option<HttpListener>,
+    pub monitoring: Option<Monitoring>,
     pub log_dirs: Vec<PathBuf>,
     pub metadata_log_dir: Option<PathBuf>,
 }
@@ -226,15 +226,13 @@ impl<'a> Node<'a> {
             protocols: Protocols::of(&values).ok(),
             listeners: Vec::new(),
             advertised: Vec::new(),
-            http_listener: None,
+            monitoring: None,
             log_dirs: values.log_dirs().unwrap_or_default(),
-            metadata_log_dir: values.text("metadata.log.dir").map(PathBuf::from),
+            metadata_log_dir: values.metadata_log_dir(),
             values,
         };
-        node.metadata_log_dir = node.metadata_log_dir.or(node.log_dirs.first().cloned());
         let values = &node.values;
-        let monitoring = Monitoring::of(values).ok().filter(|_| is("controller"));
-        node.http_listener = monitoring.and_then(|monitoring| monitoring.listener);
+        node.monitoring = Monitoring::of(values).ok().filter(|_| is("controller"));
         let id = ["node.id", "broker.id"].into_iter();
         let id = id
             .filter(|key| values.is_set(key))

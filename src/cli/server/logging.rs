@@ -4,10 +4,14 @@
 use std::{
     collections::BTreeMap,
     env::{self, VarError},
-    fmt,
+    fmt, fs,
+    path::{Path, PathBuf},
 };
 
-use kraftd::console;
+use kraftd::{
+    config::{Environment, JavaOptions},
+    console::{self, complain},
+};
 use tracing::{Event, Subscriber, level_filters::LevelFilter};
 use tracing_log::NormalizeEvent;
 use tracing_subscriber::{
@@ -19,6 +23,8 @@ use tracing_subscriber::{
     },
     registry::LookupSpan,
 };
+
+use crate::cli::launcher::is_under_strimzi;
 
 /// Log levels, for example `warn` or `info,kraftd.raft=warn`. Takes precedence over both of Kafka's variables.
 const OUR_LEVELS: &str = "KRAFTD_LOG";
@@ -105,10 +111,22 @@ pub struct Logging {
     is_json: bool,
 }
 
+impl Default for Logging {
+    fn default() -> Logging {
+        Logging {
+            filter: EnvFilter::new(directives(LevelFilter::INFO, &BTreeMap::new())),
+            is_json: false,
+        }
+    }
+}
+
 impl Logging {
     pub fn from_env() -> Result<Logging, String> {
         let variable = |name: &str| match env::var(name) {
-            Ok(text) => Ok(Some(text).filter(|text| !text.trim().is_empty())),
+            // In a list of variables, Compose keeps the quotes around a value.
+            Ok(text) => {
+                Ok(Some(text.replace(['"', '\''], "")).filter(|text| !text.trim().is_empty()))
+            }
             Err(VarError::NotPresent) => Ok(None),
             Err(VarError::NotUnicode(_)) => Err(format!("{name} is not UTF-8")),
         };
@@ -126,9 +144,22 @@ impl Logging {
         Ok(Logging { filter, is_json })
     }
 
-    /// Starts logging to standard output, without blocking if its reader is slow.
-    pub fn start(self) -> Result<(), String> {
+    /// Starts logging to standard output, without blocking if its reader is slow. If the node has a broker, that keeps `server.log`.
+    pub fn start(self, has_broker: bool) -> Result<(), String> {
         console::unblock().map_err(|error| format!("cannot start a thread: {error}"))?;
+        let name = if has_broker {
+            "controller.log"
+        } else {
+            "server.log"
+        };
+        if let Some(path) = log_dir().map(|dir| dir.join(name))
+            && let Err(error) = console::copy_log_to(path.clone())
+        {
+            complain!(
+                "cannot write {}: {error}. The log goes only to standard output",
+                path.display()
+            );
+        }
         let lines = tracing_subscriber::fmt().with_env_filter(self.filter);
         let lines = lines.with_ansi(false).with_writer(|| console::Log);
         // Don't let the library report write errors on standard error: it would panic if that cannot be written
@@ -142,6 +173,20 @@ impl Logging {
         }
         Ok(())
     }
+}
+
+/// Returns the directory for a copy of the log: the one that Java was told, or `LOG_DIR` if standard output is discarded.
+/// Strimzi names a directory, but wants no files in it.
+fn log_dir() -> Option<PathBuf> {
+    let environment = Environment::of_process();
+    let java = JavaOptions::of(&environment);
+    let is_discarded =
+        fs::read_link("/proc/self/fd/1").is_ok_and(|it| it == Path::new("/dev/null"));
+    let dir = match java.is_launched {
+        true => java.get("kafka.logs.dir").filter(|_| !is_under_strimzi()),
+        false => environment.get("LOG_DIR").filter(|_| is_discarded),
+    };
+    dir.filter(|it| !it.is_empty()).map(PathBuf::from)
 }
 
 const OUR_FORM: &str = "Expected a level (off, error, warn, info, debug or trace), or a list that also sets the \

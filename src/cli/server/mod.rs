@@ -1,17 +1,17 @@
 //! `kafka-server-start.sh FILE`: runs a controller. If the file asks for a broker, too, runs Java's Kafka
 //! beside it.
 
-mod logging;
+pub mod logging;
 
 use std::{
     error::Error,
     panic,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{self, ExitCode},
 };
 
 use kraftd::{
-    config::Config,
+    config::{Config, Warning},
     console::{self, complain, say},
     log::engine,
     server::{self, signals::Startup},
@@ -22,7 +22,7 @@ use tracing::{info, warn};
 use self::logging::Logging;
 use super::KAFKA_RELEASE;
 
-#[derive(clap::Args)]
+#[derive(clap::Args, Default)]
 pub struct Arguments {
     /// The configuration file of the node.
     #[arg(required = true)]
@@ -33,21 +33,21 @@ pub struct Arguments {
     /// The Kafka installation that runs the broker if the file has process.roles=broker,controller. Default:
     /// KAFKA_HOME.
     #[arg(long, value_name = "DIR")]
-    with_java_broker: Option<PathBuf>,
+    pub(super) with_java_broker: Option<PathBuf>,
     /// Check the configuration and the directories, then exit. Writes nothing.
     #[arg(long)]
     pub(super) check: bool,
     /// Print the Kafka release that kraftd corresponds to and kraftd's own version, then exit.
     #[arg(long, exclusive = true)]
-    version: bool,
+    pub(super) version: bool,
     /// The file with both roles from which this one was generated.
     #[arg(long, hide = true)]
-    half_of: Option<PathBuf>,
+    pub(super) half_of: Option<PathBuf>,
     /// Shut down when standard input is closed.
     #[arg(long, hide = true)]
     pub(super) supervised: bool,
     #[arg(hide = true)]
-    words: Vec<String>,
+    pub(super) words: Vec<String>,
 }
 
 pub fn run(arguments: &Arguments) -> ExitCode {
@@ -82,40 +82,47 @@ fn start(arguments: &Arguments) -> Result<ExitCode, Box<dyn Error>> {
     let edited = arguments.half_of.as_ref().unwrap_or(file);
     let config = Config::load(file, overrides);
     let mut config = config.map_err(|error| error.in_file(edited))?;
-    let port_mismatch_warning = config.port_mismatch_warning();
-    config.warnings.extend(port_mismatch_warning);
+    let is_half = arguments.half_of.is_some();
+    if is_half {
+        // The broker runs the exporter.
+        config.monitoring.exporter = None;
+    }
     let logging = Logging::from_env()?;
-    // A check prints warnings. A start writes them to the log.
-    let prints_warnings = *check && arguments.half_of.is_none();
-    for warning in config.warnings.iter().filter(|_| prints_warnings) {
-        complain!("{}: {warning}", file.display());
-    }
-    if config.identity.is_broker {
-        let start = combined::Start {
-            file,
-            overrides,
-            identity: &config.identity,
-            java_broker: arguments.with_java_broker.as_deref(),
-            is_check: *check,
-        };
-        let Some(startup) = startup else {
-            combined::check(&start)?;
-            return Ok(ExitCode::SUCCESS);
-        };
-        logging.start()?;
-        return Ok(combined::run(&start, startup)?);
-    }
-    if arguments.with_java_broker.is_some() {
+    if arguments.with_java_broker.is_some() && !config.identity.is_broker {
         let file = file.display();
         return Err(
             format!("--with-java-broker: process.roles in {file} does not include broker").into(),
         );
     }
-    let Some(startup) = startup else {
-        server::check(&config)?;
-        return Ok(ExitCode::SUCCESS);
-    };
-    logging.start()?;
+    if let Some(startup) = startup {
+        logging.start(is_half || config.identity.is_broker)?;
+        return serve(arguments, file, config, startup);
+    }
+    // A check prints warnings. A start writes them to the log.
+    for warning in warnings(&config).filter(|_| !is_half) {
+        complain!("{}: {warning}", file.display());
+    }
+    match config.identity.is_broker {
+        true => combined::check(&with_broker(arguments, file, &config))?,
+        false => server::check(&config)?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Runs the node until it is told to stop. The logging must have started.
+pub fn serve(
+    arguments: &Arguments,
+    file: &Path,
+    config: Config,
+    startup: Startup,
+) -> Result<ExitCode, Box<dyn Error>> {
+    if config.identity.is_broker {
+        return Ok(combined::run(
+            &with_broker(arguments, file, &config),
+            startup,
+        )?);
+    }
+    let edited = arguments.half_of.as_deref().unwrap_or(file);
     let source = match &arguments.half_of {
         Some(whole) => format!(
             "{} (through the generated {})",
@@ -124,16 +131,38 @@ fn start(arguments: &Arguments) -> Result<ExitCode, Box<dyn Error>> {
         ),
         None => file.display().to_string(),
     };
-    info!("{}", describe(&config, &source, overrides));
-    for warning in &config.warnings {
+    info!("{}", describe(&config, &source, &arguments.overrides));
+    for warning in warnings(&config) {
         warn!("{}: {warning}", edited.display());
     }
     if arguments.supervised {
         stop_at_end_of_input();
     }
     stop_on_panic(config.identity.metadata_log_dir.clone());
-    server::run(&config, startup, edited)?;
+    server::run(&config, startup, edited, arguments.half_of.is_some())?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn with_broker<'a>(
+    arguments: &'a Arguments,
+    file: &'a Path,
+    config: &'a Config,
+) -> combined::Start<'a> {
+    combined::Start {
+        file,
+        overrides: &arguments.overrides,
+        identity: &config.identity,
+        java_broker: arguments.with_java_broker.as_deref(),
+        is_check: arguments.check,
+    }
+}
+
+fn warnings(config: &Config) -> impl Iterator<Item = Warning> {
+    config
+        .warnings
+        .iter()
+        .cloned()
+        .chain(config.port_mismatch_warning())
 }
 
 /// Describes the node in the first line of the log. Of overridden properties it names only the keys, since a

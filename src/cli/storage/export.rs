@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use kraftd::{
-    config::{CheckedFile, Identity},
+    config::Identity,
     console::say,
     log::{
         ensemble::Ensemble,
@@ -15,13 +15,30 @@ use kraftd::{
 
 use crate::cli::advice_for_owner;
 
+/// What an export has done, in words.
+pub struct Report {
+    pub summary: String,
+    pub manual_step: Option<String>,
+}
+
 pub fn run(file: &Path) -> Result<(), String> {
-    let CheckedFile { identity, .. } = CheckedFile::load(file).map_err(text)?;
+    let identity = Identity::load_available(file, &[]).map_err(text)?;
     refuse_roles(file, &identity)?;
-    let dir = &identity.metadata_log_dir;
-    if let Some(advice) = advice_for_owner(dir) {
+    if let Some(advice) = advice_for_owner(&identity.metadata_log_dir) {
         return Err(format!("Nothing was changed. {advice}"));
     }
+    let report = convert(&identity)?;
+    say!(
+        "{}\nStart the Java controller with {}.",
+        report.summary,
+        file.display()
+    );
+    report.manual_step.inspect(|it| say!("{it}"));
+    Ok(())
+}
+
+pub fn convert(identity: &Identity) -> Result<Report, String> {
+    let dir = &identity.metadata_log_dir;
     let ensemble = Ensemble::load(dir, &identity.log_dirs);
     let properties = ensemble.verify(identity.node_id, identity.has_voters_in_log());
     let properties = properties.map_err(text)?;
@@ -33,36 +50,33 @@ pub fn run(file: &Path) -> Result<(), String> {
     })?;
     let is_only_voter = identity.voters.len() == 1;
     let exported = kafka::export(dir, identity.node_id, directory_id, is_only_voter);
-    match exported.map_err(text)? {
+    let (dir, mut manual_step) = (dir.display(), None);
+    let summary = match exported.map_err(text)? {
         Exported::Done {
             start,
             end,
             kept,
             new_directory_id,
         } => {
-            say!(
-                "{}: exported offsets {} to {end} for a Java controller.\nThe files of kraftd are kept in {}. Delete them \
-                 when you are sure that this node stays with Java.\nStart the Java controller with {}.",
-                dir.display(),
-                start.offset,
-                kept.display(),
-                file.display()
-            );
-            if let Some(new) = new_directory_id {
-                say!(
+            manual_step = new_directory_id.map(|new| format!(
                     "This controller had lost records, so it is no longer a voter. After you start it, remove the \
                      voter with its old directory id, {directory_id}, and add this one, {new} \
                      (kafka-metadata-quorum.sh remove-controller and add-controller)."
-                );
-            }
+            ));
+            format!(
+                "{dir}: exported offsets {} to {end} for a Java controller.\nThe files of kraftd are kept in {}. Delete them \
+                 when you are sure that this node stays with Java.",
+                start.offset,
+                kept.display()
+            )
         }
-        Exported::Already => say!(
-            "{} already has the log of a Java controller. Start the Java controller with {}.",
-            dir.display(),
-            file.display()
-        ),
-    }
-    Ok(())
+        Exported::Already => format!("{dir} already has the log of a Java controller."),
+        Exported::Nothing => format!("{dir} has no log yet, so there is nothing to export."),
+    };
+    Ok(Report {
+        summary,
+        manual_step,
+    })
 }
 
 /// Only the log of a controller is exported. Java would run a file with both roles as one node, and kraftd runs it as

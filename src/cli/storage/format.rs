@@ -32,7 +32,7 @@ use super::{first_voters::FirstVoters, parse_feature, random_uuid, scram, unknow
 #[derive(clap::Args)]
 pub struct Arguments {
     #[command(flatten)]
-    config: crate::cli::ConfigFile,
+    pub config: crate::cli::ConfigFile,
     /// The cluster ID to use.
     #[arg(short = 't', long, allow_hyphen_values = true, value_parser = cluster_id)]
     cluster_id: String,

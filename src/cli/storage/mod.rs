@@ -1,6 +1,6 @@
 //! `kafka-storage.sh`: texts and exit codes as Kafka 4.4.0 has them (`kafka.tools.StorageTool`).
 
-mod export;
+pub(super) mod export;
 pub mod first_voters;
 pub(super) mod format;
 mod list_partitions;

@@ -22,6 +22,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct ClientQuotas {
     burst_seconds: f64,
+    limits_requests: bool,
     inner: Mutex<Inner>,
 }
 
@@ -36,16 +37,17 @@ struct Inner {
 /// With the defaults of the keys.
 impl Default for ClientQuotas {
     fn default() -> ClientQuotas {
-        ClientQuotas::new(11.0)
+        ClientQuotas::new(11.0, true)
     }
 }
 
 impl ClientQuotas {
     /// `burst_seconds` is `quota.window.num` times `quota.window.size.seconds`. A client that has been idle may use its
     /// quota for this time at once.
-    pub fn new(burst_seconds: f64) -> ClientQuotas {
+    pub fn new(burst_seconds: f64, limits_requests: bool) -> ClientQuotas {
         ClientQuotas {
             burst_seconds,
+            limits_requests,
             inner: Mutex::default(),
         }
     }
@@ -68,8 +70,8 @@ impl ClientQuotas {
     /// Counts the processor time of a request. Returns for how long the client must pause.
     pub fn on_request(&self, sender: &Sender, busy: Duration, now: Time) -> Duration {
         let mut inner = lock(&self.inner);
-        let Some((client, percentage)) = inner.quotas.of_sender(sender, "request_percentage")
-        else {
+        let quota = inner.quotas.of_sender(sender, "request_percentage");
+        let Some((client, percentage)) = quota.filter(|_| self.limits_requests) else {
             return Duration::ZERO;
         };
         let rate = self.rate(percentage / 100.0);
@@ -151,5 +153,13 @@ mod tests {
         assert_eq!(pause(1_100), Duration::ZERO);
         assert_eq!(pause(50), Duration::from_millis(500));
         assert_eq!(pause(50_000), LONGEST_PAUSE);
+        let replaced = ClientQuotas {
+            limits_requests: false,
+            ..quotas
+        };
+        assert_eq!(
+            replaced.on_request(&sender, LONGEST_PAUSE, Time(0)),
+            Duration::ZERO
+        );
     }
 }

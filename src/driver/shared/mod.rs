@@ -33,10 +33,10 @@ pub struct SharedState {
 }
 
 impl SharedState {
-    /// See [`Credentials::new`] and [`ClientQuotas::new`] for the arguments.
-    pub fn new(restored: Option<RestoredAccounts>, burst_seconds: f64) -> SharedState {
+    /// See [`Credentials::new`] for `restored`.
+    pub fn new(restored: Option<RestoredAccounts>, quotas: ClientQuotas) -> SharedState {
         SharedState {
-            quotas: ClientQuotas::new(burst_seconds),
+            quotas,
             credentials: Arc::new(Credentials::new(restored)),
             ..SharedState::default()
         }

@@ -33,6 +33,8 @@ pub enum Exported {
     },
     /// The directory had Java's format already.
     Already,
+    /// No node has run on the directory.
+    Nothing,
 }
 
 /// Converts the log in `metadata_log_dir`. Fails if its node runs, or if Java must not vote with this log.
@@ -56,7 +58,7 @@ fn convert(
 ) -> Result<Exported, LogError> {
     let path = metadata_log_dir.join(directory::NAME);
     if !path.exists() {
-        return Err(no_records(&path));
+        return Ok(Exported::Nothing);
     }
     let directory = MetadataDirectory::open(metadata_log_dir)?;
     finish_interrupted(&path)?;
@@ -70,7 +72,8 @@ fn convert(
     let (mut log, recovered) = open(directory, node_id, directory_id)?;
     match &recovered.quorum_state.standing {
         Standing::Sound => {}
-        Standing::Blank if recovered.end == Offset(0) => return Err(no_records(&path)),
+        // To Java, this is a new disk.
+        Standing::Blank if recovered.end == Offset(0) => {}
         Standing::Blank => return Err(must_not_vote(&path, "it has not copied the whole log yet")),
         lost @ (Standing::Amnesiac(_) | Standing::FoundedAgain) => {
             return Err(must_not_vote(&path, lost.loss().unwrap_or_default()));
@@ -85,13 +88,6 @@ fn convert(
         kept,
         new_directory_id: recovered.directory_id,
     })
-}
-
-fn no_records(path: &Path) -> LogError {
-    LogError::Refused(format!(
-        "{} has no records yet, so there is nothing to export. Format an empty directory for the Java controller",
-        path.display()
-    ))
 }
 
 fn must_not_vote(path: &Path, why: &str) -> LogError {

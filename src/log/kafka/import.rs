@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     log::{
-        LogError,
+        LogError, bootstrap,
         directory::MetadataDirectory,
         engine,
         loss::{Loss, Restart, newest_voters},
@@ -20,12 +20,12 @@ use crate::{
         switch::{Replaced, Switch, finish_interrupted, share_first_voters, share_snapshots},
         voter_state::VoterState,
     },
-    protocol::{Offset, ReplicaKey},
+    protocol::{Offset, ReplicaKey, features::MetadataVersion},
 };
 
 /// Replaces the log of a Java controller, if there is one, by one of kraftd with the same records, snapshots, epoch and
 /// vote.
-pub(in crate::log) fn import(
+pub fn import(
     directory: &MetadataDirectory,
     own: ReplicaKey,
     is_only_voter: bool,
@@ -116,6 +116,23 @@ pub fn refuse_migration(log: &Survivor) -> Result<(), LogError> {
         "{} ends during a migration from ZooKeeper, which kraftd cannot continue. Nothing was changed. Start the Java \
          controller again, and finalize the migration first",
         log.dir.display()
+    )))
+}
+
+/// Fails if kraftd does not know the metadata.version of a node's log or, if that has none yet, of its format.
+pub fn refuse_unknown_version(metadata_log_dir: &Path, log: &Survivor) -> Result<(), LogError> {
+    let (oldest, newest) = (MetadataVersion::MINIMUM, MetadataVersion::LATEST_PRODUCTION);
+    let version = match log.has_records() {
+        true => log.metadata_version,
+        false => bootstrap::metadata_version(metadata_log_dir).or(Some(MetadataVersion::DEFAULT)),
+    };
+    if version.is_some_and(|it| (oldest..=newest).contains(&it)) {
+        return Ok(());
+    }
+    Err(LogError::Refused(format!(
+        "kraftd supports metadata.version {oldest} to {newest}, and the log in {} has none of these. If the cluster is \
+         older, upgrade it with kafka-features.sh first.",
+        metadata_log_dir.display()
     )))
 }
 

@@ -42,8 +42,7 @@ use std::{
 };
 
 pub use export::{Exported, export};
-pub(super) use import::import;
-pub use import::{examine, refuse_migration};
+pub use import::{examine, import, refuse_migration, refuse_unknown_version};
 
 use super::{
     LogError,
@@ -61,7 +60,7 @@ pub fn is_java_log(dir: &Path) -> Result<bool, LogError> {
             segment = Some(path);
         }
     }
-    let is_ours = dir.join(ENGINE_NAME).is_dir() || voter_state::exists(dir);
+    let is_ours = is_kraftd_log(dir);
     match segment {
         Some(path) if is_ours => Err(LogError::Refused(format!(
             "{} is a log segment of a Java controller, but the directory also has a log of kraftd. Find out which of \
@@ -72,6 +71,11 @@ pub fn is_java_log(dir: &Path) -> Result<bool, LogError> {
         // Without its segments, a voter of Java still has its vote in this file.
         None => Ok(!is_ours && dir.join(state_files::QUORUM_STATE).exists()),
     }
+}
+
+/// Returns whether kraftd has run on `__cluster_metadata-0`, and has not exported it since.
+pub fn is_kraftd_log(dir: &Path) -> bool {
+    dir.join(ENGINE_NAME).is_dir() || voter_state::exists(dir)
 }
 
 /// Returns a partition (`TOPIC-N`) that a Java broker has in this directory of `log.dirs`, if there is one.

@@ -236,6 +236,10 @@ pub const PREVIEW: &str = "it runs Kafka 3.0 to 3.2, in which KRaft was a previe
 fn check_features(state: &State, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
     let unsupported = |name: &str, level: i16, min: i16, max: i16| {
         let remedy = match level > max {
+            true if name == METADATA_VERSION => {
+                "It is older than this cluster: upgrade it. If the cluster has no data yet, you can instead empty the \
+                 controllers' directories, and format them with --release-version (in kraftd's image, set KRAFTD_RELEASE_VERSION)."
+            }
             true => {
                 "It is older than the features of this cluster: upgrade it, or lower the feature with \
                  kafka-features.sh downgrade."
@@ -251,7 +255,12 @@ fn check_features(state: &State, request: &BrokerRegistrationRequest) -> Result<
         );
         Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message))
     };
-    for offered in &request.features {
+    // If metadata.version does not fit, a remedy for another feature would not help.
+    let version = request
+        .features
+        .iter()
+        .find(|it| it.name == METADATA_VERSION);
+    for offered in version.into_iter().chain(&request.features) {
         let level = state.features.level(&offered.name);
         let (min, max) = (offered.min_supported_version, offered.max_supported_version);
         if level < min || level > max {

@@ -1,5 +1,5 @@
-//! The HTTP server of a node, for monitoring. It runs only if `kraftd.http.listener` is set, answers GET and HEAD
-//! requests, and changes nothing.
+//! The HTTP server of a node, for monitoring. It runs on `kraftd.http.listener` and on the port of an exporter,
+//! answers GET and HEAD requests, and changes nothing.
 //!
 //! It shares the network thread with the connections of the quorum, so everything that a client can do is limited: the
 //! number of connections, the size of a request, and the time that a connection takes. Each connection serves one
@@ -32,7 +32,10 @@ use self::{
     page::ReportCache,
 };
 use super::{listener, metrics};
-use crate::{config::HttpListener, status::Reporter};
+use crate::{
+    config::{HTTP_LISTENER, Monitoring},
+    status::Reporter,
+};
 
 /// Further connections are closed at once.
 const MAX_CONNECTIONS: usize = 32;
@@ -56,20 +59,37 @@ const TEXT: &str = "text/plain; charset=utf-8";
 
 /// The HTTP listener cannot be bound.
 #[derive(Debug, Error)]
-#[error(
-    "cannot listen on kraftd.http.listener={address}: {cause}. Use an address of this machine and a free port."
-)]
+#[error("cannot listen on {address}: {cause}. Use an address of this machine and a free port.")]
 pub struct BindError {
     address: String,
     cause: io::Error,
 }
 
-/// Binds the addresses of the listener.
-pub fn bind(address: &HttpListener) -> Result<Vec<StdTcpListener>, BindError> {
-    listener::bind_all(&address.host, address.port).map_err(|cause| BindError {
-        address: address.to_string(),
-        cause,
-    })
+/// What a socket serves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Offer {
+    Everything,
+    /// The port of an exporter is open to more clients than should see the page.
+    Metrics,
+}
+
+/// Binds the addresses of the listeners.
+pub fn bind(monitoring: &Monitoring) -> Result<Vec<(StdTcpListener, Offer)>, BindError> {
+    let own = monitoring
+        .listener
+        .iter()
+        .map(|it| (it, Offer::Everything, format!("{HTTP_LISTENER}={it}")));
+    let exporter = monitoring
+        .exporter
+        .iter()
+        .map(|it| (it, Offer::Metrics, format!("the exporter's address {it}")));
+    let mut sockets = Vec::new();
+    for (wanted, offer, address) in own.chain(exporter) {
+        let bound = listener::bind_all(&wanted.host, wanted.port)
+            .map_err(|cause| BindError { address, cause })?;
+        sockets.extend(bound.into_iter().map(|it| (it, offer)));
+    }
+    Ok(sockets)
 }
 
 /// The state that all connections share.
@@ -79,24 +99,35 @@ struct Site {
 }
 
 /// Starts to serve connections. `reporter` makes the report that the page shows.
-pub async fn serve(listeners: Vec<StdTcpListener>, source: metrics::Source, reporter: Reporter) {
+pub async fn serve(
+    listeners: Vec<(StdTcpListener, Offer)>,
+    source: metrics::Source,
+    reporter: Reporter,
+) {
     let reports = ReportCache::new(reporter);
     let site = Arc::new(Site { source, reports });
     let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-    for listener in listeners {
+    for (listener, offer) in listeners {
         match TcpListener::from_std(listener) {
             Ok(listener) => {
                 let (site, slots) = (site.clone(), slots.clone());
-                tokio::spawn(accept(listener, slots, site));
+                tokio::spawn(accept(listener, offer, slots, site));
             }
             Err(error) => warn!("cannot serve HTTP: {error}"),
         }
     }
 }
 
-async fn accept(listener: TcpListener, slots: Arc<Semaphore>, site: Arc<Site>) {
+async fn accept(listener: TcpListener, offer: Offer, slots: Arc<Semaphore>, site: Arc<Site>) {
     if let Ok(address) = listener.local_addr() {
-        info!("serving the status page, metrics and health checks at http://{address}/");
+        match offer {
+            Offer::Everything => {
+                info!("serving the status page, metrics and health checks at http://{address}/")
+            }
+            Offer::Metrics => {
+                info!("serving metrics in place of the exporter at http://{address}/metrics")
+            }
+        }
     }
     loop {
         match listener.accept().await {
@@ -106,7 +137,8 @@ async fn accept(listener: TcpListener, slots: Arc<Semaphore>, site: Arc<Site>) {
                 };
                 let site = site.clone();
                 tokio::spawn(async move {
-                    let served = timeout(CONNECTION_TIMEOUT, serve_connection(stream, site)).await;
+                    let served =
+                        timeout(CONNECTION_TIMEOUT, serve_connection(stream, offer, site)).await;
                     debug!("HTTP connection ended: {served:?}");
                     drop(slot);
                 });
@@ -120,10 +152,10 @@ async fn accept(listener: TcpListener, slots: Arc<Semaphore>, site: Arc<Site>) {
     }
 }
 
-async fn serve_connection(stream: TcpStream, site: Arc<Site>) -> hyper::Result<()> {
+async fn serve_connection(stream: TcpStream, offer: Offer, site: Arc<Site>) -> hyper::Result<()> {
     let answer = |request: Request<Incoming>| {
         let site = site.clone();
-        async move { Ok::<_, Infallible>(answer(&request, &site).await) }
+        async move { Ok::<_, Infallible>(answer(&request, offer, &site).await) }
     };
     http1::Builder::new()
         .timer(TokioTimer::new())
@@ -136,7 +168,7 @@ async fn serve_connection(stream: TcpStream, site: Arc<Site>) -> hyper::Result<(
         .await
 }
 
-async fn answer(request: &Request<Incoming>, site: &Site) -> Response<Full<Bytes>> {
+async fn answer(request: &Request<Incoming>, offer: Offer, site: &Site) -> Response<Full<Bytes>> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         let text = "Only GET and HEAD requests are supported.\n";
         let mut refusal = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, text);
@@ -146,6 +178,16 @@ async fn answer(request: &Request<Incoming>, site: &Site) -> Response<Full<Bytes
     }
     let source = &site.source;
     match request.uri().path() {
+        "/metrics" => {
+            /// The text format of Prometheus.
+            const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
+            response(StatusCode::OK, METRICS, source.text().await)
+        }
+        _ if offer == Offer::Metrics => response(
+            StatusCode::NOT_FOUND,
+            TEXT,
+            "Not found. This port serves only /metrics.\n",
+        ),
         "/" => {
             let mut page = response(StatusCode::OK, "text/html; charset=utf-8", page::HTML);
             let policy = HeaderValue::from_static(POLICY);
@@ -161,11 +203,6 @@ async fn answer(request: &Request<Incoming>, site: &Site) -> Response<Full<Bytes
                     response(StatusCode::SERVICE_UNAVAILABLE, TEXT, text)
                 }
             }
-        }
-        "/metrics" => {
-            /// The text format of Prometheus.
-            const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
-            response(StatusCode::OK, METRICS, source.text().await)
         }
         "/healthz" => check_response(Checkup::of(source).await.health()),
         "/readyz" => check_response(Checkup::of(source).await.readiness()),

@@ -1,7 +1,6 @@
 //! What lies between a socket and the requests: encryption and authentication.
 
 mod accounts;
-mod download;
 mod signing_keys;
 mod stores;
 mod stream;

@@ -11,18 +11,22 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use super::download::{DownloadError, Downloader};
 use crate::{
-    config::{IdentityProvider, KeyLocation, Problem},
+    config::{
+        IdentityProvider, KeyLocation, Problem,
+        download::{DownloadError, Downloader},
+    },
     files,
     security::{
         Secret,
         sasl::{jwt, key_set::KeySet},
     },
-    transport::tls::client_config,
+    transport::{tls::client_config, tls_error},
     words::counted,
 };
 
+/// Larger than the keys of any provider.
+const MAX_BYTES: usize = 1 << 20;
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How often a file is read, and how often tokens with unknown keys lead to a download.
@@ -39,7 +43,7 @@ const FIRST_KEYS_TIMEOUT: Duration = Duration::from_secs(20);
 enum RefreshError {
     #[error(transparent)]
     File(#[from] io::Error),
-    #[error(transparent)]
+    #[error("{}", explain(.0))]
     Download(#[from] DownloadError),
     #[error("no answer within {} s", DOWNLOAD_TIMEOUT.as_secs())]
     TimedOut,
@@ -88,6 +92,7 @@ impl SigningKeys {
                         .transpose()
                         .map_err(for_provider)?,
                     proxies: proxies.clone(),
+                    max_bytes: MAX_BYTES,
                 };
                 (Source::Web(url.clone(), downloader), None)
             }
@@ -177,6 +182,13 @@ impl SigningKeys {
                 )?)
             }
         }
+    }
+}
+
+fn explain(error: &DownloadError) -> String {
+    match error {
+        DownloadError::Io(error) => tls_error::explain(error).unwrap_or_else(|| error.to_string()),
+        other => other.to_string(),
     }
 }
 

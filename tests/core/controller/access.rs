@@ -403,6 +403,29 @@ fn a_client_can_change_only_as_many_partitions_as_its_quota_allows() {
     assert_eq!(create(&mut quorum, "alice", "d", 7), (done, 0));
 }
 
+#[test]
+fn a_quota_class_replaces_the_mutation_quota() {
+    for has_quotas in [true, false] {
+        let mut quorum = Quorum::with(1, |it| it.metadata.has_client_quotas = has_quotas);
+        Broker::start(1, &mut quorum);
+        let active = quorum.active();
+        let limit = [("controller_mutation_rate", Some(1.0))];
+        let token = quorum.send(
+            active,
+            1,
+            testing::requests::quota(&[("user", None)], &limit, false),
+        );
+        quorum.answer(token);
+        let response = ask(
+            &mut quorum,
+            active,
+            from("alice", &topic("a", 20, 1).into(), 5),
+        );
+        let response: CreateTopicsResponse = inner(response, ApiKey::CREATE_TOPICS, 5);
+        assert_eq!(response.throttle_time_ms > 0, has_quotas);
+    }
+}
+
 /// Without this right, the controllers refuse each other's votes.
 #[test]
 fn controllers_that_reject_each_others_votes_elect_no_leader() {

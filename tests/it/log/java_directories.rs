@@ -611,12 +611,19 @@ fn only_a_voter_that_may_vote_is_exported() {
         "{error}"
     );
     assert_eq!(files(&java.log()), before);
+}
+
+#[test]
+fn a_directory_without_records_is_given_to_java() {
     let empty = tempfile::tempdir().expect("a folder");
-    for _before_and_after_a_start in 0..2 {
-        let error = export(empty.path()).expect_err("is refused").to_string();
-        assert!(error.contains("has no records yet"), "{error}");
-        start(empty.path()).expect("starts");
-    }
+    assert!(matches!(export(empty.path()), Ok(Exported::Nothing)));
+    start(empty.path()).expect("starts");
+    assert!(matches!(
+        export(empty.path()),
+        Ok(Exported::Done { end: Offset(0), .. })
+    ));
+    assert!(matches!(export(empty.path()), Ok(Exported::Already)));
+    start(empty.path()).expect("starts");
 }
 
 /// Runs kraftd on the file of the node. Returns whether it succeeded, and what it printed.

@@ -37,7 +37,9 @@ const REFUSED: &[Refused] = &[
         |request| offers(request, "metadata.version", 1, 21),
         ErrorCode::UNSUPPORTED_VERSION,
         "Unable to register because the broker does not support finalized version 30 of metadata.version. \
-         The broker wants a version between 1 and 21, inclusive. {old}",
+         The broker wants a version between 1 and 21, inclusive. It is older than this cluster: upgrade it. If the cluster has \
+         no data yet, you can instead empty the controllers' directories, and format them with --release-version (in \
+         kraftd's image, set KRAFTD_RELEASE_VERSION).",
     ),
     (
         102,

@@ -187,6 +187,18 @@ fn voters_with_the_same_address_are_reported() {
     assert_eq!(files.check(&["1"]), (Some(1), told));
 }
 
+#[test]
+fn a_mapped_port_that_is_advertised_is_no_mistake() {
+    let files = Files::new(&[(
+        "1",
+        "process.roles=controller\nnode.id=1\ncontroller.quorum.voters=1@localhost:{p1}\ncontroller.listener.names=C\n\
+         listeners=C://localhost:{p2}\nadvertised.listeners=C://localhost:{p1}\nlog.dirs={folder}/data\n",
+    )]);
+    files.format("1", CLUSTER_ID);
+    let (code, said) = files.check(&["1"]);
+    assert_eq!(code, Some(0), "{said}");
+}
+
 const ALL: &[&str] = &["1", "2", "3", "4"];
 
 #[test]

@@ -17,11 +17,10 @@ use kraftd::{
             sasl_authenticate::SaslAuthenticateRequest, sasl_handshake::SaslHandshakeRequest,
         },
     },
-    security::keystore::{StoreType, key_entry},
 };
-use rustls::{ServerConfig, ServerConnection, StreamOwned, crypto::aws_lc_rs};
+use rustls::{ServerConnection, StreamOwned};
 use serde_json::json;
-use testing::{issuer::Issuer, repository, tokens::Signer};
+use testing::{issuer::Issuer, repository, secrets_api::server_config, tokens::Signer};
 
 use super::{
     controllers::Controllers,
@@ -131,14 +130,7 @@ impl Web {
         socket.peek(&mut first)?;
         if first != *b"G" && first != *b"C" {
             let store = fs::read(repository("tests/certificates/node.pem"))?;
-            let own = key_entry(&store, StoreType::Pem, "", None).expect("a key");
-            let config =
-                ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
-                    .with_safe_default_protocol_versions()
-                    .expect("versions")
-                    .with_no_client_auth()
-                    .with_single_cert(own.chain, own.key);
-            let session = ServerConnection::new(Arc::new(config.expect("a certificate")));
+            let session = ServerConnection::new(server_config(&store));
             let mut stream = StreamOwned::new(session.expect("a session"), socket);
             self.read_request(&mut stream)?;
             self.answer(&mut stream)?;

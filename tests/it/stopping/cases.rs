@@ -112,7 +112,7 @@ fn sigquit_ends_no_process_of_a_node() {
 fn a_rejected_second_start_changes_nothing() {
     let cluster = Cluster::format();
     let node = cluster.start(BOTH);
-    node.wait_for_line("Kafka Server started");
+    node.wait_for_line("Controller started");
     let halves = || {
         let names = ["controller.properties", "broker.properties"];
         names.map(|name| fs::read_to_string(cluster.data(BOTH).join(name)).expect("a half"))

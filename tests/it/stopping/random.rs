@@ -258,7 +258,7 @@ fn check_end(node: &mut Process, broker_had_started: bool) {
             "the broker of node {id} was left behind: {said}"
         );
         // A controller that is still starting ends at once.
-        if id == BOTH && said.contains("Kafka Server started") {
+        if id == BOTH && said.contains("Controller started") {
             let controller = said.find("shut down completed");
             assert!(
                 broker < controller,

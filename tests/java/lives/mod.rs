@@ -4,7 +4,7 @@
 mod operator;
 mod restore;
 
-use std::{fs, io::Write, path::PathBuf, time::Instant};
+use std::time::Instant;
 
 use rand::{
     Rng, SeedableRng,
@@ -14,12 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use testing::seeds;
 
 use self::{operator::Operator, restore::Evidence};
-use crate::{
-    cluster::turn,
-    kafka,
-    lesson::{HOSTS, TIMEOUT},
-    process::{Process, tail, wait_for},
-};
+use crate::{cluster::turn, kafka, lesson::HOSTS, resident::Resident};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
@@ -42,13 +37,13 @@ fn a_life_keeps_every_message() {
         for step in steps(&mut life.rng) {
             println!("seed {seed}, {} s: {step:?}", began.elapsed().as_secs());
             life.take(step);
-            life.tell("write");
+            life.application.tell("write");
             if life.rng.random() {
-                life.tell("read old");
+                life.application.tell("read old");
             }
         }
-        life.tell("read old");
-        life.tell("read new");
+        life.application.tell("read old");
+        life.application.tell("read new");
         println!(
             "seed {seed} has kept every message, and took {} s",
             began.elapsed().as_secs()
@@ -82,10 +77,7 @@ fn steps(rng: &mut ChaCha8Rng) -> Vec<Step> {
 
 struct Life {
     rng: ChaCha8Rng,
-    /// `oracles/Resident.java`, its output, and the number of its commands.
-    application: Process,
-    log: PathBuf,
-    commands: usize,
+    application: Resident,
     operator: Operator,
     /// The replicas of each topic.
     topics: Vec<Vec<i32>>,
@@ -102,17 +94,13 @@ impl Life {
             "seed {seed}: Kafka {release}, static voters: {is_static}, metadata on its own disk: {has_metadata_disk}"
         );
         let operator = Operator::found(release, is_static, has_metadata_disk);
-        let log = operator.shared("application.log");
-        let application = Process::start(
-            "the application",
+        let application = Resident::start(
             operator.site.application("Resident"),
-            &log,
+            operator.shared("application.log"),
         );
         let mut life = Life {
             rng,
             application,
-            log,
-            commands: 0,
             operator,
             topics: Vec::new(),
             is_backup_current: false,
@@ -120,8 +108,8 @@ impl Life {
         [1, 2, 2, 3]
             .into_iter()
             .for_each(|replicas| life.add_topic(replicas));
-        life.tell("write");
-        life.tell("read old");
+        life.application.tell("write");
+        life.application.tell("read old");
         life
     }
 
@@ -186,30 +174,7 @@ impl Life {
             .iter()
             .map(|id| format!(" {id}"))
             .collect();
-        self.tell(&format!("{command} topic-{index}{brokers}"));
-    }
-
-    /// Gives the application a command, and waits until it has succeeded.
-    fn tell(&mut self, command: &str) {
-        writeln!(
-            self.application.child().stdin.as_mut().expect("a pipe"),
-            "{command}"
-        )
-        .expect("the application reads");
-        self.commands += 1;
-        wait_for(command, TIMEOUT, || {
-            assert!(
-                self.application.ended().is_none(),
-                "`{command}` has failed: {}",
-                tail(&self.log)
-            );
-            let done = fs::read_to_string(&self.log)
-                .expect("reads")
-                .matches("done: ")
-                .count();
-            (done == self.commands)
-                .then_some(())
-                .ok_or_else(|| self.log.display().to_string())
-        });
+        self.application
+            .tell(&format!("{command} topic-{index}{brokers}"));
     }
 }

@@ -28,10 +28,23 @@ const COPY_DEPENDENCIES: &str =
 
 /// Returns the class path with all jars of a release. The first call makes Maven download them.
 pub fn classpath(release: &str) -> String {
+    downloaded("kafka-jars", release)
+}
+
+/// Returns the class path of [`RELEASE`], with Strimzi's plugins after it.
+pub fn classpath_with_strimzi() -> String {
+    format!(
+        "{}:{}",
+        classpath(RELEASE),
+        downloaded("strimzi-jars", "strimzi")
+    )
+}
+
+fn downloaded(project: &str, release: &str) -> String {
     let jars = target_dir().join("kafka").join(release);
     let _lock = lock("kafka");
     if !jars.is_dir() {
-        download(release, &jars);
+        download(project, release, &jars);
     }
     format!("{}/*", jars.display())
 }
@@ -59,10 +72,10 @@ pub fn run(program: &str, arguments: &[&str]) -> Output {
     })
 }
 
-fn download(release: &str, jars: &Path) {
+fn download(project: &str, release: &str, jars: &Path) {
     let partial = jars.with_extension("partial");
     let _ = fs::remove_dir_all(&partial);
-    let pom = repository("tests/support/kafka-jars/pom.xml");
+    let pom = repository(&format!("tests/support/{project}/pom.xml"));
     let output = run(
         "mvn",
         &[

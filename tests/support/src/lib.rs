@@ -41,6 +41,7 @@ pub mod quorum;
 pub mod quorum_of_one;
 pub mod requests;
 pub mod script;
+pub mod secrets_api;
 pub mod seeds;
 pub mod tokens;
 pub mod voters;

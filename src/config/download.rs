@@ -1,5 +1,4 @@
-//! Downloads the keys of the identity provider, directly or through an HTTP proxy. The certificate of the provider is verified
-//! like that of a controller.
+//! Downloads what a configuration names, directly or through an HTTP proxy: the keys of an identity provider, and Secrets.
 
 use std::{io, pin::pin, sync::Arc};
 
@@ -9,7 +8,7 @@ use hyper::{
     Method, Request, Response, StatusCode, Uri,
     body::Incoming,
     client::conn::http1,
-    header::{ACCEPT, HOST, HeaderValue, LOCATION, PROXY_AUTHORIZATION, USER_AGENT},
+    header::{ACCEPT, AUTHORIZATION, HOST, HeaderValue, LOCATION, PROXY_AUTHORIZATION, USER_AGENT},
     upgrade,
 };
 use hyper_util::{client::proxy::matcher::Matcher, rt::TokioIo};
@@ -21,10 +20,8 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-use crate::{config::Proxies, transport::tls_error};
+use super::Proxies;
 
-/// Larger than the keys of any provider.
-const MAX_BYTES: usize = 1 << 20;
 const MAX_REDIRECTS: usize = 10;
 
 /// No message shows the URL, because it may be a secret.
@@ -32,7 +29,7 @@ const MAX_REDIRECTS: usize = 10;
 pub enum DownloadError {
     #[error("the URL, or one to which it redirects, is malformed")]
     Malformed,
-    #[error("{}", tls_error::explain(.0).unwrap_or_else(|| .0.to_string()))]
+    #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
     Http(#[from] hyper::Error),
@@ -46,8 +43,10 @@ pub enum DownloadError {
     NoTunnel(StatusCode),
     #[error("the answer is {0}")]
     Status(StatusCode),
-    #[error("the answer is incomplete, or larger than 1 MiB")]
-    Body,
+    #[error("the answer is incomplete, or larger than {} MiB", .0 >> 20)]
+    Body(usize),
+    #[error("the token is malformed")]
+    Token,
     #[error(
         "it redirects from https to http, or from http to https. Name the https URL of the keys itself"
     )]
@@ -61,6 +60,7 @@ pub struct Downloader {
     pub tls: Option<Arc<ClientConfig>>,
     /// `None` if the usual variables count, such as `https_proxy`.
     pub proxies: Option<Proxies>,
+    pub max_bytes: usize,
 }
 
 struct Proxy {
@@ -76,7 +76,7 @@ impl Downloader {
     pub async fn get(&self, url: &str) -> Result<Bytes, DownloadError> {
         let mut url: Uri = url.parse().map_err(|_| DownloadError::Malformed)?;
         for _ in 0..=MAX_REDIRECTS {
-            let response = self.request(&url).await?;
+            let response = self.request(&url, None).await?;
             let location = response
                 .headers()
                 .get(LOCATION)
@@ -96,7 +96,24 @@ impl Downloader {
         Err(DownloadError::Redirects)
     }
 
-    async fn request(&self, url: &Uri) -> Result<Response<Bytes>, DownloadError> {
+    /// Follows no redirect, so only this server gets the token.
+    pub async fn get_with_token(&self, url: &str, token: &str) -> Result<Bytes, DownloadError> {
+        let url = url.parse().map_err(|_| DownloadError::Malformed)?;
+        let token = format!("Bearer {token}")
+            .parse()
+            .map_err(|_| DownloadError::Token)?;
+        let response = self.request(&url, Some(token)).await?;
+        match response.status() {
+            StatusCode::OK => Ok(response.into_body()),
+            status => Err(DownloadError::Status(status)),
+        }
+    }
+
+    async fn request(
+        &self,
+        url: &Uri,
+        token: Option<HeaderValue>,
+    ) -> Result<Response<Bytes>, DownloadError> {
         let (host, port) = address(url).ok_or(DownloadError::Malformed)?;
         let authority = url.authority().map_or("", |it| it.as_str());
         let authority = authority.rsplit('@').next().unwrap_or_default();
@@ -110,7 +127,7 @@ impl Downloader {
                     .map_err(|error| DownloadError::NoProxy(format!("{host}:{port}"), error))?
             }
         });
-        let request = match &proxy {
+        let mut request = match &proxy {
             None => request(Method::GET, path, authority, None)?,
             Some(_) if !is_https(url) => request(
                 Method::GET,
@@ -138,7 +155,10 @@ impl Downloader {
                     .await?,
             );
         }
-        exchange(socket, request, with_body).await
+        request
+            .headers_mut()
+            .extend(token.map(|it| (AUTHORIZATION, it)));
+        exchange(socket, request, |it| with_body(it, self.max_bytes)).await
     }
 
     fn proxy(&self, url: &Uri) -> Result<Option<Proxy>, DownloadError> {
@@ -188,7 +208,7 @@ fn request(
 async fn exchange<T, F: Future<Output = Result<T, DownloadError>>>(
     socket: Box<dyn Socket>,
     request: Request<Empty<Bytes>>,
-    read: fn(Response<Incoming>) -> F,
+    read: impl FnOnce(Response<Incoming>) -> F,
 ) -> Result<T, DownloadError> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
     let mut answer = pin!(async { read(sender.send_request(request).await?).await });
@@ -206,12 +226,15 @@ async fn tunnel(response: Response<Incoming>) -> Result<Box<dyn Socket>, Downloa
     }
 }
 
-async fn with_body(response: Response<Incoming>) -> Result<Response<Bytes>, DownloadError> {
+async fn with_body(
+    response: Response<Incoming>,
+    max_bytes: usize,
+) -> Result<Response<Bytes>, DownloadError> {
     let (head, body) = response.into_parts();
-    let body = Limited::new(body, MAX_BYTES)
+    let body = Limited::new(body, max_bytes)
         .collect()
         .await
-        .map_err(|_| DownloadError::Body)?;
+        .map_err(|_| DownloadError::Body(max_bytes))?;
     Ok(Response::from_parts(head, body.to_bytes()))
 }
 

@@ -1,0 +1,174 @@
+//! The node that the launcher was called for: whether kraftd can take it over, and the way back.
+
+use std::{path::PathBuf, process::ExitCode};
+
+use kraftd::{
+    config::{Config, Environment, Identity, JavaCommand, RealJava, values::Values},
+    console,
+    log::{adopted, directory, kafka, lost_majority::Survivor},
+    server::{self, signals::Startup},
+    supervisor::java_kafka::JavaKafka,
+};
+use tracing::{info, warn};
+
+use super::{Outcome, SWITCH, is_under_strimzi};
+use crate::cli::{self, adopt::at_start, server::logging::Logging, storage::export};
+
+/// Older controllers cannot be voters beside kraftd.
+const OLDEST_PEER: (u32, u32) = (3, 9);
+
+/// A node with the controller role. kraftd may refuse the rest of its file.
+pub struct Node {
+    pub java: JavaCommand,
+    pub file: PathBuf,
+    overrides: Vec<String>,
+    pub is_broker: bool,
+    /// Its `metadata.log.dir`.
+    dir: PathBuf,
+}
+
+impl Node {
+    pub fn read(java: JavaCommand, file: PathBuf, overrides: Vec<String>) -> Option<Node> {
+        // Java could not read a pipe a second time.
+        if !file.is_file() {
+            return None;
+        }
+        let environment = Environment::of_process().without_keys();
+        let mut values = Values::read(&file, &overrides, &environment).ok()?;
+        let keys = ["process.roles", "metadata.log.dir", values.log_dirs_key()];
+        if keys
+            .iter()
+            .any(|key| values.text(key).is_some_and(|it| it.contains("${")))
+        {
+            values = Values::load_available(&file, &overrides, &environment).unwrap_or(values);
+        }
+        let (roles, dir) = (
+            values.list("process.roles").ok()?,
+            values.metadata_log_dir()?,
+        );
+        let is = |role: &str| roles.iter().any(|it| it == role);
+        is("controller").then(|| Node {
+            java,
+            file,
+            overrides,
+            is_broker: is("broker"),
+            dir,
+        })
+    }
+
+    /// Whether Java cannot run the node before kraftd has given it back.
+    pub fn is_taken(&self) -> bool {
+        self.has_own_log() || self.dir.join(adopted::NOTE).exists()
+    }
+
+    fn has_own_log(&self) -> bool {
+        kafka::is_kraftd_log(&self.dir.join(directory::NAME))
+    }
+
+    pub fn has_java_log(&self) -> bool {
+        kafka::is_java_log(&self.dir.join(directory::NAME)).unwrap_or_default()
+    }
+
+    /// Fails if kraftd cannot run a node with this file and in these surroundings.
+    pub fn config(&self) -> Outcome<Config> {
+        if self.is_broker && is_under_strimzi() {
+            return Err("it has both roles. Strimzi would see other settings in its broker, and restart the pod again and again. \
+                        Give the controllers a node pool of their own".into());
+        }
+        if let Some(option) = self
+            .java
+            .options
+            .iter()
+            .find(|it| it.starts_with('@') || it.starts_with("-XX:VMOptionsFile="))
+        {
+            return Err(format!("kraftd does not read {option}, which may have security settings. Put those options into KAFKA_OPTS").into());
+        }
+        let kafka = JavaKafka::of_command(self.java.clone())?;
+        if kafka.is_confluent_server() {
+            return Err(format!(
+                "{kafka}. That is Confluent Server, whose metadata kraftd does not know"
+            )
+            .into());
+        }
+        Logging::from_env()?;
+        Ok(Config::load(&self.file, &self.overrides)?)
+    }
+
+    /// Fails if a controller without a broker should stay with Java. Changes nothing.
+    pub fn check_controller(&self, config: &Config) -> Outcome {
+        server::check(config)?;
+        let log = Survivor::read(&self.dir)?;
+        kafka::refuse_unknown_version(&self.dir, &log)?;
+        if !log.has_records() {
+            return Ok(());
+        }
+        let kafka = JavaKafka::of_command(self.java.clone())?;
+        if kafka.is_older_than(OLDEST_PEER) {
+            let (major, minor) = OLDEST_PEER;
+            return Err(format!(
+                "{kafka}. Upgrade the controllers to Kafka {major}.{minor} or later first"
+            )
+            .into());
+        }
+        // kraftd would not vote with this log. If all voters were like this, they would elect no leader.
+        log.loss.map_or(Ok(()), |loss| {
+            Err(format!("{loss}. Restart the node when it has caught up. If a script deletes quorum-state, skip that once").into())
+        })
+    }
+
+    /// Logs the decision for kraftd.
+    pub fn announce(&self) {
+        let broker = if self.is_broker {
+            " Java runs its broker."
+        } else {
+            ""
+        };
+        info!(
+            "kraftd runs the controller of {} in place of Java.{broker} To go back, start it with {SWITCH}=off",
+            self.file.display()
+        );
+        console::flush();
+    }
+
+    /// Makes the directory kraftd's, unless it is.
+    pub fn take(&self) -> Outcome<Config> {
+        let config = self.config()?;
+        if self.has_own_log() {
+            self.announce();
+        } else if self.is_broker {
+            RealJava::find()?;
+            at_start::adopt(&self.file, &self.overrides, &config.identity, || {
+                self.announce()
+            })?;
+        } else {
+            self.check_controller(&config)?;
+            self.announce();
+            server::take_over(&config)?;
+        }
+        Ok(config)
+    }
+
+    pub fn serve(&self, config: Config, startup: Startup) -> Outcome<ExitCode> {
+        let arguments = cli::server::Arguments {
+            overrides: self.overrides.clone(),
+            ..Default::default()
+        };
+        cli::server::serve(&arguments, &self.file, config, startup)
+    }
+
+    /// Makes the directory Java's, unless it is.
+    pub fn give_back(&self) -> Outcome {
+        if !self.is_taken() {
+            return Ok(());
+        }
+        RealJava::find()?;
+        if self.is_broker {
+            console::flush();
+            return at_start::undo(&self.file, &self.overrides);
+        }
+        let report = export::convert(&Identity::load_available(&self.file, &self.overrides)?)?;
+        info!("{}", report.summary);
+        report.manual_step.inspect(|it| warn!("{it}"));
+        Ok(())
+    }
+}

@@ -1,0 +1,80 @@
+//! What has monitored the JVM of a controller: agents, Strimzi's reporter and JMX. None of these runs in kraftd. Under the
+//! launcher, kraftd serves its own metrics on the port of a Prometheus exporter.
+
+use std::{io::ErrorKind, path::Path};
+
+use super::{HTTP_LISTENER, HttpListener, Warning, monitoring::parse_listener, values::Values};
+use crate::files;
+
+const REPORTER_LISTENER: &str = "prometheus.metrics.reporter.listener";
+const JMX_PORT: &str = "com.sun.management.jmxremote.port";
+
+/// Returns the address of the exporter that kraftd stands in for. With both roles, the broker keeps it.
+pub fn listener(values: &Values) -> Option<HttpListener> {
+    let roles = values.list("process.roles").ok()?;
+    if !values.java.is_launched || roles != ["controller"] {
+        return None;
+    }
+    let mut agents = values.java.agents.iter();
+    agents
+        .find_map(|it| of_agent(it))
+        .or_else(|| of_reporter(values))
+}
+
+/// Returns a warning for each kind of monitoring that ends. The options of an agent may have a password, and are not shown.
+pub fn warnings(values: &Values) -> Vec<Warning> {
+    let served = listener(values);
+    let agents = values
+        .java
+        .agents
+        .iter()
+        .filter(|it| served.is_none() || of_agent(it) != served);
+    let jars = agents.filter_map(|it| Path::new(it.split('=').next()?).file_name()?.to_str());
+    // Strimzi's own agent only reports the state of a broker.
+    let agents = jars
+        .filter(|it| !it.starts_with("kafka-agent"))
+        .map(|it| format!("-javaagent:{it}"));
+    let jmx = values
+        .java
+        .get(JMX_PORT)
+        .map(|port| format!("the JMX port {port}"));
+    let advice = match served.is_some() || values.is_set(HTTP_LISTENER) {
+        true => "Scrape its /metrics instead".to_owned(),
+        false => {
+            format!("To get metrics for Prometheus, without TLS or a password, set {HTTP_LISTENER}")
+        }
+    };
+    let warning =
+        |what| format!("{what} has no effect on the controller, which has no JVM. {advice}");
+    agents
+        .chain(jmx)
+        .map(|what| Warning::new(HTTP_LISTENER, warning(what)))
+        .collect()
+}
+
+/// Parses the JMX exporter's `JAR=[HOST:]PORT:FILE`.
+fn of_agent(agent: &str) -> Option<HttpListener> {
+    let (address, file) = agent.split_once('=')?.1.rsplit_once(':')?;
+    let listener = parse_listener(address).or_else(|_| parse_listener(&format!(":{address}")));
+    listener.ok().filter(|_| !may_be_protected(file.as_ref()))
+}
+
+/// Whether the exporter's file may ask for a password or for TLS. kraftd must not open such a port to everyone.
+fn may_be_protected(file: &Path) -> bool {
+    match files::read(file) {
+        Ok(bytes) => {
+            let text = String::from_utf8_lossy(&bytes);
+            text.split_once("httpServer")
+                .is_some_and(|(_, rest)| rest.contains("authentication") || rest.contains("ssl"))
+        }
+        Err(error) => error.kind() != ErrorKind::NotFound,
+    }
+}
+
+fn of_reporter(values: &Values) -> Option<HttpListener> {
+    let is_on = values
+        .own_boolean(&format!("{REPORTER_LISTENER}.enable"), true)
+        .ok()?;
+    let address = values.text(REPORTER_LISTENER)?.strip_prefix("http://")?;
+    parse_listener(address).ok().filter(|_| is_on)
+}

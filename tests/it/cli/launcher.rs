@@ -1,0 +1,306 @@
+//! The launcher, with a script in place of Java. tests/java/launcher uses real clusters.
+
+use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Command, time::Duration};
+
+use testing::{
+    limit::RunInTime,
+    process::{Process, wait_for},
+};
+
+use super::home::{self, CLUSTER_ID, Node, free_ports, text, write_program};
+
+const FILE: &str = "config/server.properties";
+const LOG: &str = "data/__cluster_metadata-0";
+const START: &str = "kafka.Kafka config/server.properties";
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// It prints its arguments. Only the broker of a node with both roles keeps running.
+const JAVA: &str = "#!/bin/sh\necho \"Java in '$JAVA_HOME' got$(printf ' [%s]' \"$@\")\"\n\
+                    case \"$*\" in *broker.properties) exec sleep 600; esac\nexit 7\n";
+const BY_JAVA: Option<i32> = Some(7);
+const LEADS: &str = "Becoming the active controller";
+
+struct Site(Node);
+
+impl Site {
+    fn new(id: usize, roles: &str) -> Site {
+        let listeners = if roles.contains("broker") {
+            "PLAINTEXT://localhost:0,"
+        } else {
+            ""
+        };
+        let site = Site(Node::new(id, FILE, roles, listeners));
+        for dir in ["jdk/bin", "launcher/bin"] {
+            fs::create_dir_all(site.path(dir)).expect("creates");
+        }
+        write_program(&site.path("jdk/bin/java"), JAVA);
+        symlink("../../bin/kraftd.sh", site.path("launcher/bin/java")).expect("links");
+        site
+    }
+
+    /// Returns a stopped controller with Java's log.
+    fn of_java(id: usize) -> Site {
+        let site = Site(Site::new(id, "controller").0.formatted());
+        site.runs(START, LEADS, || ());
+        site.ends(
+            &format!("KRAFTD=off {START}"),
+            BY_JAVA,
+            "exported offsets 0 to",
+        );
+        site
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.home().join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap_or_default()
+    }
+
+    /// The line may begin with variables. The launcher is first in `PATH`, too.
+    fn command(&self, line: &str) -> Command {
+        let (mut command, home) = (
+            self.0.command(&["launcher/bin/java"]),
+            self.0.home().display(),
+        );
+        command.env("JAVA_HOME", self.path("launcher")).env(
+            "PATH",
+            format!("{home}/launcher/bin:{home}/jdk/bin:/usr/bin:/bin"),
+        );
+        let is_variable = |word: &&str| word.starts_with(char::is_uppercase);
+        command.envs(
+            line.split(' ')
+                .take_while(is_variable)
+                .filter_map(|it| it.split_once('=')),
+        );
+        command.args(line.split(' ').skip_while(is_variable));
+        command
+    }
+
+    #[track_caller]
+    fn ends(&self, line: &str, code: Option<i32>, part: &str) -> String {
+        let output = self.command(line).output_in_time().expect("runs");
+        let said = text(&output.stdout) + &text(&output.stderr);
+        assert!(
+            output.status.code() == code && said.contains(part),
+            "{line}: {}: {said}",
+            output.status
+        );
+        said
+    }
+
+    /// Starts the node, calls `meanwhile` when it commits and has logged `sign`, and stops it. Returns its output.
+    #[track_caller]
+    fn runs(&self, line: &str, sign: &str, meanwhile: impl FnOnce()) -> String {
+        fs::write(self.path("out"), "").expect("writes");
+        let mut process = Process::start("the node", self.command(line), &self.path("out"));
+        wait_for(sign, TIMEOUT, || {
+            let works = self.read("out").contains(sign)
+                && self
+                    .0
+                    .typed(&["bin/kraftd", "status", FILE])
+                    .status
+                    .success();
+            works.then_some(()).ok_or_else(|| self.read("out"))
+        });
+        let words = fs::read_to_string(format!("/proc/{}/cmdline", process.child().id()))
+            .expect("a process");
+        assert!(
+            words.contains("\0kafka.Kafka\0") && words.contains("java"),
+            "Kafka's stop script needs both: {words}"
+        );
+        meanwhile();
+        assert!(self.0.stop().status.success() && process.wait_for_end(TIMEOUT).success());
+        self.read("out")
+    }
+
+    fn is_javas(&self) -> bool {
+        self.path(LOG).join("00000000000000000000.log").is_file()
+    }
+}
+
+fn format() -> String {
+    format!("kafka.tools.StorageTool format -t={CLUSTER_ID} -c={FILE} -g")
+}
+
+fn serves(port: u16, path: &str) -> bool {
+    ureq::get(format!("http://127.0.0.1:{port}{path}"))
+        .call()
+        .is_ok()
+}
+
+#[test]
+fn tools_and_brokers_go_to_java_untouched() {
+    let _peace = home::lock_shared();
+    let site = Site::new(8_000, "controller");
+    for line in [
+        "-version",
+        "-cp kafka.Kafka Tool  --help",
+        "kafka.Kafka --version",
+        "kafka.Kafka missing.properties",
+        &format!("a.Tool {START}"),
+        &format!("-jar {START}"),
+        &format!("{START} --override process.roles=broker"),
+        &format!("kafka.tools.StorageTool info -c {FILE}"),
+    ] {
+        assert_eq!(
+            site.ends(line, BY_JAVA, ""),
+            format!("Java in '' got [{}]\n", line.replace(' ', "] ["))
+        );
+    }
+    site.ends("KRAFTD_JAVA_HOME=jdk -version", BY_JAVA, "Java in 'jdk'");
+    site.ends(
+        "KRAFTD_JAVA_HOME=launcher -version",
+        Some(127),
+        "is not Java",
+    );
+}
+
+#[test]
+fn a_controller_keeps_its_release_its_log_and_its_exporter() {
+    let _peace = home::lock_shared();
+    let (site, [exporter, own]) = (Site::new(8_001, "controller"), free_ports());
+    site.ends(
+        &format!("-cp a.jar:share/kafka_2.13-7.9.0-ccs.jar {}", format()),
+        Some(0),
+        "with metadata.version 3.9-IV0",
+    );
+    site.ends(
+        &format!("KRAFTD=off {START}"),
+        BY_JAVA,
+        "KRAFTD=off: Java runs",
+    );
+    let line = format!(
+        "KRAFTD_HTTP_LISTENER=127.0.0.1:{own} KAFKA_LOG4J_LOGGERS=\"kafka=INFO\" --add-opens a/b=c -Dkafka.logs.dir=logs \
+         -javaagent:jmx.jar=127.0.0.1:{exporter}:rules.yml -javaagent:jolokia.jar=password=sesame {START}"
+    );
+    let output = site.runs(&line, LEADS, || {
+        assert_eq!(
+            ["/metrics", "/", "/status.json"].map(|it| serves(exporter, it)),
+            [true, false, false]
+        );
+        assert!(serves(own, "/"));
+    });
+    assert!(
+        output
+            .lines()
+            .next()
+            .is_some_and(|it| it.contains("kraftd runs the controller")),
+        "{output}"
+    );
+    assert!(
+        output.contains("jolokia.jar has no effect")
+            && !output.contains("jmx.jar")
+            && !output.contains("sesame"),
+        "{output}"
+    );
+    assert_eq!(site.read("logs/server.log").len(), output.len());
+
+    fs::write(site.path("rules.yml"), "httpServer:\n  authentication:\n").expect("writes");
+    site.runs(&line, "jmx.jar has no effect", || {
+        assert!(!serves(exporter, "/metrics"))
+    });
+}
+
+#[test]
+fn java_keeps_a_node_that_kraftd_cannot_run_unless_it_is_taken() {
+    let _peace = home::lock_shared();
+    let site = Site::of_java(8_002);
+    let with_policy = format!("{START} --override create.topic.policy.class.name=a.B");
+    for (line, reason) in [
+        (&with_policy, "names a Java class"),
+        (&format!("@options {START}"), "does not read @options"),
+        (
+            &format!("-cp kafka_2.13-7.9.0-ce.jar {START}"),
+            "Confluent Server",
+        ),
+        (
+            &format!("-cp kafka_2.13-3.8.1.jar {START}"),
+            "Upgrade the controllers",
+        ),
+        (&format!("KRAFTD_LOG=loud {START}"), "not a log level"),
+        (
+            &format!("STRIMZI_BROKER_ID=0 {START} --override process.roles=broker,controller"),
+            "node pool",
+        ),
+    ] {
+        let said = site.ends(line, BY_JAVA, reason);
+        assert!(
+            said.lines()
+                .next()
+                .is_some_and(|it| it.contains("Java runs the node"))
+                && site.is_javas(),
+            "{said}"
+        );
+    }
+    site.ends(&format!("KRAFTD=of {START}"), Some(1), "expected on or off");
+    site.runs(START, LEADS, || ());
+    site.ends(&with_policy, Some(1), "names a Java class");
+    site.ends(&format!("KRAFTD=False {with_policy}"), BY_JAVA, "exported");
+    assert!(site.is_javas());
+}
+
+#[test]
+fn the_vote_survives_a_script_that_deletes_it_after_the_format() {
+    let _peace = home::lock_shared();
+    let site = Site::of_java(8_003);
+    let vote = site.path(LOG).join("quorum-state");
+    site.ends(&format(), Some(0), "took over the log");
+    site.ends(&format!("KRAFTD=off {}", format()), BY_JAVA, "");
+    assert!(!vote.exists(), "the script finds nothing to delete");
+    site.runs(START, LEADS, || ());
+    site.ends(&format!("KRAFTD=off {START}"), BY_JAVA, "exported");
+    fs::remove_file(vote).expect("a vote");
+    site.ends(START, BY_JAVA, "quorum-state is missing");
+}
+
+#[test]
+fn a_new_node_with_both_roles_is_adopted_and_given_back() {
+    let _peace = home::lock_shared();
+    for (id, options) in [(8_004, &[][..]), (8_005, &["--standalone"])] {
+        let (site, [exporter]) = (Site::new(id, "broker,controller"), free_ports());
+        if !options.is_empty() {
+            site.0.write(&format!(
+                "controller.quorum.voters=\ncontroller.quorum.bootstrap.servers=localhost:{}\n",
+                site.0.port
+            ));
+        }
+        let formatted = site.0.typed(
+            &[
+                &[
+                    "bin/kafka-storage.sh",
+                    "format",
+                    "-t",
+                    CLUSTER_ID,
+                    "-c",
+                    FILE,
+                ],
+                options,
+            ]
+            .concat(),
+        );
+        assert!(formatted.status.success(), "{formatted:?}");
+        let line = format!(
+            "-Xmx1g -Dkafka.logs.dir=logs -javaagent:jmx.jar=127.0.0.1:{exporter}:rules.yml {START}"
+        );
+        for _first_and_second_start in 0..2 {
+            let output = site.runs(&line, "got [-Xmx1g]", || {
+                assert!(!serves(exporter, "/metrics"))
+            });
+            assert!(
+                output.contains(&format!(
+                    "__cluster_metadata-{}/broker.properties]",
+                    site.0.id + 100
+                )),
+                "{output}"
+            );
+            assert!(!output.contains("Kafka Server started"), "{output}");
+        }
+        assert!(
+            site.read("logs/controller.log").contains(LEADS)
+                && !site.path("logs/server.log").exists()
+        );
+        site.ends(&format!("KRAFTD=off {line}"), BY_JAVA, "back to Java");
+        assert!(site.is_javas());
+    }
+}
