@@ -1,7 +1,7 @@
 # Three controllers on kraftd, and three brokers on Java. Clients connect to localhost:29092.
 #   docker build -t kafka-with-kraftd .
 #   docker compose up -d
-# To go back to Java: KRAFTD=off docker compose up -d
+# To go back to Java, write KRAFTD=off into the file .env, and run the second command again.
 
 x-node: &node
   CLUSTER_ID: 4L6g3nShT-eMCtK--X86sw

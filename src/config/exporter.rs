@@ -21,6 +21,11 @@ pub fn listener(values: &Values) -> Option<HttpListener> {
         .or_else(|| of_reporter(values))
 }
 
+/// Whether kraftd stands in for Strimzi's reporter.
+pub fn is_reporter(values: &Values) -> bool {
+    listener(values).is_some_and(|it| Some(it) == of_reporter(values))
+}
+
 /// Returns a warning for each kind of monitoring that ends. The options of an agent may have a password, and are not shown.
 pub fn warnings(values: &Values) -> Vec<Warning> {
     let served = listener(values);
@@ -64,8 +69,11 @@ fn may_be_protected(file: &Path) -> bool {
     match files::read(file) {
         Ok(bytes) => {
             let text = String::from_utf8_lossy(&bytes);
-            text.split_once("httpServer")
-                .is_some_and(|(_, rest)| rest.contains("authentication") || rest.contains("ssl"))
+            let keys = text
+                .split(':')
+                .filter_map(|it| it.trim_end().rsplit([' ', '\n', '{', ',']).next());
+            let mut keys = keys.map(|it| it.trim().trim_matches(['"', '\'']));
+            text.contains("httpServer") && keys.any(|it| ["authentication", "ssl"].contains(&it))
         }
         Err(error) => error.kind() != ErrorKind::NotFound,
     }

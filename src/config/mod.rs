@@ -365,7 +365,10 @@ impl Config {
     pub fn port_mismatch_warning(&self) -> Option<Warning> {
         let own = self.identity.own_voter()?;
         let bound = &self.listener.bound;
-        let is_mapped = own.port == self.listener.advertised.port;
+        let advertised = Endpoints::of(&self.identity).ok()?.advertised;
+        let is_mapped = advertised
+            .iter()
+            .any(|it| it.name == bound.name && it.port == own.port);
         (own.port != bound.port && !is_mapped)
             .then(|| Warning::new("listeners", address_mismatch(bound, own)))
     }

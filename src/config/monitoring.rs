@@ -41,13 +41,16 @@ pub enum Dialect {
     JmxExporter,
     /// The JMX exporter with the rules of Confluent's jmx-monitoring-stacks.
     Confluent,
+    /// Strimzi's metrics reporter.
+    StrimziReporter,
 }
 
 impl Dialect {
-    const NAMES: [(&str, Dialect); 3] = [
+    const NAMES: [(&str, Dialect); 4] = [
         ("strimzi", Dialect::Strimzi),
         ("jmx-exporter", Dialect::JmxExporter),
         ("confluent", Dialect::Confluent),
+        ("strimzi-reporter", Dialect::StrimziReporter),
     ];
 
     fn named(name: &str) -> Option<Dialect> {
@@ -65,6 +68,7 @@ impl Monitoring {
             .map_err(|problem| values.shown(HTTP_LISTENER, problem))?;
         let port = listener.as_ref().map(|it| it.port);
         let dialect = match values.text(METRICS_DIALECT) {
+            None if exporter::is_reporter(values) => Ok(Dialect::StrimziReporter),
             None => Ok(Dialect::default()),
             Some(name) => Dialect::named(name).ok_or_else(|| unknown_dialect(name)),
         };

@@ -124,7 +124,7 @@ fn adopt(node: &Node, mut handover: Handover) -> Outcome {
         "Created an empty metadata log in"
     };
     say!(
-        "{done} {}. Java can no longer run this node.",
+        "{done} {}. Java cannot run this node until it is given back.",
         handover.controller_dir().display()
     );
     if voter::needs_quorum(node) {

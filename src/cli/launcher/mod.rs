@@ -32,6 +32,8 @@ use super::{server::logging::Logging, storage::format};
 /// The name of the link. `kraftd java ...` means the same.
 pub const NAME: &str = "java";
 const SWITCH: &str = "KRAFTD";
+/// Where kraftd's own image keeps its log by default. Apache's image has another default.
+const IMAGE_VOLUME: &str = "/var/lib/kafka/data";
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -76,7 +78,7 @@ fn perform(Call { node, format }: Call, words: &[OsString]) -> Outcome<Next> {
     match format {
         None => start(&node),
         // A script may delete Java's vote after this step, so only the start gives the directory back.
-        Some(_) if node.is_broker || is_off()? => Ok(Next::Java),
+        Some(_) if node.is_broker || node.would_lock_out_owner() || is_off()? => Ok(Next::Java),
         Some(arguments) => format_and_take_over(&node, arguments),
     }
 }
@@ -108,6 +110,7 @@ fn start(node: &Node) -> Outcome<Next> {
     Logging::from_env()
         .unwrap_or_default()
         .start(node.is_broker)?;
+    node.refuse_log_in(IMAGE_VOLUME.as_ref())?;
     if is_off()? {
         info!("{SWITCH}=off: Java runs the node of {file}");
         let hint = |error| {
@@ -119,7 +122,7 @@ fn start(node: &Node) -> Outcome<Next> {
     } else {
         match node.take() {
             Ok(config) => return node.serve(config, startup).map(Next::Exit),
-            Err(error) if node.is_taken() => return Err(error),
+            Err(error) if node.is_taken() => return Err(with_way_back(&*error)),
             Err(reason) => {
                 warn!("Java runs the node of {file}, because kraftd cannot take it over: {reason}")
             }
@@ -144,12 +147,17 @@ fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Ne
     });
     match done {
         Ok(()) => Ok(Next::Exit(ExitCode::SUCCESS)),
-        Err(error) if node.is_taken() || RealJava::find().is_err() => Err(error),
+        Err(error) if node.is_taken() => Err(with_way_back(&*error)),
+        Err(error) if RealJava::find().is_err() => Err(error),
         Err(reason) => {
             complain!("kraftd leaves this command to Java: {reason}");
             Ok(Next::Java)
         }
     }
+}
+
+fn with_way_back(error: &dyn Error) -> Box<dyn Error> {
+    format!("{error}\nTo run this node on Java, start it with {SWITCH}=off.").into()
 }
 
 /// YAML turns `off` into `false`, and a file of variables may leave quotes or a line end in the value.

@@ -1,14 +1,19 @@
 //! The node that the launcher was called for: whether kraftd can take it over, and the way back.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use kraftd::{
     config::{Config, Environment, Identity, JavaCommand, RealJava, values::Values},
     console,
-    log::{adopted, directory, kafka, lost_majority::Survivor},
+    log::{adopted, directory, kafka, lost_majority::Survivor, meta_properties},
     server::{self, signals::Startup},
     supervisor::java_kafka::JavaKafka,
 };
+use rustix::process::geteuid;
 use tracing::{info, warn};
 
 use super::{Outcome, SWITCH, is_under_strimzi};
@@ -67,6 +72,31 @@ impl Node {
 
     pub fn has_java_log(&self) -> bool {
         kafka::is_java_log(&self.dir.join(directory::NAME)).unwrap_or_default()
+    }
+
+    /// Whether root would create files that the user of the node cannot open. Some scripts format as root.
+    pub fn would_lock_out_owner(&self) -> bool {
+        let existing = self.dir.ancestors().find_map(|it| it.metadata().ok());
+        geteuid().is_root() && existing.is_some_and(|it| it.uid() != 0)
+    }
+
+    /// Fails if the node has no log, although kraftd has run the same node in `other`.
+    pub fn refuse_log_in(&self, other: &Path) -> Outcome {
+        let owner = |dir| {
+            meta_properties::read(dir)
+                .ok()
+                .flatten()
+                .map(|it| (it.cluster_id, it.node_id))
+        };
+        let is_new = !self.is_taken() && !self.has_java_log();
+        if is_new
+            && kafka::is_kraftd_log(&other.join(directory::NAME))
+            && owner(other) == owner(&self.dir)
+        {
+            let (dir, other) = (self.dir.display(), other.display());
+            return Err(format!("{dir} has no metadata log, but {other} has the log of this node. Set KAFKA_LOG_DIRS={other}").into());
+        }
+        Ok(())
     }
 
     /// Fails if kraftd cannot run a node with this file and in these surroundings.
@@ -170,5 +200,49 @@ impl Node {
         info!("{}", report.summary);
         report.manual_step.inspect(|it| warn!("{it}"));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_node_does_not_start_empty_beside_its_log() {
+        let [new, old, foreign] = [1, 1, 2].map(|id| {
+            let dir = tempfile::tempdir().expect("a folder");
+            fs::write(
+                meta_properties::path(dir.path()),
+                format!("version=1\ncluster.id=a\nnode.id={id}"),
+            )
+            .expect("writes");
+            dir
+        });
+        for dir in [&old, &foreign] {
+            fs::create_dir_all(
+                dir.path()
+                    .join("__cluster_metadata-0/00000000000000000000.log"),
+            )
+            .expect("creates");
+        }
+        let starts = |(dir, other): (&tempfile::TempDir, &tempfile::TempDir)| {
+            let java = JavaCommand {
+                options: Vec::new(),
+            };
+            let node = Node {
+                java,
+                file: PathBuf::new(),
+                overrides: Vec::new(),
+                is_broker: false,
+                dir: dir.path().to_owned(),
+            };
+            node.refuse_log_in(other.path()).is_ok()
+        };
+        assert_eq!(
+            [(&new, &old), (&old, &old), (&new, &foreign)].map(starts),
+            [false, true, true]
+        );
     }
 }

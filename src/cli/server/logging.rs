@@ -37,6 +37,9 @@ const LOGGERS: &str = "KAFKA_LOG4J_LOGGERS";
 /// preallocated space begins. kraftd itself reports lost records.
 const QUIET: &str = "raft_engine=error";
 
+/// The launcher says what it has decided, whatever the level.
+const DECISIONS: &str = "kraftd::cli::launcher=info";
+
 /// The modules of kraftd for which a level can be set (`cli`, and those of `core.rs` and `lib.rs`). The names of their
 /// submodules are not checked.
 const MODULES: &[&str] = &[
@@ -160,7 +163,10 @@ impl Logging {
                 path.display()
             );
         }
-        let lines = tracing_subscriber::fmt().with_env_filter(self.filter);
+        let lines = tracing_subscriber::fmt().with_env_filter(
+            self.filter
+                .add_directive(DECISIONS.parse().expect("a valid directive")),
+        );
         let lines = lines.with_ansi(false).with_writer(|| console::Log);
         // Don't let the library report write errors on standard error: it would panic if that cannot be written
         // either.

@@ -46,7 +46,7 @@ impl Families {
     /// Adds the level of a feature.
     pub fn feature_gauge(&mut self, kind: Kind, name: &str, feature: &str, level: f64) {
         let label = match self.dialect {
-            Dialect::Strimzi | Dialect::JmxExporter => "featureName",
+            Dialect::Strimzi | Dialect::JmxExporter | Dialect::StrimziReporter => "featureName",
             Dialect::Confluent => "featurename",
         };
         self.labelled_gauge(kind, name, &[(label, feature)], level);
@@ -56,6 +56,7 @@ impl Families {
     pub fn meter(&mut self, kind: Kind, name: &str, count: u64) {
         let ending = match (self.dialect, name.strip_suffix("PerSec")) {
             (Dialect::Strimzi | Dialect::JmxExporter, Some(base)) => [base, "_total"],
+            (Dialect::StrimziReporter, _) => [name, "_total"],
             (_, _) => [name, ""],
         };
         self.add_bean(kind, name, ending, &[], Value::Counter(count as f64));
@@ -72,6 +73,10 @@ impl Families {
         const LABELS: [&str; QUANTILES.len()] = ["0.50", "0.75", "0.95", "0.98", "0.99", "0.999"];
         if self.dialect != Dialect::Confluent {
             for (label, value) in LABELS.into_iter().zip(values) {
+                let label = match self.dialect {
+                    Dialect::StrimziReporter => label.trim_end_matches('0'),
+                    _ => label,
+                };
                 self.labelled_gauge(kind, name, &[("quantile", label)], value);
             }
         }
@@ -82,6 +87,7 @@ impl Families {
     pub fn count(&mut self, kind: Kind, name: &str, count: u64) {
         let ending = match self.dialect {
             Dialect::Strimzi | Dialect::JmxExporter => [name, "_count_total"],
+            Dialect::StrimziReporter => [name, "_count"],
             Dialect::Confluent => [name, ""],
         };
         self.add_bean(kind, name, ending, &[], Value::Counter(count as f64));
@@ -129,14 +135,15 @@ impl Families {
 
     /// Adds the role of the voter, which is text in the MBean and a label here.
     pub fn current_state(&mut self, role: &str) {
-        let label = match self.dialect {
-            Dialect::Strimzi => "current_state",
-            Dialect::JmxExporter => "state",
+        let (label, suffix) = match self.dialect {
+            Dialect::Strimzi => ("current_state", ""),
+            Dialect::StrimziReporter => ("current_state", "_info"),
+            Dialect::JmxExporter => ("state", ""),
             // Its rules drop text.
             Dialect::Confluent => return,
         };
         let labels = [(label, role)];
-        self.add_attribute(RAFT, "current-state", "", &labels, Value::Gauge(1.0));
+        self.add_attribute(RAFT, "current-state", suffix, &labels, Value::Gauge(1.0));
     }
 
     fn add_attribute(
@@ -149,12 +156,16 @@ impl Families {
     ) {
         let hyphen = match self.dialect {
             Dialect::Strimzi => "",
-            Dialect::JmxExporter | Dialect::Confluent => "_",
+            Dialect::JmxExporter | Dialect::Confluent | Dialect::StrimziReporter => "_",
+        };
+        let short = match self.dialect {
+            Dialect::StrimziReporter => name.trim_end_matches("-total"),
+            _ => name,
         };
         "kafka_server_".clone_into(&mut self.name);
         push_joined(&mut self.name, kind, '-', hyphen);
         self.name.push('_');
-        push_joined(&mut self.name, name, '-', "_");
+        push_joined(&mut self.name, short, '-', "_");
         self.name.push_str(suffix);
         let help = format_args!("kafka.server:type={kind}, {name}");
         self.text.add(&self.name, help, labels, value);

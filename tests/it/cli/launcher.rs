@@ -196,6 +196,30 @@ fn a_controller_keeps_its_release_its_log_and_its_exporter() {
     );
     assert_eq!(site.read("logs/server.log").len(), output.len());
 
+    site.0.write(&format!(
+        "prometheus.metrics.reporter.listener=http://127.0.0.1:{exporter}"
+    ));
+    site.runs(
+        &format!("KRAFTD_LOG=off {START}"),
+        "kraftd runs the controller",
+        || {
+            let answer = ureq::get(format!("http://127.0.0.1:{exporter}/metrics")).call();
+            let metrics = answer
+                .expect("metrics")
+                .body_mut()
+                .read_to_string()
+                .expect("text");
+            for name in [
+                "raft_metrics_current_state_info{current_state=",
+                "raft_channel_metrics_request ",
+                "electionspersec_total ",
+            ] {
+                assert!(metrics.contains(name), "{name}: {metrics}");
+            }
+        },
+    );
+
+    site.0.write("");
     fs::write(site.path("rules.yml"), "httpServer:\n  authentication:\n").expect("writes");
     site.runs(&line, "jmx.jar has no effect", || {
         assert!(!serves(exporter, "/metrics"))
@@ -235,7 +259,7 @@ fn java_keeps_a_node_that_kraftd_cannot_run_unless_it_is_taken() {
     }
     site.ends(&format!("KRAFTD=of {START}"), Some(1), "expected on or off");
     site.runs(START, LEADS, || ());
-    site.ends(&with_policy, Some(1), "names a Java class");
+    site.ends(&with_policy, Some(1), "start it with KRAFTD=off");
     site.ends(&format!("KRAFTD=False {with_policy}"), BY_JAVA, "exported");
     assert!(site.is_javas());
 }
@@ -301,6 +325,17 @@ fn a_new_node_with_both_roles_is_adopted_and_given_back() {
                 && !site.path("logs/server.log").exists()
         );
         site.ends(&format!("KRAFTD=off {line}"), BY_JAVA, "back to Java");
+        assert!(site.is_javas());
+    }
+}
+
+#[test]
+fn root_leaves_the_format_of_another_users_directory_to_java() {
+    let _peace = home::lock_shared();
+    if testing::can_run(rustix::process::geteuid().is_root(), "it needs root") {
+        let site = Site::of_java(8_006);
+        std::os::unix::fs::chown(site.path("data"), Some(65_534), None).expect("changes");
+        site.ends(&format(), BY_JAVA, "");
         assert!(site.is_javas());
     }
 }

@@ -213,8 +213,8 @@ fn unsupported_config_providers_stop_the_start() {
     let kafkas = "org.apache.kafka.common.config.provider";
     for (lines, reason) in [
         (
-            "config.providers=kube\nconfig.providers.kube.class=io.strimzi.kafka.KubernetesSecretConfigProvider\n".to_owned(),
-            "Invalid value io.strimzi.kafka.KubernetesSecretConfigProvider for configuration \
+            "config.providers=kube\nconfig.providers.kube.class=io.strimzi.kafka.KubernetesConfigMapConfigProvider\n".to_owned(),
+            "Invalid value io.strimzi.kafka.KubernetesConfigMapConfigProvider for configuration \
              config.providers.kube.class: Could not load config provider class or one of its dependencies\n\
              hint: kraftd cannot run Java classes, and supports only EnvVarConfigProvider",
         ),
