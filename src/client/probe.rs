@@ -39,6 +39,8 @@ pub struct Probe {
     pub cluster_id: Option<String>,
     /// The id of the node that answers, if it is not the voter that was asked for.
     pub other_node: Option<NodeId>,
+    /// Whether the node has confirmed that it is that voter.
+    pub has_confirmed_id: bool,
     /// Whether the node says that it belongs to another cluster than ours.
     pub is_foreign: bool,
     /// The leader and its epoch, as far as this voter knows.
@@ -163,6 +165,10 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
             .results
             .first()
             .and_then(|it| it.error_message.as_deref());
+        probe.has_confirmed_id = response
+            .results
+            .first()
+            .is_some_and(|it| it.error_code.is_ok());
         probe.other_node = refusal.and_then(own_id_in);
     }
     Ok(probe)

@@ -7,31 +7,23 @@ use std::{
 };
 
 use kraftd::{
-    config::{Environment, Identity},
-    log::adopted::Adoption,
+    config::Environment,
+    log::adopted::Stage,
     supervisor::{layout::Layout, role_files::RoleFiles},
     words::listed,
 };
 use tracing::{info, warn};
 
-use super::{Arguments, Outcome, node::Node};
+use super::{Arguments, Outcome, node::Node, voter};
 
 /// How long each step waits for the other voters. Containers that are replaced together stop within ten seconds.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Enough for an election. The quorum may be waiting for this very node.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(8);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Calls `announce` when it knows of no obstacle, and before it changes anything.
-pub fn adopt(
-    file: &Path,
-    overrides: &[String],
-    identity: &Identity,
-    announce: impl FnOnce(),
-) -> Outcome {
-    let dir = &identity.metadata_log_dir;
-    if Adoption::read(dir)?.is_some_and(|it| it.check_finished(dir, file).is_ok()) {
-        announce();
-        return Ok(());
-    }
+pub fn adopt(file: &Path, overrides: &[String], announce: impl FnOnce()) -> Outcome {
     let arguments = arguments(file, overrides, false);
     let node = Node::read(&arguments)?;
     super::check(&node)?;
@@ -39,7 +31,7 @@ pub fn adopt(
         file,
         overrides,
         &Environment::of_process(),
-        identity,
+        node.identity(),
         Layout::Adopted(node.adoption),
         "",
     )?;
@@ -52,7 +44,7 @@ pub fn adopt(
         ).into());
     }
     let handover = node.lock()?;
-    wait_for_old_voters(&node)?;
+    wait_for_others(&node)?;
     announce();
     super::adopt(&node, handover)?;
     info!(
@@ -69,12 +61,15 @@ pub fn adopt(
     Ok(())
 }
 
-pub fn undo(file: &Path, overrides: &[String]) -> Outcome {
+/// The reverse of [`adopt`].
+pub fn undo(file: &Path, overrides: &[String], announce: impl FnOnce()) -> Outcome {
     let arguments = arguments(file, overrides, true);
     let node = Node::read(&arguments)?;
     super::check(&node)?;
+    node.check_exportable()?;
     let handover = node.lock()?;
-    wait_for_old_voters(&node)?;
+    wait_for_others(&node)?;
+    announce();
     super::undo(&node, handover)?;
     info!("gave node {} back to Java", node.id());
     node.step_for_brokers().inspect(|it| warn!("{it}"));
@@ -92,17 +87,35 @@ fn arguments(file: &Path, overrides: &[String], undo: bool) -> Arguments {
     }
 }
 
-fn wait_for_old_voters(node: &Node) -> Outcome {
-    let (began, mut checked) = (Instant::now(), node.refuse_running_voters());
-    if checked.is_err() {
-        info!(
-            "kraftd waits up to {} s for the other nodes to stop: static voters with both roles can only switch together",
-            TIMEOUT.as_secs()
+/// Waits until the other voters allow this one to switch. A switch that has begun does not ask.
+fn wait_for_others(node: &Node) -> Outcome {
+    if !voter::needs_quorum(node) {
+        return wait(
+            "Static voters with both roles can only switch together",
+            TIMEOUT,
+            || node.refuse_running_voters(),
         );
     }
-    while checked.is_err() && began.elapsed() < TIMEOUT {
-        thread::sleep(POLL_INTERVAL);
-        checked = node.refuse_running_voters();
+    if matches!(node.noted, Some(Stage::Adopting | Stage::Returning)) {
+        return Ok(());
     }
-    checked
+    let rule = "Voters in the log with both roles switch one at a time, while all others run";
+    wait(rule, QUORUM_TIMEOUT, || {
+        voter::check_can_stop(node).map_err(|it| format!("{it}.").into())
+    })
+}
+
+fn wait(rule: &str, timeout: Duration, check: impl Fn() -> Outcome) -> Outcome {
+    let (began, mut checked) = (Instant::now(), check());
+    if checked.is_err() {
+        info!(
+            "{rule}. kraftd waits up to {} s for that, and then decides",
+            timeout.as_secs()
+        );
+    }
+    while checked.is_err() && began.elapsed() < timeout {
+        thread::sleep(POLL_INTERVAL);
+        checked = check();
+    }
+    checked.map_err(|obstacle| format!("{obstacle} {rule}.").into())
 }

@@ -7,7 +7,12 @@ use std::{
 };
 
 use kraftd::{
-    client::{connection::Connector, probe, quorum::voters_of, target::Target},
+    client::{
+        connection::Connector,
+        probe::{self, Probe},
+        quorum::voters_of,
+        target::Target,
+    },
     config::{Config, Environment, Identity, Voter},
     inspect::Replica,
     log::{
@@ -397,12 +402,16 @@ impl<'a> Node<'a> {
         if self.adoption.has_voters_in_log || self.noted == Some(begun) {
             return Ok(());
         }
-        let (voters, _) = self.static_voters();
+        let (voters, renamed) = self.static_voters();
         let connector = Connector::of(self.identity(), PROBE_TIMEOUT);
         let probes = probe::all(&voters, Some(&self.properties.cluster_id), &connector);
+        let is_led_by =
+            |probe: &Probe, voters: &[Voter]| voters.iter().any(|it| Some(it.id) == probe.leader);
+        // Once the renamed voters have a leader, an old one has merely been left behind.
+        let have_switched = probes.iter().flatten().any(|it| is_led_by(it, &renamed));
         for (voter, probed) in voters.iter().zip(probes) {
             let runs = match probed {
-                Ok(probe) => voters.iter().any(|it| Some(it.id) == probe.leader),
+                Ok(probe) => is_led_by(&probe, &voters) || probe.has_confirmed_id && !have_switched,
                 // Releases before 3.9 do not know the request.
                 Err(error) => matches!(error.kind, PeerError::Closed | PeerError::NotKafka),
             };
@@ -476,6 +485,14 @@ fn update(
 /// Chooses the id of the controller. All static voters come to the same offset, because their logs name the same brokers.
 fn plan(identity: &Identity, log: &Survivor, offset: Option<i32>) -> Result<Adoption, String> {
     let in_log = log.voters.iter().flat_map(|record| &record.voters);
+    // A voter at the node's own address is its controller from an earlier disk, and gives its id to the new one.
+    let own = identity.voter_endpoint(&[]).ok();
+    let is_here = |host: &str, port| {
+        own.as_ref()
+            .is_some_and(|it| it.host == host && it.port == port)
+    };
+    let in_log =
+        in_log.filter(|voter| !voter.endpoints.iter().any(|it| is_here(&it.host, it.port)));
     let voters = identity.voters.iter().map(|voter| voter.id);
     let voters: BTreeSet<NodeId> = voters
         .chain(in_log.map(|voter| voter.voter_id))

@@ -1,7 +1,7 @@
 //! The launcher: kraftd called through a link named `java`. Kafka's scripts end in `$JAVA_HOME/bin/java`, so one variable
 //! switches a controller, and all that surrounds it stays. docs/CONTAINERS.md is the manual.
 //!
-//! One rule covers every failure: Java runs instead, unless the directory is already kraftd's.
+//! One rule covers both directions: if a node cannot switch, the program that has its directory runs it.
 
 mod call;
 mod node;
@@ -24,7 +24,7 @@ use kraftd::{
     },
     supervisor::child_process::CANNOT_RUN,
 };
-use tracing::{info, warn};
+use tracing::warn;
 
 use self::{call::Call, node::Node};
 use super::{server::logging::Logging, storage::format};
@@ -112,13 +112,16 @@ fn start(node: &Node) -> Outcome<Next> {
         .start(node.is_broker)?;
     node.refuse_log_in(IMAGE_VOLUME.as_ref())?;
     if is_off()? {
-        info!("{SWITCH}=off: Java runs the node of {file}");
-        let hint = |error| {
-            format!(
-                "kraftd cannot give the node back to Java: {error}\nWithout {SWITCH}=off, kraftd runs it again."
-            )
-        };
-        node.give_back().map_err(hint)?;
+        match node.give_back() {
+            Ok(()) => {}
+            Err(reason) if node.is_kraftds() => {
+                warn!(
+                    "{SWITCH}=off, but kraftd runs the node of {file}, because it cannot give it back now: {reason}"
+                );
+                return node.serve(node.config()?, startup).map(Next::Exit);
+            }
+            Err(error) => return Err(error),
+        }
     } else {
         match node.take() {
             Ok(config) => return node.serve(config, startup).map(Next::Exit),

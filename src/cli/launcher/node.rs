@@ -9,7 +9,12 @@ use std::{
 use kraftd::{
     config::{Config, Environment, Identity, JavaCommand, RealJava, values::Values},
     console,
-    log::{adopted, directory, kafka, lost_majority::Survivor, meta_properties},
+    log::{
+        adopted::{self, Adoption},
+        directory, kafka,
+        lost_majority::Survivor,
+        meta_properties,
+    },
     server::{self, signals::Startup},
     supervisor::java_kafka::JavaKafka,
 };
@@ -64,6 +69,13 @@ impl Node {
     /// Whether Java cannot run the node before kraftd has given it back.
     pub fn is_taken(&self) -> bool {
         self.has_own_log() || self.dir.join(adopted::NOTE).exists()
+    }
+
+    /// Whether kraftd can run the node as it is. Neither program can in the middle of an adoption.
+    pub fn is_kraftds(&self) -> bool {
+        let adoption = Adoption::read(&self.dir).ok().flatten();
+        self.has_own_log()
+            || adoption.is_some_and(|it| it.check_finished(&self.dir, &self.file).is_ok())
     }
 
     fn has_own_log(&self) -> bool {
@@ -163,13 +175,11 @@ impl Node {
     /// Makes the directory kraftd's, unless it is.
     pub fn take(&self) -> Outcome<Config> {
         let config = self.config()?;
-        if self.has_own_log() {
+        if self.is_kraftds() {
             self.announce();
         } else if self.is_broker {
             RealJava::find()?;
-            at_start::adopt(&self.file, &self.overrides, &config.identity, || {
-                self.announce()
-            })?;
+            at_start::adopt(&self.file, &self.overrides, || self.announce())?;
         } else {
             self.check_controller(&config)?;
             self.announce();
@@ -188,15 +198,23 @@ impl Node {
 
     /// Makes the directory Java's, unless it is.
     pub fn give_back(&self) -> Outcome {
+        let announce = || {
+            info!(
+                "{SWITCH}=off: Java runs the node of {}",
+                self.file.display()
+            );
+            console::flush();
+        };
         if !self.is_taken() {
+            announce();
             return Ok(());
         }
         RealJava::find()?;
         if self.is_broker {
-            console::flush();
-            return at_start::undo(&self.file, &self.overrides);
+            return at_start::undo(&self.file, &self.overrides, announce);
         }
         let report = export::convert(&Identity::load_available(&self.file, &self.overrides)?)?;
+        announce();
         info!("{}", report.summary);
         report.manual_step.inspect(|it| warn!("{it}"));
         Ok(())

@@ -494,3 +494,19 @@ fn a_node_without_partitions_is_not_given_back_without_its_log() {
     }
     site.says(&[KRAFTD, "adopt", "--undo"], 1, "is missing");
 }
+
+#[test]
+fn a_static_voter_without_a_leader_counts_as_running() {
+    let _peace = home::lock_shared();
+    let (site, other) = (
+        Site::new(740, &[broker(home::first_id() + 741)]),
+        Node::new(741, FILE, "controller", "").formatted(),
+    );
+    let [first, second] = [&site.node, &other].map(|it| format!("{}@localhost:{}", it.id, it.port));
+    for node in [&site.node, &other] {
+        node.write(&format!("controller.quorum.voters={first},{second}\n"));
+    }
+    assert!(other.typed(&[START, "-daemon", FILE]).status.success());
+    other.wait_until("a start", || other.serves());
+    site.refuses(&[], &format!("Voter {second} is still running"));
+}

@@ -330,6 +330,19 @@ fn a_new_node_with_both_roles_is_adopted_and_given_back() {
 }
 
 #[test]
+fn kraftd_runs_a_node_that_it_cannot_give_back() {
+    let _peace = home::lock_shared();
+    let site = Site(Site::new(8_007, "controller").0.formatted());
+    site.runs(START, LEADS, || ());
+    let output = site.runs(
+        &format!("KRAFTD=off KRAFTD_JAVA_HOME=none {START}"),
+        "cannot give it back now",
+        || (),
+    );
+    assert!(!output.contains("Java runs"), "{output}");
+}
+
+#[test]
 fn root_leaves_the_format_of_another_users_directory_to_java() {
     let _peace = home::lock_shared();
     if testing::can_run(rustix::process::geteuid().is_root(), "it needs root") {
