@@ -1,23 +1,27 @@
 #!/bin/sh
 # Builds all packages around one static binary (musl), which needs no libraries of the machine:
-#   tarball  target/kraftd-VERSION.tgz, with bin/, config/, docs/, examples/, the licence, and in share/ man pages, shell completions
-#            and a systemd unit
+#   tarball  target/kraftd-VERSION.tgz, with bin/, launcher/, config/, docs/, examples/, the licence, and in share/ man pages,
+#            shell completions and a systemd unit
 #   image    target/kraftd-VERSION-image.tar, a container image
 #   deb      target/kraftd_VERSION-1_ARCHITECTURE.deb, a Debian package
 # Arguments name the packages that are wanted. The tarball is always built, because the others are made from its files.
 # `--binary FILE` takes a static binary that exists instead of building one. The script runs from any folder.
+# `--arm64` builds for arm64 on another kind of machine, and writes to target/arm64.
 set -eu
 # All users may read what this builds.
 umask 022
 
 usage() {
-    echo "usage: $0 [--binary FILE] [tarball] [image] [deb]" >&2
+    echo "usage: $0 [--arm64] [--binary FILE] [tarball] [image] [deb]" >&2
     exit 2
 }
+machine=$(uname -m)
+out=target
 binary=""
 packages=""
 while [ $# -gt 0 ]; do
     case "$1" in
+    --arm64) machine=aarch64 out=target/arm64 ;;
     --binary)
         [ $# -ge 2 ] || usage
         binary=$(realpath -e "$2")
@@ -31,15 +35,26 @@ done
 packages=${packages:-image deb}
 
 cd "$(dirname "$0")/.."
+architecture=$(echo "$machine" | sed 's/x86_64/amd64/; s/aarch64/arm64/')
+strip=strip
+run=env
+if [ "$machine" != "$(uname -m)" ]; then
+    scripts/setup.sh --arm64
+    strip=aarch64-linux-gnu-strip
+    run=qemu-aarch64
+    export CC_aarch64_unknown_linux_musl=aarch64-linux-musl-gcc CARGO_TARGET_AARCH64_UNKNOWN_LINUX_MUSL_LINKER=aarch64-linux-gnu-gcc
+fi
 # A missing tool must not show only after the long build.
 for package in $packages; do
     [ "$package" = tarball ] || scripts/setup.sh "--$package"
 done
 if [ -z "$binary" ]; then
     scripts/setup.sh --musl
-    target=$(uname -m)-unknown-linux-musl
+    target=$machine-unknown-linux-musl
     # The allocator needs pages of at most the size that it was built for. Some kernels for ARM have 64 KiB.
-    [ "$(uname -m)" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
+    [ "$machine" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
+    # GCC's helpers for atomic operations need glibc.
+    export CFLAGS_aarch64_unknown_linux_musl=-mno-outline-atomics
     cargo build --profile dist --locked --target "$target"
     binary=target/$target/dist/kraftd
 fi
@@ -49,25 +64,26 @@ if echo "$libraries" | grep NEEDED >&2; then
     exit 1
 fi
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
-if [ "$("$binary" --version)" != "kraftd $version" ]; then
+if [ "$($run "$binary" --version)" != "kraftd $version" ]; then
     echo "$binary is not kraftd $version" >&2
     exit 1
 fi
 
 name=kraftd-$version
-stage=target/package/$name
+stage=$out/package/$name
 rm -rf "$stage"
-mkdir -p "$stage/libexec" "$stage/share/systemd"
+mkdir -p "$stage/launcher/bin" "$stage/libexec" "$stage/share/systemd"
 cp -R bin config docs examples LICENSE README.md "$stage"
-strip --remove-section=.comment -o "$stage/libexec/kraftd" "$binary"
-"$stage/libexec/kraftd" manual "$stage/share"
+ln -s ../../libexec/kraftd "$stage/launcher/bin/java"
+$strip --remove-section=.comment -o "$stage/libexec/kraftd" "$binary"
+$run "$stage/libexec/kraftd" manual "$stage/share"
 sed 's|/usr/bin/kraftd|/opt/kraftd/bin/kraftd|; s|/usr/share/doc/kraftd|/opt/kraftd/docs|; s|man:[^ ]* ||' \
     scripts/deb/kraftd.service >"$stage/share/systemd/kraftd.service"
 # The files of a clone have the rights that its owner's umask gave them.
 chmod -R u+w,go-w,a+rX "$stage"
-tar --sort=name --owner=0 --group=0 --numeric-owner -C target/package -czf "target/$name.tgz" "$name"
-echo "target/$name.tgz ($(du -h "target/$name.tgz" | cut -f 1))"
+tar --sort=name --owner=0 --group=0 --numeric-owner -C $out/package -czf "$out/$name.tgz" "$name"
+echo "$out/$name.tgz ($(du -h "$out/$name.tgz" | cut -f 1))"
 
 for package in $packages; do
-    [ "$package" = tarball ] || sh -eu "scripts/$package/build.sh" "$stage" "$version"
+    [ "$package" = tarball ] || sh -eu "scripts/$package/build.sh" "$stage" "$version" "$architecture" $out
 done

@@ -4,6 +4,7 @@
 #   --java         for the tests with real Kafka
 #   --clients      for client libraries of other languages, together with --java
 #   --musl         for a static binary
+#   --arm64        for a static arm64 binary, on another kind of machine
 #   --image        for a container image
 #   --deb          for a Debian package
 #   --bare-debian  for a Debian with nothing else installed
@@ -59,11 +60,14 @@ if [ "${1:-}" = "--musl" ]; then
     need make make
 fi
 if [ "${1:-}" = "--image" ]; then
-    # Debian's package `busybox` has one that needs libraries.
-    if ! command -v busybox >/dev/null 2>&1 || ldd "$(command -v busybox)" >/dev/null 2>&1; then
-        missing="$missing busybox"
-        packages="$packages busybox-static"
-    fi
+    # The image takes its shell from Debian's packages.
+    need apt-get apt
+    [ -n "$missing" ] || apt-cache show bash-static >/dev/null 2>&1 || apt-get update -qq
+fi
+if [ "${1:-}" = "--arm64" ]; then
+    need aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu
+    need aarch64-linux-musl-gcc musl-dev:arm64
+    need qemu-aarch64 qemu-user
 fi
 if [ "${1:-}" = "--deb" ]; then
     need dpkg-deb dpkg
@@ -89,6 +93,7 @@ if [ -n "$packages" ]; then
     if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1; then
         echo "installing$packages"
         export DEBIAN_FRONTEND=noninteractive
+        case $packages in *:arm64*) dpkg --add-architecture arm64 ;; esac
         apt-get update -qq
         # shellcheck disable=SC2086 # a list of packages
         apt-get install -y -qq $packages >/dev/null
@@ -103,4 +108,7 @@ if ! command -v cargo >/dev/null 2>&1; then
 fi
 if [ "${1:-}" = "--musl" ]; then
     rustup target add "$(uname -m)-unknown-linux-musl"
+fi
+if [ "${1:-}" = "--arm64" ]; then
+    rustup target add aarch64-unknown-linux-musl
 fi

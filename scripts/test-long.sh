@@ -12,6 +12,8 @@
 #   twins           new days with real brokers, under Java's controllers and under kraftd
 #   monitoring      the web page in a browser, and dashboards in Prometheus
 #   try-packages    installs and runs what build-packages has built
+#   arm64           builds the packages for arm64, and runs the tarball under qemu
+#   kubernetes      Secrets from a real kube-apiserver
 # Every run draws new seeds and prints them. KRAFTD_FIRST_SEED=N repeats those of an earlier run.
 set -eu
 cd "$(dirname "$0")/.."
@@ -87,6 +89,15 @@ try_packages() {
     scripts/try-image.sh target/kafka/4.4.0
 }
 
+arm64() {
+    scripts/package.sh --arm64
+    scripts/try-arm64.sh
+}
+
+kubernetes() {
+    scripts/try-kubernetes.sh
+}
+
 # Runs each part up to its first failure, with its output in a file, and notes those that fail.
 run() {
     for part; do
@@ -109,7 +120,7 @@ run() {
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
 beside_java="bug-bank build-packages simulation search dependencies fuzz"
 # These parts measure time, or need the packages.
-alone="faults twins monitoring try-packages"
+alone="faults twins monitoring try-packages arm64 kubernetes"
 all="java $beside_java $alone"
 for part; do
     case " $all " in

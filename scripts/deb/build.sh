@@ -1,11 +1,12 @@
-# A step of scripts/package.sh: builds a Debian package. The arguments are the folder with the files of the tarball, and the
-# version. DEBFULLNAME and DEBEMAIL name the maintainer, as for Debian's own tools.
+# A step of scripts/package.sh: builds a Debian package. The arguments are the folder with the files of the tarball, the
+# version, the architecture, and the folder for the result.
+# DEBFULLNAME and DEBEMAIL name the maintainer, as for Debian's own tools.
 files=$1
 # In Debian, a tilde marks a version that comes before its release.
 version=$(echo "$2" | tr - '~')-1
 maintainer="${DEBFULLNAME:-The kraftd authors} <${DEBEMAIL:-kraftd@kraftd.example}>"
-architecture=$(dpkg --print-architecture)
-root=target/deb
+architecture=$3
+root=$4/deb
 share=$root/usr/share
 docs=$share/doc/kraftd
 rm -rf "$root"
@@ -14,13 +15,15 @@ install -D "$files/libexec/kraftd" "$root/usr/bin/kraftd"
 install -D -m 644 "$files/config/controller.properties" "$root/etc/kraftd/controller.properties"
 install -D -m 644 scripts/deb/kraftd.service "$root/lib/systemd/system/kraftd.service"
 install -D -m 644 scripts/deb/lintian-overrides "$share/lintian/overrides/kraftd"
-mkdir -p "$share/kraftd" "$share/zsh" "$docs"
+mkdir -p "$share/kraftd/launcher/bin" "$share/zsh" "$docs"
 # The commands with Kafka's names stay out of /usr/bin, where packages of Kafka have theirs.
 cp -R "$files/bin" "$share/kraftd"
 ln -sf ../../../bin/kraftd "$share/kraftd/bin/kraftd.sh"
+ln -s ../../../../bin/kraftd "$share/kraftd/launcher/bin/java"
 cp -R "$files/share/man" "$files/share/bash-completion" "$files/share/fish" "$share"
 cp -R "$files/share/zsh/site-functions" "$share/zsh/vendor-completions"
 cp -R "$files/config" "$docs/examples"
+cp -R "$files/examples/containers" "$docs/examples"
 cp "$files"/docs/*.md "$docs"
 install -m 644 scripts/deb/copyright "$docs"
 cat >"$docs/changelog.Debian" <<END
@@ -51,6 +54,6 @@ Description: controller for Apache Kafka clusters
  partitions. It replaces the Java processes that Kafka runs with
  process.roles=controller. The brokers stay Java Kafka, unmodified.
 END
-deb=target/kraftd_${version}_$architecture.deb
+deb=$4/kraftd_${version}_$architecture.deb
 dpkg-deb --root-owner-group -Zxz --build "$root" "$deb" >/dev/null
 echo "$deb ($(du -h "$deb" | cut -f 1)): apt install ./$deb"

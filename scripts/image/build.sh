@@ -1,8 +1,10 @@
 # A step of scripts/package.sh: builds a container image for `docker load` and `podman load`, without either of them. It
-# stands in for apache/kafka as a controller. The arguments are the folder with the files of the tarball, and the version.
+# stands in for apache/kafka as a controller. The arguments are the folder with the files of the tarball, the version,
+# the architecture, and the folder for the result.
 files=$1
 version=$2
-stage=target/image
+architecture=$3
+stage=$4/image
 rm -rf "$stage"
 mkdir -p "$stage/root" "$stage/archive"
 root=$stage/root
@@ -10,11 +12,23 @@ root=$stage/root
 # A shell and the usual commands, for the scripts and for `docker exec`.
 mkdir -p "$root/bin" "$root/etc/kafka/docker" "$root/opt/kafka" "$root/tmp"
 chmod 1777 "$root/tmp"
-cp "$(command -v busybox)" "$root/bin/busybox"
-busybox --list | grep -vx busybox | while read -r command; do
-    ln -s busybox "$root/bin/$command"
+for package in busybox-static bash-static; do
+    (cd "$stage" && apt-get download -qq "$package:$architecture" && dpkg-deb -x "$package"_*.deb debian)
+    install -D -m 644 "$stage/debian/usr/share/doc/$package/copyright" "$root/etc/copyright/$package"
+done
+cp "$(find "$stage/debian" -path '*bin/busybox')" "$root/bin/busybox"
+cp "$(find "$stage/debian" -path '*bin/bash-static')" "$root/bin/bash"
+# busybox's own shell would run its own nc, whatever PATH says.
+ln -s bash "$root/bin/sh"
+install scripts/image/nc "$root/bin"
+run=env
+[ "$architecture" = "$(dpkg --print-architecture)" ] || run=qemu-aarch64
+commands=$($run "$root/bin/busybox" --list)
+for command in $commands; do
+    [ -e "$root/bin/$command" ] || ln -s busybox "$root/bin/$command"
 done
 cp -R "$files/." "$root/opt/kafka"
+ln -s opt/kafka/launcher "$root/launcher"
 cp scripts/image/run "$root/etc/kafka/docker/run"
 cp scripts/image/passwd scripts/image/group "$root/etc/"
 
@@ -24,7 +38,7 @@ mkdir -p "$own/var/lib/kafka/data" "$own/mnt/shared/config" "$own/etc/kafka/secr
 layer=$stage/layer.tar
 common="--sort=name --mtime=@0 --numeric-owner --format=gnu"
 # shellcheck disable=SC2086 # several options
-tar $common --owner=0 --group=0 -C "$root" -cf "$layer" bin etc opt tmp
+tar $common --owner=0 --group=0 -C "$root" -cf "$layer" bin etc launcher opt tmp
 # shellcheck disable=SC2086
 tar $common --owner=1000 --group=1000 -C "$own" -rf "$layer" \
     --no-recursion var/lib/kafka var/lib/kafka/data mnt/shared/config etc/kafka/secrets opt/kafka/config
@@ -33,11 +47,6 @@ digest() {
     sha256sum "$1" | cut -d ' ' -f 1
 }
 layer_id=$(digest "$layer")
-case "$(uname -m)" in
-x86_64) architecture=amd64 ;;
-aarch64) architecture=arm64 ;;
-*) architecture=$(uname -m) ;;
-esac
 cat >"$stage/config.json" <<EOF
 {
   "architecture": "$architecture",
@@ -58,7 +67,7 @@ mv "$layer" "$stage/archive/$layer_id.tar"
 mv "$stage/config.json" "$stage/archive/$config_id.json"
 printf '[{"Config": "%s.json", "RepoTags": ["kraftd:%s"], "Layers": ["%s.tar"]}]\n' \
     "$config_id" "$version" "$layer_id" >"$stage/archive/manifest.json"
-image=target/kraftd-$version-image.tar
+image=$4/kraftd-$version-image.tar
 # shellcheck disable=SC2086
 tar $common --owner=0 --group=0 -C "$stage/archive" -cf "$image" "$config_id.json" "$layer_id.tar" manifest.json
 echo "$image ($(du -h "$image" | cut -f 1)): docker load -i $image"

@@ -62,6 +62,7 @@ start() {
             touch "$1/dev/$device"
             mount --bind "/dev/$device" "$1/dev/$device"
         done
+        ln -sfn /proc/self/fd "$1/dev/fd"
         exec chroot --userspec=1000:1000 "$1" env -i $(cat "$1.env") /etc/kafka/docker/run
     ' sh "$name" "$hostname" >"$name.log" 2>&1 &
     echo $! >"$name.pid"
@@ -152,6 +153,11 @@ done
 eventually "three containers elect a leader" reports 1 "3 of 3"
 cat output
 [ "$(inside 1 cat /proc/1/comm)" = kraftd ] || fail "kraftd is not process 1"
+for check in 'nc -z localhost PORT' 'nc -vzw 2 controller-2 PORT' 'nc 127.0.0.1 PORT -w2 -z' 'bash -c ": </dev/tcp/localhost/PORT"'; do
+    eventually "the health check $check" inside 1 /bin/sh -c "$(echo "$check" | sed s/PORT/9093/)"
+    ! inside 1 /bin/sh -c "$(echo "$check" | sed s/PORT/9099/)" 2>/dev/null || fail "$check succeeds on a closed port"
+done
+inside 1 /launcher/bin/java -version 2>&1 | grep -q "finds no java" || fail "the image has no launcher"
 if [ -n "$jars" ]; then
     start_broker
     eventually "a Java broker registers" grep "Kafka Server started" kafka-1.log
@@ -187,7 +193,19 @@ set -- KAFKA_PROCESS_ROLES=controller KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
 create 1
 alone /var/lib/kafka/data "$@" KAFKA_INTER_BROKER_LISTENER_NAME=PLAINTEXT
 create 1
-alone /tmp/other "$@" KAFKA_LOG_DIR=/tmp/other
+alone /tmp/other "$@" KAFKA_LOG_DIR=/tmp/other KRAFTD_RELEASE_VERSION=3.9
+grep "Formatting .* 3.9-IV0" controller-1.log || fail "the release is not 3.9"
+mv controller-1/tmp/other volume
+create 1
+mkdir controller-1/data controller-1/tmp/kafka-logs
+mount --bind volume controller-1/data
+example 1
+ends 1 1 "Set KAFKA_LOG_DIRS=/data"
+umount controller-1/data
+mount --bind volume controller-1/tmp/kafka-logs
+alone /tmp/kafka-logs "$@"
+grep "already formatted" controller-1.log || fail "the mounted log is not used"
+umount controller-1/tmp/kafka-logs
 create 1
 cp image/opt/kafka/config/controller.properties controller-1/mnt/shared/config/server.properties
 alone /tmp/mounted KAFKA_LOG_DIRS=/tmp/mounted
