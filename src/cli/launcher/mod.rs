@@ -120,7 +120,11 @@ fn start(node: &Node) -> Outcome<Next> {
                 );
                 return node.serve(node.config()?, startup).map(Next::Exit);
             }
-            Err(error) => return Err(error),
+            Err(error) => {
+                return Err(
+                    format!("{error}\nThe next start of the node repeats this step.").into(),
+                );
+            }
         }
     } else {
         match node.take() {
