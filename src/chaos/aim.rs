@@ -16,7 +16,7 @@ const AT_ACTIVE_OF_TEN: u64 = 6;
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 pub struct Aim {
-    /// Never empty.
+    /// Empty if the target is no node.
     pub nodes: Vec<NodeId>,
     pub description: String,
 }
@@ -72,6 +72,18 @@ fn aim(
         .collect();
     let none_left = || format!("every {role} has another fault");
     let (id, remark) = match (target, fault.subject.as_deref()) {
+        (Target::Service, None) => {
+            return Ok(Aim {
+                nodes: Vec::new(),
+                description: "your service".to_owned(),
+            });
+        }
+        (Target::Groups, group) => {
+            return Ok(Aim {
+                nodes: Vec::new(),
+                description: group.map_or("all groups".to_owned(), |it| format!("the group {it}")),
+            });
+        }
         (Target::Controllers | Target::Brokers, None) if free.is_empty() => return Err(none_left()),
         (Target::Controllers | Target::Brokers, None) => {
             return Ok(Aim {
@@ -79,7 +91,10 @@ fn aim(
                 nodes: free,
             });
         }
-        (Target::Controllers | Target::Brokers | Target::ActiveController, Some(_)) => {
+        (
+            Target::Controllers | Target::Brokers | Target::ActiveController | Target::Service,
+            Some(_),
+        ) => {
             return Err("this target takes no argument".to_owned());
         }
         (Target::ActiveController, None) => {
@@ -104,7 +119,7 @@ fn aim(
                 String::new(),
             )
         }
-        (Target::Leader, name) => {
+        (Target::Leader | Target::LastReplica, name) => {
             let (name, leader) = partition(seen, name, dice)?;
             (
                 leader.ok_or_else(|| format!("{name} has no leader"))?,
@@ -148,6 +163,7 @@ fn partition(
     let public = seen
         .partitions()
         .filter(|(name, leader)| !name.starts_with("__") && leader.is_some());
+    let public = public.filter(|(name, _)| !name.starts_with(messages::TRANSACTIONS));
     let (ours, users): (Vec<_>, Vec<_>) =
         public.partition(|(name, _)| name.starts_with(messages::NAME));
     let chosen = pick(&users, dice).or(pick(&ours, dice)).cloned();

@@ -1,10 +1,10 @@
 //! The nodes of a run, and the means to wait for them.
 
 use std::{
-    fs, iter,
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    fs,
+    net::TcpListener,
     path::Path,
-    process::{self, Command, Stdio},
+    process::{Command, Stdio},
     time::Duration,
 };
 
@@ -13,42 +13,23 @@ use super::{
     error::{ChaosError, Result, cannot, wait_for},
     finder::{Active, Finder},
     history::History,
-    network::{self, Network},
+    network::Network,
     node::Node,
     observer::Observer,
-    options::{Options, Property},
+    options::{FIRST_BROKER, LOG4J_FILE, Options},
+    recoveries::Recoveries,
+    settings,
 };
 use crate::{
-    config::CONTAINER_SWITCH,
+    config::Environment,
     log::meta_properties::random_uuid,
-    metadata::topics::Mark,
-    properties::escape,
-    protocol::NodeId,
+    protocol::{NodeId, Uuid},
     supervisor::child_process::{kraftd_command, run_quietly},
 };
 
 /// Enough for a start or a recovery on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The id of the first broker.
-pub const FIRST_BROKER: i32 = 101;
-
-/// The keys that place a node. Users cannot set them.
-pub const PLACING_KEYS: [&str; 11] = [
-    "process.roles",
-    "node.id",
-    "broker.id",
-    "listeners",
-    "advertised.listeners",
-    "controller.listener.names",
-    "controller.quorum.voters",
-    "controller.quorum.bootstrap.servers",
-    "log.dir",
-    "log.dirs",
-    "metadata.log.dir",
-];
-
-/// Makes Kafka 3.9 log. Later releases use the system properties in [`java_server`].
 const LOG4J: &str = "log4j.rootLogger=INFO, out\nlog4j.appender.out=org.apache.log4j.ConsoleAppender\n\
     log4j.appender.out.layout=org.apache.log4j.PatternLayout\nlog4j.appender.out.layout.ConversionPattern=[%d] %p %m (%c)%n\n";
 
@@ -58,6 +39,7 @@ pub struct Shared {
     pub history: History,
     pub finder: Finder,
     pub observer: Observer,
+    pub recoveries: Recoveries,
 }
 
 pub struct Cluster<'a> {
@@ -71,9 +53,10 @@ pub struct Cluster<'a> {
 impl Shared {
     pub fn new(options: Options) -> Shared {
         Shared {
-            finder: Finder::new(controller_ids(&options).map(|id| address(&options, id))),
-            history: History::begin(),
+            finder: Finder::new(options.controller_ids().map(|id| options.address(id))),
+            history: History::begin(&options.dir),
             observer: Observer::default(),
+            recoveries: Recoveries::default(),
             options,
         }
     }
@@ -83,8 +66,11 @@ impl<'a> Cluster<'a> {
     /// Creates the hosts, files and disks of all nodes, and starts none.
     pub fn create(shared: &'a Shared) -> Result<Cluster<'a>> {
         let options = &shared.options;
-        let brokers = (FIRST_BROKER..).take(options.brokers.into()).map(NodeId);
-        let ids: Vec<NodeId> = controller_ids(options).chain(brokers).collect();
+        write(&options.dir.join(LOG4J_FILE), LOG4J)?;
+        let ids: Vec<NodeId> = options
+            .controller_ids()
+            .chain(options.broker_ids())
+            .collect();
         let network = options
             .sandbox
             .has_namespaces()
@@ -106,35 +92,24 @@ impl<'a> Cluster<'a> {
     fn create_node(&self, id: NodeId) -> Result<Node> {
         let (options, is_broker) = (&self.shared.options, id.0 >= FIRST_BROKER);
         let folder = options.dir.join(format!("{}-{id}", role(is_broker)));
-        let is_java = is_broker || options.has_java_controllers;
-        let mut command = match is_java {
-            true => java_server(options),
-            false => kraftd_command(&["server"])?,
-        };
-        if let Some(network) = &self.network {
-            let server = std::mem::replace(&mut command, network.enter(id));
-            command
-                .arg(server.get_program())
-                .args(server.get_args())
-                .env_remove(CONTAINER_SWITCH);
-        }
-        let mut node = Node {
+        let is_java = is_broker || options.controllers.has_java();
+        let node = Node {
             id,
             is_broker,
             is_java,
-            address: address(options, id),
+            address: options.address(id),
             folder,
-            command,
+            command: self.server(id, is_java)?,
+            synced: disk::Sizes::new(),
             child: None,
             is_stopping: false,
             log_start: 0,
         };
-        node.command.arg(node.properties());
         fs::create_dir_all(node.disk()).map_err(cannot("create", &node.disk()))?;
-        write(&node.properties(), &properties(options, &node))?;
-        if is_java {
-            write(&node.folder.join("log4j.properties"), LOG4J)?;
-        }
+        write(
+            &node.properties(),
+            &settings::file(options, id, &node.disk()),
+        )?;
         if self.network.is_none() {
             // The clients must not reach another program instead of the node.
             let action = format!("listen on {}", node.address);
@@ -145,17 +120,60 @@ impl<'a> Cluster<'a> {
         Ok(node)
     }
 
+    /// Returns the command that runs a node on its host, without the file.
+    fn server(&self, id: NodeId, is_java: bool) -> Result<Command> {
+        let mut server = if is_java {
+            self.shared.options.jvm()
+        } else {
+            kraftd_command(&[])?
+        };
+        server.arg(if is_java { "kafka.Kafka" } else { "server" });
+        let Some(network) = &self.network else {
+            return Ok(server);
+        };
+        let mut command = network.enter(id);
+        command.arg(server.get_program()).args(server.get_args());
+        Environment::key_variables().for_each(|name| _ = command.env_remove(name));
+        Ok(command)
+    }
+
+    /// Stops a controller, and prepares it for the other program, as docs/MIGRATION.md says.
+    pub fn switch(&mut self, id: NodeId) -> Result<()> {
+        let to_java = !self.node(id).is_java;
+        let command = self.server(id, to_java)?;
+        let node = self.node(id);
+        node.stop()?;
+        disk::delete_kept_logs(&node.disk())?;
+        if to_java {
+            let exported = run_quietly(
+                kraftd_command(&["storage", "export", "-c"])?.arg(node.properties()),
+                Stdio::null(),
+            );
+            exported.map_err(|error| {
+                node.misbehaved(format!("has left a log that cannot be exported: {error}"))
+            })?;
+        }
+        (node.command, node.is_java) = (command, to_java);
+        Ok(())
+    }
+
     /// Gives a node an empty, formatted disk. The node must not run.
     pub fn replace_disk(&mut self, id: NodeId) -> Result<()> {
-        let version = &self.shared.options.metadata_version;
+        let options = &self.shared.options;
         let mut format = kraftd_command(&[
             "storage",
             "format",
             "--cluster-id",
             &self.id,
             "--release-version",
-            version,
+            &options.metadata_version,
         ])?;
+        if options.has_dynamic_quorum && id.0 < FIRST_BROKER {
+            let voters = options
+                .controller_ids()
+                .map(|it| format!("{it}@{}:{}", options.address(it), voter_directory_id(it)));
+            format.args(["--initial-controllers", &Vec::from_iter(voters).join(",")]);
+        }
         let node = self.node(id);
         disk::wipe(&node.disk())?;
         Ok(run_quietly(
@@ -170,7 +188,7 @@ impl<'a> Cluster<'a> {
     }
 
     pub fn controllers(&self) -> Vec<NodeId> {
-        controller_ids(&self.shared.options).collect()
+        self.shared.options.controller_ids().collect()
     }
 
     pub fn brokers(&self) -> Vec<NodeId> {
@@ -234,24 +252,22 @@ impl<'a> Cluster<'a> {
         })
     }
 
+    pub fn wait_for_start(&mut self, broker: NodeId) -> Result<()> {
+        wait_for(&format!("broker {broker} to start"), TIMEOUT, || {
+            self.check()?;
+            Ok(self.node(broker).has_started().then_some(()))
+        })
+    }
+
     /// Waits until the present process of each broker is in all its ISRs. A dead process may still be listed there.
     pub fn wait_for_brokers(&mut self) -> Result<()> {
         let brokers = self.brokers();
-        for id in &brokers {
-            wait_for(&format!("broker {id} to start"), TIMEOUT, || {
-                self.check()?;
-                Ok(self.node(*id).has_started().then_some(()))
-            })?;
-        }
+        brokers.iter().try_for_each(|id| self.wait_for_start(*id))?;
         self.wait_for_active()?;
         let observer = &self.shared.observer;
         self.wait_for("all brokers to be in sync", || {
-            let state = &observer.seen().state;
-            let is_in_sync = |id: NodeId| {
-                state.brokers.is_active(id)
-                    && state.topics.with(Mark::OutOfSync(id)).next().is_none()
-            };
-            brokers.iter().all(|id| is_in_sync(*id)).then_some(())
+            let seen = observer.seen();
+            brokers.iter().all(|id| seen.is_in_sync(*id)).then_some(())
         })
     }
 
@@ -270,109 +286,13 @@ impl<'a> Cluster<'a> {
     }
 }
 
-fn controller_ids(options: &Options) -> impl Iterator<Item = NodeId> + use<> {
-    (1..=options.voters.into()).map(NodeId)
+/// Returns the directory id that a voter of a dynamic quorum has for the whole run.
+pub fn voter_directory_id(id: NodeId) -> Uuid {
+    Uuid([id.0 as u8; 16])
 }
 
 fn role(is_broker: bool) -> &'static str {
     if is_broker { "broker" } else { "controller" }
-}
-
-/// Returns where a node listens. On the machine's own loopback device, the id of this process keeps runs apart.
-pub fn address(options: &Options, id: NodeId) -> SocketAddr {
-    let [_, high, middle, low] = process::id().to_be_bytes();
-    match options.sandbox.has_namespaces() {
-        true => (
-            network::address(id),
-            if id.0 >= FIRST_BROKER {
-                network::CLIENT_PORT
-            } else {
-                9093
-            },
-        )
-            .into(),
-        false => (
-            Ipv4Addr::new(127, 64 + high, middle, id.0 as u8),
-            21_000 + u16::from(low),
-        )
-            .into(),
-    }
-}
-
-fn java_server(options: &Options) -> Command {
-    let mut command = options.jvm();
-    command.args([
-        "-Dlog4j.configuration=file:log4j.properties",
-        "-Dlog4j2.level=INFO",
-        "-Dorg.slf4j.simpleLogger.showDateTime=true",
-        "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
-        "kafka.Kafka",
-    ]);
-    command
-}
-
-fn properties(options: &Options, node: &Node) -> String {
-    let voters: Vec<String> = controller_ids(options)
-        .map(|id| format!("{id}@{}", address(options, id)))
-        .collect();
-    let (replicas, min_isr) = (
-        options.brokers.min(3),
-        if options.brokers >= 3 { 2 } else { 1 },
-    );
-    let common = format!(
-        "process.roles={}\nnode.id={}\ncontroller.quorum.voters={}\ncontroller.listener.names=CONTROLLER\n\
-         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\nlog.dirs={}\n\
-         default.replication.factor={replicas}\nmin.insync.replicas={min_isr}\nnum.partitions=3\n",
-        role(node.is_broker),
-        node.id,
-        voters.join(","),
-        escape(&node.disk().to_string_lossy()),
-    );
-    let address = node.address;
-    let (of_role, users) = match node.is_broker {
-        // With one partition for their offsets, all groups have the same coordinator.
-        true => (
-            format!(
-                "listeners=PLAINTEXT://{address}\noffsets.topic.num.partitions=1\noffsets.topic.replication.factor={replicas}\n\
-                 transaction.state.log.num.partitions=3\ntransaction.state.log.replication.factor={replicas}\n\
-                 transaction.state.log.min.isr={min_isr}\nshare.coordinator.state.topic.replication.factor={replicas}\n\
-                 share.coordinator.state.topic.min.isr={min_isr}\ngroup.initial.rebalance.delay.ms=0\n\
-                 log.cleaner.dedupe.buffer.size=16777216\ninitial.broker.registration.timeout.ms=3600000\n"
-            ),
-            &options.broker_properties,
-        ),
-        // A node that was away finds a log that begins with a snapshot, and the log fits on a small disk.
-        false => (
-            format!(
-                "listeners=CONTROLLER://{address}\nmetadata.log.max.record.bytes.between.snapshots=300000\n\
-                 metadata.max.retention.bytes=3000000\n{}",
-                if node.is_java {
-                    "metadata.log.segment.bytes=8388608\n"
-                } else {
-                    ""
-                }
-            ),
-            &options.controller_properties,
-        ),
-    };
-    let of_node = options.node_properties.get(&node.id).into_iter().flatten();
-    let users: Vec<&Property> = users.iter().chain(of_node).collect();
-    let is_kept = |line: &&str| {
-        !users
-            .iter()
-            .any(|(key, _)| line.split('=').next() == Some(key))
-    };
-    let ours = common
-        .lines()
-        .chain(of_role.lines())
-        .filter(is_kept)
-        .map(str::to_owned);
-    let line = |(key, value): &Property| format!("{key}={}", escape(value));
-    let lines: Vec<String> = ours
-        .chain(users.iter().copied().map(line))
-        .chain(iter::once(String::new()))
-        .collect();
-    lines.join("\n")
 }
 
 pub fn write(path: &Path, text: &str) -> Result<()> {

@@ -1,6 +1,7 @@
 //! What can happen to the `log.dirs` of a node.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
@@ -10,6 +11,10 @@ use std::{
 use super::{
     error::{Result, cannot},
     sandbox::tool,
+};
+use crate::{
+    files,
+    log::{directory, kafka::segments},
 };
 
 /// The size of a controller's disk. It holds the log's files, and leaves some space for a fault to fill.
@@ -63,6 +68,52 @@ pub fn wipe(disk: &Path) -> Result<()> {
     };
     let wiped = fs::read_dir(disk).and_then(|mut entries| entries.try_for_each(delete));
     wiped.map_err(cannot("empty", disk))
+}
+
+/// Deletes the copies that switches between Java and kraftd have kept. The disk is small.
+pub fn delete_kept_logs(disk: &Path) -> Result<()> {
+    let mut kept = files::list(disk)
+        .into_iter()
+        .filter(|it| name(it).starts_with(&format!("{}.from-", directory::NAME)));
+    kept.try_for_each(|it| fs::remove_dir_all(&it).map_err(cannot("delete", &it)))
+}
+
+/// The length of each file.
+pub type Sizes = BTreeMap<PathBuf, u64>;
+
+/// Returns the last segment of each partition of the wanted topics.
+pub fn last_segments(disk: &Path, is_wanted: impl Fn(&str) -> bool) -> Sizes {
+    let is_partition = |name: &str| {
+        name != directory::NAME
+            && name
+                .rsplit_once('-')
+                .is_some_and(|(topic, _)| is_wanted(topic))
+    };
+    let partitions = files::list(disk)
+        .into_iter()
+        .filter(|it| is_partition(name(it)));
+    partitions
+        .filter_map(|it| segments::list(&it).ok()?.pop())
+        .map(|it| (it.path, it.bytes))
+        .collect()
+}
+
+/// Cuts what was appended to these segments since they had the `synced` sizes.
+pub fn cut(segments: &Sizes, synced: &Sizes) -> Result<()> {
+    segments.iter().try_for_each(|(path, bytes)| {
+        let length = synced.get(path).map_or(0, |it| *it.min(bytes));
+        File::options()
+            .write(true)
+            .open(path)
+            .and_then(|it| it.set_len(length))
+            .map_err(cannot("truncate", path))
+    })
+}
+
+fn name(path: &Path) -> &str {
+    path.file_name()
+        .and_then(|it| it.to_str())
+        .unwrap_or_default()
 }
 
 /// Flips a bit in one of the files of the metadata log, but not in the zeros at its end.

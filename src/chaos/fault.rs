@@ -5,7 +5,8 @@ use std::{fmt, ops::Range, str::FromStr, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use self::Target::{
-    ActiveController, Broker, Brokers, Controller, Controllers, Coordinator, Leader,
+    ActiveController, Broker, Brokers, Controller, Controllers, Coordinator, Groups, LastReplica,
+    Leader, Service,
 };
 use crate::words::listed;
 
@@ -27,6 +28,14 @@ pub enum Action {
     CorruptDisk,
     BlankDisk,
     Outvote,
+    CutPower,
+    LoseResponses,
+    Delay,
+    Blackout,
+    Rebalance,
+    Drain,
+    Remove,
+    Switch,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +47,22 @@ pub enum Target {
     Coordinator,
     Broker,
     Brokers,
+    LastReplica,
+    Groups,
+    Service,
+}
+
+/// How a fault is injected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Means {
+    Process,
+    Network,
+    Disk,
+    /// Something that operators do.
+    Operation,
+    Relay,
+    Groups,
+    Service,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -65,20 +90,23 @@ pub enum Group {
     Network,
     Disk,
     Broker,
+    Clients,
 }
 
 struct Row {
     action: Action,
+    means: Means,
     name: &'static str,
     help: &'static str,
     targets: &'static [Target],
     /// The targets that `--faults all` has.
     planned: &'static [Target],
-    /// How long the fault lasts in a plan, for controllers and for brokers. A broker's session lasts nine seconds.
-    lasts_ms: [Range<u64>; 2],
+    /// How long the fault lasts in a plan, for controllers, for brokers and for the service. The last entry stands for those that
+    /// are missing. A broker's session lasts 9 s, a consumer's 45 s, and a Java producer gives up after 120 s.
+    lasts_ms: &'static [(u64, u64)],
 }
 
-const TARGETS: [(Target, &str, &str); 7] = [
+const TARGETS: [(Target, &str, &str); 10] = [
     (
         ActiveController,
         "active-controller",
@@ -102,6 +130,13 @@ const TARGETS: [(Target, &str, &str); 7] = [
     ),
     (Broker, "broker", "any broker, or the one with this ID"),
     (Brokers, "brokers", "all brokers"),
+    (
+        LastReplica,
+        "last-replica",
+        "like leader, after all other brokers have stopped",
+    ),
+    (Groups, "groups", "all consumer groups, or GROUP"),
+    (Service, "service", "the command of --service"),
 ];
 
 const ANY: &[Target] = &[
@@ -114,43 +149,78 @@ const ANY: &[Target] = &[
     Brokers,
 ];
 const ONE_NODE: &[Target] = &[ActiveController, Controller, Leader, Coordinator, Broker];
+const ANY_PROCESS: &[Target] = &[
+    ActiveController,
+    Controller,
+    Controllers,
+    Leader,
+    Coordinator,
+    Broker,
+    Brokers,
+    Service,
+];
+const ONE_PROCESS: &[Target] = &[
+    ActiveController,
+    Controller,
+    Leader,
+    Coordinator,
+    Broker,
+    Service,
+];
+const ANY_BROKERS: &[Target] = &[Leader, Coordinator, Broker, Brokers];
 const ONE_CONTROLLER: &[Target] = &[ActiveController, Controller];
 const EITHER: &[Target] = &[Controller, Broker];
 
 #[rustfmt::skip]
-const ACTIONS: [Row; 16] = [
-    Row { action: Action::Kill, name: "kill", help: "kill -9, and a start later",
-          targets: ANY, planned: &[ActiveController, Controller, Controllers, Leader, Coordinator, Broker], lasts_ms: [0..2_500, 100..4_000] },
-    Row { action: Action::Stop, name: "stop", help: "SIGTERM, and a start later",
-          targets: ANY, planned: ONE_NODE, lasts_ms: [100..1_500, 100..1_500] },
-    Row { action: Action::Pause, name: "pause", help: "SIGSTOP, and SIGCONT later",
-          targets: ANY, planned: ONE_NODE, lasts_ms: [500..4_000, 500..12_000] },
-    Row { action: Action::Restart, name: "restart", help: "a rolling restart",
-          targets: &[Controllers, Brokers], planned: &[Controllers, Brokers], lasts_ms: [0..1, 0..1] },
-    Row { action: Action::Isolate, name: "isolate", help: "no packets to or from other nodes, but clients get through",
-          targets: ANY, planned: &[Controller, Controllers, Leader], lasts_ms: [500..4_500, 10_000..13_000] },
-    Row { action: Action::CutLink, name: "cut-link", help: "no packets to or from some other nodes",
-          targets: ONE_NODE, planned: EITHER, lasts_ms: [500..4_500, 500..4_500] },
-    Row { action: Action::Deafen, name: "deafen", help: "no packets from some other nodes",
-          targets: ONE_NODE, planned: EITHER, lasts_ms: [500..4_500, 500..4_500] },
-    Row { action: Action::Mute, name: "mute", help: "no packets to some other nodes",
-          targets: ONE_NODE, planned: EITHER, lasts_ms: [500..4_500, 500..4_500] },
-    Row { action: Action::LosePackets, name: "lose-packets", help: "5 to 34 % of all packets are lost, those of clients too",
-          targets: ANY, planned: EITHER, lasts_ms: [1_000..4_000, 1_000..4_000] },
-    Row { action: Action::Slow, name: "slow", help: "a slow link",
-          targets: ANY, planned: &[Controller], lasts_ms: [1_000..4_000, 1_000..4_000] },
-    Row { action: Action::CutClients, name: "cut-clients", help: "no packets to or from clients",
-          targets: &[Leader, Coordinator, Broker, Brokers], planned: &[Leader, Coordinator], lasts_ms: [0..1, 500..4_500] },
-    Row { action: Action::BlockListener, name: "block-listener", help: "no packets to the port for clients, from any host; not a part of `all`",
-          targets: &[Leader, Coordinator, Broker], planned: &[], lasts_ms: [0..1, 500..4_500] },
-    Row { action: Action::FillDisk, name: "fill-disk", help: "the disk is full until the node exits",
-          targets: ONE_CONTROLLER, planned: &[Controller], lasts_ms: [100..1_000, 0..1] },
-    Row { action: Action::CorruptDisk, name: "corrupt-disk", help: "a restart with one bit flipped",
-          targets: ONE_CONTROLLER, planned: &[Controller], lasts_ms: [0..1_000, 0..1] },
-    Row { action: Action::BlankDisk, name: "blank-disk", help: "a restart with an empty, formatted disk",
-          targets: ONE_NODE, planned: EITHER, lasts_ms: [0..1_000, 0..1_000] },
-    Row { action: Action::Outvote, name: "outvote", help: "only a lagging voter and one with a blank disk are up",
-          targets: &[ActiveController], planned: &[ActiveController], lasts_ms: [20_000..21_000, 0..1] },
+const ACTIONS: [Row; 24] = [
+    Row { action: Action::Kill, means: Means::Process, name: "kill", help: "kill -9, and a start later",
+          targets: ANY_PROCESS, planned: &[ActiveController, Controller, Controllers, Leader, Coordinator, Broker, Service], lasts_ms: &[(0, 2_500), (100, 4_000)] },
+    Row { action: Action::Stop, means: Means::Process, name: "stop", help: "SIGTERM, and a start later",
+          targets: ANY_PROCESS, planned: ONE_PROCESS, lasts_ms: &[(100, 1_500), (100, 1_500), (5_000, 6_000)] },
+    Row { action: Action::Pause, means: Means::Process, name: "pause", help: "SIGSTOP, and SIGCONT later",
+          targets: ANY_PROCESS, planned: ONE_PROCESS, lasts_ms: &[(500, 4_000), (500, 12_000), (50_000, 52_000)] },
+    Row { action: Action::Restart, means: Means::Process, name: "restart", help: "a rolling restart",
+          targets: &[Controllers, Brokers], planned: &[Controllers, Brokers], lasts_ms: &[(0, 1)] },
+    Row { action: Action::Isolate, means: Means::Network, name: "isolate", help: "no packets to or from other nodes, but clients get through",
+          targets: ANY, planned: &[Controller, Controllers, Leader], lasts_ms: &[(500, 4_500), (10_000, 13_000)] },
+    Row { action: Action::CutLink, means: Means::Network, name: "cut-link", help: "no packets to or from some other nodes",
+          targets: ONE_NODE, planned: EITHER, lasts_ms: &[(500, 4_500)] },
+    Row { action: Action::Deafen, means: Means::Network, name: "deafen", help: "no packets from some other nodes",
+          targets: ONE_NODE, planned: EITHER, lasts_ms: &[(500, 4_500)] },
+    Row { action: Action::Mute, means: Means::Network, name: "mute", help: "no packets to some other nodes",
+          targets: ONE_NODE, planned: EITHER, lasts_ms: &[(500, 4_500)] },
+    Row { action: Action::LosePackets, means: Means::Network, name: "lose-packets", help: "5 to 34 % of all packets are lost, those of clients too",
+          targets: ANY, planned: EITHER, lasts_ms: &[(1_000, 4_000)] },
+    Row { action: Action::Slow, means: Means::Network, name: "slow", help: "a slow link",
+          targets: ANY, planned: &[Controller], lasts_ms: &[(1_000, 4_000)] },
+    Row { action: Action::CutClients, means: Means::Network, name: "cut-clients", help: "no packets to or from clients",
+          targets: ANY_BROKERS, planned: &[Leader, Coordinator], lasts_ms: &[(500, 4_500)] },
+    Row { action: Action::BlockListener, means: Means::Network, name: "block-listener", help: "no packets to the port for clients, from any host; not a part of `all`",
+          targets: &[Leader, Coordinator, Broker], planned: &[], lasts_ms: &[(500, 4_500)] },
+    Row { action: Action::FillDisk, means: Means::Disk, name: "fill-disk", help: "the disk is full until the node exits",
+          targets: ONE_CONTROLLER, planned: &[Controller], lasts_ms: &[(100, 1_000)] },
+    Row { action: Action::CorruptDisk, means: Means::Disk, name: "corrupt-disk", help: "a restart with one bit flipped",
+          targets: ONE_CONTROLLER, planned: &[Controller], lasts_ms: &[(0, 1_000)] },
+    Row { action: Action::BlankDisk, means: Means::Disk, name: "blank-disk", help: "a restart with an empty, formatted disk",
+          targets: ONE_NODE, planned: EITHER, lasts_ms: &[(0, 1_000)] },
+    Row { action: Action::Outvote, means: Means::Disk, name: "outvote", help: "only a lagging voter and one with a blank disk are up",
+          targets: &[ActiveController], planned: &[ActiveController], lasts_ms: &[(20_000, 21_000)] },
+    Row { action: Action::CutPower, means: Means::Disk, name: "cut-power", help: "a restart without the messages that were not synced",
+          targets: &[Leader, Coordinator, Broker, LastReplica], planned: &[Leader], lasts_ms: &[(0, 1_000)] },
+    Row { action: Action::LoseResponses, means: Means::Relay, name: "lose-responses", help: "writes are carried out, but their responses are lost",
+          targets: ANY_BROKERS, planned: &[Brokers], lasts_ms: &[(1_500, 3_000)] },
+    Row { action: Action::Delay, means: Means::Relay, name: "delay", help: "requests and responses each take 0.1 to 1 s longer",
+          targets: ANY_BROKERS, planned: &[Leader], lasts_ms: &[(2_000, 4_000)] },
+    Row { action: Action::Blackout, means: Means::Relay, name: "blackout", help: "no answers for your program, beyond the clients' timeouts",
+          targets: ANY_BROKERS, planned: &[Brokers], lasts_ms: &[(125_000, 127_000)] },
+    Row { action: Action::Rebalance, means: Means::Groups, name: "rebalance", help: "the members lose their partitions, as if their sessions had ended",
+          targets: &[Groups], planned: &[Groups], lasts_ms: &[(0, 1)] },
+    Row { action: Action::Drain, means: Means::Operation, name: "drain", help: "the replicas move to other brokers, and back later",
+          targets: &[Leader, Coordinator, Broker], planned: &[Broker], lasts_ms: &[(500, 2_000)] },
+    Row { action: Action::Remove, means: Means::Operation, name: "remove", help: "the voter is removed, and added later",
+          targets: ONE_CONTROLLER, planned: &[Controller], lasts_ms: &[(500, 3_000)] },
+    Row { action: Action::Switch, means: Means::Operation, name: "switch", help: "a restart with kraftd in place of Java, or the reverse",
+          targets: ONE_CONTROLLER, planned: &[], lasts_ms: &[(0, 1)] },
 ];
 
 impl Action {
@@ -159,19 +229,16 @@ impl Action {
         row.expect("each action has a row")
     }
 
-    pub fn is_of_network(self) -> bool {
-        use Action::*;
-        matches!(
-            self,
-            Isolate | CutLink | Deafen | Mute | LosePackets | Slow | CutClients | BlockListener
-        )
+    /// Whether it is over as soon as it has been injected.
+    pub fn is_instant(self) -> bool {
+        self.row().lasts_ms == [(0, 1)]
     }
 
     /// Whether it destroys data.
     pub fn damages(self) -> bool {
         matches!(
             self,
-            Action::CorruptDisk | Action::BlankDisk | Action::Outvote
+            Action::CorruptDisk | Action::BlankDisk | Action::Outvote | Action::CutPower
         )
     }
 }
@@ -183,7 +250,11 @@ impl Target {
     }
 
     pub fn is_broker(self) -> bool {
-        matches!(self, Leader | Coordinator | Broker | Brokers)
+        matches!(self, Leader | Coordinator | Broker | Brokers | LastReplica)
+    }
+
+    pub fn is_controller(self) -> bool {
+        matches!(self, ActiveController | Controller | Controllers)
     }
 }
 
@@ -207,19 +278,49 @@ impl Kind {
     }
 
     pub fn lasts_ms(self) -> Range<u64> {
-        self.action.row().lasts_ms[usize::from(self.target.is_broker())].clone()
+        let all = self.action.row().lasts_ms;
+        let index = if self.target == Service {
+            2
+        } else {
+            self.target.is_broker().into()
+        };
+        let (shortest, longest) = all[index.min(all.len() - 1)];
+        shortest..longest
     }
 
-    /// Returns `None` if no other fault may happen meanwhile, because this one waits for the cluster.
+    pub fn means(self) -> Means {
+        if self.target == Service {
+            Means::Service
+        } else {
+            self.action.row().means
+        }
+    }
+
+    /// A plan for an application has the faults that it feels first, and of those the short ones. Returns `None` for the others.
+    pub fn urgency(self) -> Option<u8> {
+        match (self.action, self.target) {
+            // After any other fault, the service might be idle.
+            (Action::Kill, Service) => Some(4),
+            (Action::LoseResponses | Action::Delay | Action::Rebalance, _)
+            | (Action::Isolate, Leader) => Some(3),
+            (Action::Blackout, _) => Some(2),
+            (_, Service) => Some(1),
+            _ => None,
+        }
+    }
+
+    /// Returns `None` if a plan has no other fault meanwhile, because this one waits for the cluster, or is long.
     pub fn group(self) -> Option<Group> {
-        match (self.action, self.target.is_broker()) {
-            (Action::Restart | Action::Outvote, _) | (Action::Stop | Action::BlankDisk, true) => {
-                None
-            }
-            (_, true) => Some(Group::Broker),
-            (Action::Kill | Action::Stop | Action::Pause, false) => Some(Group::Process),
-            (action, false) if action.is_of_network() => Some(Group::Network),
-            (_, false) => Some(Group::Disk),
+        match (self.action, self.means(), self.target.is_broker()) {
+            (Action::Restart | Action::Outvote | Action::Blackout, ..)
+            | (Action::Stop, _, true)
+            | (_, Means::Disk, true)
+            | (_, Means::Operation | Means::Service | Means::Groups, _) => None,
+            (_, Means::Relay, _) => Some(Group::Clients),
+            (.., true) => Some(Group::Broker),
+            (_, Means::Process, _) => Some(Group::Process),
+            (_, Means::Network, _) => Some(Group::Network),
+            (_, Means::Disk, _) => Some(Group::Disk),
         }
     }
 }
@@ -276,10 +377,10 @@ pub fn help() -> String {
     let mut text =
         "The name of a fault is ACTION-TARGET, such as kill-leader.\n\nActions:\n".to_owned();
     for row in &ACTIONS {
-        text += &format!("  {:<13} {}\n", row.name, row.help);
-        if ![ANY, ONE_NODE].contains(&row.targets) {
+        text += &format!("  {:<14} {}\n", row.name, row.help);
+        if ![ANY, ANY_PROCESS, ONE_NODE].contains(&row.targets) {
             let targets = listed(row.targets.iter().map(|it| it.name()));
-            text += &format!("  {:<13} (only {targets})\n", "");
+            text += &format!("  {:<14} (only {targets})\n", "");
         }
     }
     text += "\nTargets:\n";

@@ -1,6 +1,9 @@
 //! What happened in a run: the requests of the clients with their responses, the faults, and the changes of leaders.
 
 use std::{
+    fs::File,
+    io::Write,
+    path::Path,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -14,6 +17,7 @@ use crate::{
     protocol::{NodeId, Uuid},
 };
 
+pub const FILE: &str = "history.jsonl";
 /// The name under which the leader of the quorum appears.
 pub const QUORUM: &str = "active controller";
 
@@ -22,8 +26,15 @@ pub const QUORUM: &str = "active controller";
 #[serde(tag = "type", rename_all = "lowercase")]
 pub enum Event {
     Metadata(Operation),
-    /// The producer has sent a message.
+    /// A producer has sent a message.
     Send(Sent),
+    Transaction(Transaction),
+    /// A member of the group has got a partition.
+    Assign {
+        client: usize,
+        partition: usize,
+        at_us: u64,
+    },
     /// The consumer group has read a message.
     Read(Message),
     /// A message is in its partition at the end of the run.
@@ -32,8 +43,25 @@ pub enum Event {
     Commit(GroupOffset),
     /// The group has asked for its committed offset.
     Lookup(GroupOffset),
+    /// A fault has begun.
+    Begin(Injected),
+    /// A fault has ended.
     Fault(Injected),
+    /// A node is in sync again after its fault.
+    Synced {
+        node: NodeId,
+        at_us: u64,
+    },
     Leader(LeaderChange),
+}
+
+impl Event {
+    pub fn fault(&self) -> Option<&Injected> {
+        match self {
+            Event::Fault(it) => Some(it),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,15 +110,20 @@ pub struct Operation {
     /// The value written or read, or the first of the allocated ids.
     pub value: Option<i64>,
     /// The id of the topic created or deleted.
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub topic_id: Option<Uuid>,
     #[serde(flatten)]
     pub call: Call,
 }
 
-/// Values rise in the order in which they are sent.
+/// The values of a producer rise in the order in which it sends them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sent {
+    /// A client has one message in flight. A producer serves several clients.
+    #[serde(default)]
+    pub client: usize,
+    #[serde(default)]
+    pub producer: usize,
     pub partition: usize,
     pub value: i64,
     /// The offset in the acknowledgement.
@@ -99,16 +132,38 @@ pub struct Sent {
     pub call: Call,
 }
 
+/// It is committed if it is done, and aborted if it has failed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Transaction {
+    pub client: usize,
+    pub messages: Vec<Written>,
+    #[serde(flatten)]
+    pub call: Call,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Written {
+    pub partition: usize,
+    pub value: i64,
+    pub offset: Option<i64>,
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Message {
+    #[serde(default)]
+    pub client: usize,
     pub partition: usize,
     pub offset: i64,
     pub value: i64,
+    /// When its poll began, and when it returned.
+    pub start_us: Option<u64>,
     pub at_us: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GroupOffset {
+    #[serde(default)]
+    pub client: usize,
     pub partition: usize,
     pub offset: i64,
     #[serde(flatten)]
@@ -145,13 +200,16 @@ pub struct History {
     /// The monotonic clock at the beginning. Java's `System.nanoTime` reads the same one.
     pub origin: Duration,
     events: Mutex<Vec<Event>>,
+    /// Gets each event at once, so that the history outlasts a run that is killed.
+    file: Option<File>,
 }
 
 impl History {
-    pub(super) fn begin() -> History {
+    pub(super) fn begin(dir: &Path) -> History {
         History {
             origin: monotonic(),
             events: Mutex::default(),
+            file: File::options().append(true).open(dir.join(FILE)).ok(),
         }
     }
 
@@ -160,6 +218,9 @@ impl History {
     }
 
     pub(super) fn push(&self, event: Event) {
+        if let (Some(mut file), Ok(line)) = (self.file.as_ref(), serde_json::to_string(&event)) {
+            let _reported_at_the_end = file.write_all((line + "\n").as_bytes());
+        }
         self.events().push(event);
     }
 

@@ -1,4 +1,4 @@
-//! Lets `kraftd chaos inject` and `kraftd chaos heal` reach a run, through a socket in a folder that only its owner can open.
+//! Lets `kraftd chaos inject`, `ready` and `heal` reach a run, through a socket in a folder that only its owner can open.
 
 use std::{
     fs::File,
@@ -28,6 +28,8 @@ pub enum Request {
     Inject(Fault),
     /// End all faults, and wait until all nodes have caught up.
     Heal,
+    /// Begin the planned faults, or continue them after [`Request::Heal`].
+    Ready,
 }
 
 /// What was done, or why nothing was.

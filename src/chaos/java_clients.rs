@@ -31,7 +31,6 @@ impl JavaClients {
         let log = options.dir.join("clients.log");
         cluster::write(&source, text)?;
         let mut java = options.jvm();
-        java.arg("-Dorg.slf4j.simpleLogger.showDateTime=true");
         let mut command = killed_with_parent(java.arg(&source).args(arguments));
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         command.stderr(File::create(&log).map_err(cannot("create", &log))?);

@@ -1,6 +1,7 @@
 //! Runs a cluster of its own under faults, and checks what its clients were told (`kraftd chaos`, docs/CHAOS.md).
 //!
-//! [`run::run`] is the entry point. It must run in the process that [`sandbox::Sandbox::enclose`] starts. A [plan] or the
+//! [`host::supervise`] is the entry point. It runs the user's programs, and starts [`run::run`] in a [sandbox].
+//! A [plan] or the
 //! [user's program](inject) chooses the faults, and the [nemesis] injects them. Meanwhile two workloads write a [history].
 //! At the end, a checker for each compares it with what the cluster has kept.
 //!
@@ -12,15 +13,21 @@ pub mod fault;
 
 pub mod sandbox;
 
+pub mod network;
+
 pub mod options;
+
+pub mod settings;
 
 pub mod plan;
 
-pub mod network;
+mod link;
 
-mod node;
+mod relay;
 
 mod disk;
+
+mod node;
 
 pub mod finder;
 
@@ -29,6 +36,8 @@ pub mod history;
 pub mod verdict;
 
 mod observer;
+
+mod recoveries;
 
 mod cluster;
 
@@ -46,13 +55,17 @@ pub mod inject;
 
 mod program;
 
+pub mod host;
+
 mod checks;
 
 mod report;
+
+pub mod stored;
 
 pub mod run;
 
 pub mod day;
 
-pub use cluster::{FIRST_BROKER, PLACING_KEYS};
 pub use error::ChaosError;
+pub use options::FIRST_BROKER;

@@ -18,6 +18,8 @@ use crate::protocol::NodeId;
 pub const CLIENTS: NodeId = NodeId(254);
 /// The port at which brokers serve clients.
 pub const CLIENT_PORT: u16 = 9092;
+/// Its port for the relay is this much higher.
+pub const RELAY_PORT_DISTANCE: u16 = 300;
 
 /// A fault in a host's network. A host has at most one at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +88,13 @@ impl Network {
             Trouble::CutOff(peers) => (rule("saddr", peers), rule("daddr", peers)),
             Trouble::Deaf(peers) => (rule("saddr", peers), String::new()),
             Trouble::Mute(peers) => (String::new(), rule("daddr", peers)),
-            Trouble::ListenerBlocked => (format!("tcp dport {CLIENT_PORT} drop;"), String::new()),
+            Trouble::ListenerBlocked => (
+                format!(
+                    "tcp dport {{ {CLIENT_PORT}, {} }} drop;",
+                    CLIENT_PORT + RELAY_PORT_DISTANCE
+                ),
+                String::new(),
+            ),
             Trouble::Lossy(percent) => {
                 let rule = format!("{RANDOMLY} {percent} drop;");
                 (rule.clone(), rule)

@@ -13,7 +13,10 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::signal::unix::SignalKind;
 
-use super::error::{ChaosError, Result, cannot, wait_for};
+use super::{
+    disk,
+    error::{ChaosError, Result, cannot, wait_for},
+};
 use crate::{protocol::NodeId, server::signals, supervisor::child_process::killed_with_parent};
 
 /// kraftd must stop within this time. A JVM is killed after it: a broker cannot stop without a quorum.
@@ -32,6 +35,8 @@ pub struct Node {
     pub is_stopping: bool,
     /// Where the lines of the newest process begin in the log.
     pub log_start: u64,
+    /// The last segments of a broker when its newest process started.
+    pub synced: disk::Sizes,
 }
 
 impl Node {
@@ -70,11 +75,15 @@ impl Node {
     pub fn start(&mut self) -> Result<()> {
         if self.child.is_none() {
             self.is_stopping = false;
+            self.synced = disk::last_segments(&self.disk(), |_| true);
             self.log_start = fs::metadata(self.log()).map_or(0, |it| it.len());
             let spawn = || {
                 let log = File::options().create(true).append(true).open(self.log())?;
                 let mut command = killed_with_parent(&self.command);
-                command.current_dir(&self.folder).stdin(Stdio::null());
+                command
+                    .arg(self.properties())
+                    .current_dir(&self.folder)
+                    .stdin(Stdio::null());
                 command.stdout(log.try_clone()?).stderr(log).spawn()
             };
             self.child = Some(spawn().map_err(cannot("start the node in", &self.folder))?);

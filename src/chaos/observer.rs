@@ -14,9 +14,10 @@ use super::{
 use crate::{
     client::quorum::{FETCH_VERSION, fetch_request},
     controller::replay,
-    metadata::State,
+    metadata::{State, topics::Mark},
     protocol::{
-        ErrorCode, NodeId, Offset, OffsetAndEpoch, api::Response, record_batch::RecordBatch,
+        BrokerEpoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, api::Response,
+        record_batch::RecordBatch,
     },
 };
 
@@ -24,6 +25,11 @@ use crate::{
 pub const PHANTOM_TOPICS: &str = "kraftd-chaos-member";
 /// The history has the leaders of at most this many partitions.
 const MAX_WATCHED: usize = 24;
+
+/// Whether a topic is on real brokers.
+pub fn is_real(topic: &str) -> bool {
+    !topic.starts_with(PHANTOM_TOPICS)
+}
 
 /// A copy of the committed log, without a gap.
 #[derive(Default)]
@@ -206,12 +212,24 @@ impl Observer {
 }
 
 impl Seen {
+    pub fn is_in_sync(&self, broker: NodeId) -> bool {
+        self.state.brokers.is_active(broker)
+            && self
+                .state
+                .topics
+                .with(Mark::OutOfSync(broker))
+                .next()
+                .is_none()
+    }
+
+    pub fn epoch(&self, broker: NodeId) -> Option<BrokerEpoch> {
+        self.state.brokers.get(broker).map(|it| it.epoch)
+    }
+
     /// Returns the name and the leader of each partition that is on real brokers.
     pub fn partitions(&self) -> impl Iterator<Item = (String, Option<NodeId>)> {
         let topics = &self.state.topics;
-        let real = topics
-            .iter()
-            .filter(|(name, _)| !name.starts_with(PHANTOM_TOPICS));
+        let real = topics.iter().filter(|(name, _)| is_real(name));
         real.flat_map(|(name, id)| {
             topics
                 .partitions(id)

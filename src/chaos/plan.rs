@@ -29,15 +29,17 @@ pub struct Round {
 pub struct Plan {
     rng: ChaCha8Rng,
     kinds: Vec<Kind>,
+    has_application: bool,
     /// The kinds that are still to come.
     deck: Vec<Kind>,
 }
 
 impl Plan {
-    pub fn new(seed: u64, kinds: &[Kind]) -> Plan {
+    pub fn new(seed: u64, kinds: &[Kind], has_application: bool) -> Plan {
         Plan {
             rng: ChaCha8Rng::seed_from_u64(seed),
             kinds: kinds.to_vec(),
+            has_application,
             deck: Vec::new(),
         }
     }
@@ -59,6 +61,8 @@ impl Iterator for Plan {
         if self.deck.is_empty() {
             self.deck = self.kinds.clone();
             self.deck.shuffle(&mut self.rng);
+            self.deck
+                .sort_by_key(|it| it.urgency().filter(|_| self.has_application));
         }
         let first = self.deck.pop().map(|kind| self.fault(kind))?;
         let second = self.kinds[self.rng.random_range(0..self.kinds.len())];
@@ -82,7 +86,8 @@ mod tests {
     #[test]
     fn a_seed_determines_the_plan() {
         let kinds = Kind::named("all").expect("a known word");
-        let rounds = |seed| -> Vec<Round> { Plan::new(seed, &kinds).take(kinds.len()).collect() };
+        let rounds =
+            |seed| -> Vec<Round> { Plan::new(seed, &kinds, false).take(kinds.len()).collect() };
         assert_eq!(rounds(7), rounds(7));
         assert_ne!(rounds(7), rounds(8));
         for kind in &kinds {
@@ -90,6 +95,17 @@ mod tests {
             assert!(comes, "{kind} never comes");
         }
         assert!(rounds(7).iter().any(|it| it.faults.len() == 2));
-        assert_eq!(Plan::new(7, &[]).next(), None);
+        assert_eq!(Plan::new(7, &[], false).next(), None);
+    }
+
+    #[test]
+    fn an_application_gets_its_own_faults_first() {
+        let kinds = Kind::named("default").expect("a known word");
+        let names = Vec::from_iter(
+            Plan::new(7, &kinds, true)
+                .take(6)
+                .map(|it| it.faults[0].1.kind.to_string()),
+        );
+        assert_eq!([&names[0], &names[5]], ["kill-service", "blackout-brokers"]);
     }
 }

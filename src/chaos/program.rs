@@ -1,65 +1,142 @@
-//! Runs the user's program.
+//! Starts the user's program and service, and keeps their output.
 
 use std::{
-    env, fs,
-    os::unix::fs::symlink,
-    process::{Child, ExitStatus, Stdio},
+    env,
+    fs::File,
+    io::{self, Read, Write},
+    process::{Child, Command, Stdio},
+    thread::{self, JoinHandle},
+    time::Duration,
 };
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{
-    cluster::Cluster,
-    error::{Result, cannot},
-    inject::RUN_VARIABLE,
-};
-use crate::supervisor::child_process::contained;
+use super::{error::wait_for, inject::RUN_VARIABLE, options::Options};
+use crate::{console, procfs::running_descendants, supervisor::child_process::contained};
 
-/// The program and everything that it has started are killed when this is dropped.
-pub struct Program {
+/// The folder with a link to this kraftd.
+pub const BIN: &str = "run/bin";
+/// How long to wait for the last output. A terminal may be paused.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A command of [`contained`]. It and everything that it has started are killed when this is dropped.
+pub struct Contained {
     child: Child,
-    status: Option<ExitStatus>,
+    copiers: Vec<JoinHandle<()>>,
 }
 
-impl Program {
-    /// Must be called from the main thread ([`contained`]).
-    pub fn start(cluster: &Cluster) -> Result<Program> {
-        let options = &cluster.shared.options;
-        let bin = options.dir.join("run/bin");
-        let linked =
-            fs::create_dir(&bin).and_then(|()| symlink(env::current_exe()?, bin.join("kraftd")));
-        linked.map_err(cannot("create", &bin))?;
-        let mut path = bin.into_os_string();
-        path.push(":");
-        path.push(env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into()));
-        let mut command = contained(&options.sandbox.as_owner(&options.program));
-        command.env("KAFKA_BOOTSTRAP_SERVERS", cluster.bootstrap_servers());
-        command
-            .env("KAFKA_LIBS", &options.jars)
-            .env(RUN_VARIABLE, &options.dir)
-            .env("PATH", path);
-        let child = command
-            .stdin(Stdio::null())
-            .spawn()
-            .map_err(cannot("run", options.program[0].as_ref()))?;
-        Ok(Program {
-            child,
-            status: None,
+impl Contained {
+    pub fn spawn(command: &mut Command) -> io::Result<Contained> {
+        Ok(Contained {
+            child: command.spawn()?,
+            copiers: Vec::new(),
         })
     }
 
     /// Returns `None` while it runs.
-    pub fn status(&mut self) -> Option<ExitStatus> {
-        self.status = self.status.or_else(|| self.child.try_wait().ok().flatten());
-        self.status
+    pub fn code(&mut self) -> Option<i32> {
+        self.child.try_wait().ok()??;
+        self.wait().ok()
+    }
+
+    pub fn wait(&mut self) -> io::Result<i32> {
+        Ok(self.child.wait()?.code().unwrap_or(-1))
+    }
+
+    /// Sends a signal to all its processes.
+    pub fn signal(&mut self, signal: Signal) {
+        if self.code().is_none() {
+            for process in running_descendants(Pid::from_child(&self.child)) {
+                let _ended = kill_process(process, signal);
+            }
+        }
     }
 }
 
-impl Drop for Program {
+impl Drop for Contained {
     fn drop(&mut self) {
-        if self.status().is_none() {
+        if self.code().is_none() {
             let _ended = kill_process(Pid::from_child(&self.child), Signal::TERM);
-            let _ended = self.child.wait();
+            let _ended = self.wait();
         }
+        let _in_time = wait_for("the output", OUTPUT_TIMEOUT, || {
+            Ok(self
+                .copiers
+                .iter()
+                .all(JoinHandle::is_finished)
+                .then_some(()))
+        });
     }
+}
+
+/// Starts the program, if there is one. Its output goes to the terminal and to `program.log`.
+pub fn start(options: &Options) -> io::Result<Option<Contained>> {
+    let Some((name, arguments)) = options.program.split_first() else {
+        return Ok(None);
+    };
+    let (log, (output, stdout), (errors, stderr)) =
+        (log(options, "program.log")?, io::pipe()?, io::pipe()?);
+    let mut program = Contained::spawn(
+        prepared(options, Command::new(name).args(arguments))
+            .stdout(stdout)
+            .stderr(stderr),
+    )?;
+    program.copiers = vec![
+        copy(output, log.try_clone()?, console::Output),
+        copy(errors, log, io::stderr()),
+    ];
+    Ok(Some(program))
+}
+
+/// Starts the service, if there is one. Its output goes to `service.log`.
+pub fn start_service(options: &Options) -> io::Result<Option<Contained>> {
+    let Some(line) = &options.service else {
+        return Ok(None);
+    };
+    // Without the trap, SIGTERM would end the shell at once, and its children would be killed before they have stopped.
+    let (log, script) = (
+        log(options, "service.log")?,
+        format!("trap wait TERM\n{line}"),
+    );
+    let mut command = prepared(options, Command::new("sh").args(["-c", &script]));
+    Contained::spawn(command.stdout(log.try_clone()?).stderr(log)).map(Some)
+}
+
+fn prepared(options: &Options, command: &Command) -> Command {
+    let mut path = options.dir.join(BIN).into_os_string();
+    path.push(":");
+    path.push(env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into()));
+    let mut command = contained(command);
+    command
+        .env("KAFKA_BOOTSTRAP_SERVERS", options.relay_servers())
+        .env("KAFKA_LIBS", &options.jars)
+        .env(RUN_VARIABLE, &options.dir)
+        .env("PATH", path)
+        // Python would keep its output in a buffer, and lose it when it is killed.
+        .env("PYTHONUNBUFFERED", "1")
+        .stdin(Stdio::null());
+    command
+}
+
+fn log(options: &Options, name: &str) -> io::Result<File> {
+    File::options()
+        .create(true)
+        .append(true)
+        .open(options.dir.join(name))
+}
+
+fn copy(
+    mut from: io::PipeReader,
+    mut log: File,
+    mut terminal: impl Write + Send + 'static,
+) -> JoinHandle<()> {
+    thread::spawn(move || {
+        let mut buffer = [0; 8192];
+        while let Ok(count @ 1..) = from.read(&mut buffer) {
+            let _lost = (
+                log.write_all(&buffer[..count]),
+                terminal.write_all(&buffer[..count]),
+            );
+        }
+    })
 }

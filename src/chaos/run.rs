@@ -1,6 +1,8 @@
 //! One run: a cluster, clients and faults, and then the checks.
 
 use std::{
+    io,
+    net::TcpListener,
     sync::atomic::{AtomicBool, Ordering},
     thread::{self, Scope},
     time::{Duration, Instant},
@@ -13,29 +15,46 @@ use super::{
     checks::{check, note},
     cluster::{Cluster, Shared, TIMEOUT},
     error::{ChaosError, Result, wait_for},
+    fault::{Action, Fault, Kind, Target},
     finder::{Active, Ending},
     history::Event,
     inject::{Inbox, Request},
+    link::{Exit, Link, Order, Status},
     messages, metadata,
-    nemesis::Nemesis,
-    options::Options,
+    nemesis::{Nemesis, Reach},
+    options::{Controllers, Options},
     plan::{Plan, Round},
-    program::Program,
+    relay::{Relay, Route},
     report,
     verdict::{Verdict, Violation},
 };
-use crate::protocol::Uuid;
+use crate::{protocol::Uuid, words::counted};
 
 /// The pause between two reads of the log, and between two looks at the processes.
 const POLL: Duration = Duration::from_millis(20);
-/// The user's program gets this long to start before the first fault.
+/// The user's program gets this long between its first request and the first fault.
 const HEAD_START: Duration = Duration::from_secs(3);
+/// The checks compare snapshots, so short runs need some, too.
+const SNAPSHOT_INTERVAL: (&str, &str) = ("metadata.log.max.snapshot.interval.ms", "15000");
+
+/// What the user's program has said of the planned faults.
+#[derive(Clone, Copy, PartialEq)]
+enum Wish {
+    Unsaid,
+    Ready,
+    Healed,
+}
 
 struct Run<'a> {
     shared: &'a Shared,
     nemesis: Nemesis<'a>,
     clients: messages::Workload,
-    program: Option<Program>,
+    link: &'a Link,
+    relay: Relay,
+    status: Status,
+    wish: Wish,
+    /// How many controllers the plan has switched.
+    switches: usize,
     /// The id of the workload's topic.
     topic: Option<Uuid>,
     inbox: Inbox,
@@ -47,25 +66,38 @@ struct Run<'a> {
 
 /// Performs a run, writes its files and prints its verdict. An error means that the cluster could not be started, or that the
 /// files could not be written. Must be called from the main thread.
-pub fn run(options: Options) -> Result<Verdict> {
-    let (shared, mut verdict) = (&Shared::new(options), Verdict::default());
+pub fn run(mut options: Options) -> Result<Verdict> {
+    let (link, listeners) = Link::open()?;
+    options.controller_properties.insert(
+        0,
+        (
+            SNAPSHOT_INTERVAL.0.to_owned(),
+            SNAPSHOT_INTERVAL.1.to_owned(),
+        ),
+    );
+    let (mut verdict, shared) = (Verdict::of(&options), &Shared::new(options));
+    shared
+        .history
+        .tell(&format!("starting {}", report::nodes(&verdict)));
     let (is_over, is_workload_over) = (&AtomicBool::new(false), &AtomicBool::new(false));
     let (mut cluster, has_read_all) = thread::scope(|scope| -> Result<_> {
         let _endings = (Ending(is_over), Ending(is_workload_over));
         let follow = |active: &mut Active| {
-            shared
-                .observer
-                .catch_up(active, &shared.history)
-                .then_some(POLL)
+            shared.observer.catch_up(active, &shared.history).then(|| {
+                shared
+                    .recoveries
+                    .look(&shared.finder, &shared.observer, &shared.history);
+                POLL
+            })
         };
         scope.spawn(move || shared.finder.repeat(is_over, follow));
-        let mut run = Run::start(shared, scope)?;
+        let mut run = Run::start(shared, &link, listeners, scope)?;
         let workload = metadata::workload::Workload::prepare(&mut run.nemesis.cluster)?;
         let changes = scope.spawn(move || workload.run(is_workload_over));
         let played = run.play(&mut verdict);
         shared.history.tell("checking");
-        run.program = None;
         let finished = played
+            .and(link.ask(Order::End))
             .and(run.nemesis.end_all())
             .and_then(|()| run.heal())
             .and_then(|()| run.clients.finish());
@@ -80,49 +112,82 @@ pub fn run(options: Options) -> Result<Verdict> {
     })?;
     check(&mut cluster, has_read_all, &mut verdict);
     let closed = cluster.close(!verdict.has_passed());
-    report::write(&shared.options, &shared.history.events(), &verdict)?;
+    report::write(&shared.options.dir, &shared.history.events(), &mut verdict)?;
     closed.map(|()| verdict)
 }
 
+/// In the namespaces, the relay also listens inside, for the workload's transactions.
+fn start_relay(options: &Options, of_host: Vec<TcpListener>) -> io::Result<Relay> {
+    let mut routes = Vec::new();
+    for (broker, outside) in options.broker_ids().zip(of_host) {
+        let inside = options
+            .sandbox
+            .has_namespaces()
+            .then(|| TcpListener::bind(outside.local_addr()?))
+            .transpose()?;
+        let address = options.address_for_relay(broker);
+        routes.extend(inside.into_iter().chain([outside]).map(|listener| Route {
+            listener,
+            broker,
+            address,
+        }));
+    }
+    Relay::start(routes)
+}
+
 impl<'a> Run<'a> {
-    /// Starts the nodes and the clients, and returns when the consumer group has committed an offset.
-    fn start<'s>(shared: &'a Shared, scope: &'s Scope<'s, '_>) -> Result<Run<'a>>
+    /// Starts the nodes and the clients, and returns when an offset and a transaction are committed.
+    fn start<'s>(
+        shared: &'a Shared,
+        link: &'a Link,
+        listeners: Vec<TcpListener>,
+        scope: &'s Scope<'s, '_>,
+    ) -> Result<Run<'a>>
     where
         'a: 's,
     {
         let options = &shared.options;
-        shared
-            .history
-            .tell(&format!("starting {}", report::nodes(options)));
         let mut cluster = Cluster::create(shared)?;
+        let relay = start_relay(options, listeners).map_err(|source| ChaosError::Io {
+            action: "start the relay".to_owned(),
+            source,
+        })?;
         cluster.nodes.iter_mut().try_for_each(|node| node.start())?;
         let mut nemesis = Nemesis::new(cluster);
         nemesis.settle()?;
-        let mut clients = messages::Workload::start(&nemesis.cluster, scope)?;
+        let (mut clients, evictor) = messages::Workload::start(&nemesis.cluster, scope)?;
+        nemesis.reach = Some(Reach {
+            link,
+            relay: relay.clone(),
+            evictor,
+        });
         wait_for("the first messages", TIMEOUT, || {
             nemesis.cluster.check().and(clients.check())?;
             let has_committed = |it: &Event| matches!(it, Event::Commit(it) if it.call.is_served());
-            Ok(shared
-                .history
-                .events()
-                .iter()
-                .any(has_committed)
-                .then_some(()))
+            let has_transacted =
+                |it: &Event| matches!(it, Event::Transaction(it) if it.call.is_served());
+            let events = shared.history.events();
+            Ok(
+                (events.iter().any(has_committed) && events.iter().any(has_transacted))
+                    .then_some(()),
+            )
         })?;
-        let inside = if options.sandbox.has_namespaces() {
-            ", inside the run's namespaces"
-        } else {
-            ""
-        };
-        shared.history.tell(&format!(
-            "the brokers serve at {}{inside}",
-            nemesis.cluster.bootstrap_servers()
-        ));
+        shared
+            .history
+            .tell(&format!("the brokers serve at {}", options.relay_servers()));
         Ok(Run {
             shared,
             nemesis,
             clients,
-            program: None,
+            link,
+            relay,
+            status: Status::default(),
+            wish: if options.has_application() {
+                Wish::Unsaid
+            } else {
+                Wish::Ready
+            },
+            switches: 0,
             topic: shared.observer.seen().state.topics.id(messages::NAME),
             inbox: Inbox::open(&options.dir)?,
             rng: ChaCha8Rng::seed_from_u64(options.seed),
@@ -133,20 +198,21 @@ impl<'a> Run<'a> {
     /// Injects faults until the time is over or the user's program has exited.
     fn play(&mut self, verdict: &mut Verdict) -> Result<()> {
         let options = &self.shared.options;
-        if !options.program.is_empty() {
-            self.program = Some(Program::start(&self.nemesis.cluster)?);
-            self.pause(HEAD_START)?;
+        self.link.ask(Order::Start)?;
+        if self.wish == Wish::Unsaid && !options.faults.is_empty() {
+            self.wait_for_application()?;
         }
-        for round in
-            Plan::new(options.seed, &options.faults).take(options.rounds.unwrap_or(usize::MAX))
-        {
+        let plan = Plan::new(options.seed, &options.faults, options.has_application());
+        for (number, round) in plan.take(options.rounds.unwrap_or(usize::MAX)).enumerate() {
+            self.serve_until(|run| run.wish == Wish::Ready || run.is_late())?;
             if self.is_late() || self.has_program_exited() {
                 break;
             }
-            self.play_round(round)?;
+            let switches = options.controllers == Controllers::Mixed && number % 2 == 1;
+            self.play_round(round, switches, verdict)?;
         }
         self.serve_until(|run| run.is_late() || !options.faults.is_empty())?;
-        if self.program.is_some() && !self.has_program_exited() {
+        if !options.program.is_empty() && !self.has_program_exited() {
             self.shared.history.tell("waiting for your program to exit");
             self.serve_until(|_| false)?;
         }
@@ -154,32 +220,92 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// A run whose plan has injected nothing proves nothing.
-    fn judge(&mut self, verdict: &mut Verdict) {
+    /// The time of the faults counts from the end of this wait. A build may come first.
+    fn wait_for_application(&mut self) -> Result<()> {
         let options = &self.shared.options;
-        let is_fault = |it: &Event| matches!(it, Event::Fault(_));
-        let is_untested =
-            !options.faults.is_empty() && !self.shared.history.events().iter().any(is_fault);
-        let hint = match options.sandbox.has_namespaces() {
-            true => " If it needs the network, use --no-namespaces.",
-            false => "",
+        let sign = if options.waits_for_ready {
+            "run `kraftd chaos ready`"
+        } else {
+            "connect"
         };
-        match (self.program.as_mut().and_then(Program::status), is_untested) {
-            (Some(status), true) if !status.success() => verdict.unchecked.push(format!(
-                "Your program failed before the first fault ({status}).{hint}"
-            )),
-            (Some(_), true) => verdict
-                .unchecked
-                .push("Your program exited before the first fault. Let it run longer.".to_owned()),
-            (None, true) => verdict.unchecked.push("No fault was injected.".to_owned()),
-            (Some(status), false) if !status.success() => {
-                verdict.add(Violation::ProgramFailed, format!("It ended with {status}."))
+        self.shared
+            .history
+            .tell(&format!("waiting for your program to {sign}"));
+        let has_come = |run: &Run| {
+            run.wish != Wish::Unsaid || !options.waits_for_ready && run.relay.has_guest()
+        };
+        self.serve_until(|run| has_come(run) || options.program.is_empty() && run.is_late())?;
+        if has_come(self) {
+            if self.wish == Wish::Unsaid {
+                self.wish = Wish::Ready;
+                self.pause(HEAD_START)?;
             }
-            (_, false) => {}
+            self.begun = Instant::now();
+        }
+        Ok(())
+    }
+
+    /// A run proves nothing if its plan has injected nothing, or if the faults could not reach the program.
+    fn judge(&self, verdict: &mut Verdict) {
+        let options = &self.shared.options;
+        let has_faults = self
+            .shared
+            .history
+            .events()
+            .iter()
+            .any(|it| matches!(it, Event::Begin(_)));
+        let is_planned = !options.faults.is_empty();
+        // A program may do nothing but ask for faults, to test the cluster.
+        let is_absent =
+            options.has_application() && !self.relay.has_guest() && (is_planned || !has_faults);
+        let failure = match self.status.exit {
+            None | Some(Exit::Code(0)) => None,
+            Some(Exit::Code(code)) => Some(format!("It ended with exit status: {code}.")),
+            Some(Exit::TimedOut) => {
+                Some("It still ran at the end of --timeout, and was killed.".to_owned())
+            }
+        };
+        let gap = match (is_absent, is_planned && !has_faults, self.status.exit) {
+            (true, ..) => {
+                Some("Your program never connected to the brokers in KAFKA_BOOTSTRAP_SERVERS.")
+            }
+            (_, false, _) => None,
+            _ if self.wish == Wish::Unsaid && options.waits_for_ready => {
+                Some("Your program never ran `kraftd chaos ready`.")
+            }
+            (.., Some(Exit::Code(0))) => {
+                Some("Your program exited before the first fault. Let it run longer.")
+            }
+            (.., Some(_)) => Some("Your program failed before the first fault."),
+            (.., None) => Some("No fault was injected."),
+        };
+        match gap {
+            Some(gap) => verdict
+                .unchecked
+                .extend([gap.to_owned()].into_iter().chain(failure)),
+            None => failure
+                .into_iter()
+                .for_each(|it| verdict.add(Violation::ProgramFailed, it)),
+        }
+        let (done, trip) = (self.switches, 2 * usize::from(options.voters));
+        if options.controllers == Controllers::Mixed && is_planned && done < trip {
+            verdict.unchecked.push(format!("The run ended after {done} of the {trip} switches to kraftd and back. Let it run longer."));
+        }
+        if let exits @ 1.. = self.status.service_exits {
+            verdict.remarks.push(format!(
+                "Your service exited by itself {}, and was started again. See service.log.",
+                counted(exits, "time")
+            ));
         }
     }
 
-    fn play_round(&mut self, mut round: Round) -> Result<()> {
+    /// If it `switches` a controller, it does so during its faults, or else right after them.
+    fn play_round(
+        &mut self,
+        mut round: Round,
+        switches: bool,
+        verdict: &mut Verdict,
+    ) -> Result<()> {
         round
             .faults
             .retain(|(_, it)| self.shared.options.obstacle(it.kind).is_none());
@@ -191,20 +317,53 @@ impl<'a> Run<'a> {
         }
         for (pause, fault) in round.faults {
             self.pause(pause)?;
-            if self.has_program_exited() {
+            if !self.wants_faults() {
                 break;
             }
-            match self.nemesis.begin(&fault) {
-                Err(ChaosError::Impossible(reason)) => self
-                    .shared
+            if let Some(reason) = self.attempt(&fault)? {
+                self.shared
                     .history
-                    .tell(&format!("{} is skipped: {reason}", fault.kind)),
-                other => drop(other?),
+                    .tell(&format!("{} is skipped: {reason}", fault.kind));
+                verdict.faults_left_out.insert(fault.kind, reason);
             }
         }
+        let is_postponed = switches && !self.switch_next()?;
         self.serve_until(|run| run.nemesis.is_idle())?;
+        if is_postponed {
+            self.switch_next()?;
+        }
         self.nemesis.end_all()?;
         self.nemesis.wait_until_served()
+    }
+
+    /// Begins a fault, or returns why that is impossible now.
+    fn attempt(&mut self, fault: &Fault) -> Result<Option<String>> {
+        match self.nemesis.begin(fault) {
+            Err(ChaosError::Impossible(reason)) => Ok(Some(reason)),
+            other => other.map(|_| None),
+        }
+    }
+
+    /// Switches the controllers in turn. Returns whether that was possible.
+    fn switch_next(&mut self) -> Result<bool> {
+        let id = 1 + self.switches % usize::from(self.shared.options.voters);
+        let kind = Kind {
+            action: Action::Switch,
+            target: Target::Controller,
+        };
+        let fault = Fault {
+            kind,
+            subject: Some(id.to_string()),
+            dice: 0,
+            lasts: Duration::ZERO,
+        };
+        let is_done = self.wants_faults() && self.attempt(&fault)?.is_none();
+        self.switches += usize::from(is_done);
+        Ok(is_done)
+    }
+
+    fn wants_faults(&self) -> bool {
+        self.wish == Wish::Ready && !self.has_program_exited()
     }
 
     fn pause(&mut self, time: Duration) -> Result<()> {
@@ -221,6 +380,7 @@ impl<'a> Run<'a> {
                     "the committed log has changed".to_owned(),
                 ));
             }
+            self.status = self.link.ask(Order::Look)?;
             if is_done(self) || self.has_program_exited() {
                 return Ok(());
             }
@@ -237,16 +397,21 @@ impl<'a> Run<'a> {
     }
 
     fn serve(&mut self, request: Request) -> Result<String> {
-        if !self.shared.options.faults.is_empty() {
-            let reason = "the seed chooses the faults of this run. Start it with --faults none";
-            return Err(ChaosError::Impossible(reason.to_owned()));
-        }
         match request {
+            Request::Inject(_) if !self.shared.options.faults.is_empty() => {
+                let reason = "the seed chooses the faults of this run. Start it with --faults none";
+                Err(ChaosError::Impossible(reason.to_owned()))
+            }
+            Request::Ready => {
+                self.wish = Wish::Ready;
+                Ok("faults may come from now on".to_owned())
+            }
             Request::Inject(mut fault) => {
                 fault.dice = self.rng.random();
                 self.nemesis.begin(&fault)
             }
             Request::Heal => {
+                self.wish = Wish::Healed;
                 self.nemesis.end_all()?;
                 self.heal().map(|()| "all nodes have caught up".to_owned())
             }
@@ -281,7 +446,7 @@ impl<'a> Run<'a> {
         self.begun.elapsed() >= self.shared.options.duration
     }
 
-    fn has_program_exited(&mut self) -> bool {
-        self.program.as_mut().and_then(Program::status).is_some()
+    fn has_program_exited(&self) -> bool {
+        self.status.exit.is_some()
     }
 }

@@ -1,18 +1,14 @@
 //! Puts a run into namespaces of its own for network, mounts and process ids. However it ends, even by kill -9, the
 //! kernel then removes everything in them: processes, links, rules and disks in memory.
 
-use std::{
-    env,
-    ffi::{OsStr, OsString},
-    process::Command,
-};
+use std::{env, ffi::OsStr, process::Command};
 
-use rustix::process::{getegid, geteuid};
+use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
 use super::{
     error::{Result, cannot},
-    fault::{Action, Kind},
+    fault::{Action, Kind, Means},
 };
 use crate::supervisor::SupervisorError;
 
@@ -29,19 +25,22 @@ pub struct Sandbox {
     no_namespaces: Option<String>,
     no_filter: Option<String>,
     no_queue: Option<String>,
-    /// The ids of the user and the group outside.
-    owner: (u32, u32),
+    pub has_netem: bool,
+}
+
+impl Default for Sandbox {
+    fn default() -> Sandbox {
+        Sandbox::without("they were not tried")
+    }
 }
 
 impl Sandbox {
     /// Tries out what the faults need, in namespaces that vanish at once.
     pub fn probe() -> Sandbox {
-        let mut sandbox = Sandbox::without("");
+        let mut sandbox = Sandbox::default();
         let link = "ip link add one type veth peer name two";
-        let as_owner = sandbox.as_owner_words().join(" ");
-        let script = format!(
-            "ip link add hub type bridge; {link}; mount -t tmpfs none /tmp; nsenter -V; {as_owner} true"
-        );
+        let script =
+            format!("ip link add hub type bridge; {link}; mount -t tmpfs none /tmp; nsenter -V");
         sandbox.no_namespaces = failure(&script)
             .map(|why| format!("they need user namespaces, util-linux 2.35 and iproute2 ({why})"));
         let script = format!(
@@ -51,6 +50,7 @@ impl Sandbox {
         let queues = SLOW_QUEUES.map(|queue| format!("tc qdisc add dev one root {queue}"));
         sandbox.no_queue = failure(&format!("{link}; {}", queues.join(" || ")))
             .map(|why| format!("they need tc and the kernel's netem or tbf ({why})"));
+        sandbox.has_netem = failure(&format!("{link}; {}", queues[0])).is_none();
         sandbox
     }
 
@@ -60,7 +60,7 @@ impl Sandbox {
             no_namespaces: Some(reason.to_owned()),
             no_filter: None,
             no_queue: None,
-            owner: (geteuid().as_raw(), getegid().as_raw()),
+            has_netem: false,
         }
     }
 
@@ -73,7 +73,7 @@ impl Sandbox {
         let further = match kind.action {
             Action::FillDisk => &None,
             Action::Slow => &self.no_queue,
-            action if action.is_of_network() => &self.no_filter,
+            _ if kind.means() == Means::Network => &self.no_filter,
             _ => return None,
         };
         self.no_namespaces.as_ref().or(further.as_ref())
@@ -84,26 +84,6 @@ impl Sandbox {
         match self.has_namespaces() {
             true => in_namespaces(program),
             false => Command::new(program),
-        }
-    }
-
-    /// Inside the sandbox, returns a command that runs `words` with the user's own ids instead of root's.
-    pub(super) fn as_owner(&self, words: &[OsString]) -> Command {
-        let prefix = self.has_namespaces().then(|| self.as_owner_words());
-        let prefix = prefix.into_iter().flatten().map(OsString::from);
-        let words: Vec<OsString> = prefix.chain(words.iter().cloned()).collect();
-        let mut command = Command::new(&words[0]);
-        command.args(&words[1..]);
-        command
-    }
-
-    fn as_owner_words(&self) -> Vec<String> {
-        match self.owner {
-            (0, _) => Vec::new(),
-            (user, group) => format!("unshare --map-user={user} --map-group={group} --")
-                .split(' ')
-                .map(str::to_owned)
-                .collect(),
         }
     }
 }

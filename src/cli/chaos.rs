@@ -1,7 +1,7 @@
 //! `kraftd chaos`: prepares a run, starts it in its sandbox, and kills whatever is left when it ends.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     env,
     error::Error,
     ffi::OsString,
@@ -13,19 +13,23 @@ use std::{
     time::Duration,
 };
 
-use clap::{Subcommand, ValueEnum, value_parser};
+use clap::{Subcommand, value_parser};
 use kraftd::{
     chaos::{
-        self, PLACING_KEYS,
+        self,
         day::Day,
         fault::{self, Fault, Kind},
+        host,
         inject::{self, RUN_VARIABLE, Request},
-        options::{self, Options, Property},
+        options::{self, Controllers, OPTIONS_FILE, Options, Property},
         sandbox::Sandbox,
+        settings::{self, RESERVED_KEYS},
+        stored,
+        verdict::Verdict,
     },
     console::{complain, say},
     protocol::features::MetadataVersion,
-    supervisor::{child_process, directory_lock, java_kafka::JavaKafka},
+    supervisor::{directory_lock, java_kafka::JavaKafka},
     words::{listed, shell_word},
 };
 
@@ -43,7 +47,6 @@ const MAX_DURATION: Duration = Duration::from_secs(6 * 3600);
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Older controllers lack the versions of DescribeQuorum and Fetch that a run uses.
 const OLDEST_RELEASE: &str = "3.9";
-const OPTIONS_FILE: &str = "run/options.json";
 
 #[derive(clap::Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = fault::help())]
@@ -61,13 +64,16 @@ pub struct Arguments {
     /// controllers. With `none`, faults come only from `kraftd chaos inject`.
     #[arg(long, value_delimiter = ',', default_value = "default", value_parser = |word: &str| Kind::named(word.trim()))]
     faults: Vec<Vec<Kind>>,
-    /// What the controllers run.
+    /// What the controllers run. With `mixed`, they begin on Java, and switch to kraftd and back, one in every second round.
     #[arg(long, value_enum, default_value_t = Controllers::Kraftd)]
     controllers: Controllers,
+    /// Keep the voters in the log (KIP-853). This adds the removal of a voter to the faults.
+    #[arg(long)]
+    dynamic_quorum: bool,
     /// The number of controllers.
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..=9))]
     voters: u8,
-    /// The number of brokers.
+    /// The number of brokers. Four or more add drains to the faults.
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..=20))]
     brokers: u8,
     /// A setting of all controllers. May be repeated.
@@ -76,10 +82,22 @@ pub struct Arguments {
     /// A setting of all brokers. May be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
     broker_property: Vec<Property>,
-    /// A setting of the workload's producer, such as acks=1. May be repeated.
+    /// A setting of the workload's producers outside transactions, such as acks=1. May be repeated.
     #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
     producer_property: Vec<Property>,
-    /// Use this machine's network, for a program that needs other services. This leaves out network faults and full disks.
+    /// A setting of the workload's consumer group, such as group.protocol=consumer. May be repeated.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = property)]
+    consumer_property: Vec<Property>,
+    /// A shell command that runs your service in the foreground. The run kills, stops, pauses and restarts it.
+    #[arg(long, value_name = "COMMAND")]
+    service: Option<String>,
+    /// Kill the program if it runs longer than this. That counts as its failure.
+    #[arg(long, value_name = "TIME", value_parser = duration, requires = "program")]
+    timeout: Option<Duration>,
+    /// Begin the faults only when the program runs `kraftd chaos ready`, and not when it first connects.
+    #[arg(long, requires = "program")]
+    wait_for_ready: bool,
+    /// Run the nodes in this machine's network. This leaves out full disks, and faults of the network between them.
     #[arg(long)]
     no_namespaces: bool,
     /// Each run gets a new folder in this one. Kafka is downloaded there, unless KAFKA_HOME is set.
@@ -90,12 +108,6 @@ pub struct Arguments {
     program: Vec<OsString>,
     #[command(subcommand)]
     command: Option<Command>,
-}
-
-#[derive(Clone, Copy, PartialEq, ValueEnum)]
-enum Controllers {
-    Kraftd,
-    Java,
 }
 
 #[derive(Subcommand)]
@@ -112,8 +124,15 @@ enum Command {
         #[command(flatten)]
         run: RunDir,
     },
-    /// End all faults, and wait until all nodes have caught up.
+    /// Let the planned faults begin, or continue after `heal`.
+    Ready(RunDir),
+    /// End all faults, and wait until all nodes have caught up. No planned fault comes until `ready`.
     Heal(RunDir),
+    /// Check the history of a run again, and print its verdict.
+    Check {
+        /// The folder of the run, such as chaos-data/seed-7.
+        dir: PathBuf,
+    },
     /// Perform a run that is prepared in this folder.
     #[command(hide = true)]
     Inside { dir: PathBuf },
@@ -133,7 +152,11 @@ type Outcome = Result<u8, Box<dyn Error>>;
 
 pub fn run(mut arguments: Arguments) -> ExitCode {
     let outcome = match arguments.command.take() {
-        None => prepare(arguments).and_then(|options| supervise(&options)),
+        None => prepare(arguments).and_then(supervise),
+        Some(Command::Check { dir }) => stored::check(&dir)
+            .map(|it| exit_code(&it, VIOLATED))
+            .map_err(Into::into),
+        Some(Command::Ready(run)) => ask(run, &Request::Ready),
         Some(Command::Inside { dir }) => inside(&dir),
         Some(Command::Day { file }) => play_day(&file),
         Some(Command::Heal(run)) => ask(run, &Request::Heal),
@@ -172,29 +195,40 @@ fn prepare(arguments: Arguments) -> Result<Options, Box<dyn Error>> {
     if dir.to_str().is_none_or(|it| it.contains([',', ':'])) {
         return Err(format!("Kafka cannot use {}: the path must be UTF-8, without commas and colons. Choose another folder with --dir.", dir.display()).into());
     }
-    let (jars, metadata_version) = kafka(&dir)?;
+    let (jars, kafka_version, metadata_version) = kafka(&dir)?;
     let seed = arguments.seed.unwrap_or(now_ms() as u64 % 1_000_000);
-    let mut faults = arguments.faults.concat();
-    faults.sort();
-    faults.dedup();
-    let is_open_ended = !arguments.program.is_empty() || arguments.rounds.is_some();
+    let has_limit = !arguments.program.is_empty() || arguments.duration.is_some();
+    let makes_trip = arguments.controllers == Controllers::Mixed
+        && !has_limit
+        && !arguments.faults.concat().is_empty();
+    let rounds = arguments
+        .rounds
+        .or(makes_trip.then_some(4 * usize::from(arguments.voters)));
+    let is_open_ended = !arguments.program.is_empty() || rounds.is_some();
     let mut options = Options {
         seed,
-        faults,
+        faults: Vec::new(),
         duration: arguments.duration.unwrap_or(if is_open_ended {
             MAX_DURATION
         } else {
             DEFAULT_DURATION
         }),
-        rounds: arguments.rounds,
-        has_java_controllers: arguments.controllers == Controllers::Java,
+        rounds,
+        controllers: arguments.controllers,
+        has_dynamic_quorum: arguments.dynamic_quorum,
         voters: arguments.voters,
         brokers: arguments.brokers,
         controller_properties: arguments.controller_property,
         broker_properties: arguments.broker_property,
         node_properties: BTreeMap::new(),
         producer_properties: arguments.producer_property,
+        consumer_properties: arguments.consumer_property,
         program: arguments.program,
+        timeout: arguments.timeout,
+        waits_for_ready: arguments.wait_for_ready,
+        service: arguments.service,
+        relay: Vec::new(),
+        kafka_version,
         dir,
         jars,
         metadata_version: metadata_version.to_string(),
@@ -204,6 +238,15 @@ fn prepare(arguments: Arguments) -> Result<Options, Box<dyn Error>> {
         },
         repeat: command_line(arguments.seed.is_none().then_some(seed)),
     };
+    let meant = arguments.faults.iter().flat_map(|word| {
+        word.iter()
+            .filter(|it| word.len() == 1 || options.implies(**it))
+    });
+    options.faults = BTreeSet::from_iter(meant.copied()).into_iter().collect();
+    if options.faults.is_empty() {
+        options.faults = arguments.faults.concat();
+    }
+    settings::check(&options)?;
     tell_what_is_left_out(&options)?;
     options.dir = create_run_dir(&options.dir, seed).map_err(|error| {
         format!(
@@ -214,42 +257,43 @@ fn prepare(arguments: Arguments) -> Result<Options, Box<dyn Error>> {
     Ok(options)
 }
 
-fn supervise(options: &Options) -> Outcome {
-    let dir = options.dir.display();
-    fs::write(
-        options.dir.join(OPTIONS_FILE),
-        serde_json::to_string(options)?,
-    )
-    .map_err(|error| format!("cannot write in {dir}: {error}"))?;
-    complain!("Seed {}. The files of this run are in {dir}.", options.seed);
-    let mut command = options.sandbox.enclose(env::current_exe()?);
-    command.args(["chaos", "inside"]).arg(&options.dir);
-    let code = child_process::contain(&command);
+fn supervise(mut options: Options) -> Outcome {
+    complain!(
+        "Seed {}. The files of this run are in {}.",
+        options.seed,
+        options.dir.display()
+    );
+    stored::create(&options.dir, Verdict::of(&options))?;
+    let code = host::supervise(&mut options);
     let _of_no_further_use = fs::remove_dir_all(options.dir.join("run"));
-    match code? {
-        Some(code @ (0 | COULD_NOT_RUN)) => Ok(code),
-        Some(VIOLATED_INSIDE) => Ok(VIOLATED),
-        Some(code) => Err(format!(
-            "The run ended with exit code {code}, without a verdict. The logs are in {dir}."
-        )
-        .into()),
-        None => Err(
-            format!("The run was interrupted, and has no verdict. The logs are in {dir}.").into(),
-        ),
-    }
+    let reason = match code.map(|it| it.map(|code| code as u8)) {
+        Ok(Some(code @ (0 | COULD_NOT_RUN))) => return Ok(code),
+        Ok(Some(VIOLATED_INSIDE)) => return Ok(VIOLATED),
+        Ok(Some(code)) => format!("The run ended with exit code {code}."),
+        Ok(None) => "The run was interrupted.".to_owned(),
+        Err(error) => format!("The run could not be performed: {error}."),
+    };
+    stored::report_early_end(&options.dir, reason)?;
+    Ok(COULD_NOT_RUN)
 }
 
 fn inside(dir: &Path) -> Outcome {
     let options = serde_json::from_slice(&fs::read(dir.join(OPTIONS_FILE))?)?;
-    let verdict = chaos::run::run(options)
-        .map_err(|error| format!("The run could not be performed. {error}"))?;
-    Ok(
-        match (verdict.violations.is_empty(), verdict.has_passed()) {
-            (false, _) => VIOLATED_INSIDE,
-            (true, false) => COULD_NOT_RUN,
-            (true, true) => 0,
-        },
-    )
+    match chaos::run::run(options) {
+        Ok(verdict) => return Ok(exit_code(&verdict, VIOLATED_INSIDE)),
+        Err(error) => {
+            stored::report_early_end(dir, format!("The run could not be performed. {error}"))?
+        }
+    }
+    Ok(COULD_NOT_RUN)
+}
+
+fn exit_code(verdict: &Verdict, violated: u8) -> u8 {
+    match (verdict.violations.is_empty(), verdict.has_passed()) {
+        (false, _) => violated,
+        (true, false) => COULD_NOT_RUN,
+        (true, true) => 0,
+    }
 }
 
 fn play_day(file: &Path) -> Outcome {
@@ -273,8 +317,8 @@ fn ask(run: RunDir, request: &Request) -> Outcome {
     Ok(0)
 }
 
-/// Returns the folder with Kafka's jars, and the metadata.version of their release.
-fn kafka(dir: &Path) -> Result<(PathBuf, MetadataVersion), Box<dyn Error>> {
+/// Returns the folder with Kafka's jars, their release, and its metadata.version.
+fn kafka(dir: &Path) -> Result<(PathBuf, String, MetadataVersion), Box<dyn Error>> {
     let Some(kafka) = JavaKafka::find(None)? else {
         let _lock = directory_lock::lock(dir, DOWNLOAD_TIMEOUT)?;
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -283,10 +327,14 @@ fn kafka(dir: &Path) -> Result<(PathBuf, MetadataVersion), Box<dyn Error>> {
         let jars = runtime
             .block_on(maven::fetch(dir))
             .map_err(|error| format!("{error}\nOr unpack Kafka, and set KAFKA_HOME."))?;
-        return Ok((jars, MetadataVersion::LATEST_PRODUCTION));
+        return Ok((
+            jars,
+            KAFKA_RELEASE.to_owned(),
+            MetadataVersion::LATEST_PRODUCTION,
+        ));
     };
     match kafka.metadata_version().unwrap_or(MetadataVersion::LATEST_PRODUCTION) {
-        version if Some(version) >= MetadataVersion::parse(OLDEST_RELEASE, false) => Ok((kafka.jars().canonicalize()?, version)),
+        version if Some(version) >= MetadataVersion::parse(OLDEST_RELEASE, false) => Ok((kafka.jars().canonicalize()?, kafka.version().to_owned(), version)),
         _ => Err(format!("{kafka}, but this command needs {OLDEST_RELEASE} or later. Without KAFKA_HOME, it downloads {KAFKA_RELEASE}.").into()),
     }
 }
@@ -404,9 +452,7 @@ fn property(text: &str) -> Result<Property, String> {
         .filter(|(key, _)| is_key(key))
         .ok_or("expected KEY=VALUE")?
     {
-        (key, _) if PLACING_KEYS.contains(&key) || key == "bootstrap.servers" => {
-            Err(format!("the run sets {key} itself"))
-        }
+        (key, _) if RESERVED_KEYS.contains(&key) => Err(format!("the run sets {key} itself")),
         (key, value) => Ok((key.to_owned(), value.to_owned())),
     }
 }

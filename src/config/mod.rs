@@ -68,6 +68,7 @@ pub use proxies::Proxies;
 pub use rules::{address_mismatch, java_classes, listens_on_address_of_other_voter};
 pub use sasl::{Sasl, login_of};
 pub use store::Store;
+pub use unknown::is_removed;
 use values::Values;
 pub use voters::Voter;
 

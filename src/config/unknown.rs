@@ -194,16 +194,20 @@ pub fn of_listener(values: &BTreeMap<String, String>, listener: &str) -> Vec<War
         .collect()
 }
 
+/// Whether Kafka 4 has removed this key.
+pub fn is_removed(key: &str) -> bool {
+    REMOVED.contains(&key)
+        || REMOVED_PREFIXES
+            .iter()
+            .any(|prefix| key.starts_with(prefix))
+}
+
 fn warning(key: &str) -> Warning {
     if let Some(text) = environment::unread_password(key) {
         return Warning::new(key, text);
     }
-    let removed = REMOVED.contains(&key)
-        || REMOVED_PREFIXES
-            .iter()
-            .any(|prefix| key.starts_with(prefix));
     let text = match (lookalike_key(key), nearest(key)) {
-        _ if removed => format!("{key} has no effect: Kafka 4 has removed it"),
+        _ if is_removed(key) => format!("{key} has no effect: Kafka 4 has removed it"),
         // The line was meant to be a comment or blank.
         (Some((meant, cause)), _) if meant.is_empty() || meant.starts_with(['#', '!']) => cause,
         (Some((meant, cause)), _) => format!("{meant} has no effect: {cause}"),

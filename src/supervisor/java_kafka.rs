@@ -164,6 +164,10 @@ impl JavaKafka {
         self.version.split('-').any(|it| it == "ce")
     }
 
+    pub fn version(&self) -> &str {
+        &self.version
+    }
+
     pub fn jars(&self) -> &Path {
         &self.jars
     }

@@ -4,6 +4,7 @@ use std::{
     collections::BTreeSet,
     fs::{self, File},
     io::{BufRead, BufReader},
+    net::TcpListener,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::{Command, Stdio},
@@ -14,6 +15,7 @@ use kraftd::{
     chaos::{
         fault::Kind,
         history::{Event, Operation, Outcome},
+        options::Options,
         verdict::{Verdict, Violation},
     },
     procfs,
@@ -21,6 +23,7 @@ use kraftd::{
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use testing::{
+    class_archive,
     cluster::{START_TIMEOUT, kraftd, turn},
     kafka,
     limit::{LIMIT, RunInTime, WaitInTime, within},
@@ -53,16 +56,21 @@ struct Run {
 
 impl Run {
     fn new(seed: u64, arguments: &str) -> Run {
+        Run::with_release(kafka::RELEASE, seed, arguments)
+    }
+
+    fn with_release(release: &str, seed: u64, arguments: &str) -> Run {
         let folder = tempfile::Builder::new()
             .prefix("kraftd-test-")
             .tempdir()
             .expect("a folder");
-        let classpath = kafka::classpath(kafka::RELEASE);
+        let classpath = kafka::classpath(release);
         let jars = Path::new(&classpath).parent().expect("a folder");
         symlink(jars, folder.path().join("libs")).expect("a link");
         let mut command = kraftd("chaos");
         command
             .env("KAFKA_HOME", folder.path())
+            .envs(class_archive::option(release).map(|it| ("JAVA_TOOL_OPTIONS", it)))
             .arg("--dir")
             .arg(folder.path());
         command
@@ -105,10 +113,28 @@ impl Run {
             .collect()
     }
 
+    fn file(&self, name: &str) -> String {
+        fs::read_to_string(self.dir.join(name)).expect(name)
+    }
+
+    fn verdict(&self) -> Verdict {
+        serde_json::from_str(&self.file("verdict.json")).expect("a verdict")
+    }
+
     fn violations(&self) -> Vec<Violation> {
-        let text = fs::read(self.dir.join("verdict.json")).expect("a verdict");
-        let verdict: Verdict = serde_json::from_slice(&text).expect("a verdict");
-        verdict.violations.into_keys().collect()
+        self.verdict().violations.into_keys().collect()
+    }
+
+    /// Runs `kraftd chaos check`, and returns its output.
+    #[track_caller]
+    fn check_again(&self, code: i32) -> String {
+        let output = kraftd("chaos")
+            .arg("check")
+            .arg(&self.dir)
+            .output_in_time()
+            .expect("kraftd");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
     /// Returns the processes that name the folder of the run.
@@ -134,10 +160,12 @@ impl Drop for Run {
 
 #[test]
 fn real_processes_survive_the_faults_of_a_seed() {
-    let (checker, kinds) = (
+    let (checker, mut kinds) = (
         porcupine::build(),
         Kind::named("all").expect("a known word"),
     );
+    // The other faults need further flags, and have their own tests.
+    kinds.retain(|it| Options::default().implies(*it));
     let decks = variable("KRAFTD_CHAOS_SECONDS", 0)
         .div_ceil(SECONDS_FOR_ALL_KINDS)
         .max(1);
@@ -181,6 +209,19 @@ fn real_processes_survive_the_faults_of_a_seed() {
         done.count() as u64 >= seconds * LEAST_PER_SECOND,
         "there was hardly any service"
     );
+
+    run.check_again(0);
+    let history = run.file("history.jsonl");
+    let kept = history
+        .lines()
+        .find(|it| it.contains(r#""type":"kept""#))
+        .expect("a message");
+    fs::write(
+        run.dir.join("history.jsonl"),
+        history.replace(&format!("{kept}\n"), ""),
+    )
+    .expect("writes");
+    assert!(run.check_again(1).contains("Messages were lost (1)"));
 }
 
 #[test]
@@ -213,15 +254,70 @@ fn a_program_asks_for_faults_and_its_exit_code_counts() {
         assert!(said.contains(text), "{text}");
     }
     assert_eq!(run.violations(), [Violation::ProgramFailed]);
-    let page = fs::read_to_string(run.dir.join("report.html")).expect("a report");
+    let page = run.file("report.html");
     assert!(page.contains("&lt;i&gt;") && !page.contains("<i>"));
+}
+
+/// The program sends one ApiVersions request, uses a port of this machine, and then hangs.
+#[test]
+fn a_program_and_its_service_run_on_the_host_until_the_timeout() {
+    let database = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let script = r"exec 3<>/dev/tcp/${KAFKA_BOOTSTRAP_SERVERS/://} 4<>/dev/tcp/127.0.0.1/$0; \
+                   printf '\0\0\0\12\0\22\0\0ping\0\0' >&3; head -c 8 <&3 | tail -c 4; kraftd chaos ready >/dev/null; sleep 999";
+    let mut run = Run::new(
+        7,
+        "--voters 1 --brokers 1 --faults kill-service,stop-service --rounds 2 --timeout 12s --wait-for-ready --service",
+    );
+    run.command.args([
+        "echo started; sh -c 'trap \"echo stopped; exit\" TERM; sleep 999 & wait'",
+        "--",
+        "bash",
+        "-ec",
+        script,
+    ]);
+    run.command.arg(
+        database
+            .local_addr()
+            .expect("an address")
+            .port()
+            .to_string(),
+    );
+    assert!(run.perform(1).contains("at the end of --timeout"));
+    assert_eq!(run.violations(), [Violation::ProgramFailed]);
+    assert_eq!(run.file("program.log"), "ping");
+    assert!(
+        run.file("service.log")
+            .starts_with("started\nstarted\nstopped\n")
+    );
+}
+
+#[test]
+fn a_program_that_never_connects_proves_nothing() {
+    let mut run = Run::new(
+        7,
+        "--voters 1 --brokers 1 --no-namespaces --faults kill-controller,isolate-leader -- true",
+    );
+    assert!(run.perform(2).contains("never connected"));
+    let verdict = run.verdict();
+    assert_eq!(
+        (&*verdict.result, verdict.seed, &*verdict.kafka_version),
+        ("INCOMPLETE", 7, kafka::RELEASE)
+    );
+    assert_eq!(
+        Vec::from_iter(verdict.faults_left_out.values()),
+        ["the run ended first", "--no-namespaces is set"]
+    );
 }
 
 /// The program and a broker are suspended, and ignore SIGTERM.
 #[test]
-fn kill_9_leaves_nothing_running() {
+fn a_killed_run_leaves_its_evidence_and_nothing_running() {
     let script = "kraftd chaos inject pause-broker --for 1h; setsid sh -c 'trap : TERM; touch $0/ready; kill -STOP $$' $CHAOS_RUN_DIR";
-    for sandbox in ["", "--no-namespaces"] {
+    for (sandbox, signal) in [
+        ("", Signal::KILL),
+        ("--no-namespaces", Signal::KILL),
+        ("", Signal::TERM),
+    ] {
         let _turn = turn();
         let mut run = Run::new(
             7,
@@ -237,7 +333,7 @@ fn kill_9_leaves_nothing_running() {
         });
         let below = procfs::running_descendants(Pid::from_child(&child));
         assert!(below.len() >= 6, "{below:?}");
-        kill_process(Pid::from_child(&child), Signal::KILL).expect("it runs");
+        kill_process(Pid::from_child(&child), signal).expect("it runs");
         child.wait_in_time().expect("its end");
         wait_for(
             "all processes to end",
@@ -250,6 +346,13 @@ fn kill_9_leaves_nothing_running() {
                 None => Ok(()),
             },
         );
+        if signal == Signal::KILL {
+            run.check_again(2);
+        }
+        assert_eq!(run.verdict().result, "INCOMPLETE");
+        for name in ["report.html", "history.edn", "program.log"] {
+            assert!(run.file(name).contains("pause-broker"), "{name}");
+        }
     }
 }
 
@@ -259,6 +362,15 @@ fn mistakes_have_the_exit_code_2_and_a_remedy() {
         ("--faults kill-everything", "kill-leader"),
         ("--for 90", "such as 90s"),
         ("--broker-property log.dirs=/var", "sets log.dirs itself"),
+        (
+            "--broker-property min.insync.replica=3",
+            "min.insync.replicas",
+        ),
+        (
+            "--controller-property num.replica.fetchers=2",
+            "Use --broker-property",
+        ),
+        ("--faults kill-service", "they need --service"),
         ("-- ./no-such-program", "no such executable file"),
         (
             "--faults isolate --no-namespaces",
@@ -280,15 +392,6 @@ fn mistakes_have_the_exit_code_2_and_a_remedy() {
 
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
-fn documented_comparison_loses_a_write_only_with_java() {
-    Run::new(7, "--faults outvote --rounds 1").perform(0);
-    let mut run = Run::new(7, "--faults outvote --rounds 1 --controllers java");
-    run.perform(1);
-    assert!(run.violations().contains(&Violation::LostChange));
-}
-
-#[test]
-#[ignore = "scripts/test-long.sh runs it"]
 fn documented_example_fails_until_it_is_fixed() {
     let source = fs::read_to_string(repository("examples/Orders.java")).expect("the example");
     for (acks, code) in [(r#""acks", "1""#, 1), (r#""acks", "all""#, 0)] {
@@ -300,4 +403,44 @@ fn documented_example_fails_until_it_is_fixed() {
             .arg(file);
         assert_eq!(run.perform(code).contains("Your program failed"), code == 1);
     }
+}
+
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn documented_results_hold() {
+    let manual = fs::read_to_string(repository("docs/CHAOS.md")).expect("the manual");
+    let rows = Vec::from_iter(
+        manual
+            .lines()
+            .filter_map(|it| it.strip_prefix("| `--faults ")),
+    );
+    assert!(rows.len() >= 5);
+    for row in rows {
+        let [arguments, release, result] =
+            Vec::from_iter(row.split('|').take(3).map(|it| it.trim_matches([' ', '`'])))[..]
+        else {
+            panic!("{row}");
+        };
+        let mut run = Run::with_release(release, 7, &format!("--rounds 1 --faults {arguments}"));
+        assert!(
+            run.perform((result != "PASSED").into()).contains(result),
+            "{row}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn documented_rehearsal_passes_with_drains_and_changes_of_voters() {
+    let faults = "--faults drain,remove,kill-active-controller,kill-leader,isolate-controller";
+    let mut run = Run::new(
+        variable("KRAFTD_SEED", 1),
+        &format!("--controllers mixed --dynamic-quorum --brokers 4 {faults}"),
+    );
+    let said = run.perform(0);
+    assert_eq!(
+        [", to kraftd", ", to Java"].map(|it| said.matches(it).count()),
+        [3, 3]
+    );
+    assert_eq!(run.verdict().faults_left_out, [].into());
 }

@@ -1,49 +1,117 @@
 //! The workload that sends and reads messages, and its checker. It uses Kafka's own clients (`Messages.java`).
 
 pub mod checker;
+pub mod polls;
 
-use std::{io::BufRead, thread::Scope};
+use std::{
+    io::{BufRead, Write},
+    process::ChildStdin,
+    rc::Rc,
+    sync::mpsc::{self, Receiver},
+    thread::Scope,
+};
 
 use super::{
     cluster::{Cluster, TIMEOUT},
-    error::{Result, wait_for},
+    error::{ChaosError, Result, wait_for},
     java_clients::JavaClients,
 };
 
 /// The name of the workload's topic, and of its consumer group.
 pub const NAME: &str = "kraftd-chaos";
 pub const PARTITIONS: usize = 6;
-/// The pause between two messages to a partition.
-const PAUSE_MS: u64 = 50;
+/// The topic of the transactions. In the history, the numbers of its partitions follow those of the first topic.
+pub const TRANSACTIONS: &str = "kraftd-chaos-transactions";
 
-/// The JVM with the producer and the consumer group. It is killed when this is dropped.
+/// A partition and an offset.
+type Place = (usize, i64);
+
+fn partition_name(partition: usize) -> String {
+    partition
+        .checked_sub(PARTITIONS)
+        .map_or(format!("{NAME}-{partition}"), |it| {
+            format!("{TRANSACTIONS}-{it}")
+        })
+}
+
+fn at((partition, offset): Place) -> String {
+    format!("at offset {offset} of {}", partition_name(partition))
+}
+
+/// The JVM with the producers and the consumer group. It is killed when this is dropped.
 pub struct Workload {
     jvm: JavaClients,
+    input: Rc<ChildStdin>,
+}
+
+/// Uses the admin client in that JVM.
+pub struct Evictor {
+    input: Rc<ChildStdin>,
+    /// Whether each eviction has found a member.
+    results: Receiver<bool>,
+}
+
+impl Evictor {
+    /// Removes the members of a group, or of all groups.
+    pub fn evict(&self, group: Option<&str>) -> Result<()> {
+        let _exited = writeln!(
+            &*self.input,
+            "evict {}",
+            group.unwrap_or_default().replace(['\r', '\n'], " ")
+        );
+        let has_evicted = self.results.recv().unwrap_or_default();
+        has_evicted.then_some(()).ok_or_else(|| {
+            ChaosError::Impossible("no member of a group could be removed".to_owned())
+        })
+    }
 }
 
 impl Workload {
     /// Starts the clients, and a thread that puts their events into the history.
-    pub fn start<'s, 'a: 's>(cluster: &Cluster<'a>, scope: &'s Scope<'s, '_>) -> Result<Workload> {
+    pub fn start<'s, 'a: 's>(
+        cluster: &Cluster<'a>,
+        scope: &'s Scope<'s, '_>,
+    ) -> Result<(Workload, Evictor)> {
         let (options, history) = (&cluster.shared.options, &cluster.shared.history);
         let arguments = [
             cluster.bootstrap_servers(),
+            options.relay_servers(),
             NAME.to_owned(),
             PARTITIONS.to_string(),
-            PAUSE_MS.to_string(),
             history.origin.as_nanos().to_string(),
         ];
-        let settings = options.producer_properties.iter();
-        let settings = settings.map(|(key, value)| format!("{key}={value}"));
+        let settings = [
+            ("producer", &options.producer_properties),
+            ("consumer", &options.consumer_properties),
+        ];
+        let settings = settings.into_iter().flat_map(|(role, all)| {
+            all.iter()
+                .map(move |(key, value)| format!("{role}.{key}={value}"))
+        });
         let source = ("Messages.java", include_str!("Messages.java"));
-        let (jvm, output) =
+        let (mut jvm, output) =
             JavaClients::start(options, source, arguments.into_iter().chain(settings))?;
-        let lines = output.split(b'\n');
-        // The JVM may print lines of its own.
-        let events = lines
-            .map_while(|line| line.ok())
-            .filter_map(|line| serde_json::from_slice(&line).ok());
-        scope.spawn(move || events.for_each(|event| history.push(event)));
-        Ok(Workload { jvm })
+        let (input, (evicted, results)) = (
+            Rc::new(jvm.child.stdin.take().expect("a pipe")),
+            mpsc::channel(),
+        );
+        scope.spawn(move || {
+            // The JVM may print lines of its own.
+            for line in output.split(b'\n').map_while(|line| line.ok()) {
+                if let Ok(event) = serde_json::from_slice(&line) {
+                    history.push(event);
+                } else if let Some(count) = line.strip_prefix(b"evicted ") {
+                    let _gone = evicted.send(count != b"0");
+                }
+            }
+        });
+        Ok((
+            Workload {
+                jvm,
+                input: input.clone(),
+            },
+            Evictor { input, results },
+        ))
     }
 
     /// Fails if the clients have exited.
@@ -56,7 +124,7 @@ impl Workload {
 
     /// Lets the producer finish and the group catch up. Then the clients read all partitions once more.
     pub fn finish(&mut self) -> Result<()> {
-        drop(self.jvm.child.stdin.take());
+        let _exited = writeln!(&*self.input, "end");
         let status = wait_for("the clients to finish", 3 * TIMEOUT, || {
             Ok(self.jvm.child.try_wait().ok().flatten())
         })?;

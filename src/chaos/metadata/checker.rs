@@ -146,7 +146,7 @@ fn check_requested(history: &[&Operation], marks: &Marks, verdict: &mut Verdict)
     }
 }
 
-/// Finds reads that return a value that is not in the log, or that an acknowledged write had replaced before.
+/// Finds reads that return a value that is not in the log, or an older one than a write or a read that had ended before.
 fn check_reads(history: &[&Operation], placed: &[(&Operation, Offset)], verdict: &mut Verdict) {
     let mut changes: BTreeMap<&str, Vec<(&Operation, Offset)>> = BTreeMap::new();
     for (change, offset) in placed {
@@ -155,10 +155,13 @@ fn check_reads(history: &[&Operation], placed: &[(&Operation, Offset)], verdict:
             .or_default()
             .push((change, *offset));
     }
-    for read in history
-        .iter()
-        .filter(|it| it.action == Action::Read && it.call.outcome == Outcome::Done)
-    {
+    let mut reads = Vec::from_iter(
+        history
+            .iter()
+            .filter(|it| it.action == Action::Read && it.call.outcome == Outcome::Done),
+    );
+    reads.sort_by_key(|it| it.call.end_us);
+    for read in reads {
         let writes = changes.get(&*read.object).map_or(&[][..], Vec::as_slice);
         let earlier = writes.iter().filter(|(it, _)| {
             it.call.outcome == Outcome::Done && it.call.end_us < read.call.start_us
@@ -173,6 +176,11 @@ fn check_reads(history: &[&Operation], placed: &[(&Operation, Offset)], verdict:
                 Violation::StaleRead,
                 format!("{} did not return the newest value.", in_words(read)),
             );
+        } else if let Some(offset) = seen.copied() {
+            changes
+                .entry(&read.object)
+                .or_default()
+                .push((read, offset));
         }
     }
 }
@@ -274,6 +282,24 @@ mod tests {
         assert_eq!(
             [None, Some(1), Some(2), Some(3), Some(9)].map(is_found),
             [true, true, false, false, true]
+        );
+    }
+
+    #[test]
+    fn a_read_must_not_return_an_older_value_than_another_read() {
+        let read = |value, at| Operation {
+            action: Action::Read,
+            ..write(value, Outcome::Done, at, at + 1)
+        };
+        let history = [
+            write(1, Outcome::Done, 0, 1),
+            write(2, Outcome::Unknown, 2, 3),
+            read(2, 4),
+            read(1, 6),
+        ];
+        assert_eq!(
+            [3, 4].map(|count| check(&history[..count], &log(&[1, 2])).len()),
+            [0, 1]
         );
     }
 

@@ -23,7 +23,7 @@ use rand_chacha::ChaCha8Rng;
 use super::requests::{self, PHANTOM, Versioned};
 use crate::{
     chaos::{
-        cluster::{self, Cluster, Shared},
+        cluster::{Cluster, Shared},
         error::Result,
         finder::{Active, Finder},
         history::{Action, Call, Event, Operation, Outcome},
@@ -56,8 +56,8 @@ pub struct Workload<'a> {
 impl<'a> Workload<'a> {
     pub fn prepare(cluster: &mut Cluster<'a>) -> Result<Workload<'a>> {
         let (shared, mut phantom) = (cluster.shared, None);
-        if shared.options.program.is_empty() && !shared.options.faults.is_empty() {
-            let address = cluster::address(&shared.options, PHANTOM);
+        if !shared.options.has_application() && !shared.options.faults.is_empty() {
+            let address = shared.options.address(PHANTOM);
             let request = requests::register(&cluster.id, address, &shared.observer.seen().state);
             phantom = Some(cluster.wait_for(
                 "the registration of the workload's broker",

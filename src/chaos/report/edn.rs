@@ -1,12 +1,12 @@
-//! Writes the history in Jepsen's form: an invocation and a completion for each request, in the order of time. Sends and polls
-//! have the values of `jepsen.tests.kafka`.
+//! Writes the history in Jepsen's form: an invocation and a completion for each request, in the order of time. Sends, polls and
+//! transactions have the values of `jepsen.tests.kafka`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, Write},
 };
 
-use crate::chaos::history::{Call, Event, Message, Outcome};
+use crate::chaos::history::{Call, Event, Outcome, Written};
 
 /// A request of a client, or a fault.
 struct Entry<'a> {
@@ -21,18 +21,20 @@ struct Entry<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Client {
     Metadata(usize),
-    Producer,
-    Group,
+    Producer(usize),
+    Transactions(usize),
+    Member(usize),
     FinalReader,
-    Offsets,
 }
 
 pub fn write(events: &[Event], out: &mut impl Write) -> io::Result<()> {
-    let entries: Vec<Entry> = events.iter().filter_map(entry).collect();
+    let mut entries = Vec::from_iter(polls(events).chain(offsets(events)));
+    entries.extend(events.iter().filter_map(entry));
     let ends = |(index, entry): (usize, &Entry)| [0, 1].map(|end| (entry.ends[end].0, index, end));
     let mut moments: Vec<(u64, usize, usize)> = entries.iter().enumerate().flat_map(ends).collect();
     moments.sort_unstable();
-    // A process of Jepsen has one request in flight, and ends with a request of unknown outcome. So a client uses several.
+    // A process of Jepsen has one request in flight, and ends with a request of unknown outcome. Only then does a
+    // client of messages get a new one. A client of metadata confirms a read while it is open, and so has two.
     let mut idle: BTreeMap<Option<Client>, BTreeSet<usize>> = BTreeMap::new();
     let (mut processes, mut new_processes) = (vec![0; entries.len()], 0..);
     for (line, (time_us, index, end)) in moments.into_iter().enumerate() {
@@ -74,25 +76,76 @@ pub fn write(events: &[Event], out: &mut impl Write) -> io::Result<()> {
     Ok(())
 }
 
-fn entry(event: &Event) -> Option<Entry<'_>> {
-    let or_nil = |value: Option<i64>| value.map_or("nil".to_owned(), |it| it.to_string());
-    let poll = |client, it: &Message| {
-        let polled = format!(
-            "[[:poll {{{} [[{} {}]]}}]]",
-            it.partition, it.offset, it.value
-        );
-        let ends = [(it.at_us, "[[:poll]]".to_owned()), (it.at_us, polled)];
-        Some(Entry {
+/// The history has an event for each message of a poll. This joins them again.
+fn polls(events: &[Event]) -> impl Iterator<Item = Entry<'_>> {
+    let mut polls: BTreeMap<_, BTreeMap<usize, Vec<String>>> = BTreeMap::new();
+    for event in events {
+        let (client, it) = match event {
+            Event::Read(it) => (Client::Member(it.client), it),
+            Event::Kept(it) => (Client::FinalReader, it),
+            _ => continue,
+        };
+        let poll = polls.entry((client, it.start_us.unwrap_or(it.at_us), it.at_us));
+        let messages = poll.or_default().entry(it.partition).or_default();
+        messages.push(format!("[{} {}]", it.offset, it.value));
+    }
+    polls.into_iter().map(|((client, start_us, end_us), read)| {
+        let each = read
+            .iter()
+            .map(|(partition, it)| format!("{partition} [{}]", it.join(" ")));
+        let read = format!("[[:poll {{{}}}]]", Vec::from_iter(each).join(", "));
+        Entry {
             client: Some(client),
             function: "poll".to_owned(),
-            ends,
+            ends: [(start_us, "[[:poll]]".to_owned()), (end_us, read)],
             call: None,
+        }
+    })
+}
+
+/// Likewise, it has an event for each partition of a commit or a lookup.
+fn offsets(events: &[Event]) -> impl Iterator<Item = Entry<'_>> {
+    let mut requests = BTreeMap::new();
+    for event in events {
+        let (function, it) = match event {
+            Event::Commit(it) => ("commit", it),
+            Event::Lookup(it) => ("lookup", it),
+            _ => continue,
+        };
+        let request = requests.entry((it.client, it.call.start_us, function));
+        let (_, offsets) = request.or_insert((&it.call, Vec::new()));
+        offsets.push(format!("{} {}", it.partition, it.offset));
+    }
+    requests
+        .into_iter()
+        .map(|((client, _, function), (call, offsets))| {
+            let map = format!("{{{}}}", offsets.join(", "));
+            let invoked = if function == "commit" { &map } else { "nil" };
+            Entry {
+                client: Some(Client::Member(client)),
+                function: function.to_owned(),
+                ends: [(call.start_us, invoked.to_owned()), (call.end_us, map)],
+                call: Some(call),
+            }
         })
-    };
+}
+
+/// Returns the values of the invocation and of the completion.
+fn sends(messages: &[Written]) -> [String; 2] {
+    [false, true].map(|is_completed| {
+        let each = messages
+            .iter()
+            .map(|it| match it.offset.filter(|_| is_completed) {
+                Some(offset) => format!("[:send {} [{offset} {}]]", it.partition, it.value),
+                None => format!("[:send {} {}]", it.partition, it.value),
+            });
+        format!("[{}]", Vec::from_iter(each).join(" "))
+    })
+}
+
+fn entry(event: &Event) -> Option<Entry<'_>> {
+    let or_nil = |value: Option<i64>| value.map_or("nil".to_owned(), |it| it.to_string());
     let (client, function, call, values) = match event {
-        Event::Leader(_) => return None,
-        Event::Read(it) => return poll(Client::Group, it),
-        Event::Kept(it) => return poll(Client::FinalReader, it),
         Event::Fault(it) => {
             let nodes: Vec<String> = it.nodes.iter().map(ToString::to_string).collect();
             let value = |phase| format!("[:{phase} [{}]]", nodes.join(" "));
@@ -105,31 +158,24 @@ fn entry(event: &Event) -> Option<Entry<'_>> {
             });
         }
         Event::Send(it) => {
-            let send = |value: String| format!("[[:send {} {value}]]", it.partition);
-            let placed = it.offset.map_or(it.value.to_string(), |offset| {
-                format!("[{offset} {}]", it.value)
-            });
+            let message = Written {
+                partition: it.partition,
+                value: it.value,
+                offset: it.offset,
+            };
             (
-                Client::Producer,
+                Client::Producer(it.client),
                 "send".to_owned(),
                 &it.call,
-                [it.value.to_string(), placed].map(send),
+                sends(&[message]),
             )
         }
-        Event::Commit(it) => {
-            let value = format!("[{} {}]", it.partition, it.offset);
-            (
-                Client::Offsets,
-                "commit".to_owned(),
-                &it.call,
-                [value.clone(), value],
-            )
-        }
-        Event::Lookup(it) => {
-            let values = [None, Some(it.offset)]
-                .map(|offset| format!("[{} {}]", it.partition, or_nil(offset)));
-            (Client::Offsets, "lookup".to_owned(), &it.call, values)
-        }
+        Event::Transaction(it) => (
+            Client::Transactions(it.client),
+            "txn".to_owned(),
+            &it.call,
+            sends(&it.messages),
+        ),
         Event::Metadata(it) => {
             let function = format!("{:?}", it.action).to_lowercase();
             let values = [it.value.filter(|_| function == "write"), it.value];
@@ -140,6 +186,7 @@ fn entry(event: &Event) -> Option<Entry<'_>> {
                 values.map(|value| format!("[{:?} {}]", it.object, or_nil(value))),
             )
         }
+        _ => return None,
     };
     let [invoked, completed] = values;
     Some(Entry {

@@ -5,7 +5,8 @@ mod outages;
 mod page;
 
 use std::{
-    fs::File,
+    collections::BTreeMap,
+    fs::{self, File},
     io::{self, BufWriter, Write},
     path::Path,
 };
@@ -13,15 +14,24 @@ use std::{
 use self::outages::Outage;
 use super::{
     error::{Result, cannot},
-    history::{Event, Outcome, seconds},
-    options::Options,
-    verdict::Verdict,
+    history::{self, Event, Outcome, seconds},
+    messages::polls,
+    options::Controllers,
+    verdict::{self, Verdict},
 };
-use crate::{console::say, words::counted};
+use crate::{
+    console::say,
+    words::{counted, listed},
+};
 
-pub fn write(options: &Options, events: &[Event], verdict: &Verdict) -> Result<()> {
-    let outages = outages::of_faults(events);
-    let (summary, dir) = (summary(options, events, &outages), &options.dir);
+pub const PAGE: &str = "report.html";
+/// The terminal names at most this many faults in a line.
+const MAX_NAMES: usize = 8;
+
+/// Completes the verdict, and prints it.
+pub fn print(events: &[Event], verdict: &mut Verdict) {
+    verdict.conclude(events);
+    let summary = summary(verdict, events, &outages::of_faults(events), MAX_NAMES);
     say!("\n{}", verdict.headline());
     for (violation, cases) in &verdict.violations {
         say!(
@@ -36,79 +46,134 @@ pub fn write(options: &Options, events: &[Event], verdict: &Verdict) -> Result<(
         .iter()
         .chain(&summary)
         .for_each(|line| say!("  {line}"));
-    say!("Repeat the plan: {}", options.repeat);
-    create(&dir.join("verdict.json"), |file| {
+    say!("Repeat the plan: {}", verdict.repeat);
+}
+
+/// Prints the verdict, and writes all files.
+pub fn write(dir: &Path, events: &[Event], verdict: &mut Verdict) -> Result<()> {
+    print(events, verdict);
+    create(&dir.join(verdict::FILE), |file| {
         Ok(serde_json::to_writer_pretty(file, verdict)?)
     })?;
-    create(&dir.join("history.jsonl"), |file| {
+    create(&dir.join(history::FILE), |file| {
         events
             .iter()
             .try_for_each(|event| writeln!(file, "{}", serde_json::to_string(event)?))
     })?;
     create(&dir.join("history.edn"), |file| edn::write(events, file))?;
-    let page = page::render(options, events, verdict, &summary, &outages);
-    create(&dir.join("report.html"), |file| {
-        file.write_all(page.as_bytes())
-    })?;
-    say!(
-        "Report, history and logs: {}",
-        dir.join("report.html").display()
+    let outages = outages::of_faults(events);
+    let page = page::render(
+        events,
+        verdict,
+        &summary(verdict, events, &outages, usize::MAX),
+        &outages,
     );
+    create(&dir.join(PAGE), |file| file.write_all(page.as_bytes()))?;
+    say!("Report, history and logs: {}", dir.join(PAGE).display());
     Ok(())
 }
 
+/// Replaces a file in one step, because the run may be killed meanwhile.
 fn create(path: &Path, fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>) -> Result<()> {
-    let written = File::create(path)
+    let partial = path.with_added_extension("partial");
+    let written = File::create(&partial)
         .map(BufWriter::new)
         .and_then(|mut file| fill(&mut file).and_then(|()| file.flush()));
-    written.map_err(cannot("write", path))
+    written
+        .and_then(|()| fs::rename(&partial, path))
+        .map_err(cannot("write", path))
 }
 
 /// Returns the nodes of a run in words.
-pub fn nodes(options: &Options) -> String {
-    let controller = if options.has_java_controllers {
-        "Java controller"
-    } else {
-        "kraftd controller"
+pub fn nodes(verdict: &Verdict) -> String {
+    let controller = match verdict.controllers {
+        Controllers::Kraftd => "kraftd controller",
+        Controllers::Java => "Java controller",
+        Controllers::Mixed => "mixed controller",
     };
+    let (controllers, brokers) = (
+        counted(verdict.voters, controller),
+        counted(verdict.brokers, "broker"),
+    );
     format!(
-        "{} and {}",
-        counted(options.voters, controller),
-        counted(options.brokers, "broker")
+        "{controllers} and {brokers} (kraftd {}, Kafka {})",
+        verdict.kraftd_version, verdict.kafka_version
     )
 }
 
-fn summary(options: &Options, events: &[Event], outages: &[Outage]) -> Vec<String> {
-    let (mut messages, mut requests) = (0, 0);
+fn summary(
+    verdict: &Verdict,
+    events: &[Event],
+    outages: &[Outage],
+    max_names: usize,
+) -> Vec<String> {
+    let mut lines = verdict.remarks.clone();
+    lines.push(format!(
+        "Seed {}: {} on {}.",
+        verdict.seed,
+        counted(outages.len(), "fault"),
+        nodes(verdict)
+    ));
+    let mut kinds: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let injected = verdict
+        .faults_injected
+        .keys()
+        .map(|it| (it, "Injected".to_owned()));
+    let left_out = verdict
+        .faults_left_out
+        .iter()
+        .map(|(it, why)| (it, format!("Left out, because {why}")));
+    for (kind, fate) in injected.chain(left_out) {
+        kinds.entry(fate).or_default().push(kind.to_string());
+    }
+    lines.extend(kinds.iter().map(|(fate, names)| match names.len() {
+        count if count > max_names => {
+            format!("{fate}: {count} kinds of faults, which the report names.")
+        }
+        _ => format!("{fate}: {}.", listed(names)),
+    }));
+    lines.extend(figures(events, outages));
+    lines
+}
+
+fn figures(events: &[Event], outages: &[Outage]) -> Vec<String> {
+    let (mut messages, mut transactions, mut requests) = (0, 0, 0);
     for event in events {
         match event {
             Event::Send(it) => messages += usize::from(it.call.outcome == Outcome::Done),
+            Event::Transaction(it) => transactions += usize::from(it.call.outcome == Outcome::Done),
             Event::Metadata(it) => requests += usize::from(it.call.is_served()),
             _ => {}
         }
     }
-    let mut lines = vec![
-        format!(
-            "Seed {}: {} on {}.",
-            options.seed,
-            counted(outages.len(), "fault"),
-            nodes(options)
-        ),
-        format!(
-            "{} and {} were acknowledged.",
-            counted(messages, "message"),
-            counted(requests, "metadata request")
-        ),
+    let counts = [
+        counted(messages, "message"),
+        counted(transactions, "transaction"),
+        counted(requests, "metadata request"),
     ];
+    let mut lines = vec![format!(
+        "Of the run's own clients, {} were acknowledged.",
+        listed(counts)
+    )];
     let longest = |service: &str, time: fn(&Outage) -> u64| {
         let worst = outages.iter().max_by_key(|it| time(it))?;
+        let overlapping = outages.iter().filter(|it| {
+            it.fault.start_us <= worst.over_us() && worst.fault.start_us <= it.over_us()
+        });
         Some(format!(
-            "Longest time without {service}: {:.1} s, after {}.",
+            "Their longest time without {service}: {:.1} s, around {}.",
             seconds(time(worst)),
-            worst.fault.fault
+            listed(overlapping.map(|it| it.fault.fault))
         ))
     };
     lines.extend(longest("messages to a partition", |it| it.messages_us));
     lines.extend(longest("metadata changes", |it| it.metadata_us));
+    let delay = polls::delays(events).map(|(_, it)| it).max();
+    lines.extend(delay.map(|it| {
+        format!(
+            "The longest delay of their consumer group: {:.1} s.",
+            seconds(it)
+        )
+    }));
     lines
 }

@@ -1,5 +1,7 @@
 //! Finds the longest time without service after each fault.
 
+use std::collections::BTreeSet;
+
 use crate::chaos::{
     history::{Event, Injected},
     messages::PARTITIONS,
@@ -12,16 +14,29 @@ pub struct Outage<'a> {
     /// The longest time in which one partition acknowledged no message.
     pub messages_us: u64,
     pub metadata_us: u64,
+    /// When each node of the fault was in sync again. `u64::MAX` if it never was.
+    pub synced_us: Vec<u64>,
+}
+
+impl Outage<'_> {
+    /// Returns when all its nodes were in sync again.
+    pub fn over_us(&self) -> u64 {
+        self.synced_us
+            .iter()
+            .fold(self.fault.end_us, |last, it| last.max(*it))
+    }
 }
 
 pub fn of_faults<'a>(events: &'a [Event]) -> Vec<Outage<'a>> {
     let (mut faults, mut metadata, mut partitions) =
         (Vec::new(), Vec::new(), vec![Vec::new(); PARTITIONS]);
+    let mut synced = BTreeSet::new();
     for event in events {
         match event {
             Event::Fault(it) => faults.push(it),
             Event::Metadata(it) if it.call.is_served() => metadata.push(it.call.end_us),
-            Event::Send(it) if it.call.error.is_none() => {
+            Event::Synced { node, at_us } => _ = synced.insert((*node, *at_us)),
+            Event::Send(it) if it.call.error.is_none() && it.partition < PARTITIONS => {
                 partitions[it.partition].push(it.call.end_us)
             }
             _ => {}
@@ -41,8 +56,15 @@ pub fn of_faults<'a>(events: &'a [Event]) -> Vec<Outage<'a>> {
             let last = moments.last().map_or(end_us, |last| end_us.max(*last));
             longest_gap(moments, start_us, next.map_or(last, |it| it.start_us))
         };
+        let synced_us = |id: &_| {
+            synced
+                .range((*id, end_us)..(*id, u64::MAX))
+                .next()
+                .map_or(u64::MAX, |it| it.1)
+        };
         Outage {
             fault,
+            synced_us: fault.nodes.iter().map(synced_us).collect(),
             messages_us: partitions.iter().map(gap).max().unwrap_or(0),
             metadata_us: gap(&metadata),
         }

@@ -1,16 +1,15 @@
 //! Renders the report: one HTML file with a time line, and without scripts or links.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::outages::Outage;
 use crate::chaos::{
     history::{Call, Event, LeaderChange, QUORUM, seconds},
-    options::Options,
     verdict::Verdict,
 };
 
 /// The widths of the labels and of the plot, and the heights of a lane and of a chart, in units of the SVG.
-const LABELS: f64 = 170.0;
+const LABELS: f64 = 200.0;
 const PLOT: f64 = 1000.0;
 const LANE: f64 = 18.0;
 const CHART: f64 = 100.0;
@@ -20,7 +19,6 @@ const BARS: usize = 500;
 const DECADES: [&str; 5] = ["1 ms", "10 ms", "100 ms", "1 s", "10 s"];
 
 pub fn render(
-    options: &Options,
     events: &[Event],
     verdict: &Verdict,
     summary: &[String],
@@ -50,11 +48,17 @@ pub fn render(
             .chain(summary)
             .map(|it| format!("<p>{}</p>", escape(it))),
     );
-    let row = |Outage {
-                   fault,
-                   messages_us,
-                   metadata_us,
-               }: &Outage| {
+    let row = |outage: &Outage| {
+        let Outage {
+            fault,
+            messages_us,
+            metadata_us,
+            ..
+        } = outage;
+        let synced = match outage.over_us() {
+            u64::MAX => "never".to_owned(),
+            at_us => format!("{:.1} s later", seconds(at_us - fault.end_us)),
+        };
         let times = [
             fault.start_us,
             fault.end_us - fault.start_us,
@@ -64,29 +68,32 @@ pub fn render(
         let [start, lasted, messages, metadata] = times.map(seconds);
         let (kind, nodes) = (fault.fault, escape(&fault.description));
         format!(
-            "<tr><td>{start:.1} s<td>{kind}<td>{nodes}<td>{lasted:.1} s<td>{messages:.2} s<td>{metadata:.2} s\n"
+            "<tr><td>{start:.1} s<td>{kind}<td>{nodes}<td>{lasted:.1} s<td>{synced}<td>{messages:.2} s<td>{metadata:.2} s\n"
         )
     };
     format!(
         "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <title>kraftd chaos: {headline}</title><style>{}</style>\n\
          <section class=\"{mood}\"><h1>kraftd chaos: {headline}</h1>{findings}<p>Repeat the plan: <code>{}</code></p></section>\n\
-         <section><h2>Time line</h2><p class=\"soft\">Orange marks faults, and red marks errors and partitions without a leader. \
-         Each bar of a chart is the slowest request that began then. Point at anything for details.</p>{}</section>\n\
-         <section><h2>Longest time without service</h2><table><tr><th>at<th>fault<th>nodes<th>lasted<th>messages<th>metadata\n{}</table></section>\n",
+         <section><h2>Time line</h2><p class=\"soft\">Orange marks faults, and pale orange the time until the node is in sync. \
+         Red marks errors and partitions without a leader. The charts show the run's own clients, not your program. \
+         Each bar is the slowest request that began then. Point at anything for details.</p>{}</section>\n\
+         <section><h2>Longest time without service, for the run's own clients</h2>\
+         <table><tr><th>at<th>fault<th>nodes<th>lasted<th>in sync<th>messages<th>metadata\n{}</table></section>\n",
         include_str!("page.css"),
-        escape(&options.repeat),
+        escape(&verdict.repeat),
         time_line(events, outages),
         outages.iter().map(row).collect::<String>(),
     )
 }
 
 fn time_line(events: &[Event], outages: &[Outage]) -> String {
-    let (mut messages, mut metadata) = (Vec::new(), Vec::new());
+    let [mut messages, mut transactions, mut metadata] = [const { Vec::new() }; 3];
     let mut leaders: BTreeMap<(bool, &str), Vec<&LeaderChange>> = BTreeMap::new();
     for event in events {
         match event {
             Event::Send(it) => messages.push(&it.call),
+            Event::Transaction(it) => transactions.push(&it.call),
             Event::Metadata(it) => metadata.push(&it.call),
             Event::Leader(it) => leaders
                 .entry((it.of != QUORUM, &it.of))
@@ -108,24 +115,40 @@ fn time_line(events: &[Event], outages: &[Outage]) -> String {
         from_us,
         to_us,
     };
-    for node in outages
-        .iter()
-        .flat_map(|it| &it.fault.nodes)
-        .collect::<BTreeSet<_>>()
+    let mut lanes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for Outage {
+        fault, synced_us, ..
+    } in outages
     {
-        let faults = outages
-            .iter()
-            .map(|it| it.fault)
-            .filter(|it| it.nodes.contains(node));
-        let spans = faults.map(|it| {
-            (
-                it.start_us,
-                it.end_us,
-                "fault".to_owned(),
-                it.fault.to_string(),
-            )
-        });
-        svg.lane(&format!("faults of node {node}"), spans);
+        let span = (
+            fault.start_us,
+            fault.end_us,
+            "fault".to_owned(),
+            fault.fault.to_string(),
+        );
+        for (node, synced_us) in fault.nodes.iter().zip(synced_us) {
+            let behind = (
+                fault.end_us,
+                to_us.min(*synced_us),
+                "behind".to_owned(),
+                "not in sync".to_owned(),
+            );
+            lanes
+                .entry(Some(node))
+                .or_default()
+                .extend([behind, span.clone()]);
+        }
+        if fault.nodes.is_empty() {
+            lanes.entry(None).or_default().push(span);
+        }
+    }
+    for (node, spans) in lanes {
+        svg.lane(
+            &node.map_or("faults of clients".to_owned(), |it| {
+                format!("faults of node {it}")
+            }),
+            spans.into_iter(),
+        );
     }
     svg.y += LANE / 2.0;
     for ((_, name), changes) in leaders {
@@ -152,6 +175,7 @@ fn time_line(events: &[Event], outages: &[Outage]) -> String {
         );
     }
     svg.chart("messages", &messages);
+    svg.chart("transactions", &transactions);
     svg.chart("metadata", &metadata);
     svg.finish(outages)
 }
@@ -171,7 +195,7 @@ impl Svg {
     }
 
     fn label(&mut self, text: &str) {
-        let text: String = text.chars().take(26).collect();
+        let text: String = text.chars().take(30).collect();
         self.text += &format!(
             "<text x=\"0\" y=\"{}\">{}</text>",
             self.y + 12.0,

@@ -9,6 +9,7 @@ use kraftd::{
         listens_on_address_of_other_voter,
         voters::{self, BOOTSTRAP_SERVERS},
     },
+    keys::broker_keys::DECIDED_BY_CONTROLLERS,
     keys::broker_keys::{BROKER_KEYS, Usage},
     protocol::NodeId,
 };
@@ -468,23 +469,6 @@ fn same_settings(nodes: &[Node], _: &Names, findings: &mut Findings) {
         }
     }
 }
-
-/// Settings that people put into the files of brokers, although the active controller decides by its own.
-const DECIDED_BY_CONTROLLERS: &[&str] = &[
-    "alter.config.policy.class.name",
-    "auto.leader.rebalance.enable",
-    "broker.session.timeout.ms",
-    "create.topic.policy.class.name",
-    "default.replication.factor",
-    "delegation.token.secret.key",
-    "delete.topic.enable",
-    "leader.imbalance.check.interval.seconds",
-    "min.insync.replicas",
-    "num.partitions",
-    "remote.log.storage.system.enable",
-    "unclean.leader.election.enable",
-    "unclean.leader.election.interval.ms",
-];
 
 /// Reports each such setting once, if a broker sets it and a controller has another value.
 fn settings_on_brokers_only(nodes: &[Node], _: &Names, findings: &mut Findings) {

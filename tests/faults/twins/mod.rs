@@ -11,14 +11,13 @@ use std::{
     fs::{self, File},
     path::Path,
     thread,
-    time::Duration,
 };
 
 use kraftd::{
     chaos::{
         day::Felt,
         network::{self, CLIENT_PORT},
-        options::{Options, Property},
+        options::{Controllers, Options, Property},
         sandbox::Sandbox,
     },
     protocol::NodeId,
@@ -122,25 +121,21 @@ fn options(scenario: &Scenario, dir: &Path, has_java_controllers: bool) -> Optio
     let (release, metadata_version) = scenario.release;
     let brokers = scenario.brokers.iter();
     Options {
-        seed: 0,
-        faults: Vec::new(),
-        duration: Duration::ZERO,
-        rounds: None,
-        has_java_controllers,
+        controllers: if has_java_controllers {
+            Controllers::Java
+        } else {
+            Controllers::Kraftd
+        },
         voters: scenario.voters,
         brokers: scenario.brokers.len() as u8,
-        controller_properties: Vec::new(),
-        broker_properties: Vec::new(),
         node_properties: brokers
             .map(|id| (*id, broker_properties(scenario, *id)))
             .collect(),
-        producer_properties: Vec::new(),
-        program: Vec::new(),
         dir: dir.to_owned(),
         jars: kafka::classpath(release).trim_end_matches("/*").into(),
         metadata_version: metadata_version.to_owned(),
         sandbox: Sandbox::probe(),
-        repeat: String::new(),
+        ..Default::default()
     }
 }
 

@@ -1,6 +1,11 @@
 //! The checks at the end of a run.
 
-use std::collections::BTreeSet;
+mod replicas;
+mod states;
+
+use std::{collections::BTreeSet, fs};
+
+use rustix::process::Signal;
 
 use super::{
     cluster::{Cluster, Shared},
@@ -8,13 +13,15 @@ use super::{
     history::{Action, Event},
     messages, metadata,
     observer::{Interruption, LogCopy},
-    verdict::{Verdict, Violation},
+    verdict::{NO_MESSAGES, Verdict, Violation},
 };
 use crate::{
-    protocol::NodeId,
+    protocol::{NodeId, record_batch::RecordBatch},
     words::{counted, listed},
 };
 
+/// The batches of the metadata log, for `kraftd chaos check`.
+pub const COMMITTED_LOG: &str = "committed-metadata.bin";
 /// Each controller should have led long before that many elections.
 const MAX_ELECTIONS: usize = 20;
 
@@ -27,27 +34,29 @@ pub fn check(cluster: &mut Cluster, has_read_all: bool, verdict: &mut Verdict) {
     while let Err(error) = cluster.check() {
         note(cluster.shared, error, verdict);
     }
-    cluster
-        .brokers()
-        .into_iter()
-        .for_each(|id| cluster.node(id).kill());
-    match has_read_all {
-        true => messages::checker::check(&history.events(), verdict),
-        false => verdict
-            .unchecked
-            .push("The messages were not checked, because the run ended early.".to_owned()),
+    // No broker may act on the death of another before the replicas are compared.
+    let (state, brokers) = (observer.seen().state.clone(), cluster.brokers());
+    brokers
+        .iter()
+        .for_each(|id| cluster.node(*id).signal(Signal::STOP));
+    brokers.iter().for_each(|id| cluster.node(*id).kill());
+    if has_read_all {
+        messages::checker::check(&history.events(), verdict);
+        let disks = brokers
+            .iter()
+            .map(|id| (*id, cluster.node(*id).disk()))
+            .collect();
+        replicas::check(&state, &disks, verdict);
+    } else {
+        verdict.unchecked.push(NO_MESSAGES.to_owned());
     }
     match cluster.wait_for_active() {
         Ok(_) => {
-            let marks = metadata::checker::marks(&observer.log().batches);
-            // Java's controllers answer reads from a cache that may lag behind their commits.
-            let has_cache = cluster.shared.options.has_java_controllers;
-            let events = history.events();
-            let operations = events.iter().filter_map(|event| match event {
-                Event::Metadata(it) if !(has_cache && it.action == Action::Read) => Some(it),
-                _ => None,
-            });
-            metadata::checker::check(&operations.collect::<Vec<_>>(), &marks, verdict);
+            let log = &observer.log().batches;
+            check_metadata(&history.events(), log, verdict);
+            let bytes = Vec::from_iter(log.iter().map(|it| &it.bytes()[..])).concat();
+            let _missed_by_a_later_check =
+                fs::write(cluster.shared.options.dir.join(COMMITTED_LOG), bytes);
         }
         Err(error) => verdict
             .unchecked
@@ -55,11 +64,47 @@ pub fn check(cluster: &mut Cluster, has_read_all: bool, verdict: &mut Verdict) {
     }
     if has_read_all {
         compare_logs(cluster, verdict).unwrap_or_else(|error| note(cluster.shared, error, verdict));
+        compare_states(cluster, verdict);
     }
     // The changes of leaders that these checks have caused are no part of the test.
     history.events().truncate(count);
     for case in &observer.seen().divergences {
         verdict.add(Violation::DivergedLog, case.clone());
+    }
+}
+
+pub fn check_metadata(events: &[Event], log: &[RecordBatch], verdict: &mut Verdict) {
+    // Java's controllers answer reads from a cache that may lag behind their commits.
+    let has_cache = verdict.controllers.has_java();
+    let operations = events.iter().filter_map(|event| match event {
+        Event::Metadata(it) if !(has_cache && it.action == Action::Read) => Some(it),
+        _ => None,
+    });
+    metadata::checker::check(
+        &Vec::from_iter(operations),
+        &metadata::checker::marks(log),
+        verdict,
+    );
+}
+
+fn compare_states(cluster: &mut Cluster, verdict: &mut Verdict) {
+    let (log, mut without) = (cluster.shared.observer.log(), Vec::new());
+    for id in cluster.controllers() {
+        cluster.node(id).kill();
+        match states::compare(&cluster.node(id).disk(), &log.batches) {
+            Ok(true) => {}
+            Ok(false) => without.push(id),
+            Err(case) => verdict.add(
+                Violation::DivergedState,
+                format!("Controller {id}: {case}."),
+            ),
+        }
+    }
+    if !without.is_empty() {
+        verdict.remarks.push(format!(
+            "These controllers had no snapshot yet, so only their logs were compared: {}.",
+            listed(without)
+        ));
     }
 }
 

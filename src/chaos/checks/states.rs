@@ -1,0 +1,85 @@
+//! Compares the state of a controller with the committed log. A controller writes its snapshots from its state in memory, so
+//! the newest one must equal a replay of the log up to its offset.
+
+use std::path::Path;
+
+use crate::{
+    controller::replay,
+    log::{directory, snapshot_file},
+    metadata::State,
+    protocol::{Offset, record_batch::RecordBatch},
+};
+
+/// Returns whether there was a snapshot to compare, or how it differs. The controller must not run.
+pub fn compare(disk: &Path, log: &[RecordBatch]) -> Result<bool, String> {
+    let dir = disk.join(directory::NAME);
+    let end = log
+        .last()
+        .filter(|_| log[0].base_offset() == Offset(0))
+        .map(RecordBatch::end_offset);
+    let ids = snapshot_file::list(&dir).unwrap_or_default().into_keys();
+    let ids = ids
+        .rev()
+        .filter(|it| it.offset > Offset(0) && Some(it.offset) <= end);
+    // A fault may have corrupted one that the controller has not needed since.
+    let read = |id| {
+        snapshot_file::batches(&dir, id)
+            .ok()?
+            .collect::<Result<Vec<_>, _>>()
+            .ok()
+    };
+    let Some((id, snapshot)) = ids.into_iter().find_map(|id| Some((id, read(id)?))) else {
+        return Ok(false);
+    };
+    let before = log.partition_point(|it| it.end_offset() <= id.offset);
+    match difference(&snapshot, &log[..before])? {
+        None => Ok(true),
+        Some(records) => Err(format!("at offset {}, {records}", id.offset)),
+    }
+}
+
+fn difference(snapshot: &[RecordBatch], log: &[RecordBatch]) -> Result<Option<String>, String> {
+    let (mut found, mut expected) = (
+        state(snapshot)?.snapshot_records(),
+        state(log)?.snapshot_records(),
+    );
+    loop {
+        match (found.next(), expected.next()) {
+            (None, None) => return Ok(None),
+            (found, expected) if found != expected => {
+                return Ok(Some(format!("it has {found:?} in place of {expected:?}")));
+            }
+            _ => {}
+        }
+    }
+}
+
+fn state(batches: &[RecordBatch]) -> Result<State, String> {
+    let mut state = State::default();
+    batches
+        .iter()
+        .try_for_each(|batch| replay(&mut state, batch))?;
+    Ok(state)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::{Epoch, records::ProducerIdsRecord};
+
+    #[test]
+    fn a_snapshot_must_have_the_result_of_the_log() {
+        let log = [1_000, 2_000].map(|next_producer_id| {
+            let record = ProducerIdsRecord {
+                next_producer_id,
+                ..Default::default()
+            };
+            RecordBatch::of_records(Offset(0), Epoch(1), 0, [(&record.into(), 0)]).expect("a batch")
+        });
+        let differs = |snapshot| difference(snapshot, &log).expect("replays").is_some();
+        assert_eq!(
+            [&log[1..], &log[..1], &[]].map(differs),
+            [false, true, true]
+        );
+    }
+}

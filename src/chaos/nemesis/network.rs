@@ -1,0 +1,65 @@
+//! Faults of the network between the hosts.
+
+use super::Nemesis;
+use crate::{
+    chaos::{
+        aim,
+        error::Result,
+        fault::{Action, Fault},
+        network::{CLIENTS, Trouble},
+    },
+    protocol::NodeId,
+    words::listed,
+};
+
+impl Nemesis<'_> {
+    /// Returns what a fault does to the network of a node.
+    fn trouble(&self, fault: &Fault, id: NodeId) -> Option<Trouble> {
+        let others =
+            |ids: Vec<NodeId>| -> Vec<NodeId> { ids.into_iter().filter(|it| *it != id).collect() };
+        let (controllers, brokers) = (
+            others(self.cluster.controllers()),
+            others(self.cluster.brokers()),
+        );
+        let all = [&controllers[..], &brokers].concat();
+        let mut choices = vec![controllers.iter().take(1).copied().collect(), controllers];
+        choices.extend(fault.kind.target.is_broker().then_some(brokers));
+        choices.retain(|it| !it.is_empty());
+        let some = aim::pick(&choices, fault.dice >> 8).unwrap_or(&all).clone();
+        match fault.kind.action {
+            Action::Isolate => Some(Trouble::CutOff(all)),
+            Action::CutLink => Some(Trouble::CutOff(some)),
+            Action::Deafen => Some(Trouble::Deaf(some)),
+            Action::Mute => Some(Trouble::Mute(some)),
+            Action::LosePackets => Some(Trouble::Lossy(5 + fault.dice % 30)),
+            Action::Slow => Some(Trouble::Slow),
+            Action::BlockListener => Some(Trouble::ListenerBlocked),
+            Action::CutClients => Some(Trouble::CutOff(vec![CLIENTS])),
+            _ => None,
+        }
+    }
+
+    /// Begins or ends the fault of one node.
+    pub(super) fn set_trouble(&self, id: NodeId, fault: &Fault, is_on: bool) -> Result<()> {
+        match self.cluster.network.as_ref().zip(self.trouble(fault, id)) {
+            Some((network, trouble)) if is_on => network.begin(id, &trouble),
+            Some((network, trouble)) => network.end(id, &trouble),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns what the dice and this machine have decided.
+    pub(super) fn trouble_detail(&self, id: NodeId, fault: &Fault) -> Option<String> {
+        match (self.trouble(fault, id)?, fault.kind.action) {
+            (Trouble::Lossy(percent), _) => Some(format!("{percent} %")),
+            (Trouble::Slow, _) if !self.cluster.shared.options.sandbox.has_netem => {
+                Some("only less bandwidth, because the kernel lacks netem".to_owned())
+            }
+            (
+                Trouble::CutOff(peers) | Trouble::Deaf(peers) | Trouble::Mute(peers),
+                Action::CutLink | Action::Deafen | Action::Mute,
+            ) => Some(format!("towards {}", listed(peers))),
+            _ => None,
+        }
+    }
+}
