@@ -3,6 +3,7 @@
 # the script names them and fails. Without an argument it checks the C compiler and cargo. One argument adds tools:
 #   --java         for the tests with real Kafka
 #   --clients      for client libraries of other languages, together with --java
+#   --postgres     for examples/shop
 #   --musl         for a static binary
 #   --arm64        for a static arm64 binary, on another kind of machine
 #   --image        for a container image
@@ -79,6 +80,9 @@ fi
 if [ "${1:-}" = "--systemd" ]; then
     need debootstrap debootstrap
     need systemd-nspawn systemd-container
+fi
+if [ "${1:-}" = "--postgres" ]; then
+    need pg_ctlcluster postgresql python3-venv
 fi
 if [ "${1:-}" = "--browser" ]; then
     need chromedriver chromium chromium-driver

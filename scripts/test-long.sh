@@ -9,6 +9,7 @@
 #   build-packages  the tarball, the image and the Debian package
 #   java            the ignored tests with real Kafka, and new seeds of random commands and lives
 #   faults          new seeds of faults and signals for real processes, and silent leaders
+#   shop            `kraftd chaos` finds the five mistakes of examples/shop
 #   twins           new days with real brokers, under Java's controllers and under kraftd
 #   monitoring      the web page in a browser, and dashboards in Prometheus
 #   try-packages    installs and runs what build-packages has built
@@ -63,9 +64,14 @@ java() {
 
 faults() {
     KRAFTD_SEED=$seed cargo test --locked --test faults survive
-    cargo test --locked --test faults documented_ -- --ignored
+    KRAFTD_SEED=$seed cargo test --locked --test faults documented_ -- --ignored
     KRAFTD_SEED=$seed cargo test --locked --test it random_signals
     KRAFTD_SEED=$seed cargo test --locked --test faults silence:: -- --ignored --skip in_the_sandbox --show-output
+}
+
+shop() {
+    # shellcheck disable=SC2046 # a list of seeds
+    scripts/try-shop.sh $(seq "$seed" $((seed + 4)))
 }
 
 twins() {
@@ -120,7 +126,7 @@ run() {
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
 beside_java="bug-bank build-packages simulation search dependencies fuzz"
 # These parts measure time, or need the packages.
-alone="faults twins monitoring try-packages arm64 kubernetes"
+alone="faults shop twins monitoring try-packages arm64 kubernetes"
 all="java $beside_java $alone"
 for part; do
     case " $all " in
@@ -137,7 +143,7 @@ export CI=true
 seed=${KRAFTD_FIRST_SEED:-$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}
 echo "KRAFTD_FIRST_SEED=$seed. The output of each part goes to $logs."
 mkdir -p $logs
-for tools in java clients browser dashboards musl image deb fuzz; do
+for tools in java clients postgres browser dashboards musl image deb fuzz; do
     scripts/setup.sh --$tools
 done
 cargo test --locked --workspace --no-run --quiet
