@@ -4,9 +4,11 @@
 pub mod backup;
 pub mod brokers;
 pub mod can_stop;
+mod difference;
 pub mod partitions;
 mod replica;
 mod since;
 
+pub use difference::first_difference;
 pub use replica::{Progress, ReadError, Replica, Start};
 pub use since::Since;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::{
     controller::replay,
+    inspect::first_difference,
     log::{directory, snapshot_file},
     metadata::State,
     protocol::{Offset, record_batch::RecordBatch},
@@ -39,19 +40,8 @@ pub fn compare(disk: &Path, log: &[RecordBatch]) -> Result<bool, String> {
 }
 
 fn difference(snapshot: &[RecordBatch], log: &[RecordBatch]) -> Result<Option<String>, String> {
-    let (mut found, mut expected) = (
-        state(snapshot)?.snapshot_records(),
-        state(log)?.snapshot_records(),
-    );
-    loop {
-        match (found.next(), expected.next()) {
-            (None, None) => return Ok(None),
-            (found, expected) if found != expected => {
-                return Ok(Some(format!("it has {found:?} in place of {expected:?}")));
-            }
-            _ => {}
-        }
-    }
+    let records = first_difference(&state(snapshot)?, &state(log)?);
+    Ok(records.map(|[found, expected]| format!("it has {found:?} in place of {expected:?}")))
 }
 
 fn state(batches: &[RecordBatch]) -> Result<State, String> {
