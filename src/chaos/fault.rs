@@ -176,7 +176,7 @@ const ACTIONS: [Row; 24] = [
     Row { action: Action::Kill, means: Means::Process, name: "kill", help: "kill -9, and a start later",
           targets: ANY_PROCESS, planned: &[ActiveController, Controller, Controllers, Leader, Coordinator, Broker, Service], lasts_ms: &[(0, 2_500), (100, 4_000)] },
     Row { action: Action::Stop, means: Means::Process, name: "stop", help: "SIGTERM, and a start later",
-          targets: ANY_PROCESS, planned: ONE_PROCESS, lasts_ms: &[(100, 1_500), (100, 1_500), (5_000, 6_000)] },
+          targets: ANY_PROCESS, planned: ONE_PROCESS, lasts_ms: &[(100, 1_500)] },
     Row { action: Action::Pause, means: Means::Process, name: "pause", help: "SIGSTOP, and SIGCONT later",
           targets: ANY_PROCESS, planned: ONE_PROCESS, lasts_ms: &[(500, 4_000), (500, 12_000), (50_000, 52_000)] },
     Row { action: Action::Restart, means: Means::Process, name: "restart", help: "a rolling restart",

@@ -20,11 +20,15 @@ use super::{
     options::{OPTIONS_FILE, Options},
     program::{self, Contained},
 };
-use crate::{server::signals::StopSignals, supervisor::child_process::contained};
+use crate::{
+    console::complain, server::signals::StopSignals, supervisor::child_process::contained,
+};
 
 const POLL: Duration = Duration::from_millis(50);
 /// A service that exits by itself is started at most this often.
 const RESTART_INTERVAL: Duration = Duration::from_secs(1);
+/// A service that always exits sooner than this has not been tested.
+const STEADY_AFTER: Duration = Duration::from_secs(5);
 
 /// Performs a run in its sandbox, and kills whatever is left. Returns its exit code, or `None` after a signal. Must be called
 /// from the main thread.
@@ -61,6 +65,7 @@ pub fn supervise(options: &mut Options) -> io::Result<Option<i32>> {
                 program: None,
                 service: None,
                 fault: None,
+                was_steady: false,
                 status: Status::default(),
             };
             tokio::select! {
@@ -77,6 +82,7 @@ struct Host<'a> {
     service: Option<(Contained, Instant)>,
     /// The present fault of the service.
     fault: Option<Order>,
+    was_steady: bool,
     status: Status,
 }
 
@@ -145,13 +151,21 @@ impl Host<'_> {
                 .or(is_late.then_some(Exit::TimedOut));
             self.program.take_if(|_| self.status.exit.is_some());
         }
-        if let (Some((service, started)), None) = (&mut self.service, self.fault)
-            && started.elapsed() >= RESTART_INTERVAL
-            && service.code().is_some()
-        {
+        let Some((service, started)) = &mut self.service else {
+            return Ok(());
+        };
+        let (code, age) = (service.code(), started.elapsed());
+        self.status.service_runs = code.is_none();
+        self.was_steady |= code.is_none() && age >= STEADY_AFTER;
+        if let Some(code) = code.filter(|_| self.fault.is_none() && age >= RESTART_INTERVAL) {
+            complain!(
+                "Your service exited by itself with code {code}, and is started again. See service.log."
+            );
             self.status.service_exits += 1;
+            self.status.service_failure = Some(code);
             self.start_service()?;
         }
+        self.status.service_failure.take_if(|_| self.was_steady);
         Ok(())
     }
 }

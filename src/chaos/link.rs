@@ -28,7 +28,7 @@ pub enum Order {
     Look,
     /// Starts the program and the service.
     Start,
-    /// Kills both.
+    /// Ends both.
     End,
     KillService,
     StopService,
@@ -43,6 +43,9 @@ pub struct Status {
     pub exit: Option<Exit>,
     /// How often the service has exited by itself.
     pub service_exits: usize,
+    /// Its last such exit code, unless it has stayed up at least once.
+    pub service_failure: Option<i32>,
+    pub service_runs: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

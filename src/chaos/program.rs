@@ -18,11 +18,15 @@ use crate::{console, procfs::running_descendants, supervisor::child_process::con
 pub const BIN: &str = "run/bin";
 /// How long to wait for the last output. A terminal may be paused.
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a program has after each warning.
+const GRACE: Duration = Duration::from_secs(5);
 
 /// A command of [`contained`]. It and everything that it has started are killed when this is dropped.
 pub struct Contained {
     child: Child,
     copiers: Vec<JoinHandle<()>>,
+    /// These signals come first, so that it can clean up.
+    warnings: &'static [Signal],
 }
 
 impl Contained {
@@ -30,6 +34,7 @@ impl Contained {
         Ok(Contained {
             child: command.spawn()?,
             copiers: Vec::new(),
+            warnings: &[],
         })
     }
 
@@ -55,6 +60,11 @@ impl Contained {
 
 impl Drop for Contained {
     fn drop(&mut self) {
+        for warning in self.warnings {
+            self.signal(*warning);
+            self.signal(Signal::CONT);
+            let _in_time = wait_for("the exit", GRACE, || Ok(self.code()));
+        }
         if self.code().is_none() {
             let _ended = kill_process(Pid::from_child(&self.child), Signal::TERM);
             let _ended = self.wait();
@@ -85,6 +95,8 @@ pub fn start(options: &Options) -> io::Result<Option<Contained>> {
         copy(output, log.try_clone()?, console::Output),
         copy(errors, log, io::stderr()),
     ];
+    // pytest and others run their teardown only after SIGINT.
+    program.warnings = &[Signal::INT, Signal::TERM];
     Ok(Some(program))
 }
 
@@ -99,7 +111,9 @@ pub fn start_service(options: &Options) -> io::Result<Option<Contained>> {
         format!("trap wait TERM\n{line}"),
     );
     let mut command = prepared(options, Command::new("sh").args(["-c", &script]));
-    Contained::spawn(command.stdout(log.try_clone()?).stderr(log)).map(Some)
+    let mut service = Contained::spawn(command.stdout(log.try_clone()?).stderr(log))?;
+    service.warnings = &[Signal::TERM];
+    Ok(Some(service))
 }
 
 fn prepared(options: &Options, command: &Command) -> Command {

@@ -161,17 +161,22 @@ impl<'a> Run<'a> {
             relay: relay.clone(),
             evictor,
         });
-        wait_for("the first messages", TIMEOUT, || {
-            nemesis.cluster.check().and(clients.check())?;
-            let has_committed = |it: &Event| matches!(it, Event::Commit(it) if it.call.is_served());
-            let has_transacted =
-                |it: &Event| matches!(it, Event::Transaction(it) if it.call.is_served());
-            let events = shared.history.events();
-            Ok(
-                (events.iter().any(has_committed) && events.iter().any(has_transacted))
-                    .then_some(()),
-            )
-        })?;
+        wait_for(
+            "the first commit and transaction (see clients.log)",
+            TIMEOUT,
+            || {
+                nemesis.cluster.check().and(clients.check())?;
+                let has_committed =
+                    |it: &Event| matches!(it, Event::Commit(it) if it.call.is_served());
+                let has_transacted =
+                    |it: &Event| matches!(it, Event::Transaction(it) if it.call.is_served());
+                let events = shared.history.events();
+                Ok(
+                    (events.iter().any(has_committed) && events.iter().any(has_transacted))
+                        .then_some(()),
+                )
+            },
+        )?;
         shared
             .history
             .tell(&format!("the brokers serve at {}", options.relay_servers()));
@@ -205,14 +210,14 @@ impl<'a> Run<'a> {
         let plan = Plan::new(options.seed, &options.faults, options.has_application());
         for (number, round) in plan.take(options.rounds.unwrap_or(usize::MAX)).enumerate() {
             self.serve_until(|run| run.wish == Wish::Ready || run.is_late())?;
-            if self.is_late() || self.has_program_exited() {
+            if self.is_late() || self.has_application_ended() {
                 break;
             }
             let switches = options.controllers == Controllers::Mixed && number % 2 == 1;
             self.play_round(round, switches, verdict)?;
         }
         self.serve_until(|run| run.is_late() || !options.faults.is_empty())?;
-        if !options.program.is_empty() && !self.has_program_exited() {
+        if !options.program.is_empty() && !self.has_application_ended() {
             self.shared.history.tell("waiting for your program to exit");
             self.serve_until(|_| false)?;
         }
@@ -261,11 +266,14 @@ impl<'a> Run<'a> {
         let failure = match self.status.exit {
             None | Some(Exit::Code(0)) => None,
             Some(Exit::Code(code)) => Some(format!("It ended with exit status: {code}.")),
-            Some(Exit::TimedOut) => {
-                Some("It still ran at the end of --timeout, and was killed.".to_owned())
-            }
+            Some(Exit::TimedOut) => options
+                .timeout
+                .map(|it| format!("It did not exit within {it:?} (--timeout).")),
         };
         let gap = match (is_absent, is_planned && !has_faults, self.status.exit) {
+            _ if self.status.service_failure.is_some() => {
+                Some("Your service never stayed up. It must run in the foreground.")
+            }
             (true, ..) => {
                 Some("Your program never connected to the brokers in KAFKA_BOOTSTRAP_SERVERS.")
             }
@@ -363,7 +371,7 @@ impl<'a> Run<'a> {
     }
 
     fn wants_faults(&self) -> bool {
-        self.wish == Wish::Ready && !self.has_program_exited()
+        self.wish == Wish::Ready && !self.has_application_ended()
     }
 
     fn pause(&mut self, time: Duration) -> Result<()> {
@@ -381,7 +389,7 @@ impl<'a> Run<'a> {
                 ));
             }
             self.status = self.link.ask(Order::Look)?;
-            if is_done(self) || self.has_program_exited() {
+            if is_done(self) || self.has_application_ended() {
                 return Ok(());
             }
             let Some((request, reply)) = self.inbox.next() else {
@@ -446,7 +454,8 @@ impl<'a> Run<'a> {
         self.begun.elapsed() >= self.shared.options.duration
     }
 
-    fn has_program_exited(&self) -> bool {
-        self.status.exit.is_some()
+    /// Whether the program has exited, or the shell cannot run the command of the service.
+    fn has_application_ended(&self) -> bool {
+        self.status.exit.is_some() || matches!(self.status.service_failure, Some(126 | 127))
     }
 }

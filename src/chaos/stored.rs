@@ -1,14 +1,14 @@
 //! Reads the folder of a run that has ended, in whatever way.
 
 use std::{
-    fs::{self, File},
+    fs::{self, File, TryLockError},
     io::{self, BufRead, BufReader},
     path::Path,
 };
 
 use super::{
     checks::{self, COMMITTED_LOG},
-    error::{Result, cannot},
+    error::{ChaosError, Result, cannot},
     history::{self, Event, Injected},
     report,
     verdict::{self, Verdict},
@@ -20,6 +20,18 @@ const MAX_VERDICT_BYTES: u64 = 16 << 20;
 /// Runs the checkers of the history again, and prints the verdict. What only the running cluster could show is taken from the old
 /// verdict. It changes no file, unless the run has left no report.
 pub fn check(dir: &Path) -> Result<Verdict> {
+    let refuse = |reason| {
+        Err(ChaosError::Impossible(format!(
+            "{} {reason}",
+            dir.display()
+        )))
+    };
+    if dir.join(verdict::FILE).try_exists().is_ok_and(|it| !it) {
+        return refuse("has no verdict. Name the folder of one run, such as chaos-data/seed-7.");
+    }
+    if let Ok(Err(TryLockError::WouldBlock)) = File::open(dir).map(|it| it.try_lock_shared()) {
+        return refuse("belongs to a run that has not ended. Wait for it, or interrupt it.");
+    }
     let (mut verdict, events) = read(dir)?;
     if !dir.join(report::PAGE).exists() && verdict.has_not_ended() {
         return report::write(dir, &events, &mut verdict).map(|()| verdict);
@@ -58,14 +70,16 @@ fn read(dir: &Path) -> Result<(Verdict, Vec<Event>)> {
     ))
 }
 
-/// Creates the files that say what a run is, before it begins.
-pub fn create(dir: &Path, verdict: Verdict) -> Result<()> {
+/// Creates the files that say what a run is, before it begins. Returns a lock that keeps [`check`] away, if the file system has locks.
+pub fn create(dir: &Path, verdict: Verdict) -> Result<File> {
     let written = fs::write(
         dir.join(verdict::FILE),
         format!("{:#}", serde_json::json!(verdict.before_the_end())),
     );
     written
         .and_then(|()| fs::write(dir.join(history::FILE), ""))
+        .and_then(|()| File::open(dir))
+        .inspect(|it| _ = it.lock())
         .map_err(cannot("write in", dir))
 }
 

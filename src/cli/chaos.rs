@@ -41,6 +41,8 @@ pub const COULD_NOT_RUN: u8 = 2;
 const VIOLATED_INSIDE: u8 = 3;
 
 const DEFAULT_DURATION: Duration = Duration::from_secs(120);
+/// A blackout and a pause take half of this.
+const DURATION_FOR_SERVICE: Duration = Duration::from_secs(360);
 /// The history is kept in memory, and grows by about half a gigabyte in an hour.
 const MAX_DURATION: Duration = Duration::from_secs(6 * 3600);
 /// How long to wait for another run that downloads Kafka.
@@ -54,7 +56,8 @@ pub struct Arguments {
     /// Decides the faults and their order. [default: a new one]
     #[arg(long)]
     seed: Option<u64>,
-    /// Begin no round of faults after this time, such as 90s or 2m; at most 6h. [default: 2m, or until the program exits]
+    /// Begin no round of faults after this time, such as 90s or 2m; at most 6h. [default: until the program exits, or
+    /// else 2m, and 6m with --service]
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     duration: Option<Duration>,
     /// Play at most this many rounds. A round has one or two faults.
@@ -91,7 +94,7 @@ pub struct Arguments {
     /// A shell command that runs your service in the foreground. The run kills, stops, pauses and restarts it.
     #[arg(long, value_name = "COMMAND")]
     service: Option<String>,
-    /// Kill the program if it runs longer than this. That counts as its failure.
+    /// End the program if it runs longer than this. That counts as its failure.
     #[arg(long, value_name = "TIME", value_parser = duration, requires = "program")]
     timeout: Option<Duration>,
     /// Begin the faults only when the program runs `kraftd chaos ready`, and not when it first connects.
@@ -210,6 +213,8 @@ fn prepare(arguments: Arguments) -> Result<Options, Box<dyn Error>> {
         faults: Vec::new(),
         duration: arguments.duration.unwrap_or(if is_open_ended {
             MAX_DURATION
+        } else if arguments.service.is_some() {
+            DURATION_FOR_SERVICE
         } else {
             DEFAULT_DURATION
         }),
@@ -263,7 +268,7 @@ fn supervise(mut options: Options) -> Outcome {
         options.seed,
         options.dir.display()
     );
-    stored::create(&options.dir, Verdict::of(&options))?;
+    let _lock = stored::create(&options.dir, Verdict::of(&options))?;
     let code = host::supervise(&mut options);
     let _of_no_further_use = fs::remove_dir_all(options.dir.join("run"));
     let reason = match code.map(|it| it.map(|code| code as u8)) {
@@ -306,7 +311,7 @@ fn ask(run: RunDir, request: &Request) -> Outcome {
     let dir = run
         .dir
         .or_else(|| env::var_os(RUN_VARIABLE).map(PathBuf::from));
-    let dir = dir.ok_or("No run has started this program. Use `kraftd chaos --faults none -- PROGRAM`, or name the folder of a run with --dir.")?;
+    let dir = dir.ok_or("No run has started this program. Use `kraftd chaos -- PROGRAM`, or name the folder of a run with --dir.")?;
     let reply = inject::ask(&dir, request).map_err(|error| {
         format!("No run answers in {}: {error}. Wait until the run prints the addresses of its brokers, and pass its folder with --dir.", dir.display())
     })?;

@@ -5,15 +5,15 @@ use crate::{
     protocol::{BrokerEpoch, NodeId, records::MetadataRecord},
 };
 
-/// Returns the first records in which snapshots of these states would differ. The states themselves always differ if there is a
-/// broker: a snapshot does not have the offset of its registration.
-pub fn first_difference(one: &State, other: &State) -> Option<[Option<MetadataRecord>; 2]> {
+/// Returns the type of the first record in which snapshots of these states would differ. The states themselves always differ
+/// if there is a broker: a snapshot does not have the offset of its registration.
+pub fn first_difference(one: &State, other: &State) -> Option<&'static str> {
     let [mut ones, mut others] = [one, other].map(|it| it.snapshot_records().map(normalized));
     loop {
-        match [ones.next(), others.next()] {
-            [None, None] => return None,
-            pair if pair[0] != pair[1] => return Some(pair),
-            _ => {}
+        let (one, other) = (ones.next(), others.next());
+        let name = one.as_ref().or(other.as_ref())?.name();
+        if one != other {
+            return Some(name);
         }
     }
 }

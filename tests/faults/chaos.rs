@@ -263,13 +263,14 @@ fn a_program_asks_for_faults_and_its_exit_code_counts() {
 fn a_program_and_its_service_run_on_the_host_until_the_timeout() {
     let database = TcpListener::bind("127.0.0.1:0").expect("a port");
     let script = r"exec 3<>/dev/tcp/${KAFKA_BOOTSTRAP_SERVERS/://} 4<>/dev/tcp/127.0.0.1/$0; \
-                   printf '\0\0\0\12\0\22\0\0ping\0\0' >&3; head -c 8 <&3 | tail -c 4; kraftd chaos ready >/dev/null; sleep 999";
+                   printf '\0\0\0\12\0\22\0\0ping\0\0' >&3; head -c 8 <&3 | tail -c 4; kraftd chaos ready >/dev/null; trap 'echo -n pong' EXIT; sleep 999";
     let mut run = Run::new(
         7,
-        "--voters 1 --brokers 1 --faults kill-service,stop-service --rounds 2 --timeout 12s --wait-for-ready --service",
+        "--voters 1 --brokers 1 --faults kill-service,stop-service --rounds 2 --timeout 12s --wait-for-ready \
+         --consumer-property max.poll.records=1 --broker-property transaction.max.timeout.ms=30000 --service",
     );
     run.command.args([
-        "echo started; sh -c 'trap \"echo stopped; exit\" TERM; sleep 999 & wait'",
+        "echo started; sh -c 'trap \"sleep 2; echo stopped; exit\" TERM; sleep 999 & wait'",
         "--",
         "bash",
         "-ec",
@@ -282,9 +283,9 @@ fn a_program_and_its_service_run_on_the_host_until_the_timeout() {
             .port()
             .to_string(),
     );
-    assert!(run.perform(1).contains("at the end of --timeout"));
+    assert!(run.perform(1).contains("within 12s (--timeout)"));
     assert_eq!(run.violations(), [Violation::ProgramFailed]);
-    assert_eq!(run.file("program.log"), "ping");
+    assert_eq!(run.file("program.log"), "pingpong");
     assert!(
         run.file("service.log")
             .starts_with("started\nstarted\nstopped\n")
@@ -309,6 +310,12 @@ fn a_program_that_never_connects_proves_nothing() {
     );
 }
 
+#[test]
+fn a_mistyped_service_ends_the_run() {
+    let said = Run::new(7, "--voters 1 --brokers 1 --service ./nothing -- sleep 999").perform(2);
+    assert!(said.contains("with code 127") && said.contains("never stayed up"));
+}
+
 /// The program and a broker are suspended, and ignore SIGTERM.
 #[test]
 fn a_killed_run_leaves_its_evidence_and_nothing_running() {
@@ -331,6 +338,8 @@ fn a_killed_run_leaves_its_evidence_and_nothing_running() {
                 .then_some(())
                 .ok_or_else(String::new)
         });
+        run.check_again(2);
+        assert!(!run.dir.join("report.html").exists(), "the run goes on");
         let below = procfs::running_descendants(Pid::from_child(&child));
         assert!(below.len() >= 6, "{below:?}");
         kill_process(Pid::from_child(&child), signal).expect("it runs");

@@ -35,13 +35,13 @@ pub fn compare(disk: &Path, log: &[RecordBatch]) -> Result<bool, String> {
     let before = log.partition_point(|it| it.end_offset() <= id.offset);
     match difference(&snapshot, &log[..before])? {
         None => Ok(true),
-        Some(records) => Err(format!("at offset {}, {records}", id.offset)),
+        Some(how) => Err(format!("its snapshot {id} {how}")),
     }
 }
 
 fn difference(snapshot: &[RecordBatch], log: &[RecordBatch]) -> Result<Option<String>, String> {
-    let records = first_difference(&state(snapshot)?, &state(log)?);
-    Ok(records.map(|[found, expected]| format!("it has {found:?} in place of {expected:?}")))
+    let record = first_difference(&state(snapshot)?, &state(log)?);
+    Ok(record.map(|it| format!("differs first in a {it} record")))
 }
 
 fn state(batches: &[RecordBatch]) -> Result<State, String> {

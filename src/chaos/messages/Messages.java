@@ -14,6 +14,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.CreateTopicsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.RemoveMembersFromConsumerGroupOptions;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
@@ -25,6 +26,9 @@ import org.apache.kafka.clients.producer.ProducerConfig;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.errors.TimeoutException;
+import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.serialization.LongDeserializer;
 import org.apache.kafka.common.serialization.LongSerializer;
 
@@ -43,6 +47,8 @@ public final class Messages {
     /** A producer has this many messages in flight to a partition. Each of these places is a client of the history. */
     private static final int IN_FLIGHT = 2;
     private static final int TRANSACTION_PARTITIONS = 3;
+    /** A member commits after at most this many polls. */
+    private static final int MAX_POLLS = 1000;
     private static final Duration PAUSE = Duration.ofMillis(100);
     /** How long a consumer may take to catch up at the end. */
     private static final long CATCH_UP_MICROS = 120_000_000;
@@ -56,6 +62,7 @@ public final class Messages {
     private static String name;
     private static int plainPartitions;
     private static long origin;
+    private static int transactionTimeoutMs = 60_000;
     private static volatile boolean ends;
     private static volatile Goal groupGoal;
 
@@ -76,7 +83,10 @@ public final class Messages {
         ofConsumers.putIfAbsent("isolation.level", "read_committed");
         ofConsumers.put("group.id", name);
         try (Admin admin = Admin.create(settings())) {
-            admin.createTopics(List.of(topic(name, plainPartitions), topic(name + "-transactions", TRANSACTION_PARTITIONS))).all().get();
+            create(admin, List.of(topic(name, plainPartitions), topic(name + "-transactions", TRANSACTION_PARTITIONS)));
+            var broker = new ConfigResource(ConfigResource.Type.BROKER, admin.describeCluster().nodes().get().iterator().next().idString());
+            var limit = admin.describeConfigs(List.of(broker)).all().get().get(broker).get("transaction.max.timeout.ms");
+            transactionTimeoutMs = Math.min(transactionTimeoutMs, Integer.parseInt(limit.value()));
         }
         List<Thread> writers = new ArrayList<>();
         List<Thread> members = new ArrayList<>();
@@ -134,6 +144,7 @@ public final class Messages {
     private static void transact(int client, String relay) {
         Properties settings = new Properties();
         settings.putAll(Map.of("bootstrap.servers", relay, "transactional.id", name + "-" + client, "client.id", name + "-" + client));
+        settings.put("transaction.timeout.ms", transactionTimeoutMs);
         while (true) {
             var producer = producer(settings);
             try {
@@ -199,15 +210,19 @@ public final class Messages {
                 }
             });
             for (; groupGoal == null || !groupGoal.isOver(consumer); pause()) {
-                poll("read", client, consumer);
+                // With a small max.poll.records, one poll for each pause would not keep up.
+                for (int polls = 0; polls < MAX_POLLS && poll("read", client, consumer, polls == 0 ? PAUSE : Duration.ZERO); ) {
+                    polls++;
+                }
                 lookUpAndCommit(client, consumer);
             }
         }
     }
 
-    private static void poll(String type, int client, KafkaConsumer<Long, Long> consumer) {
+    /** Returns whether there were messages. */
+    private static boolean poll(String type, int client, KafkaConsumer<Long, Long> consumer, Duration timeout) {
         long start = now();
-        var records = consumer.poll(PAUSE);
+        var records = consumer.poll(timeout);
         String times = field("start_us", start) + "," + field("at_us", now());
         for (TopicPartition of : records.partitions()) {
             for (var record : records.records(of)) {
@@ -215,6 +230,7 @@ public final class Messages {
                 readUpTo.merge(of, record.offset() + 1, Math::max);
             }
         }
+        return !records.isEmpty();
     }
 
     private static void lookUpAndCommit(int client, KafkaConsumer<Long, Long> consumer) {
@@ -243,7 +259,7 @@ public final class Messages {
         try (var consumer = consumer(settings)) {
             consumer.assign(partitions);
             while (!goal.isOver(consumer)) {
-                poll("kept", 0, consumer);
+                poll("kept", 0, consumer, PAUSE);
             }
         }
         if (!goal.offsets.isEmpty()) {
@@ -265,18 +281,18 @@ public final class Messages {
         }
     }
 
-    /** Removes members as the end of their sessions would. Returns the number of groups that had some. */
+    /** Removes members as the end of their sessions would. Returns the groups that had some. */
     @SuppressWarnings({"deprecation", "removal"})
-    private static int evict(String only) throws InterruptedException {
+    private static String evict(String only) throws InterruptedException {
         Properties settings = settings();
         settings.putAll(Map.of("default.api.timeout.ms", "5000", "request.timeout.ms", "5000"));
-        int count = 0;
+        var groups = new StringJoiner(", ");
         try (Admin admin = Admin.create(settings)) {
             for (var group : admin.listConsumerGroups().valid().get()) {
                 try {
                     if (only.isEmpty() || only.equals(group.groupId())) {
                         admin.removeMembersFromConsumerGroup(group.groupId(), new RemoveMembersFromConsumerGroupOptions()).all().get();
-                        count++;
+                        groups.add(group.groupId().replaceAll("\\p{Cntrl}", " "));
                     }
                 } catch (ExecutionException | RuntimeException error) {
                     System.err.println("cannot evict the members of " + group.groupId() + ": " + error);
@@ -285,7 +301,20 @@ public final class Messages {
         } catch (ExecutionException error) {
             error.printStackTrace();
         }
-        return count;
+        return groups.toString();
+    }
+
+    /** After an election, a broker may hold a forwarded request until it times out. */
+    private static void create(Admin admin, List<NewTopic> topics) throws ExecutionException, InterruptedException {
+        try {
+            admin.createTopics(topics, new CreateTopicsOptions().timeoutMs(15_000)).all().get();
+        } catch (ExecutionException error) {
+            if (error.getCause() instanceof TimeoutException) {
+                create(admin, topics);
+            } else if (!(error.getCause() instanceof TopicExistsException)) {
+                throw error;
+            }
+        }
     }
 
     private static NewTopic topic(String topic, int count) {

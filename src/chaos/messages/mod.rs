@@ -47,22 +47,21 @@ pub struct Workload {
 /// Uses the admin client in that JVM.
 pub struct Evictor {
     input: Rc<ChildStdin>,
-    /// Whether each eviction has found a member.
-    results: Receiver<bool>,
+    /// The groups in which each eviction has found members.
+    results: Receiver<String>,
 }
 
 impl Evictor {
-    /// Removes the members of a group, or of all groups.
-    pub fn evict(&self, group: Option<&str>) -> Result<()> {
+    /// Removes the members of a group, or of all groups. Returns the names of those that had some.
+    pub fn evict(&self, group: Option<&str>) -> Result<String> {
         let _exited = writeln!(
             &*self.input,
             "evict {}",
             group.unwrap_or_default().replace(['\r', '\n'], " ")
         );
-        let has_evicted = self.results.recv().unwrap_or_default();
-        has_evicted.then_some(()).ok_or_else(|| {
-            ChaosError::Impossible("no member of a group could be removed".to_owned())
-        })
+        let evicted = self.results.recv().ok().filter(|it| !it.is_empty());
+        let group = group.map_or("any group".to_owned(), |it| format!("the group {it}"));
+        evicted.ok_or_else(|| ChaosError::Impossible(format!("no member of {group} was found")))
     }
 }
 
@@ -100,8 +99,8 @@ impl Workload {
             for line in output.split(b'\n').map_while(|line| line.ok()) {
                 if let Ok(event) = serde_json::from_slice(&line) {
                     history.push(event);
-                } else if let Some(count) = line.strip_prefix(b"evicted ") {
-                    let _gone = evicted.send(count != b"0");
+                } else if let Some(groups) = line.strip_prefix(b"evicted ") {
+                    let _gone = evicted.send(String::from_utf8_lossy(groups).into_owned());
                 }
             }
         });

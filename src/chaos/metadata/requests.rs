@@ -8,6 +8,7 @@ use crate::{
     protocol::{
         BrokerEpoch, ErrorCode, NodeId, Offset, Uuid,
         api::{Request, Response},
+        features::KRAFT_VERSION,
         messages::{
             allocate_producer_ids::AllocateProducerIdsRequest,
             broker_heartbeat::BrokerHeartbeatRequest,
@@ -129,6 +130,12 @@ pub fn register(cluster_id: &str, address: SocketAddr, state: &State) -> Version
         max_supported_version: it.max_version_level,
         ..Default::default()
     });
+    // The quorum keeps this level outside the metadata.
+    let of_quorum = Feature {
+        name: KRAFT_VERSION.to_owned(),
+        max_supported_version: 1,
+        ..Default::default()
+    };
     let listener = Listener {
         name: "PHANTOM".to_owned(),
         host: address.ip().to_string(),
@@ -140,7 +147,7 @@ pub fn register(cluster_id: &str, address: SocketAddr, state: &State) -> Version
         cluster_id: cluster_id.to_owned(),
         incarnation_id: random_uuid(),
         listeners: vec![listener],
-        features: features.collect(),
+        features: features.chain([of_quorum]).collect(),
         rack: None,
         log_dirs: vec![random_uuid()],
         ..Default::default()

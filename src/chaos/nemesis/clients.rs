@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Nemesis;
 use crate::{
     chaos::{
-        error::{ChaosError, Result},
+        error::{ChaosError, Result, wait_for},
         fault::{Action, Fault},
         link::{Link, Order},
         messages::Evictor,
@@ -13,6 +13,9 @@ use crate::{
     },
     protocol::NodeId,
 };
+
+/// As in Kubernetes.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The means for these faults.
 pub struct Reach<'a> {
@@ -37,13 +40,26 @@ impl<'a> Nemesis<'a> {
         self.reach().map(|it| it.relay.begin(broker, hindrance))
     }
 
+    /// Returns whether the service runs, or has exited, within this time.
+    pub(super) fn await_service(&mut self, runs: bool, timeout: Duration) -> Result<bool> {
+        let link = self.reach()?.link;
+        let look = || Ok((link.ask(Order::Look)?.service_runs == runs).then_some(()));
+        Ok(wait_for("the service", timeout, look).is_ok())
+    }
+
     pub(super) fn hit_service(&mut self, action: Action) -> Result<()> {
-        let order = match action {
+        let link = self.reach()?.link;
+        link.ask(match action {
             Action::Kill => Order::KillService,
             Action::Stop => Order::StopService,
             _ => Order::PauseService,
-        };
-        self.reach()?.link.ask(order).map(drop)
+        })?;
+        if action == Action::Stop && !self.await_service(false, STOP_TIMEOUT)? {
+            let text = format!("your service did not exit within {STOP_TIMEOUT:?}, and is killed");
+            self.cluster.shared.history.tell(&text);
+            link.ask(Order::KillService)?;
+        }
+        Ok(())
     }
 }
 

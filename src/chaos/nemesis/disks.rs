@@ -164,7 +164,7 @@ impl Nemesis<'_> {
             )));
         }
         self.cluster.shared.history.tell(&format!(
-            "controller {id} refuses its disk, and gets a blank one"
+            "controller {id} cannot start on its disk, so the disk is replaced"
         ));
         self.cluster.replace_disk(id)?;
         self.start_damaged(id, true)

@@ -27,6 +27,8 @@ use crate::protocol::NodeId;
 
 /// How long kraftd may take to serve again after the faults have ended.
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Enough for the host to restart the user's service.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Nemesis<'a> {
     pub cluster: Cluster<'a>,
@@ -105,11 +107,18 @@ impl<'a> Nemesis<'a> {
                 .and_then(|id| self.detail(*id, fault))
                 .map(|it| format!(", {it}")),
         );
-        let (told, start_us) = (format!("{kind}: {description}"), shared.history.now_us());
-        if kind.means() == Means::Groups {
+        let start_us = shared.history.now_us();
+        match kind.means() {
             // Only the attempt shows whether this is possible.
-            self.reach()?.evictor.evict(fault.subject.as_deref())?;
+            Means::Groups => description = self.reach()?.evictor.evict(fault.subject.as_deref())?,
+            Means::Service if !self.await_service(true, RESTART_TIMEOUT)? => {
+                return Err(ChaosError::Impossible(
+                    "your service is not running".to_owned(),
+                ));
+            }
+            _ => {}
         }
+        let told = format!("{kind}: {description}");
         let injected = Injected {
             fault: kind,
             nodes,

@@ -17,7 +17,7 @@ use super::{
     history::{self, Event, Outcome, seconds},
     messages::polls,
     options::Controllers,
-    verdict::{self, Verdict},
+    verdict::{self, Verdict, Violation},
 };
 use crate::{
     console::say,
@@ -34,12 +34,11 @@ pub fn print(events: &[Event], verdict: &mut Verdict) {
     let summary = summary(verdict, events, &outages::of_faults(events), MAX_NAMES);
     say!("\n{}", verdict.headline());
     for (violation, cases) in &verdict.violations {
-        say!(
-            "  {} ({}). {}",
-            violation.title(),
-            cases.count,
-            cases.examples[0]
-        );
+        let count = match violation {
+            Violation::ProgramFailed => String::new(),
+            _ => format!(" ({})", cases.count),
+        };
+        say!("  {}{count}. {}", violation.title(), cases.examples[0]);
     }
     verdict
         .unchecked
@@ -152,7 +151,7 @@ fn figures(events: &[Event], outages: &[Outage]) -> Vec<String> {
         counted(requests, "metadata request"),
     ];
     let mut lines = vec![format!(
-        "Of the run's own clients, {} were acknowledged.",
+        "The built-in clients completed {}.",
         listed(counts)
     )];
     let longest = |service: &str, time: fn(&Outage) -> u64| {

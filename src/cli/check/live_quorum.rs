@@ -247,8 +247,7 @@ impl Copy {
             return Ok(());
         };
         let state = loaded.map_err(|error| error.to_string())?.state;
-        if let Some([Some(record), _] | [_, Some(record)]) = first_difference(&state, replayed) {
-            let record = record.name();
+        if let Some(record) = first_difference(&state, replayed) {
             return Err(format!(
                 "snapshot {id} differs from the metadata that kraftd has replayed up to that offset. The first \
                  difference is in a {record} record. Keep the Java controllers, and report this with the output of \
