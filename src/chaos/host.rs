@@ -28,7 +28,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// A service that exits by itself is started at most this often.
 const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 /// A service that always exits sooner than this has not been tested.
-const STEADY_AFTER: Duration = Duration::from_secs(5);
+pub(super) const STEADY_AFTER: Duration = Duration::from_secs(5);
 
 /// Performs a run in its sandbox, and kills whatever is left. Returns its exit code, or `None` after a signal. Must be called
 /// from the main thread.
@@ -123,6 +123,7 @@ impl Host<'_> {
     }
 
     fn hit(&mut self, fault: Order, signal: Signal) {
+        self.was_steady |= self.status.service_runs && self.status.service_exits == 0;
         self.fault = Some(fault);
         self.signal_service(signal);
     }

@@ -20,6 +20,9 @@ pub const BIN: &str = "run/bin";
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a program has after each warning.
 const GRACE: Duration = Duration::from_secs(5);
+/// Runs the service, and ends when all its processes have: each inherits the pipe of `$(...)` as descriptor 9. Otherwise SIGTERM would
+/// end a start script at once, and its children would be killed before they have stopped.
+const SERVICE_SCRIPT: &str = r#"trap : TERM; exit $(sh -c "$1" 9>&1 >&2; echo $?)"#;
 
 /// A command of [`contained`]. It and everything that it has started are killed when this is dropped.
 pub struct Contained {
@@ -105,12 +108,11 @@ pub fn start_service(options: &Options) -> io::Result<Option<Contained>> {
     let Some(line) = &options.service else {
         return Ok(None);
     };
-    // Without the trap, SIGTERM would end the shell at once, and its children would be killed before they have stopped.
-    let (log, script) = (
-        log(options, "service.log")?,
-        format!("trap wait TERM\n{line}"),
+    let log = log(options, "service.log")?;
+    let mut command = prepared(
+        options,
+        Command::new("sh").args(["-c", SERVICE_SCRIPT, "sh", line]),
     );
-    let mut command = prepared(options, Command::new("sh").args(["-c", &script]));
     let mut service = Contained::spawn(command.stdout(log.try_clone()?).stderr(log))?;
     service.warnings = &[Signal::TERM];
     Ok(Some(service))

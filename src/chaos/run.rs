@@ -18,6 +18,7 @@ use super::{
     fault::{Action, Fault, Kind, Target},
     finder::{Active, Ending},
     history::Event,
+    host::STEADY_AFTER,
     inject::{Inbox, Request},
     link::{Exit, Link, Order, Status},
     messages, metadata,
@@ -265,15 +266,13 @@ impl<'a> Run<'a> {
             options.has_application() && !self.relay.has_guest() && (is_planned || !has_faults);
         let failure = match self.status.exit {
             None | Some(Exit::Code(0)) => None,
-            Some(Exit::Code(code)) => Some(format!("It ended with exit status: {code}.")),
+            Some(Exit::Code(code)) => Some(format!("ended with exit status: {code}.")),
             Some(Exit::TimedOut) => options
                 .timeout
-                .map(|it| format!("It did not exit within {it:?} (--timeout).")),
+                .map(|it| format!("did not exit within {it:?} (--timeout).")),
         };
         let gap = match (is_absent, is_planned && !has_faults, self.status.exit) {
-            _ if self.status.service_failure.is_some() => {
-                Some("Your service never stayed up. It must run in the foreground.")
-            }
+            _ if self.status.service_failure.is_some() => Some("Your service never stayed up."),
             (true, ..) => {
                 Some("Your program never connected to the brokers in KAFKA_BOOTSTRAP_SERVERS.")
             }
@@ -288,12 +287,14 @@ impl<'a> Run<'a> {
             (.., None) => Some("No fault was injected."),
         };
         match gap {
-            Some(gap) => verdict
-                .unchecked
-                .extend([gap.to_owned()].into_iter().chain(failure)),
+            Some(gap) => verdict.unchecked.extend(
+                [gap.to_owned()]
+                    .into_iter()
+                    .chain(failure.map(|it| format!("Your program {it}"))),
+            ),
             None => failure
                 .into_iter()
-                .for_each(|it| verdict.add(Violation::ProgramFailed, it)),
+                .for_each(|it| verdict.add(Violation::ProgramFailed, format!("It {it}"))),
         }
         let (done, trip) = (self.switches, 2 * usize::from(options.voters));
         if options.controllers == Controllers::Mixed && is_planned && done < trip {
@@ -325,6 +326,9 @@ impl<'a> Run<'a> {
         }
         for (pause, fault) in round.faults {
             self.pause(pause)?;
+            if fault.kind.target == Target::Service {
+                self.let_service_start()?;
+            }
             if !self.wants_faults() {
                 break;
             }
@@ -342,6 +346,20 @@ impl<'a> Run<'a> {
         }
         self.nemesis.end_all()?;
         self.nemesis.wait_until_served()
+    }
+
+    /// A fault would not test a service that is still starting after the last one.
+    fn let_service_start(&mut self) -> Result<()> {
+        let history = &self.shared.history;
+        let end_us = |it: &Event| {
+            it.fault()
+                .filter(|it| it.fault.target == Target::Service)
+                .map(|it| it.end_us)
+        };
+        let last_us = history.events().iter().rev().find_map(end_us);
+        self.serve_until(|_| {
+            last_us.is_none_or(|it| Duration::from_micros(history.now_us() - it) >= STEADY_AFTER)
+        })
     }
 
     /// Begins a fault, or returns why that is impossible now.

@@ -266,11 +266,11 @@ fn a_program_and_its_service_run_on_the_host_until_the_timeout() {
                    printf '\0\0\0\12\0\22\0\0ping\0\0' >&3; head -c 8 <&3 | tail -c 4; kraftd chaos ready >/dev/null; trap 'echo -n pong' EXIT; sleep 999";
     let mut run = Run::new(
         7,
-        "--voters 1 --brokers 1 --faults kill-service,stop-service --rounds 2 --timeout 12s --wait-for-ready \
+        "--voters 1 --brokers 1 --faults kill-service,stop-service --rounds 2 --timeout 15s --wait-for-ready \
          --consumer-property max.poll.records=1 --broker-property transaction.max.timeout.ms=30000 --service",
     );
     run.command.args([
-        "echo started; sh -c 'trap \"sleep 2; echo stopped; exit\" TERM; sleep 999 & wait'",
+        "echo started; sh -c 'trap \"sleep 2; echo stopped; exit\" TERM; sleep 999 & wait'; echo too far",
         "--",
         "bash",
         "-ec",
@@ -283,9 +283,10 @@ fn a_program_and_its_service_run_on_the_host_until_the_timeout() {
             .port()
             .to_string(),
     );
-    assert!(run.perform(1).contains("within 12s (--timeout)"));
+    assert!(run.perform(1).contains("within 15s (--timeout)"));
     assert_eq!(run.violations(), [Violation::ProgramFailed]);
     assert_eq!(run.file("program.log"), "pingpong");
+    assert!(!run.file("service.log").contains("too far"));
     assert!(
         run.file("service.log")
             .starts_with("started\nstarted\nstopped\n")

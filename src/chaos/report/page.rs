@@ -76,9 +76,9 @@ pub fn render(
          <title>kraftd chaos: {headline}</title><style>{}</style>\n\
          <section class=\"{mood}\"><h1>kraftd chaos: {headline}</h1>{findings}<p>Repeat the plan: <code>{}</code></p></section>\n\
          <section><h2>Time line</h2><p class=\"soft\">Orange marks faults, and pale orange the time until the node is in sync. \
-         Red marks errors and partitions without a leader. The charts show the run's own clients, not your program. \
+         Red marks errors and partitions without a leader. The charts show the built-in clients, not your program. \
          Each bar is the slowest request that began then. Point at anything for details.</p>{}</section>\n\
-         <section><h2>Longest time without service, for the run's own clients</h2>\
+         <section><h2>Longest time without service, for the built-in clients</h2>\
          <table><tr><th>at<th>fault<th>nodes<th>lasted<th>in sync<th>messages<th>metadata\n{}</table></section>\n",
         include_str!("page.css"),
         escape(&verdict.repeat),
