@@ -16,8 +16,9 @@ cd "$work"
 for seed; do
     setpriv --reuid nobody --regid nogroup --clear-groups env HOME="$work" PATH="$work/bin:$PATH" KAFKA_HOME="$work" COLUMNS=160 \
         shop/run --seed "$seed" >"said-$seed" 2>&1 &
-    # Most of a run is waiting, so the next one may begin.
-    while kill -0 $! 2>/dev/null && ! grep -q ' blackout-brokers: ' "said-$seed"; do sleep 1; done
+    # Two runs share the machine.
+    [ -z "${previous:-}" ] || wait "$previous" || true
+    previous=$!
 done
 wait
 grep -E '^(PASSED|FAILED|ERROR) |\] checking' said-*

@@ -19,13 +19,13 @@ def create_topics(names: Iterable[str]) -> None:
 
 
 class Checkout:
-    """Is correct. It gives up on an order after two minutes, as Java's producer does."""
+    """Is correct. It never gives up: after a timeout, librdkafka may store other messages twice, even with idempotence."""
 
     topic = "orders"
     settings: dict[str, object] = {"acks": "all", "enable.idempotence": True}
 
     def __init__(self) -> None:
-        self.producer = Producer({**KAFKA, "delivery.timeout.ms": 120_000, **self.settings})
+        self.producer = Producer({**KAFKA, "delivery.timeout.ms": 0, **self.settings})
         self.confirmed: set[int] = set()
 
     def take(self, order: int) -> None:
@@ -37,7 +37,14 @@ class Checkout:
             self.confirmed.add(int(message.value()))
 
 
-class IgnoresErrors(Checkout):
+class GivesUp(Checkout):
+    """Gives up after two minutes, as Java's producer does, and does not confirm such an order."""
+
+    topic = "orders-with-a-timeout"
+    settings = {**Checkout.settings, "delivery.timeout.ms": 120_000}
+
+
+class IgnoresErrors(GivesUp):
     topic = "orders-ignoring-errors"
 
     def confirm(self, error: KafkaError | None, message: Message) -> None:

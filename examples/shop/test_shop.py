@@ -9,7 +9,7 @@ import psycopg
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from checkout import KAFKA, PARTITIONS, Checkout, IgnoresErrors, RetriesWithoutIdempotence, WaitsOnlyForTheLeader, create_topics
+from checkout import KAFKA, PARTITIONS, Checkout, GivesUp, IgnoresErrors, RetriesWithoutIdempotence, WaitsOnlyForTheLeader, create_topics
 from workers import WORKERS, CommitsFirst, HandlesAgain, Worker
 
 Checkouts = dict[type[Checkout], Checkout]
@@ -18,7 +18,7 @@ order_ids = itertools.count()
 
 @pytest.fixture(scope="session", autouse=True)
 def checkouts() -> Checkouts:
-    kinds = [Checkout, IgnoresErrors, RetriesWithoutIdempotence, WaitsOnlyForTheLeader]
+    kinds = [Checkout, GivesUp, IgnoresErrors, RetriesWithoutIdempotence, WaitsOnlyForTheLeader]
     create_topics(kind.topic for kind in kinds)
     checkouts = {kind: kind() for kind in kinds}
     wait_for_workers(checkouts.values())
@@ -67,7 +67,7 @@ def correct_and_wrong(correct: type, *wrong: type) -> pytest.MarkDecorator:
     return pytest.mark.parametrize("kind", [correct, *wrong], ids=["correct", *(f"wrong-{it.__name__}" for it in wrong)])
 
 
-@correct_and_wrong(Checkout, IgnoresErrors, WaitsOnlyForTheLeader)
+@correct_and_wrong(GivesUp, IgnoresErrors, WaitsOnlyForTheLeader)
 def test_confirmed_orders_are_stored(kind: type[Checkout], checkouts: Checkouts) -> None:
     lost = len(checkouts[kind].confirmed.difference(stored_in(kind.topic)))
     assert lost == 0
