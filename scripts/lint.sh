@@ -16,9 +16,7 @@ if echo "$built" | grep -vxF "$(features --workspace)"; then
     exit 1
 fi
 
-# The core, the library and the binary are all named kraftd, so each needs a run of its own. Cargo warns that their
-# pages replace each other in target/doc.
+# The binary has the name of the library, so it needs a run of its own.
 export RUSTDOCFLAGS="-D warnings"
-cargo doc --locked --no-deps --document-private-items --workspace --exclude kraftd
 cargo rustdoc --locked --package kraftd --bin kraftd
-cargo doc --locked --no-deps --document-private-items --lib
+cargo doc --locked --no-deps --document-private-items --workspace

@@ -4,8 +4,7 @@ mod cli;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-use kraftd::console;
+use kraftd::{console, failure::Failure, server};
 
 /// musl's own allocator returns each large buffer to the kernel at once. That causes eight times as many page faults while
 /// partitions are created.
@@ -14,11 +13,7 @@ use kraftd::console;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    if let Some(words) = cli::launcher::words() {
-        return console::ended(cli::launcher::run(&words));
-    }
-    console::ended(match cli::Arguments::try_parse() {
-        Ok(arguments) => cli::run(arguments),
-        Err(error) => cli::explain(&error),
-    })
+    let Failure { message, code } = cli::run().err().unwrap_or(Failure::exit(ExitCode::SUCCESS));
+    message.inspect(|it| server::report(it));
+    console::ended(code)
 }

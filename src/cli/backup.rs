@@ -5,13 +5,14 @@ use std::{env, path::PathBuf};
 use kraftd::{
     config::ENVIRONMENT_OF,
     console::{complain, say},
+    failure::Outcome,
     inspect::{self, Start},
     protocol::ErrorCode,
     words::counted,
 };
 use serde_json::json;
 
-use super::{fail, output::Done, progress::Bar, target};
+use super::{progress::Bar, target};
 
 const DELEGATED: &str = "The user that runs the node writes the backup. Specify an absolute path that this user can write to, or \
                          name the file of the node with -c.";
@@ -28,12 +29,12 @@ pub struct Arguments {
     target: target::Arguments,
 }
 
-pub fn run(arguments: &Arguments) -> Done {
+pub fn run(arguments: &Arguments) -> Outcome {
     let (cluster, file) = (arguments.target.cluster("backup")?, &arguments.file);
     // Root's command runs as the user of the node, in another directory.
     let is_delegated = env::var_os(ENVIRONMENT_OF).is_some();
     if is_delegated && file.is_relative() {
-        return Err(fail(DELEGATED));
+        return Err(DELEGATED.into());
     }
     let mut replica = cluster.read::<()>(Start::Newest)?;
     let (cluster_id, condition) = match replica.leader.cluster_id() {
@@ -43,7 +44,7 @@ pub fn run(arguments: &Arguments) -> Done {
         Err(error) if error.code == ErrorCode::UNSUPPORTED_VERSION => {
             (None, "from metadata.version 3.7 on")
         }
-        answer => (Some(answer.map_err(fail)?), ""),
+        answer => (Some(answer?), ""),
     };
     let bar = Bar::new("Writing and verifying");
     let written = inspect::backup::write(file, &replica.content, cluster_id.clone(), &|part| {
@@ -51,8 +52,8 @@ pub fn run(arguments: &Arguments) -> Done {
     });
     drop(bar);
     let written = written.map_err(|error| match is_delegated {
-        true => fail(format!("{error}\n{DELEGATED}")),
-        false => fail(error),
+        true => format!("{error}\n{DELEGATED}"),
+        false => error.to_string(),
     });
     let (bytes, id) = (written?, replica.content.id);
     let totals = replica.state().totals(&cluster.options());

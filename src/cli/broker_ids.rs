@@ -1,8 +1,11 @@
 //! The ids of brokers on a command line.
 
-use kraftd::{metadata::State, protocol::NodeId, words::listed};
-
-use super::{fail, output::Done};
+use kraftd::{
+    failure::{Outcome, fail},
+    metadata::State,
+    protocol::NodeId,
+    words::listed,
+};
 
 /// Parses the id of a broker.
 pub fn parse(text: &str) -> Result<NodeId, &'static str> {
@@ -11,13 +14,11 @@ pub fn parse(text: &str) -> Result<NodeId, &'static str> {
 }
 
 /// Fails if the metadata does not know one of these brokers. One that was unregistered may still have replicas.
-pub fn check_known(state: &State, ids: &[NodeId]) -> Done {
+pub fn check_known(state: &State, ids: &[NodeId]) -> Outcome {
     let is_known = |id: &&NodeId| state.brokers.contains(**id) || state.topics.has_replica_on(**id);
     let Some(id) = ids.iter().find(|id| !is_known(id)) else {
         return Ok(());
     };
     let registered = listed(state.brokers.iter().map(|(id, _)| id));
-    Err(fail(format!(
-        "There is no broker {id}. The registered brokers are: {registered}."
-    )))
+    fail!("There is no broker {id}. The registered brokers are: {registered}.")
 }

@@ -3,13 +3,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     env,
-    error::Error,
     ffi::OsString,
     fs::{self, DirBuilder},
     io,
     os::unix::fs::{DirBuilderExt, PermissionsExt},
     path::{Path, PathBuf},
-    process::ExitCode,
     time::Duration,
 };
 
@@ -28,12 +26,14 @@ use kraftd::{
         verdict::Verdict,
     },
     console::{complain, say},
+    failure::{Outcome, exit_with, fail},
+    machine::now_ms,
     protocol::features::MetadataVersion,
     supervisor::{directory_lock, java_kafka::JavaKafka},
     words::{listed, shell_word},
 };
 
-use super::{KAFKA_RELEASE, maven, now_ms};
+use super::{KAFKA_RELEASE, maven};
 
 const VIOLATED: u8 = 1;
 pub const COULD_NOT_RUN: u8 = 2;
@@ -151,9 +151,7 @@ struct RunDir {
     dir: Option<PathBuf>,
 }
 
-type Outcome = Result<u8, Box<dyn Error>>;
-
-pub fn run(mut arguments: Arguments) -> ExitCode {
+pub fn run(mut arguments: Arguments) -> Outcome {
     let outcome = match arguments.command.take() {
         None => prepare(arguments).and_then(supervise),
         Some(Command::Check { dir }) => stored::check(&dir)
@@ -178,13 +176,10 @@ pub fn run(mut arguments: Arguments) -> ExitCode {
             }),
         ),
     };
-    ExitCode::from(outcome.unwrap_or_else(|error| {
-        complain!("{error}");
-        COULD_NOT_RUN
-    }))
+    exit_with(outcome.map_err(|it| it.with_code(COULD_NOT_RUN))?)
 }
 
-fn prepare(arguments: Arguments) -> Result<Options, Box<dyn Error>> {
+fn prepare(arguments: Arguments) -> Outcome<Options> {
     check_program(&arguments.program)?;
     check_jdk()?;
     let dir = &arguments.dir;
@@ -196,7 +191,10 @@ fn prepare(arguments: Arguments) -> Result<Options, Box<dyn Error>> {
         )
     })?;
     if dir.to_str().is_none_or(|it| it.contains([',', ':'])) {
-        return Err(format!("Kafka cannot use {}: the path must be UTF-8, without commas and colons. Choose another folder with --dir.", dir.display()).into());
+        return fail!(
+            "Kafka cannot use {}: the path must be UTF-8, without commas and colons. Choose another folder with --dir.",
+            dir.display()
+        );
     }
     let (jars, kafka_version, metadata_version) = kafka(&dir)?;
     let seed = arguments.seed.unwrap_or(now_ms() as u64 % 1_000_000);
@@ -262,7 +260,7 @@ fn prepare(arguments: Arguments) -> Result<Options, Box<dyn Error>> {
     Ok(options)
 }
 
-fn supervise(mut options: Options) -> Outcome {
+fn supervise(mut options: Options) -> Outcome<u8> {
     complain!(
         "Seed {}. The files of this run are in {}.",
         options.seed,
@@ -282,7 +280,7 @@ fn supervise(mut options: Options) -> Outcome {
     Ok(COULD_NOT_RUN)
 }
 
-fn inside(dir: &Path) -> Outcome {
+fn inside(dir: &Path) -> Outcome<u8> {
     let options = serde_json::from_slice(&fs::read(dir.join(OPTIONS_FILE))?)?;
     match chaos::run::run(options) {
         Ok(verdict) => return Ok(exit_code(&verdict, VIOLATED_INSIDE)),
@@ -301,13 +299,13 @@ fn exit_code(verdict: &Verdict, violated: u8) -> u8 {
     }
 }
 
-fn play_day(file: &Path) -> Outcome {
+fn play_day(file: &Path) -> Outcome<u8> {
     let (options, day): (Options, Day) = serde_json::from_slice(&fs::read(file)?)?;
     say!("{}", serde_json::to_string(&day.play(options)?)?);
     Ok(0)
 }
 
-fn ask(run: RunDir, request: &Request) -> Outcome {
+fn ask(run: RunDir, request: &Request) -> Outcome<u8> {
     let dir = run
         .dir
         .or_else(|| env::var_os(RUN_VARIABLE).map(PathBuf::from));
@@ -323,7 +321,7 @@ fn ask(run: RunDir, request: &Request) -> Outcome {
 }
 
 /// Returns the folder with Kafka's jars, their release, and its metadata.version.
-fn kafka(dir: &Path) -> Result<(PathBuf, String, MetadataVersion), Box<dyn Error>> {
+fn kafka(dir: &Path) -> Outcome<(PathBuf, String, MetadataVersion)> {
     let Some(kafka) = JavaKafka::find(None)? else {
         let _lock = directory_lock::lock(dir, DOWNLOAD_TIMEOUT)?;
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -338,14 +336,23 @@ fn kafka(dir: &Path) -> Result<(PathBuf, String, MetadataVersion), Box<dyn Error
             MetadataVersion::LATEST_PRODUCTION,
         ));
     };
-    match kafka.metadata_version().unwrap_or(MetadataVersion::LATEST_PRODUCTION) {
-        version if Some(version) >= MetadataVersion::parse(OLDEST_RELEASE, false) => Ok((kafka.jars().canonicalize()?, kafka.version().to_owned(), version)),
-        _ => Err(format!("{kafka}, but this command needs {OLDEST_RELEASE} or later. Without KAFKA_HOME, it downloads {KAFKA_RELEASE}.").into()),
+    match kafka
+        .metadata_version()
+        .unwrap_or(MetadataVersion::LATEST_PRODUCTION)
+    {
+        version if Some(version) >= MetadataVersion::parse(OLDEST_RELEASE, false) => Ok((
+            kafka.jars().canonicalize()?,
+            kafka.version().to_owned(),
+            version,
+        )),
+        _ => fail!(
+            "{kafka}, but this command needs {OLDEST_RELEASE} or later. Without KAFKA_HOME, it downloads {KAFKA_RELEASE}."
+        ),
     }
 }
 
 /// The workload's clients are a source file, which only a JDK can run.
-fn check_jdk() -> Result<(), String> {
+fn check_jdk() -> Outcome {
     let reason = match options::java().arg("--list-modules").output() {
         Ok(output) if String::from_utf8_lossy(&output.stdout).contains("jdk.compiler") => {
             return Ok(());
@@ -353,13 +360,11 @@ fn check_jdk() -> Result<(), String> {
         Ok(_) => "this Java has no compiler".to_owned(),
         Err(error) => format!("cannot run java: {error}"),
     };
-    Err(format!(
-        "{reason}. Install JDK 17 or later, or set JAVA_HOME."
-    ))
+    fail!("{reason}. Install JDK 17 or later, or set JAVA_HOME.")
 }
 
 /// A mistyped name must not show only after the cluster has started, nor count as a violation.
-fn check_program(words: &[OsString]) -> Result<(), String> {
+fn check_program(words: &[OsString]) -> Outcome {
     let Some(program) = words.first().map(Path::new) else {
         return Ok(());
     };
@@ -379,10 +384,11 @@ fn check_program(words: &[OsString]) -> Result<(), String> {
             "cannot run {}: there is no such executable file.",
             program.display()
         )
+        .into()
     })
 }
 
-fn tell_what_is_left_out(options: &Options) -> Result<(), String> {
+fn tell_what_is_left_out(options: &Options) -> Outcome {
     let mut left_out: BTreeMap<String, Vec<Kind>> = BTreeMap::new();
     for (reason, kind) in options
         .faults
@@ -399,7 +405,7 @@ fn tell_what_is_left_out(options: &Options) -> Result<(), String> {
     }
     match left_out.values().map(Vec::len).sum::<usize>() {
         count if count > 0 && count == options.faults.len() => {
-            Err("No fault is left to inject.".to_owned())
+            fail!("No fault is left to inject.")
         }
         _ => Ok(()),
     }
@@ -435,7 +441,7 @@ fn command_line(chosen_seed: Option<u64>) -> String {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let parsed = super::output::duration(text)
+    let parsed = super::duration::with_unit(text)
         .ok()
         .filter(|it| *it <= MAX_DURATION);
     parsed.ok_or_else(|| {

@@ -1,19 +1,17 @@
 //! `kraftd config FILE`: prints the configuration of a node, and where each value comes from. The output is a
 //! properties file that behaves like the input.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::path::PathBuf;
 
 use kraftd::{
     config::values::{HIDDEN, Origin},
     console::{complain, say},
+    failure::Outcome,
     keys::broker_keys::{BROKER_KEYS, Usage},
     properties,
 };
 
-use super::{
-    fail,
-    node_file::{self, NodeFile},
-};
+use super::node_file::{self};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -38,23 +36,13 @@ const DECIDED_ELSEWHERE: [&str; 4] = [
     "sasl.oauthbearer.allow.unverified.issuer",
 ];
 
-pub fn run(arguments: &Arguments) -> ExitCode {
+pub fn run(arguments: &Arguments) -> Outcome {
     let named = arguments.file.as_deref().or(arguments.config.as_deref());
-    let file = match node_file::named_or_found(named, "config") {
-        Ok(file) => file,
-        Err(ended) => return ended,
-    };
-    match print(file, arguments) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(error),
-    }
-}
-
-fn print(mut file: NodeFile, arguments: &Arguments) -> Result<(), String> {
+    let mut file = node_file::named_or_found(named, "config")?;
     file.overrides.extend_from_slice(&arguments.overrides);
     let values = file.values();
     let path = file.path;
-    let values = values.map_err(|error| error.in_file(&path).to_string())?;
+    let values = values.map_err(|error| error.in_file(&path))?;
     for warning in &values.warnings {
         complain!("{}: {warning}", path.display());
     }

@@ -1,13 +1,15 @@
 //! `kraftd history`: prints the changes that the local controller has stored, or else those in the leader's log.
 
-use std::{io::ErrorKind, process::ExitCode};
+use std::io::ErrorKind;
 
 use chrono::{DateTime, NaiveDateTime};
 use kraftd::{
     console::complain,
+    failure::{Outcome, fail},
     history,
     inspect::Start,
     log::reader::metadata_directory,
+    machine::now_ms,
     metadata::changes::{Change, Kind, Narrator},
     protocol::NodeId,
     supervisor::layout::Layout,
@@ -15,8 +17,8 @@ use kraftd::{
 use serde_json::json;
 
 use super::{
-    broker_ids, fail, now_ms,
-    output::{self, Done},
+    broker_ids, duration,
+    output::{self},
     target::{self, Cluster},
 };
 
@@ -47,7 +49,7 @@ struct Known {
     since_ms: Option<i64>,
 }
 
-pub fn run(arguments: &Arguments) -> Done {
+pub fn run(arguments: &Arguments) -> Outcome {
     let cluster = arguments.target.cluster("history")?;
     let known = match stored(&cluster)? {
         Some(known) => known,
@@ -105,11 +107,11 @@ impl Arguments {
 }
 
 /// Returns the history in the directory of the node, if there is one. The node need not be running.
-fn stored(cluster: &Cluster) -> Result<Option<Known>, ExitCode> {
+fn stored(cluster: &Cluster) -> Outcome<Option<Known>> {
     let Some((_, identity)) = cluster.node.as_ref().filter(|it| it.1.is_controller) else {
         return Ok(None);
     };
-    let controller = Layout::read(identity).map_err(fail)?.controller(identity);
+    let controller = Layout::read(identity)?.controller(identity);
     let dir = metadata_directory(&controller.metadata_log_dir).join(history::DIRECTORY);
     match history::read(&dir) {
         Ok(changes) => Ok(Some(Known {
@@ -123,15 +125,15 @@ fn stored(cluster: &Cluster) -> Result<Option<Known>, ExitCode> {
                 ErrorKind::PermissionDenied => "as the user that runs the node",
                 _ => "on another controller",
             };
-            Err(fail(format!(
+            fail!(
                 "cannot read {}: {error}. Run the command {remedy}, or use --bootstrap-controller.",
                 dir.display()
-            )))
+            )
         }
     }
 }
 
-fn in_log(cluster: &Cluster) -> Result<Known, ExitCode> {
+fn in_log(cluster: &Cluster) -> Outcome<Known> {
     let mut replica = cluster.read::<Narrator>(Start::Oldest)?;
     let changes = replica.hook.take();
     let first_ms = changes.first().map(|change| change.origin.time_ms);
@@ -144,7 +146,7 @@ fn in_log(cluster: &Cluster) -> Result<Known, ExitCode> {
 
 /// Parses the value of `--since` into milliseconds since 1970.
 fn since_ms(text: &str) -> Result<i64, &'static str> {
-    if let Ok(ago) = output::duration(text) {
+    if let Ok(ago) = duration::with_unit(text) {
         return Ok(now_ms().saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)));
     }
     if let Ok(time) = DateTime::parse_from_rfc3339(text) {

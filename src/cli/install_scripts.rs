@@ -8,22 +8,18 @@ use std::{
     io::{ErrorKind, Write},
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    process::ExitCode,
 };
 
 use kraftd::{
     config::Identity,
     console::{complain, say},
+    failure::{Outcome, fail},
     files,
+    machine::running_servers::{self, Kind},
     supervisor::{as_owner, combined, layout::Layout},
     words::shell_word,
 };
 use rustix::process::geteuid;
-
-use super::{
-    fail,
-    running_servers::{self, Kind},
-};
 
 /// Marks the scripts that this command has installed. It replaces and removes no others, except for Kafka's,
 /// which it keeps.
@@ -85,15 +81,11 @@ pub struct Arguments {
     undo: bool,
 }
 
-pub fn run(arguments: &Arguments) -> ExitCode {
-    let done = if arguments.undo {
+pub fn run(arguments: &Arguments) -> Outcome {
+    if arguments.undo {
         undo(&arguments.dir)
     } else {
         install(&arguments.dir)
-    };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(error),
     }
 }
 
@@ -113,7 +105,7 @@ enum Owner {
 }
 
 impl Script {
-    fn new(path: PathBuf, text: &str, first: &str) -> Result<Script, String> {
+    fn new(path: PathBuf, text: &str, first: &str) -> Outcome<Script> {
         // Insert after the first line, which names the interpreter.
         let text = text.replacen('\n', &format!("\n{MARK}.\n{first}"), 1);
         let owner = owner(&path)?;
@@ -151,11 +143,11 @@ fn kept(path: &Path) -> PathBuf {
     name.into()
 }
 
-fn owner(path: &Path) -> Result<Owner, String> {
+fn owner(path: &Path) -> Outcome<Owner> {
     let failed = |error| format!("cannot read {}: {error}", path.display());
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Owner::Missing),
-        Err(error) => Err(failed(error)),
+        Err(error) => Err(failed(error).into()),
         // kraftd installs only regular files.
         Ok(found) if !found.is_file() => Ok(Owner::Kafka),
         Ok(_) => {
@@ -170,7 +162,7 @@ fn owner(path: &Path) -> Result<Owner, String> {
 }
 
 /// Returns all scripts for `bin`, each under both of its names.
-fn scripts(bin: &Path) -> Result<Vec<Script>, String> {
+fn scripts(bin: &Path) -> Outcome<Vec<Script>> {
     let mut scripts = Vec::new();
     for name in LAUNCHER_NAMES {
         scripts.push(Script::new(bin.join(name), LAUNCHER, "")?);
@@ -198,7 +190,7 @@ fn scripts(bin: &Path) -> Result<Vec<Script>, String> {
     Ok(scripts)
 }
 
-fn install(dir: &Path) -> Result<(), String> {
+fn install(dir: &Path) -> Outcome {
     let scripts = scripts(&dir.join("bin"))?;
     // Check everything before changing anything.
     for script in scripts.iter().filter(|script| script.owner == Owner::Kafka) {
@@ -207,16 +199,16 @@ fn install(dir: &Path) -> Result<(), String> {
             .map(|name| dir.join("bin").join(name))
             .contains(&script.path)
         {
-            return Err(format!(
+            return fail!(
                 "{path} already exists and was not installed by this command. Move it away first."
-            ));
+            );
         }
         if fs::symlink_metadata(&kept).is_ok() {
             let kept = kept.display();
-            return Err(format!(
+            return fail!(
                 "{path} is not kraftd's script, although {kept} exists. Kafka was probably unpacked over this \
                  installation. If {kept} is the older of the two, delete it and run the command again."
-            ));
+            );
         }
     }
     let libexec = dir.join(LIBEXEC);
@@ -278,16 +270,13 @@ fn warn_about_java_nodes(dir: &Path) {
     }
 }
 
-fn undo(dir: &Path) -> Result<(), String> {
+fn undo(dir: &Path) -> Outcome {
     let scripts = scripts(&dir.join("bin"))?;
     let (ours, others): (Vec<&Script>, Vec<&Script>) =
         scripts.iter().partition(|script| script.is_ours());
     if ours.is_empty() {
         let bin = dir.join("bin");
-        return Err(format!(
-            "no kraftd scripts are installed in {}",
-            bin.display()
-        ));
+        return fail!("no kraftd scripts are installed in {}", bin.display());
     }
     for script in ours {
         let kept = script.kept();
@@ -312,7 +301,7 @@ fn undo(dir: &Path) -> Result<(), String> {
 }
 
 /// Writes an executable file by replacing the old one. A process that runs the old file is not affected.
-fn put(path: &Path, bytes: &[u8]) -> Result<(), String> {
+fn put(path: &Path, bytes: &[u8]) -> Outcome {
     let folder = path.parent().unwrap_or(Path::new("."));
     let written = tempfile::NamedTempFile::new_in(folder).and_then(|mut file| {
         file.write_all(bytes)?;
@@ -321,21 +310,21 @@ fn put(path: &Path, bytes: &[u8]) -> Result<(), String> {
     });
     written
         .map(drop)
-        .map_err(|error| format!("cannot write {}: {error}", path.display()))
+        .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }
 
-fn rename(from: &Path, to: &Path) -> Result<(), String> {
+fn rename(from: &Path, to: &Path) -> Outcome {
     fs::rename(from, to).map_err(|error| {
         let (from, to) = (from.display(), to.display());
-        format!("cannot rename {from} to {to}: {error}")
+        format!("cannot rename {from} to {to}: {error}").into()
     })
 }
 
 /// Removes a file. Succeeds if the file does not exist.
-fn remove(path: &Path) -> Result<(), String> {
+fn remove(path: &Path) -> Outcome {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(format!("cannot remove {}: {error}", path.display()))
+            fail!("cannot remove {}: {error}", path.display())
         }
         _ => Ok(()),
     }

@@ -1,14 +1,14 @@
 //! Hidden commands that kraftd runs as its own child processes.
 
-use std::{ffi::OsString, process::ExitCode};
+use std::ffi::OsString;
 
 use kraftd::{
     console::say,
+    failure::{Outcome, exit_with, fail},
+    machine::running_servers,
     supervisor::{as_owner, child_process},
 };
 use rustix::process::{Pid, Signal};
-
-use super::{fail, running_servers};
 
 #[derive(clap::Args)]
 pub struct Tethered {
@@ -23,7 +23,7 @@ pub struct Tethered {
     command: Vec<OsString>,
 }
 
-pub fn tethered(arguments: &Tethered) -> ExitCode {
+pub fn tethered(arguments: &Tethered) -> Outcome {
     let (parent, command) = (arguments.parent, &arguments.command);
     let code = match (arguments.exec, arguments.kill) {
         (true, false) => child_process::exec(parent, command, Signal::TERM),
@@ -31,7 +31,7 @@ pub fn tethered(arguments: &Tethered) -> ExitCode {
         (false, false) => child_process::run(parent, command),
         (false, true) => child_process::run_contained(parent, command),
     };
-    code.unwrap_or_else(fail)
+    exit_with(code?)
 }
 
 #[derive(clap::Args)]
@@ -41,8 +41,8 @@ pub struct AsOwnerOf {
     arguments: Vec<String>,
 }
 
-pub fn as_owner_of(arguments: &AsOwnerOf) -> ExitCode {
-    fail(as_owner::exec(arguments.pid, &arguments.arguments))
+pub fn as_owner_of(arguments: &AsOwnerOf) -> Outcome {
+    Err(as_owner::exec(arguments.pid, &arguments.arguments).into())
 }
 
 #[derive(clap::Args)]
@@ -51,14 +51,11 @@ pub struct NodeOf {
 }
 
 /// Prints the node that a server runs as JSON, for [`running_servers::Server::node`].
-pub fn node_of(arguments: &NodeOf) -> ExitCode {
+pub fn node_of(arguments: &NodeOf) -> Outcome {
     let process = Pid::from_raw(arguments.pid).and_then(running_servers::process);
     let Some(server) = process.and_then(|process| process.server) else {
-        return fail(format!("process {} is not a server", arguments.pid));
+        return fail!("process {} is not a server", arguments.pid);
     };
-    match serde_json::to_string(&server.read_node()) {
-        Ok(text) => say!("{text}"),
-        Err(error) => return fail(error),
-    }
-    ExitCode::SUCCESS
+    say!("{}", serde_json::to_string(&server.read_node())?);
+    Ok(())
 }

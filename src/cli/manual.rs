@@ -4,13 +4,11 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    process::ExitCode,
 };
 
 use clap::CommandFactory;
 use clap_complete::Shell;
-
-use super::fail;
+use kraftd::failure::{Outcome, fail};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -25,11 +23,11 @@ const COMPLETIONS: [(Shell, &str); 3] = [
     (Shell::Fish, "fish/vendor_completions.d"),
 ];
 
-pub fn run(arguments: &Arguments) -> ExitCode {
+pub fn run(arguments: &Arguments) -> Outcome {
     let dir = &arguments.dir;
     match write(dir) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(format!("cannot write to {}: {error}", dir.display())),
+        Ok(()) => Ok(()),
+        Err(error) => fail!("cannot write to {}: {error}", dir.display()),
     }
 }
 

@@ -7,13 +7,17 @@ use std::{
     process::Command,
 };
 
-use kraftd::{console::complain, supervisor::child_process::CANNOT_RUN};
+use kraftd::{
+    console::complain,
+    failure::{Outcome, fail},
+    supervisor::child_process::CANNOT_RUN,
+};
 use rustix::fs::syncfs;
 
 use super::{KAFKA_RELEASE, tool};
 
 /// Downloads Kafka's jars, unless an earlier run has done so.
-pub async fn fetch(dir: &Path) -> Result<PathBuf, String> {
+pub async fn fetch(dir: &Path) -> Outcome<PathBuf> {
     let jars = dir.join("kafka").join(KAFKA_RELEASE);
     if jars.join("complete").exists() {
         return Ok(jars);
@@ -21,9 +25,9 @@ pub async fn fetch(dir: &Path) -> Result<PathBuf, String> {
     complain!("downloading Kafka with Maven");
     // An interrupted run may have left a part of a file, which Maven would keep.
     let _nothing_there = fs::remove_dir_all(&jars);
-    fs::create_dir_all(&jars).map_err(|error| error.to_string())?;
+    fs::create_dir_all(&jars)?;
     let pom = jars.join("pom.xml");
-    fs::write(&pom, POM.replace("VERSION", KAFKA_RELEASE)).map_err(|error| error.to_string())?;
+    fs::write(&pom, POM.replace("VERSION", KAFKA_RELEASE))?;
     let mut maven = Command::new("mvn");
     maven.args([
         "-q",
@@ -36,16 +40,13 @@ pub async fn fetch(dir: &Path) -> Result<PathBuf, String> {
     let output = tool::output(&maven, "").await;
     let output = output.map_err(|error| format!("cannot run mvn: {error}"))?;
     if output.status.code() == Some(i32::from(CANNOT_RUN)) {
-        return Err(format!(
+        return fail!(
             "{}. Install Maven and JDK 17 or later.",
             String::from_utf8_lossy(&output.stderr).trim_end()
-        ));
+        );
     }
     if !output.status.success() {
-        return Err(format!(
-            "mvn failed:\n{}",
-            String::from_utf8_lossy(&output.stdout)
-        ));
+        return fail!("mvn failed:\n{}", String::from_utf8_lossy(&output.stdout));
     }
     let folder = jars.clone();
     // Signals are handled meanwhile.

@@ -9,20 +9,21 @@ mod check;
 mod cluster;
 mod config;
 mod dump;
+mod duration;
 mod history;
 mod install_scripts;
 mod internal;
-pub mod launcher;
+mod launcher;
 mod manual;
 mod maven;
 mod moves;
 mod node_file;
 mod output;
+mod overview;
 mod partition;
 mod progress;
 mod quickstart;
 mod recover;
-mod running_servers;
 mod server;
 mod serves;
 mod split;
@@ -33,21 +34,14 @@ mod target;
 mod tool;
 mod usage;
 
-use std::{
-    fs,
-    os::unix::fs::MetadataExt,
-    path::{Path, PathBuf},
-    process::ExitCode,
-    sync::mpsc,
-    thread,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+use std::{env, path::PathBuf};
+
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use kraftd::{
+    failure::{Failure, Outcome},
+    machine::ServerArguments,
+    server::signals,
 };
-
-use clap::{CommandFactory, Parser, Subcommand};
-use kraftd::{console::complain, server::signals, supervisor::as_owner};
-use rustix::process::geteuid;
-
-use self::output::exit_code;
 
 /// The release of Kafka whose commands kraftd replaces.
 const KAFKA_RELEASE: &str = "4.4.0";
@@ -63,7 +57,7 @@ pub struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Run a controller (`kafka-server-start.sh`).
-    Server(server::Arguments),
+    Server(ServerArguments),
     /// Check the configuration files of a cluster before its nodes are started.
     Check(check::Arguments),
     /// Print the configuration of a node and the origin of each value.
@@ -127,61 +121,63 @@ pub struct ConfigFile {
     config: PathBuf,
 }
 
-/// Reports an error in the command line, or prints the help that it asks for.
-pub fn explain(error: &clap::Error) -> ExitCode {
-    if !error.use_stderr() {
-        let _ended = error.print();
-        return ExitCode::SUCCESS;
+/// Runs the command line of this process.
+pub fn run() -> Outcome {
+    if let Some(words) = launcher::words() {
+        return launcher::run(&words);
     }
-    let explained = usage::without_passwords(&error.render().to_string());
-    complain!("{}", explained.trim_end());
-    let words: Vec<String> = std::env::args_os()
-        .map(|word| word.to_string_lossy().into_owned())
-        .collect();
-    if words.get(1).is_some_and(|word| word == "chaos") {
-        return ExitCode::from(chaos::COULD_NOT_RUN);
+    let matches = overview::grouped(Arguments::command()).try_get_matches();
+    match matches.and_then(|it| Arguments::from_arg_matches(&it)) {
+        Ok(arguments) => perform(arguments),
+        Err(error) if error.use_stderr() => Err(explain(&error)),
+        Err(help) => {
+            let _ended = help.print();
+            Ok(())
+        }
     }
-    if usage::lacks_cluster_id(&words) {
-        complain!("{}", usage::NO_CLUSTER_ID);
-        return ExitCode::FAILURE;
-    }
-    let command = Arguments::command();
-    if let Some(hint) = usage::storage_hint(error, &command) {
-        complain!("{hint}");
-    }
-    if words.get(1).is_some_and(|word| word == "storage")
-        && let Some(storage) = command.find_subcommand("storage")
-        && let Some(sentence) = usage::storage_sentence(error, storage)
-    {
-        complain!("{sentence}");
-    }
-    // Kafka's tools use this exit code for all errors.
-    ExitCode::FAILURE
 }
 
-/// Runs the command.
-pub fn run(arguments: Arguments) -> ExitCode {
-    if let Err(error) = signals::restore() {
-        return fail(format!("cannot handle signals: {error}"));
+/// Describes an error in the command line.
+fn explain(error: &clap::Error) -> Failure {
+    let mut lines = vec![usage::without_passwords(
+        error.render().to_string().trim_end(),
+    )];
+    let words = Vec::from_iter(env::args_os().map(|word| word.to_string_lossy().into_owned()));
+    let all = Arguments::command();
+    match words.get(1).map(String::as_str) {
+        Some("chaos") => return Failure::from(lines.concat()).with_code(chaos::COULD_NOT_RUN),
+        Some("storage") if usage::lacks_cluster_id(&words) => {
+            lines.push(usage::NO_CLUSTER_ID.to_owned())
+        }
+        Some(name @ "storage") => lines.extend(
+            all.find_subcommand(name)
+                .and_then(|it| usage::storage_sentence(error, it)),
+        ),
+        _ => lines.extend(usage::storage_hint(error, &all)),
     }
+    lines.join("\n").into()
+}
+
+fn perform(arguments: Arguments) -> Outcome {
+    signals::restore().map_err(|error| format!("cannot handle signals: {error}"))?;
     match arguments.command {
         Command::Server(arguments) => server::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Config(arguments) => config::run(&arguments),
         Command::Split(arguments) => split::run(&arguments),
         Command::Dump(arguments) => dump::run(&arguments),
-        Command::Status(arguments) => exit_code(status::run(arguments)),
-        Command::Broker(command) => exit_code(broker::run(&command)),
-        Command::Partition(command) => exit_code(partition::run(&command)),
-        Command::History(arguments) => exit_code(history::run(&arguments)),
-        Command::Rebalance(arguments) => exit_code(moves::rebalance(&arguments)),
-        Command::Backup(arguments) => exit_code(backup::run(&arguments)),
+        Command::Status(arguments) => status::run(arguments),
+        Command::Broker(command) => broker::run(&command),
+        Command::Partition(command) => partition::run(&command),
+        Command::History(arguments) => history::run(&arguments),
+        Command::Rebalance(arguments) => moves::rebalance(&arguments),
+        Command::Backup(arguments) => backup::run(&arguments),
         Command::Stop(arguments) => stop::run(&arguments),
         Command::Storage(command) => storage::run(command),
         Command::Recover(arguments) => recover::run(&arguments),
-        Command::Adopt(arguments) => adopt::run(&arguments),
+        Command::Adopt(arguments) => adopt::run(arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
-        Command::Quickstart(arguments) => quickstart::run(arguments),
+        Command::Quickstart(arguments) => quickstart::run(&arguments),
         Command::Chaos(arguments) => chaos::run(arguments),
         Command::Manual(arguments) => manual::run(&arguments),
         Command::InstallScripts(arguments) => install_scripts::run(&arguments),
@@ -190,41 +186,4 @@ pub fn run(arguments: Arguments) -> ExitCode {
         Command::AsOwnerOf(arguments) => internal::as_owner_of(&arguments),
         Command::NodeOf(arguments) => internal::node_of(&arguments),
     }
-}
-
-/// Returns the time in milliseconds since 1970.
-fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.unwrap_or_default().as_millis() as i64
-}
-
-/// How long a command waits for a disk that may hang.
-const DISK_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Returns what is read from a disk, or `None` if the disk takes too long.
-fn read_with_timeout<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    let (done, result) = mpsc::channel();
-    let thread = thread::Builder::new().spawn(move || done.send(read()));
-    thread.ok()?;
-    result.recv_timeout(DISK_TIMEOUT).ok()
-}
-
-/// Returns advice if a directory belongs to another user. That user's node could not open files that this process
-/// creates there.
-fn advice_for_owner(dir: &Path) -> Option<String> {
-    let own = geteuid().as_raw();
-    let owner = fs::metadata(dir).map_or(own, |dir| dir.uid());
-    (owner != own).then(|| {
-        let (shown, owner) = (dir.display(), as_owner::user_name(owner));
-        format!(
-            "{shown} belongs to {owner}, and the node could not open files that another user creates there. Run this \
-             command as {owner}"
-        )
-    })
-}
-
-/// Reports an error on standard error, and returns the exit code of Kafka's tools.
-fn fail(error: impl std::fmt::Display) -> ExitCode {
-    complain!("{error}");
-    ExitCode::FAILURE
 }

@@ -5,19 +5,17 @@
 use std::{
     env, fs,
     path::{Path, PathBuf},
-    process::ExitCode,
 };
 
 use kraftd::{
     config::{ConfigError, Environment, PROVIDERS, Problem, values::Values},
+    failure::{Failure, Outcome, fail},
+    machine::running_servers::{self, Server},
     supervisor::as_owner,
 };
 use rustix::process::{Pid, geteuid};
 
-use super::{
-    fail, quickstart,
-    running_servers::{self, Server},
-};
+use super::quickstart;
 
 const DEFAULT_FILE: &str = "config/controller.properties";
 
@@ -52,14 +50,14 @@ impl Owned {
 /// Returns the file that the command line names, or else the one of the running node. If that node belongs to
 /// another user, the command is run with that user's rights, and `Err` holds its exit code. `Err` also means
 /// that no file was found.
-pub fn named_or_found(named: Option<&Path>, command: &str) -> Result<NodeFile, ExitCode> {
+pub fn named_or_found(named: Option<&Path>, command: &str) -> Outcome<NodeFile> {
     if let Some(path) = named {
         return Ok(NodeFile {
             process: own_server(path),
             ..NodeFile::at(path)
         });
     }
-    let found = find().map_err(fail)?;
+    let found = find()?;
     match found.run_as_owner(command) {
         Some(ended) => Err(ended),
         None => Ok(found),
@@ -102,7 +100,7 @@ impl NodeFile {
 
     /// If the file was found through another user's process, runs the command with that user's rights, because
     /// root must not read files that other users name. Returns its exit code.
-    fn run_as_owner(&self, command: &str) -> Option<ExitCode> {
+    fn run_as_owner(&self, command: &str) -> Option<Failure> {
         let foreign = self.process.filter(Owned::is_foreign);
         let owner = foreign.filter(|_| geteuid().is_root())?.pid;
         let mut words: Vec<String> = command.split(' ').map(str::to_owned).collect();
@@ -114,7 +112,7 @@ impl NodeFile {
         // The options that were typed come last, because the last override of a property wins.
         words.extend(typed);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        Some(as_owner::show(owner, &words).unwrap_or_else(fail))
+        Some(as_owner::show(owner, &words).map_or_else(Into::into, Failure::exit))
     }
 }
 
@@ -129,7 +127,7 @@ fn own_server(path: &Path) -> Option<Owned> {
     processes.find(|process| !process.is_foreign())
 }
 
-fn find() -> Result<NodeFile, String> {
+fn find() -> Outcome<NodeFile> {
     // The files of some servers are not accessible: those in containers, and those whose directories are
     // private.
     let running = running_servers::kraftd_servers().into_iter();
@@ -144,7 +142,7 @@ fn find() -> Result<NodeFile, String> {
     choose(running.collect(), Path::new(DEFAULT_FILE))
 }
 
-fn choose(mut running: Vec<NodeFile>, default: &Path) -> Result<NodeFile, String> {
+fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
     let canonical = |path: &Path| fs::canonicalize(path).ok();
     let is_default = |it: &NodeFile| canonical(&it.path) == canonical(default);
     let of_default = running.iter().position(is_default);
@@ -152,11 +150,11 @@ fn choose(mut running: Vec<NodeFile>, default: &Path) -> Result<NodeFile, String
         (1, _) => Ok(running.remove(0)),
         (_, Some(at)) => Ok(running.remove(at)),
         (0, None) if default.is_file() => Ok(NodeFile::at(default)),
-        (0, None) => Err(format!(
+        (0, None) => fail!(
             "specify the node's configuration file: no running kraftd server was found on this machine, and {} does \
              not exist",
             default.display()
-        )),
+        ),
         // They form one quorum, so any of them will do.
         _ if quickstart::are_controllers(running.iter().map(|it| it.path.as_path())) => {
             running.sort_by(|one, other| one.path.cmp(&other.path));
@@ -165,10 +163,10 @@ fn choose(mut running: Vec<NodeFile>, default: &Path) -> Result<NodeFile, String
         _ => {
             let files = running.iter().map(|it| it.path.display().to_string());
             let files: Vec<String> = files.collect();
-            Err(format!(
+            fail!(
                 "several kraftd servers are running on this machine; specify the file of one: {}",
                 files.join(", ")
-            ))
+            )
         }
     }
 }
@@ -226,13 +224,13 @@ mod tests {
         let run = || node(&one, &["node.id=7"]);
         assert_eq!(choose(vec![run()], &sample), Ok(run()));
         assert_eq!(choose(vec![], &sample), Ok(node(&sample, &[])));
-        let said = choose(vec![], &missing).expect_err("no file");
+        let said = choose(vec![], &missing).expect_err("no file").to_string();
         assert!(
             said.starts_with("specify the node's configuration file: "),
             "{said}"
         );
         let both = || vec![run(), node(&two, &[])];
-        let said = choose(both(), &sample).expect_err("two");
+        let said = choose(both(), &sample).expect_err("two").to_string();
         let files = format!("{}, {}", one.display(), two.display());
         assert!(said.ends_with(&files), "{said}");
         assert_eq!(choose(both(), &two), Ok(node(&two, &[])));

@@ -1,36 +1,24 @@
 //! What the commands that print lists have in common.
 
-use std::{
-    io::{self, BufWriter, ErrorKind, Write},
-    process::ExitCode,
-    time::Duration,
-};
+use std::io::{self, BufWriter, ErrorKind, Write};
 
 use chrono::DateTime;
 use kraftd::{
     console,
+    failure::{Outcome, fail},
     status::text::{columns, span},
 };
 use serde::Serialize;
 
-use super::fail;
-
 /// Maximum number of partitions in the table of a verdict or a plan.
 pub const MAX_ROWS: usize = 20;
 
-/// The result of a command. `Err` holds the exit code, after the reason was printed.
-pub type Done = Result<(), ExitCode>;
-
-pub fn exit_code(done: Done) -> ExitCode {
-    done.err().unwrap_or(ExitCode::SUCCESS)
-}
-
 /// Runs a function that writes to standard output. It is no error if the reader closes the output, as `| head` does.
-pub fn print(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Done {
+pub fn print(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Outcome {
     let mut out = BufWriter::with_capacity(1 << 16, console::Output);
     match write(&mut out).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            Err(fail(format!("cannot write: {error}")))
+            fail!("cannot write: {error}")
         }
         Ok(()) | Err(_) => Ok(()),
     }
@@ -41,7 +29,7 @@ pub fn print_json<T: Serialize>(
     head: serde_json::Value,
     name: &str,
     items: impl Iterator<Item = T>,
-) -> Done {
+) -> Outcome {
     print(|out| {
         write!(out, "{{")?;
         for (key, value) in head.as_object().into_iter().flatten() {
@@ -89,21 +77,4 @@ pub fn age(now_ms: i64, since_ms: Option<i64>, snapshot_ms: Option<i64>) -> Stri
 pub fn time(ms: i64) -> Option<String> {
     let time = DateTime::from_timestamp_millis(ms)?;
     Some(time.format("%Y-%m-%d %H:%M:%S UTC").to_string())
-}
-
-/// Parses a duration such as `90s`.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let units = [
-        ("ms", 1e-3),
-        ("s", 1.0),
-        ("m", 60.0),
-        ("h", 3600.0),
-        ("d", 86_400.0),
-    ];
-    let factor = units.iter().find(|(name, _)| *name == unit);
-    let seconds = number.parse::<f64>().ok().zip(factor);
-    let seconds = seconds.map(|(number, (_, factor))| number * factor);
-    let parsed = seconds.and_then(|it| Duration::try_from_secs_f64(it).ok());
-    parsed.ok_or_else(|| "expected a number with the unit ms, s, m, h or d, such as 90s".to_owned())
 }

@@ -7,10 +7,12 @@ use std::{
 
 use kraftd::{
     console::complain,
+    failure::{Outcome, fail},
     inspect::{
         Replica, Since, Start,
         partitions::{Filter, PartitionRow},
     },
+    machine::now_ms,
     metadata::overview::Condition,
     protocol::NodeId,
     words::{escaped, joined},
@@ -18,8 +20,8 @@ use kraftd::{
 use serde_json::json;
 
 use super::{
-    broker_ids, fail, now_ms,
-    output::{self, Done},
+    broker_ids,
+    output::{self},
     target,
 };
 
@@ -56,7 +58,7 @@ pub struct Arguments {
     target: target::Arguments,
 }
 
-pub fn run(Command::List(arguments): &Command) -> Done {
+pub fn run(Command::List(arguments): &Command) -> Outcome {
     let cluster = arguments.target.cluster("partition list")?;
     let replica = cluster.read::<Since>(Start::Oldest)?;
     let state = replica.state();
@@ -67,9 +69,9 @@ pub fn run(Command::List(arguments): &Command) -> Done {
         .find(|it| !state.topics.contains(it))
     {
         let topic = escaped(topic);
-        return Err(fail(format!(
+        return fail!(
             "There is no topic {topic}. `kraftd history --topic {topic}` shows whether it was deleted."
-        )));
+        );
     }
     let conditions = [
         arguments.offline.then_some(Condition::Offline),

@@ -1,12 +1,13 @@
 //! `kraftd serves COMMAND ARGUMENTS`: decides whether Kafka's own script or kraftd runs a command, if both are
 //! installed in the same directory (`install_scripts.rs`). Kafka's script runs it if it concerns only a broker.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::path::PathBuf;
 
 use clap::{ArgMatches, CommandFactory};
 use kraftd::{
     config::{Environment, values::Values},
     console::say,
+    failure::Outcome,
 };
 
 #[derive(clap::Args)]
@@ -18,14 +19,14 @@ pub struct Arguments {
     arguments: Vec<String>,
 }
 
-pub fn run(arguments: &Arguments) -> ExitCode {
+pub fn run(arguments: &Arguments) -> Outcome {
     let is_of_broker = named_file(arguments).is_some_and(|(file, overrides)| {
         // If the file has errors, kraftd runs the command and reports them.
         let values = Values::read(&file, &overrides, &Environment::of_process());
         values.is_ok_and(|values| is_of_broker(&values))
     });
     say!("{}", if is_of_broker { "kafka" } else { "kraftd" });
-    ExitCode::SUCCESS
+    Ok(())
 }
 
 fn is_of_broker(values: &Values) -> bool {

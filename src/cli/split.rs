@@ -4,12 +4,12 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::ExitCode,
 };
 
 use kraftd::{
     config::{CheckedFile, Environment, Identity},
     console::{complain, say},
+    failure::{Outcome, fail},
     files,
     log::{kafka, meta_properties},
     supervisor::{
@@ -19,8 +19,6 @@ use kraftd::{
     },
     words::shell_word,
 };
-
-use super::fail;
 
 /// The words in the first line of each new file.
 const MADE: &str = "by `kraftd split`";
@@ -41,37 +39,26 @@ pub struct Arguments {
     overwrite: bool,
 }
 
-pub fn run(arguments: &Arguments) -> ExitCode {
-    match split(arguments) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(error),
-    }
-}
-
-fn split(arguments: &Arguments) -> Result<(), String> {
+pub fn run(arguments: &Arguments) -> Outcome {
     let file = &arguments.file;
-    let CheckedFile { identity, warnings } =
-        CheckedFile::load(file).map_err(|error| error.to_string())?;
+    let CheckedFile { identity, warnings } = CheckedFile::load(file)?;
     if !(identity.is_broker && identity.is_controller) {
-        return Err(format!(
+        return fail!(
             "{}: process.roles={} has only one role. Only a file with process.roles=broker,controller \
              can be split",
             file.display(),
             identity.values.text("process.roles").unwrap_or_default()
-        ));
+        );
     }
     for warning in warnings {
         complain!("{}: {warning}", file.display());
     }
     let environment = Environment::of_process();
-    let layout = match (
-        Layout::read(&identity).map_err(|error| error.to_string())?,
-        arguments.broker_id,
-    ) {
+    let layout = match (Layout::read(&identity)?, arguments.broker_id) {
         (Layout::New { .. }, broker_id) => Layout::New { broker_id },
         (adopted, None) => adopted,
         (_, Some(_)) => {
-            return Err("--broker-id: the broker of an adopted node keeps its id".to_owned());
+            return fail!("--broker-id: the broker of an adopted node keeps its id");
         }
     };
     let role_files = RoleFiles::of(file, &[], &environment, &identity, layout, MADE);
@@ -90,7 +77,7 @@ fn split(arguments: &Arguments) -> Result<(), String> {
     }
     fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
     for (path, role_file) in written {
-        role_file.write(path).map_err(|error| error.to_string())?;
+        role_file.write(path)?;
     }
     say!(
         "{}: process.roles=controller, {}",
@@ -145,15 +132,15 @@ fn paths(arguments: &Arguments, dir: &Path) -> [PathBuf; 2] {
 }
 
 /// Refuses to replace an existing file with other content.
-fn refuse_to_replace(path: &Path, role_file: &RoleFile) -> Result<(), String> {
+fn refuse_to_replace(path: &Path, role_file: &RoleFile) -> Outcome {
     match files::read(path).map(|found| found == role_file.text) {
         Ok(true) => Ok(()),
         Err(_) if !path.is_file() => Ok(()),
-        Ok(false) | Err(_) => Err(format!(
+        Ok(false) | Err(_) => fail!(
             "{} already exists, so nothing was written. Use --out to choose another directory, or --overwrite to \
              replace it.",
             path.display()
-        )),
+        ),
     }
 }
 
@@ -167,9 +154,9 @@ fn describe(role_file: &RoleFile) -> String {
 }
 
 /// Warns about existing data, which the split does not move.
-fn report_existing_data(file: &Path, identity: &Identity, layout: Layout) -> Result<(), String> {
+fn report_existing_data(file: &Path, identity: &Identity, layout: Layout) -> Outcome {
     for dir in identity.all_dirs() {
-        let found = meta_properties::read(&dir).map_err(|error| error.to_string())?;
+        let found = meta_properties::read(&dir)?;
         let Some(found) = found else { continue };
         say!(
             "\n{} is formatted for cluster {}: format the broker with the same cluster id.",

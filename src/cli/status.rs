@@ -3,24 +3,23 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    process::ExitCode,
     time::Duration,
 };
 
 use kraftd::{
     config::Identity,
-    console::say,
+    console::{complain, say},
+    failure::{Failure, Outcome},
     inspect::{ReadError, Start},
     log::meta_properties,
+    machine::read_with_timeout,
     status::{Report, Reporter, text},
     supervisor::layout::Layout,
 };
 use terminal_size::{Width, terminal_size_of};
 
 use super::{
-    fail,
-    output::Done,
-    read_with_timeout,
+    duration,
     target::{self, Cluster},
 };
 
@@ -32,15 +31,15 @@ pub struct Arguments {
     /// Print one JSON object instead of text.
     #[arg(long)]
     json: bool,
-    /// How long to wait for the voters, in milliseconds. The command returns as soon as all have responded.
-    #[arg(long, default_value_t = 2000, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..))]
-    timeout: u64,
+    /// How long to wait for voters that do not respond. A bare number means milliseconds.
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = duration::or_milliseconds)]
+    timeout: Duration,
     #[command(flatten)]
     target: target::Arguments,
 }
 
-pub fn run(mut arguments: Arguments) -> Done {
-    let timeout = Duration::from_millis(arguments.timeout);
+pub fn run(mut arguments: Arguments) -> Outcome {
+    let timeout = arguments.timeout;
     arguments.target.config = arguments.file.or(arguments.target.config);
     let cluster = arguments.target.cluster_with("status", timeout)?;
     let report = match &cluster.node {
@@ -48,12 +47,12 @@ pub fn run(mut arguments: Arguments) -> Done {
         None => remote(&cluster)?,
     };
     let output = if arguments.json {
-        serde_json::to_string_pretty(&report).map_err(fail)?
+        serde_json::to_string_pretty(&report)?
     } else {
         for_terminal(&report)
     };
     say!("{}", output.trim_end());
-    report.is_working().then_some(()).ok_or(ExitCode::FAILURE)
+    report.is_working().then_some(()).ok_or(Failure::REPORTED)
 }
 
 fn of_node(file: &Path, identity: &Identity, timeout: Duration) -> Report {
@@ -69,15 +68,18 @@ fn of_node(file: &Path, identity: &Identity, timeout: Duration) -> Report {
     Reporter::new(file, identity, cluster_id).report(timeout)
 }
 
-fn remote(cluster: &Cluster) -> Result<Report, ExitCode> {
+fn remote(cluster: &Cluster) -> Outcome<Report> {
     let metadata = || {
-        let replica = cluster.read::<()>(Start::Newest).ok()?;
+        let replica = cluster
+            .read::<()>(Start::Newest)
+            .inspect_err(|it| complain!("{it}"))
+            .ok()?;
         let mut health = replica.state().health(&cluster.options());
         // Only a controller knows whether these elections were recent.
         health.replaced_leaders.clear();
         Some(health)
     };
-    Report::remote(&cluster.target, metadata).map_err(|error| fail(ReadError::from(error)))
+    Report::remote(&cluster.target, metadata).map_err(|error| ReadError::from(error).into())
 }
 
 /// Formats the report for the width of the terminal. Output to a file or a pipe is not wrapped, so that scripts can parse it.

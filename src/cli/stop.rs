@@ -5,23 +5,21 @@ use std::{
     collections::BTreeSet,
     env, fs, io,
     path::{Path, PathBuf},
-    process::ExitCode,
     thread,
     time::{Duration, Instant},
 };
 
 use kraftd::{
     console::{complain, say},
+    failure::{Failure, Outcome, fail},
+    machine::running_servers::{self, Kind, Process, Server},
     procfs,
     protocol::NodeId,
     supervisor::nodes::POLL,
 };
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{
-    fail,
-    running_servers::{self, Kind, Process, Server},
-};
+use super::duration;
 
 /// Kafka's message if no server matches. `kraftd cluster` looks for it in the output of its hosts.
 pub const NO_SERVER: &str = "No kafka server to stop";
@@ -30,8 +28,8 @@ pub const NO_SERVER: &str = "No kafka server to stop";
 /// release, so these words must not change.
 pub const STILL_RUNS: &str = "still runs after";
 
-/// How many seconds `--wait` waits if it has no number.
-const DEFAULT_WAIT_SECONDS: u64 = 60;
+/// How long `--wait` waits if the next word is no duration.
+const DEFAULT_WAIT: Duration = Duration::from_secs(60);
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -41,9 +39,9 @@ pub struct Arguments {
     /// Stop only the node with this id.
     #[arg(long, value_name = "ID", value_parser = node_id)]
     node_id: Option<NodeId>,
-    /// Wait until the nodes have exited, and fail if that takes longer than SECONDS (default: 60). A controller keeps
-    /// running for up to 10 seconds while brokers shut down.
-    #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "60")]
+    /// Wait until the nodes have exited, and fail if that takes longer than TIME (default: 60s). A bare number means
+    /// seconds. A controller keeps running for up to 10 seconds while brokers shut down.
+    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "60")]
     wait: Option<String>,
     /// Also stop Java Kafka servers, as Kafka's own script does.
     #[arg(long)]
@@ -74,14 +72,7 @@ const SIGNALS: &[(&str, Signal)] = &[
     ("ABRT", Signal::ABORT),
 ];
 
-pub fn run(arguments: &Arguments) -> ExitCode {
-    match stop(arguments) {
-        Ok(code) => code,
-        Err(error) => fail(error),
-    }
-}
-
-fn stop(arguments: &Arguments) -> Result<ExitCode, String> {
+pub fn run(arguments: &Arguments) -> Outcome {
     let signal = signal()?;
     if arguments.node_id.is_some() && arguments.process_role.is_some() {
         say!(
@@ -101,20 +92,24 @@ fn stop(arguments: &Arguments) -> Result<ExitCode, String> {
     if wanted.is_empty() {
         // Kafka's script also prints this to standard output.
         say!("{NO_SERVER}");
-        return Ok(ExitCode::FAILURE);
+        return Err(Failure::REPORTED);
     }
-    let Outcome {
+    let Signalled {
         signalled,
         mut failures,
     } = signal_all(&wanted, &processes, signal);
     if let Some(wait) = &arguments.wait {
-        let timeout = Duration::from_secs(wait.parse().unwrap_or(DEFAULT_WAIT_SECONDS));
-        failures.extend(wait_for_end(&signalled, timeout).err());
+        let timeout = duration::or_seconds(wait).unwrap_or(DEFAULT_WAIT);
+        failures.extend(
+            wait_for_end(&signalled, timeout)
+                .err()
+                .map(|it| it.to_string()),
+        );
     }
     if failures.is_empty() {
-        Ok(ExitCode::SUCCESS)
+        Ok(())
     } else {
-        Err(failures.join("\n"))
+        Err(failures.join("\n").into())
     }
 }
 
@@ -122,8 +117,8 @@ fn stop(arguments: &Arguments) -> Result<ExitCode, String> {
 /// configuration file there.
 fn warn_about_ignored_arguments(arguments: &Arguments) {
     let mut words = arguments.ignored.clone();
-    let no_seconds = |word: &&String| word.parse::<u64>().is_err();
-    words.extend(arguments.wait.iter().filter(no_seconds).cloned());
+    let is_no_duration = |word: &&String| duration::or_seconds(word).is_err();
+    words.extend(arguments.wait.iter().filter(is_no_duration).cloned());
     if !words.is_empty() {
         complain!(
             "ignoring {}. To stop a single node, use --node-id=N",
@@ -156,17 +151,21 @@ fn with_quickstarts<'a>(wanted: Vec<&'a Process>, processes: &'a [Process]) -> V
 
 /// The processes that got the signal, and the errors for the others.
 #[derive(Default)]
-struct Outcome<'a> {
+struct Signalled<'a> {
     signalled: Vec<&'a Process>,
     failures: Vec<String>,
 }
 
 /// Sends the signal to all processes, to Java's first: its brokers need permission from a controller, which
 /// waits for them ([`kraftd::stopping`]).
-fn signal_all<'a>(wanted: &[&'a Process], processes: &'a [Process], signal: Signal) -> Outcome<'a> {
+fn signal_all<'a>(
+    wanted: &[&'a Process],
+    processes: &'a [Process],
+    signal: Signal,
+) -> Signalled<'a> {
     // These signals end a supervisor before it can stop its nodes, so the nodes need them as well.
     let ends = [Signal::KILL, Signal::ABORT].contains(&signal);
-    let mut outcome = Outcome::default();
+    let mut outcome = Signalled::default();
     let (java, ours): (Vec<&Process>, Vec<&Process>) = wanted
         .iter()
         .copied()
@@ -184,7 +183,7 @@ fn signal_all<'a>(wanted: &[&'a Process], processes: &'a [Process], signal: Sign
     outcome
 }
 
-impl<'a> Outcome<'a> {
+impl<'a> Signalled<'a> {
     fn signal(&mut self, process: &'a Process, signal: Signal) {
         // Reading files since the process was found may have taken seconds. Another process may have its id
         // now.
@@ -203,7 +202,7 @@ impl<'a> Outcome<'a> {
     }
 }
 
-fn wait_for_end(processes: &[&Process], timeout: Duration) -> Result<(), String> {
+fn wait_for_end(processes: &[&Process], timeout: Duration) -> Outcome {
     let started = Instant::now();
     for process in processes {
         while process.runs() {
@@ -211,15 +210,15 @@ fn wait_for_end(processes: &[&Process], timeout: Duration) -> Result<(), String>
                 let has_exited = procfs::has_exited(process.pid);
                 let (process, seconds) = (process.describe(), timeout.as_secs());
                 if has_exited {
-                    return Err(format!(
+                    return fail!(
                         "{process} has exited, but is still blocked on disk I/O (check dmesg and iostat). Its \
                          directory stays locked until the disk responds."
-                    ));
+                    );
                 }
-                return Err(format!(
+                return fail!(
                     "{process} {STILL_RUNS} {seconds} s. Its log says what it is waiting for. Increase --wait to wait \
                      longer, or set SIGNAL=KILL to kill it."
-                ));
+                );
             }
             thread::sleep(POLL);
         }
@@ -283,7 +282,7 @@ fn is_same_file(one: &Path, other: &Path) -> bool {
 }
 
 /// Returns the signal that the variable `SIGNAL` names, or SIGTERM if it is not set.
-fn signal() -> Result<Signal, String> {
+fn signal() -> Outcome<Signal> {
     let text = env::var("SIGNAL").unwrap_or_default();
     let text = text.trim().to_ascii_uppercase();
     let name = text.strip_prefix("SIG").unwrap_or(&text);
@@ -293,10 +292,7 @@ fn signal() -> Result<Signal, String> {
         (_, Some((_, signal))) => Ok(*signal),
         (_, None) => {
             let known: Vec<&str> = SIGNALS.iter().map(|(name, _)| *name).collect();
-            Err(format!(
-                "SIGNAL={text}: expected one of {}",
-                known.join(", ")
-            ))
+            fail!("SIGNAL={text}: expected one of {}", known.join(", "))
         }
     }
 }

@@ -1,11 +1,8 @@
 //! The options with which a command names a running quorum, and the copy of its metadata.
 
 use std::{
-    collections::BTreeMap,
     mem,
     path::{Path, PathBuf},
-    process::ExitCode,
-    sync::Arc,
     thread,
     time::Duration,
 };
@@ -14,25 +11,37 @@ use kraftd::{
     client::{connection::Connector, remote_log, target::Target},
     config::{ClientSecurity, Identity, WarningKind},
     console::complain,
-    inspect::{ReadError, Replica, Start},
-    metadata::{self, ReplayHook, configs::MIN_INSYNC_REPLICAS},
-    protocol::NodeId,
+    failure::{Failure, Outcome},
+    inspect::{ReadError, Replica, Start, options_of},
+    metadata::{self, ReplayHook},
 };
 
-use super::{fail, node_file, output::Done, progress::Bar};
+use super::{node_file, progress::Bar};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The options of Kafka's own tools. Every command that asks a quorum has them.
 #[derive(clap::Args)]
 #[group(skip)]
-#[command(next_help_heading = "Which cluster")]
-pub struct Arguments {
+pub struct Remote {
     /// The addresses of one or more controllers, separated by commas.
-    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', value_parser = address, conflicts_with_all = ["config", "overrides"])]
-    bootstrap_controller: Vec<(String, u16)>,
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', value_parser = address)]
+    pub bootstrap_controller: Vec<(String, u16)>,
     /// A file with the security settings of Kafka's admin client: security.protocol, ssl.* and sasl.*.
-    #[arg(long, value_name = "FILE", requires = "bootstrap_controller")]
-    command_config: Option<PathBuf>,
+    #[arg(long, value_name = "FILE")]
+    pub command_config: Option<PathBuf>,
+}
+
+#[derive(clap::Args)]
+#[group(skip)]
+#[command(
+    next_help_heading = "Which cluster",
+    mut_arg("bootstrap_controller", |it| it.conflicts_with_all(["config", "overrides"])),
+    mut_arg("command_config", |it| it.requires("bootstrap_controller"))
+)]
+pub struct Arguments {
+    #[command(flatten)]
+    pub remote: Remote,
     /// The configuration file of a node, instead of addresses. Defaults to the file of the `kraftd server` that is running
     /// on this machine, or else config/controller.properties.
     #[arg(short = 'c', long = "config", value_name = "FILE")]
@@ -49,32 +58,49 @@ pub struct Cluster {
     pub node: Option<(PathBuf, Identity)>,
 }
 
+impl Remote {
+    /// Returns a connector with the security settings in this file, or else in that of `--command-config`.
+    pub fn connector(&self, file: Option<&Path>, timeout: Duration) -> Outcome<Connector> {
+        let Some(file) = file.or(self.command_config.as_deref()) else {
+            return Ok(Connector::new(timeout));
+        };
+        let security = ClientSecurity::load(file)?;
+        security
+            .warning
+            .iter()
+            .for_each(|it| complain!("{}: {it}", file.display()));
+        Ok(Connector::secured(security, timeout))
+    }
+
+    /// Returns the quorum at these addresses. The file of a `node` stands in for `--command-config`.
+    pub fn target(&self, node: Option<&Path>, timeout: Duration) -> Outcome<Target> {
+        let connector = match node {
+            Some(file) => Connector::of(&Identity::load(file, &[])?, timeout),
+            None => self.connector(None, timeout)?,
+        };
+        Ok(Target {
+            servers: self.bootstrap_controller.clone(),
+            connector,
+        })
+    }
+}
+
 impl Arguments {
-    /// `command` has the words of the command, such as `broker list`. `Err` holds the exit code if there is nothing left to
-    /// do, see [`node_file::named_or_found`].
-    pub fn cluster(&self, command: &str) -> Result<Cluster, ExitCode> {
+    /// `command` has the words of the command, such as `broker list`. It may be run again as another user, see
+    /// [`node_file::named_or_found`].
+    pub fn cluster(&self, command: &str) -> Outcome<Cluster> {
         self.cluster_with(command, remote_log::TIMEOUT)
     }
 
-    /// Returns a connector with the security settings in this file, or else in that of `--command-config`.
-    pub fn connector(&self, file: Option<&Path>, timeout: Duration) -> Result<Connector, ExitCode> {
-        Ok(match file.or(self.command_config.as_deref()) {
-            Some(file) => Connector::secured(ClientSecurity::load(file).map_err(fail)?, timeout),
-            None => Connector::new(timeout),
-        })
-    }
-
-    pub fn cluster_with(&self, command: &str, timeout: Duration) -> Result<Cluster, ExitCode> {
-        if !self.bootstrap_controller.is_empty() {
-            let connector = self.connector(None, timeout)?;
-            let servers = self.bootstrap_controller.clone();
-            let target = Target { servers, connector };
+    pub fn cluster_with(&self, command: &str, timeout: Duration) -> Outcome<Cluster> {
+        if !self.remote.bootstrap_controller.is_empty() {
+            let target = self.remote.target(None, timeout)?;
             return Ok(Cluster { target, node: None });
         }
         let mut file = node_file::named_or_found(self.config.as_deref(), command)?;
         file.overrides.extend_from_slice(&self.overrides);
         let identity = file.values().and_then(Identity::of);
-        let identity = identity.map_err(|error| fail(error.in_file(&file.path)))?;
+        let identity = identity.map_err(|error| error.in_file(&file.path))?;
         for warning in &identity.values.warnings {
             if matches!(
                 warning.kind,
@@ -92,15 +118,15 @@ impl Arguments {
 
 impl Cluster {
     /// Copies the metadata, with a progress bar if that takes long.
-    pub fn read<H: ReplayHook + Default>(&self, start: Start) -> Result<Replica<H>, ExitCode> {
-        self.try_read(start).map_err(fail)
+    pub fn read<H: ReplayHook + Default>(&self, start: Start) -> Outcome<Replica<H>> {
+        self.try_read(start).map_err(Failure::from)
     }
 
     /// Copies the newest metadata. While `has_time`, it waits for a quorum that is down.
     pub fn read_patiently<H: ReplayHook + Default>(
         &self,
         has_time: &dyn Fn() -> bool,
-    ) -> Result<Replica<H>, ExitCode> {
+    ) -> Outcome<Replica<H>> {
         let mut has_complained = false;
         loop {
             match self.try_read(Start::Newest) {
@@ -110,7 +136,7 @@ impl Cluster {
                     }
                     thread::sleep(RETRY_INTERVAL);
                 }
-                read => return read.map_err(fail),
+                read => return read.map_err(Failure::from),
             }
         }
     }
@@ -120,7 +146,7 @@ impl Cluster {
         &self,
         replica: &mut Replica<H>,
         has_time: &dyn Fn() -> bool,
-    ) -> Done {
+    ) -> Outcome {
         if replica.refresh().is_err() {
             // Two copies would need twice the memory.
             replica.content = Default::default();
@@ -136,18 +162,6 @@ impl Cluster {
 
     pub fn options(&self) -> metadata::Options {
         options_of(self.node.as_ref().map(|(_, identity)| identity))
-    }
-}
-
-/// Returns options with the `min.insync.replicas` in a node's file.
-pub fn options_of(node: Option<&Identity>) -> metadata::Options {
-    let values = node.map(|it| &it.values);
-    let min_isr = values.and_then(|values| values.set_text(MIN_INSYNC_REPLICAS));
-    let min_isr = min_isr.map(|value| (MIN_INSYNC_REPLICAS.to_owned(), value.to_owned()));
-    metadata::Options {
-        node_id: NodeId::NONE,
-        static_configs: Arc::new(BTreeMap::from_iter(min_isr)),
-        ..Default::default()
     }
 }
 

@@ -28,6 +28,14 @@ pub struct Api {
     pub response: &'static Struct,
 }
 
+/// The request of one API, with the type of its response.
+pub trait Call: Into<Request> {
+    type Answer;
+
+    /// `response` must have been decoded as one of this API.
+    fn answer(response: Response) -> Self::Answer;
+}
+
 macro_rules! apis {
     ($($key:literal $KEY:ident $module:ident $Variant:ident $Request:ident $Response:ident;)*) => {
         /// A request of any API.
@@ -41,6 +49,17 @@ macro_rules! apis {
         pub enum Response {
             $( $Variant($module::$Response), )*
         }
+
+        $( impl Call for $module::$Request {
+            type Answer = $module::$Response;
+
+            fn answer(response: Response) -> Self::Answer {
+                match response {
+                    Response::$Variant(answer) => answer,
+                    _ => unreachable!("a response is decoded with the API key of its request"),
+                }
+            }
+        } )*
 
         impl ApiKey {
             $( pub const $KEY: ApiKey = ApiKey($key); )*

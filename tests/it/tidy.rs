@@ -19,7 +19,9 @@ struct Module {
 const FOR_ALL: [&str; 2] = ["time", "words"];
 
 /// The roots of the crates. They only declare modules, and `main` calls `cli`.
-const ROOTS: [&str; 3] = ["core", "lib", "main"];
+const ROOTS: [&str; 2] = ["lib", "main"];
+/// The folders that hold several modules.
+const CRATES: [&str; 3] = ["core", "node", "tools"];
 
 /// Files outside of the pure modules that the simulation runs, and that are pure, too.
 const PURE_FILES: [&str; 2] = ["log/recovery.rs", "log/loss.rs"];
@@ -92,7 +94,7 @@ const MAX_LINES: usize = 800;
 
 struct Source {
     path: PathBuf,
-    /// First component below src, without `.rs`.
+    /// First component below src and the folder of its crate, without `.rs`.
     module: String,
     /// The code without comments and without its unit tests.
     code: String,
@@ -113,7 +115,10 @@ fn sources() -> Vec<Source> {
         .map(|path| {
             let text = fs::read_to_string(&path).expect("a readable source file");
             let below = path.strip_prefix(&root).expect("a path below src");
-            let first = below.components().next().expect("a file name").as_os_str();
+            let first = below
+                .iter()
+                .find(|part| CRATES.iter().all(|it| part != it))
+                .expect("a file name");
             let module = first.to_string_lossy().trim_end_matches(".rs").to_owned();
             let product = text.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
             let code = product
@@ -304,7 +309,7 @@ fn only_the_driver_performs_effects() {
     for folder in ["src", "tests", "benches", "fuzz/fuzz_targets"] {
         collect(&root.join(folder), &mut files);
     }
-    let of_core = ["src/raft", "src/controller"].map(|folder| root.join(folder));
+    let of_core = ["src/raft", "src/core/controller"].map(|folder| root.join(folder));
     files.retain(|path| !of_core.iter().any(|folder| path.starts_with(folder)));
     // In two parts, because this file is searched, too.
     let variant = concat!("Effect", "::");
@@ -314,7 +319,7 @@ fn only_the_driver_performs_effects() {
         code.any(|line| line.contains(variant))
     };
     files.retain(names_variant);
-    assert_eq!(files, [root.join("src/driver/effects.rs")]);
+    assert_eq!(files, [root.join("src/node/driver/effects.rs")]);
 }
 
 #[test]

@@ -3,13 +3,13 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, Write},
-    process::ExitCode,
     thread,
     time::{Duration, Instant},
 };
 
 use kraftd::{
     console::complain,
+    failure::{Failure, Outcome, fail},
     inspect::can_stop::{Demands, Harm, Inquiry, LostMajority, MAX_SILENCE_MS, Obstacle, Question},
     metadata::{
         State,
@@ -21,8 +21,8 @@ use kraftd::{
 use serde_json::json;
 
 use crate::cli::{
-    broker_ids, fail,
-    output::{self, Done, MAX_ROWS},
+    broker_ids, duration,
+    output::{self, MAX_ROWS},
     progress::Bar,
     target,
 };
@@ -39,7 +39,7 @@ pub struct Arguments {
     #[arg(long)]
     wait: bool,
     /// With --wait: give up after this time, such as 90s or 10m.
-    #[arg(long, value_name = "TIME", requires = "wait", value_parser = output::duration)]
+    #[arg(long, value_name = "TIME", requires = "wait", value_parser = duration::with_unit)]
     timeout: Option<Duration>,
     /// Accept the outage of partitions that can never spare a replica, such as those with only one. Also accepts that of a
     /// quorum with fewer than three voters.
@@ -59,7 +59,7 @@ pub struct Arguments {
     target: target::Arguments,
 }
 
-pub fn run(arguments: &Arguments) -> Done {
+pub fn run(arguments: &Arguments) -> Outcome {
     let began = Instant::now();
     let cluster = arguments.target.cluster("broker can-stop")?;
     let has_time = || arguments.wait && arguments.timeout.is_none_or(|it| began.elapsed() < it);
@@ -74,11 +74,9 @@ pub fn run(arguments: &Arguments) -> Done {
     let mut inquiry = Inquiry::new(demands, cluster.options(), cluster.target.connector.clone());
     let (mut most, bar) = (0, Bar::new("Waiting for replicas"));
     let question = loop {
-        let Some(question) = inquiry.question(&mut replica).map_err(fail)? else {
+        let Some(question) = inquiry.question(&mut replica)? else {
             if !has_time() && began.elapsed() > MAX_LEADERLESS {
-                return Err(fail(
-                    "The leader does not describe its quorum. See `kraftd status`.",
-                ));
+                return fail!("The leader does not describe its quorum. See `kraftd status`.");
             }
             thread::sleep(POLL_INTERVAL);
             cluster.refresh(&mut replica, &has_time)?;
@@ -117,7 +115,7 @@ pub fn run(arguments: &Arguments) -> Done {
             write_assumptions(out, state, &question)
         })?;
     }
-    can_stop.then_some(()).ok_or(ExitCode::FAILURE)
+    can_stop.then_some(()).ok_or(Failure::REPORTED)
 }
 
 fn awaited(question: &Question, count: usize) -> String {

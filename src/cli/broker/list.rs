@@ -3,10 +3,12 @@
 use kraftd::{
     client::quorum,
     console::complain,
+    failure::Outcome,
     inspect::{
         Since, Start,
         brokers::{self, BrokerRow},
     },
+    machine::now_ms,
     metadata::brokers::detection::Detection,
     protocol::ErrorCode,
     status::text::columns,
@@ -15,8 +17,7 @@ use kraftd::{
 use serde_json::json;
 
 use crate::cli::{
-    now_ms,
-    output::{self, Done},
+    output::{self},
     target,
 };
 
@@ -29,7 +30,7 @@ pub struct Arguments {
     target: target::Arguments,
 }
 
-pub fn run(arguments: &Arguments) -> Done {
+pub fn run(arguments: &Arguments) -> Outcome {
     let cluster = arguments.target.cluster("broker list")?;
     let mut replica = cluster.read::<Since>(Start::Oldest)?;
     let quorum = replica

@@ -3,10 +3,9 @@
 mod can_stop;
 mod list;
 
-use super::{
-    moves::{self, maintain},
-    output::Done,
-};
+use kraftd::failure::Outcome;
+
+use super::moves::{self, maintain};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -22,7 +21,7 @@ pub enum Command {
     Resume(maintain::Arguments),
 }
 
-pub fn run(command: &Command) -> Done {
+pub fn run(command: &Command) -> Outcome {
     match command {
         Command::List(arguments) => list::run(arguments),
         Command::CanStop(arguments) => can_stop::run(arguments),

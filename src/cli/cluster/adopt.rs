@@ -5,6 +5,7 @@ use std::{slice, time::Duration};
 
 use kraftd::{
     console::say,
+    failure::{Outcome, fail},
     log::adopted::{Adoption, Stage},
 };
 
@@ -17,7 +18,7 @@ use super::{
 /// permission.
 const WITHOUT_MAJORITY: Duration = Duration::from_secs(15);
 
-pub fn run(hosts: &[Host], timeout: Duration) -> Result<(), String> {
+pub fn run(hosts: &[Host], timeout: Duration) -> Outcome {
     // An adopted node that was left stopped would make the checks of the others fail.
     let is_voter = |it: Adoption| it.stage == Stage::Adopted && it.has_voters_in_log;
     hosts
@@ -35,11 +36,11 @@ pub fn run(hosts: &[Host], timeout: Duration) -> Result<(), String> {
             .map_err(|error| format!("{error}\nNo node was stopped."))?;
         is_rolling |= verdict.one_at_a_time;
         if !verdict.manual_steps.is_empty() {
-            return Err(format!(
+            return fail!(
                 "{}: {}\nThis command cannot do that, so no node was stopped. See \"Nodes with both roles\" in docs/MIGRATION.md.",
                 host.name,
                 verdict.manual_steps.join("\n")
-            ));
+            );
         }
         for warning in &verdict.warnings {
             say!("{}: {warning}", host.name);
@@ -53,7 +54,7 @@ pub fn run(hosts: &[Host], timeout: Duration) -> Result<(), String> {
         true => waiting.iter().try_for_each(|host| one(host, timeout))?,
         false => all_at_once(hosts, &waiting, timeout)?,
     }
-    let adopted: Result<Vec<Host>, String> = hosts.iter().map(Host::read_again).collect();
+    let adopted: Outcome<Vec<Host>> = hosts.iter().map(Host::read_again).collect();
     let adopted = adopted?;
     if !is_rolling {
         adopted.iter().try_for_each(start_one)?;
@@ -62,7 +63,7 @@ pub fn run(hosts: &[Host], timeout: Duration) -> Result<(), String> {
 }
 
 /// Adopts one node while the others serve.
-fn one(host: &Host, timeout: Duration) -> Result<(), String> {
+fn one(host: &Host, timeout: Duration) -> Outcome {
     let mut checked = Ok(None);
     wait(
         "waiting until the cluster can spare a node",
@@ -73,11 +74,11 @@ fn one(host: &Host, timeout: Duration) -> Result<(), String> {
         },
     );
     if let Some(obstacle) = checked? {
-        return Err(format!("{}: {obstacle}", host.name));
+        return fail!("{}: {obstacle}", host.name);
     }
     say!("{}: stopping node {}", host.name, host.node_id());
     if host.stop_java("TERM", timeout)? == StopOutcome::StillRunning {
-        return Err(still_runs(host, timeout));
+        return Err(still_runs(host, timeout).into());
     }
     adopt(host, None)?;
     let adopted = host.read_again()?;
@@ -86,11 +87,11 @@ fn one(host: &Host, timeout: Duration) -> Result<(), String> {
 }
 
 /// Stops all static voters that still run on Java, and adopts them.
-fn all_at_once(hosts: &[Host], waiting: &[&Host], timeout: Duration) -> Result<(), String> {
+fn all_at_once(hosts: &[Host], waiting: &[&Host], timeout: Duration) -> Outcome {
     if let Some(others) = others(hosts).filter(|_| !waiting.is_empty()) {
-        return Err(format!(
+        return fail!(
             "{others}, and all must change together. List all hosts in --hosts. No node was stopped."
-        ));
+        );
     }
     let mut running = waiting.to_vec();
     let count_running = |running: &mut Vec<&Host>| {
@@ -102,7 +103,7 @@ fn all_at_once(hosts: &[Host], waiting: &[&Host], timeout: Duration) -> Result<(
         count_running(&mut running) <= hosts.len() / 2
     });
     if running.len() > hosts.len() / 2 {
-        return Err(still_runs(running[0], timeout));
+        return Err(still_runs(running[0], timeout).into());
     }
     wait("waiting for the last nodes", WITHOUT_MAJORITY, || {
         count_running(&mut running) == 0
@@ -125,7 +126,7 @@ fn all_at_once(hosts: &[Host], waiting: &[&Host], timeout: Duration) -> Result<(
 }
 
 /// Gives a host with a new disk the ids of an adopted node, if other hosts have such ids. These hosts must be running.
-pub fn new_disk(host: &mut Host, id_offset: Option<i32>) -> Result<(), String> {
+pub fn new_disk(host: &mut Host, id_offset: Option<i32>) -> Outcome {
     if host.broker.is_some() && id_offset.is_some() {
         adopt(host, id_offset)?;
         *host = host.read_again()?;
@@ -133,7 +134,7 @@ pub fn new_disk(host: &mut Host, id_offset: Option<i32>) -> Result<(), String> {
     Ok(())
 }
 
-fn adopt(host: &Host, id_offset: Option<i32>) -> Result<(), String> {
+fn adopt(host: &Host, id_offset: Option<i32>) -> Outcome {
     for line in host.adopt(id_offset)?.lines() {
         say!("{}: {line}", host.name);
     }

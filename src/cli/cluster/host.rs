@@ -12,10 +12,12 @@ use std::{
 };
 
 use kraftd::{
+    adopt::Verdict,
     config::{
         ConfigError, Endpoints, Environment, Identity, Problem, Voter, listeners::is_any,
         values::Values,
     },
+    failure::Outcome,
     log::{
         adopted::{self, Adoption},
         meta_properties,
@@ -27,10 +29,7 @@ use kraftd::{
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{ANSWER_TIMEOUT, quorum::Quorum};
-use crate::cli::{
-    adopt::Verdict,
-    stop::{NO_SERVER, STILL_RUNS},
-};
+use crate::cli::stop::{NO_SERVER, STILL_RUNS};
 
 /// How to access the hosts, and where kraftd is installed on them.
 pub struct Access<'a> {
@@ -85,12 +84,11 @@ const SSH_FAILED: i32 = 255;
 
 impl<'a> Host<'a> {
     /// Reads the configuration of the host and, if its directory is formatted, its cluster id.
-    pub fn read(access: &'a Access<'a>, name: &'a str) -> Result<Host<'a>, String> {
+    pub fn read(access: &'a Access<'a>, name: &'a str) -> Outcome<Host<'a>> {
         let text = run(access, name, &format!("cat {}", shell_word(access.config)))?;
         // It may have passwords. Without a name, it is gone with this process, however that ends.
-        let mut copy = tempfile::tempfile().map_err(|error| error.to_string())?;
-        copy.write_all(text.as_bytes())
-            .map_err(|error| error.to_string())?;
+        let mut copy = tempfile::tempfile()?;
+        copy.write_all(text.as_bytes())?;
         let copied = PathBuf::from(format!("/proc/self/fd/{}", copy.as_raw_fd()));
         // The local environment and local config providers do not apply to the host.
         let environment = Environment::default();
@@ -101,7 +99,7 @@ impl<'a> Host<'a> {
         if !identity.is_controller {
             return Err(wrong(
                 &"not the file of a controller: process.roles must be controller, or broker,controller",
-            ));
+            ).into());
         }
         let cat = |file: &str| {
             let file = shell_word(identity.metadata_log_dir.join(file).to_string_lossy());
@@ -137,7 +135,7 @@ impl<'a> Host<'a> {
         })
     }
 
-    pub fn read_again(&self) -> Result<Host<'a>, String> {
+    pub fn read_again(&self) -> Outcome<Host<'a>> {
         Host::read(self.access, self.name)
     }
 
@@ -154,7 +152,7 @@ impl<'a> Host<'a> {
     }
 
     /// Formats its directories. `first_voters` are those of a new quorum that keeps them in the log.
-    pub fn format(&self, cluster_id: &str, first_voters: Option<&str>) -> Result<(), String> {
+    pub fn format(&self, cluster_id: &str, first_voters: Option<&str>) -> Outcome {
         let config = shell_word(self.access.config);
         let id = shell_word(cluster_id);
         let voters = match first_voters {
@@ -167,7 +165,7 @@ impl<'a> Host<'a> {
         ))
     }
 
-    pub fn start(&self) -> Result<(), String> {
+    pub fn start(&self) -> Outcome {
         let config = shell_word(self.access.config);
         self.run(&format!(
             "bin/kafka-server-start.sh -daemon {config}{}",
@@ -183,17 +181,17 @@ impl<'a> Host<'a> {
     }
 
     /// Runs `kraftd adopt --check`. Fails if the node cannot be adopted, however long one waits.
-    pub fn check_adoption(&self) -> Result<Verdict, String> {
+    pub fn check_adoption(&self) -> Outcome<Verdict> {
         let command = format!("{} --check --json", self.adopt_command());
         let output = execute(self.access, self.name, &command)?;
         // The login may print something, too.
         let mut lines = output.stdout.split(|byte| *byte == b'\n');
         let verdict = lines.find_map(|line| serde_json::from_slice(line).ok());
-        verdict.ok_or_else(|| format!("{}: {}", self.name, all_output(&output)))
+        verdict.ok_or_else(|| format!("{}: {}", self.name, all_output(&output)).into())
     }
 
     /// Runs `kraftd adopt`, and returns its output.
-    pub fn adopt(&self, id_offset: Option<i32>) -> Result<String, String> {
+    pub fn adopt(&self, id_offset: Option<i32>) -> Outcome<String> {
         let option = id_offset.map_or(String::new(), |offset| format!(" --id-offset {offset}"));
         run(self.access, self.name, &(self.adopt_command() + &option))
     }
@@ -213,7 +211,7 @@ impl<'a> Host<'a> {
 
     /// Sends a signal to the Java process of this node, and waits for its exit. That process may have been started from a copy of
     /// the file, so it is found by its directory.
-    pub fn stop_java(&self, signal: &str, wait: Duration) -> Result<StopOutcome, String> {
+    pub fn stop_java(&self, signal: &str, wait: Duration) -> Outcome<StopOutcome> {
         let dir = shell_word(self.identity.metadata_log_dir.to_string_lossy());
         self.run_stop(&format!(
             "SIGNAL={signal} bin/kraftd stop --java-too --of-directory={dir} --wait={}",
@@ -223,7 +221,7 @@ impl<'a> Host<'a> {
 
     /// Stops this node, but no other kraftd on the host, and waits for its exit if `wait` is given. Stopping a node
     /// that is already shutting down changes nothing.
-    pub fn stop(&self, wait: Option<Duration>) -> Result<StopOutcome, String> {
+    pub fn stop(&self, wait: Option<Duration>) -> Outcome<StopOutcome> {
         let (id, config) = (self.node_id(), shell_word(self.access.config));
         let wait = wait.map_or(String::new(), |wait| format!(" --wait={}", wait.as_secs()));
         self.run_stop(&format!(
@@ -231,7 +229,7 @@ impl<'a> Host<'a> {
         ))
     }
 
-    fn run_stop(&self, command: &str) -> Result<StopOutcome, String> {
+    fn run_stop(&self, command: &str) -> Outcome<StopOutcome> {
         let output = execute(self.access, self.name, command)?;
         // Like Kafka's script, the command exits with 1 for every failure. Only its output tells them apart.
         let printed = all_output(&output);
@@ -242,12 +240,12 @@ impl<'a> Host<'a> {
         } else if printed.contains(STILL_RUNS) {
             Ok(StopOutcome::StillRunning)
         } else {
-            Err(failure(self.name, command, &output))
+            Err(failure(self.name, command, &output).into())
         }
     }
 
     /// Returns what `kraftd status --json` says on this host, or why it fails.
-    pub fn status(&self) -> Result<String, String> {
+    pub fn status(&self) -> Outcome<String> {
         let (config, ms) = (shell_word(self.access.config), ANSWER_TIMEOUT.as_millis());
         // The exit code is 1 if there is no leader.
         let command = format!(
@@ -267,7 +265,7 @@ impl<'a> Host<'a> {
         format!("{}:{}", self.name, log.display())
     }
 
-    fn run(&self, command: &str) -> Result<(), String> {
+    fn run(&self, command: &str) -> Outcome {
         run(self.access, self.name, command).map(drop)
     }
 }
@@ -310,17 +308,17 @@ fn broker(role_files: &RoleFiles, controller: &Voter) -> Option<Broker> {
 }
 
 /// Runs a command line on a host, and returns its standard output if it succeeds.
-fn run(access: &Access, host: &str, command: &str) -> Result<String, String> {
+fn run(access: &Access, host: &str, command: &str) -> Outcome<String> {
     let output = execute(access, host, command)?;
     if output.status.success() {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     } else {
-        Err(failure(host, command, &output))
+        Err(failure(host, command, &output).into())
     }
 }
 
 /// Runs a command line in kraftd's directory on a host. Fails only if ssh cannot be started or times out.
-fn execute(access: &Access, host: &str, command: &str) -> Result<Output, String> {
+fn execute(access: &Access, host: &str, command: &str) -> Outcome<Output> {
     let mut words = access.ssh.split_whitespace();
     let ssh = words.next().ok_or("--ssh is empty")?;
     let mut remote = Command::new(ssh);
@@ -333,7 +331,7 @@ fn execute(access: &Access, host: &str, command: &str) -> Result<Output, String>
         format!(
             "{host}: `{command}` did not finish within {seconds} s. Check whether a disk of the host is stalled."
         )
-    })
+    .into() })
 }
 
 /// Describes a command that has failed on a host.

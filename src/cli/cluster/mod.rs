@@ -8,7 +8,6 @@ mod quorum;
 use std::{
     collections::BTreeSet,
     io::{self, IsTerminal},
-    process::ExitCode,
     thread,
     time::{Duration, Instant},
 };
@@ -18,6 +17,7 @@ use kraftd::{
     client::connection::Connector,
     config::{Voter, listeners::host_port},
     console::{complain, say},
+    failure::{Outcome, fail},
     log::meta_properties,
     protocol::NodeId,
     status::text,
@@ -28,7 +28,7 @@ use self::{
     host::{Access, Broker, HOW_TO_REACH, Host, StopOutcome},
     quorum::Quorum,
 };
-use super::fail;
+use super::duration;
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -57,9 +57,10 @@ pub struct Arguments {
     /// The hosts with a new disk. They are formatted even if other hosts are already formatted.
     #[arg(long, value_delimiter = ',', value_name = "HOST,...")]
     new_disk: Vec<String>,
-    /// How long to wait for the nodes to start and elect a leader, or to exit. Default: 30, and 300 for adopt.
-    #[arg(long, value_name = "SECONDS")]
-    timeout: Option<u64>,
+    /// How long to wait for the nodes to start and elect a leader, or to exit. A bare number means seconds. Default: 30s,
+    /// and 5m for adopt.
+    #[arg(long, value_name = "TIME", value_parser = duration::or_seconds)]
+    timeout: Option<Duration>,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -84,13 +85,13 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(100);
 
-pub fn run(arguments: &Arguments) -> ExitCode {
+pub fn run(arguments: &Arguments) -> Outcome {
     let usual = if let Action::Adopt = arguments.action {
         300
     } else {
         30
     };
-    let timeout = Duration::from_secs(arguments.timeout.unwrap_or(usual));
+    let timeout = arguments.timeout.unwrap_or(Duration::from_secs(usual));
     let access = Access {
         ssh: &arguments.ssh,
         dir: &arguments.dir,
@@ -118,10 +119,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         Action::Stop => stop(hosts, &mut failed, timeout),
         Action::Status => status(&hosts).and_then(|()| check(&hosts)),
     };
-    match done.and_then(|()| failed.result()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(error),
-    }
+    done.and_then(|()| failed.result())
 }
 
 /// The hosts where a step has failed. Errors are reported at once, and the other hosts continue.
@@ -129,7 +127,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
 struct Failed<'a>(Vec<&'a str>);
 
 impl<'a> Failed<'a> {
-    fn note<T>(&mut self, host: &'a str, done: Result<T, String>) -> Option<T> {
+    fn note<T>(&mut self, host: &'a str, done: Outcome<T>) -> Option<T> {
         let note = |error| {
             complain!("{error}");
             self.0.push(host);
@@ -138,40 +136,37 @@ impl<'a> Failed<'a> {
     }
 
     /// Returns an error if a host has failed.
-    fn result(&self) -> Result<(), String> {
+    fn result(&self) -> Outcome {
         if self.0.is_empty() {
             Ok(())
         } else {
-            Err(format!(
-                "failed on {}: see the errors above",
-                self.0.join(", ")
-            ))
+            fail!("failed on {}: see the errors above", self.0.join(", "))
         }
     }
 }
 
 /// Checks that the hosts have different ids and belong to the same cluster.
-fn check(hosts: &[Host]) -> Result<(), String> {
+fn check(hosts: &[Host]) -> Outcome {
     let nodes: BTreeSet<NodeId> = hosts.iter().map(Host::node_id).collect();
     if nodes.len() < hosts.len() {
-        return Err(format!(
+        return fail!(
             "two of these hosts have the same node.id: {}. Set a unique node.id in the file on each host.",
             list(hosts, |host| host.node_id().to_string())
-        ));
+        );
     }
     let clusters: BTreeSet<&String> = hosts
         .iter()
         .filter_map(|it| it.cluster_id.as_ref())
         .collect();
     if clusters.len() > 1 {
-        return Err(format!(
+        return fail!(
             "these hosts were formatted for different clusters: {}. Find out which of them has the \
              metadata, and format the directories of the others again with its id.",
             list(hosts, |host| host
                 .cluster_id
                 .clone()
                 .unwrap_or("none".to_owned()))
-        ));
+        );
     }
     Ok(())
 }
@@ -188,7 +183,7 @@ fn start<'a>(
     new_disk: &[String],
     failed: &mut Failed<'a>,
     timeout: Duration,
-) -> Result<(), String> {
+) -> Outcome {
     let cluster_id = cluster_id(&hosts, failed)?;
     let is_new_cluster = hosts.iter().all(|host| host.cluster_id.is_none());
     let id_offset = hosts.iter().find_map(Host::id_offset);
@@ -205,7 +200,7 @@ fn start<'a>(
         failed.note(host.name, formatted).is_some()
     });
     if first_voters.is_some() && !failed.0.is_empty() && !hosts.is_empty() {
-        return Err(format!(
+        return fail!(
             "not all voters of the new quorum could be formatted, so no node was started. Fix the error, delete the \
              directories that were just formatted ({}), and run the command again",
             list(&hosts, |host| host
@@ -213,7 +208,7 @@ fn start<'a>(
                 .metadata_log_dir
                 .display()
                 .to_string())
-        ));
+        );
     }
     let has_new_disk = |host: &Host| new_disk.iter().any(|name| name == host.name);
     hosts.sort_by_key(|host| id_offset.is_some() && has_new_disk(host));
@@ -230,7 +225,7 @@ fn start<'a>(
 }
 
 /// Waits for the controllers and the brokers of the hosts, and prints their state.
-fn wait_until_all_serve(hosts: &[Host], timeout: Duration) -> Result<(), String> {
+fn wait_until_all_serve(hosts: &[Host], timeout: Duration) -> Outcome {
     wait_for_controllers(hosts, timeout)?;
     let brokers = hosts.iter().filter_map(|host| host.broker.as_ref());
     let brokers: Vec<&Broker> = brokers.collect();
@@ -240,11 +235,11 @@ fn wait_until_all_serve(hosts: &[Host], timeout: Duration) -> Result<(), String>
     if all_serve {
         Ok(())
     } else {
-        Err(format!(
+        fail!(
             "not all brokers accept connections after {} s; see {}. Increase --timeout to wait longer",
             timeout.as_secs(),
             logs(hosts)
-        ))
+        )
     }
 }
 
@@ -265,7 +260,7 @@ fn format_one(
     may_format: bool,
     first_voters: Option<&str>,
     is_adopted: bool,
-) -> Result<(), String> {
+) -> Outcome {
     if host.cluster_id.is_some() {
         return Ok(());
     }
@@ -278,11 +273,11 @@ fn format_one(
         } else {
             ""
         };
-        return Err(format!(
+        return fail!(
             "{name}: {dir} is not formatted, but other hosts are. If a disk should be mounted there, mount it: \
              without it, the node would lose the records that it has acknowledged. If the disk is new, add --new-disk \
              {name}{never_led}"
-        ));
+        );
     }
     host.format(cluster_id, first_voters)?;
     say!("{}: formatted for cluster {cluster_id}", host.name);
@@ -292,7 +287,7 @@ fn format_one(
     Ok(())
 }
 
-fn start_one(host: &Host) -> Result<(), String> {
+fn start_one(host: &Host) -> Outcome {
     let did = if host.answers() {
         "is already running"
     } else {
@@ -308,7 +303,7 @@ const JOINS_BY_HAND: &str = "this controller is not a voter yet. If it is still 
                              (add-controller)";
 
 /// Waits until there is a leader, and the controller of each host answers.
-fn wait_for_controllers(hosts: &[Host], timeout: Duration) -> Result<(), String> {
+fn wait_for_controllers(hosts: &[Host], timeout: Duration) -> Outcome {
     let ready = || {
         let quorum = Quorum::ask(hosts);
         quorum.leader().is_some() && quorum.silent().next().is_none()
@@ -323,13 +318,13 @@ fn wait_for_controllers(hosts: &[Host], timeout: Duration) -> Result<(), String>
     match show(hosts, &quorum) {
         // The leader was elected just after the timeout.
         Ok(()) if silent.is_empty() => Ok(()),
-        Ok(()) => Err(format!(
+        Ok(()) => fail!(
             "not all controllers respond after {seconds} s; see {silent}. Increase --timeout to wait longer"
-        )),
-        Err(_no_leader) => Err(format!(
+        ),
+        Err(_no_leader) => fail!(
             "no leader was elected within {seconds} s; see {}, and run `kraftd status` on one of the hosts",
             logs(hosts)
-        )),
+        ),
     }
 }
 
@@ -339,23 +334,23 @@ fn logs<'a, 'b: 'a>(hosts: impl IntoIterator<Item = &'a Host<'b>>) -> String {
 }
 
 /// Returns the cluster id of the hosts. Creates a new one only if no voter can already have another.
-fn cluster_id(hosts: &[Host], failed: &Failed) -> Result<String, String> {
+fn cluster_id(hosts: &[Host], failed: &Failed) -> Outcome<String> {
     if let Some(known) = hosts.iter().find_map(|host| host.cluster_id.clone()) {
         return Ok(known);
     }
     if !failed.0.is_empty() {
-        return Err(format!(
+        return fail!(
             "none of the other hosts is formatted, and {} may already have a cluster id. Nothing was formatted or \
              started",
             failed.0.join(", ")
-        ));
+        );
     }
     match others(hosts) {
         None => Ok(meta_properties::random_uuid().to_string()),
-        Some(others) => Err(format!(
+        Some(others) => fail!(
             "none of these hosts is formatted, and {others}, which may already have a cluster id. List all hosts in \
              --hosts."
-        )),
+        ),
     }
 }
 
@@ -379,11 +374,7 @@ fn others(hosts: &[Host]) -> Option<String> {
     })
 }
 
-fn stop<'a>(
-    mut hosts: Vec<Host<'a>>,
-    failed: &mut Failed<'a>,
-    timeout: Duration,
-) -> Result<(), String> {
+fn stop<'a>(mut hosts: Vec<Host<'a>>, failed: &mut Failed<'a>, timeout: Duration) -> Outcome {
     hosts.retain(|host| {
         let did = match failed.note(host.name, host.stop(None)) {
             Some(StopOutcome::Done | StopOutcome::StillRunning) => "is stopping",
@@ -406,22 +397,22 @@ fn stop<'a>(
     if hosts.is_empty() {
         Ok(())
     } else {
-        Err(format!(
+        fail!(
             "still running after {} s; see {}. Increase --timeout to wait longer",
             begun.elapsed().as_secs(),
             logs(&hosts)
-        ))
+        )
     }
 }
 
 /// Asks the hosts for the state of the quorum, and prints it.
-fn status(hosts: &[Host]) -> Result<(), String> {
+fn status(hosts: &[Host]) -> Outcome {
     show(hosts, &Quorum::ask(hosts))
 }
 
 /// Prints a table of the voters and of the brokers beside them. The log ends and lags are those that the leader
 /// reports.
-fn show(hosts: &[Host], quorum: &Quorum) -> Result<(), String> {
+fn show(hosts: &[Host], quorum: &Quorum) -> Outcome {
     let titles = ["NODE", "ADDRESS", "STATE", "LOG END", "LAG"];
     let mut rows = vec![titles.map(str::to_owned)];
     rows.extend(quorum.rows());
@@ -429,10 +420,9 @@ fn show(hosts: &[Host], quorum: &Quorum) -> Result<(), String> {
     rows.extend(brokers.map(broker_row));
     say!("{}", text::columns(&rows).trim_end());
     let Some(leader) = quorum.leader() else {
-        return Err(
+        return fail!(
             "No leader. Start the controllers that are unavailable. For a diagnosis, run `kraftd status` on a host \
              whose controller is running"
-                .to_owned(),
         );
     };
     let (id, epoch) = (leader.id, leader.epoch);
@@ -451,9 +441,9 @@ fn broker_row(broker: &Broker) -> [String; 5] {
 }
 
 /// Checks whether a Java broker accepts connections. It does so once a controller has unfenced it.
-fn serves(broker: &Broker) -> Result<(), String> {
+fn serves(broker: &Broker) -> Outcome {
     let connected = Connector::new(ANSWER_TIMEOUT).connect((&broker.host, broker.port));
-    connected.map(drop).map_err(|error| error.to_string())
+    connected.map(drop).map_err(Into::into)
 }
 
 /// Waits for a condition and shows progress. Returns whether it became true in time.

@@ -5,6 +5,7 @@ use std::thread;
 
 use kraftd::{
     config::listeners::host_port,
+    failure::{Outcome, fail},
     protocol::{Epoch, NodeId, Offset},
 };
 use serde::Deserialize;
@@ -51,7 +52,7 @@ struct Voter {
 
 /// The reports of the hosts.
 pub struct Quorum<'a> {
-    reports: Vec<(&'a Host<'a>, Result<Report, String>)>,
+    reports: Vec<(&'a Host<'a>, Outcome<Report>)>,
 }
 
 impl<'a> Quorum<'a> {
@@ -61,7 +62,7 @@ impl<'a> Quorum<'a> {
             let asked = hosts.iter().map(|host| scope.spawn(|| report(host)));
             let asked: Vec<_> = asked.collect();
             let wait = |asked: thread::ScopedJoinHandle<'_, _>| {
-                let failed = |_| Err("the status query panicked".to_owned());
+                let failed = |_| fail!("the status query panicked");
                 asked.join().unwrap_or_else(failed)
             };
             hosts.iter().zip(asked.into_iter().map(wait)).collect()
@@ -141,7 +142,7 @@ impl<'a> Quorum<'a> {
     }
 }
 
-fn report(host: &Host) -> Result<Report, String> {
+fn report(host: &Host) -> Outcome<Report> {
     let told = host.status()?;
     // Warnings may come first.
     let json = told.find('{').map_or("", |at| &told[at..]);

@@ -8,17 +8,20 @@ use std::{
     fs,
     io::{self, BufWriter, ErrorKind, Write},
     path::{Path, PathBuf},
-    process::{self, ExitCode},
+    process::{self},
     sync::{Mutex, MutexGuard, PoisonError},
     thread,
 };
 
 use kraftd::{
     client::{
-        connection::{Connector, RequestError},
+        connection::RequestError,
         remote_log::{self, RemoteLog},
+        target::Target,
     },
+    config::listeners::host_port,
     console::{self, complain},
+    failure::{Failure, Outcome, fail},
     log::{
         LogError,
         kafka::{self, segments},
@@ -30,13 +33,17 @@ use kraftd::{
 };
 use serde_json::{Value, json};
 
-use super::fail;
+use super::target::Remote;
 
 #[derive(clap::Args)]
 pub struct Arguments {
     /// Metadata log directories of kraftd or a Java controller, .checkpoint files, log segments, or HOST:PORT of a
     /// running controller.
-    #[arg(value_name = "PATH", required = true)]
+    #[arg(
+        value_name = "PATH",
+        required_unless_present = "bootstrap_controller",
+        conflicts_with = "bootstrap_controller"
+    )]
     paths: Vec<PathBuf>,
     /// Print only the records, without a line for each batch.
     #[arg(long)]
@@ -44,8 +51,15 @@ pub struct Arguments {
     /// Print one JSON object per record. Implies --records.
     #[arg(long)]
     json: bool,
-    /// With HOST:PORT: the configuration file of a node whose certificates and credentials the controller accepts.
-    #[arg(short = 'c', long = "config", value_name = "FILE")]
+    #[command(flatten)]
+    remote: Remote,
+    /// The configuration file of a node, instead of --command-config.
+    #[arg(
+        short = 'c',
+        long = "config",
+        value_name = "FILE",
+        conflicts_with = "command_config"
+    )]
     config: Option<PathBuf>,
 }
 
@@ -101,21 +115,23 @@ fn exit_on_signal() -> io::Result<()> {
     Ok(())
 }
 
-pub fn run(arguments: &Arguments) -> ExitCode {
+pub fn run(arguments: &Arguments) -> Outcome {
     if let Err(error) = exit_on_signal() {
-        return fail(format!("cannot listen for signals: {error}"));
+        return fail!("cannot listen for signals: {error}");
     }
-    for path in &arguments.paths {
+    let servers = arguments.remote.bootstrap_controller.first();
+    let quorum = servers.map(|(host, port)| PathBuf::from(host_port(host, *port)));
+    for path in arguments.paths.iter().chain(&quorum) {
         // raft-engine caches per thread whatever it reads: a thread reads one log.
         let dumped = thread::scope(|scope| scope.spawn(|| dump(path, arguments)).join());
         match dumped {
             Ok(Ok(())) => {}
-            Ok(Err(Ended::NotRead)) => return ExitCode::SUCCESS,
-            Ok(Err(Ended::Failed(error))) => return fail(error),
-            Err(_panic) => return ExitCode::FAILURE,
+            Ok(Err(Ended::NotRead)) => return Ok(()),
+            Ok(Err(Ended::Failed(error))) => return Err(error.into()),
+            Err(_panic) => return Err(Failure::REPORTED),
         }
     }
-    ExitCode::SUCCESS
+    Ok(())
 }
 
 fn dump(path: &Path, arguments: &Arguments) -> Result<(), Ended> {
@@ -239,16 +255,23 @@ fn dump_quorum(
     let file = arguments.config.as_deref();
     let failed = |error: RequestError| {
         let hint = match error.kind {
-            PeerError::NotKafka | PeerError::Closed if file.is_none() => {
-                ". If this listener uses TLS or SASL, add --config with the file of one of its controllers"
+            PeerError::NotKafka | PeerError::Closed
+                if file.is_none() && arguments.remote.command_config.is_none() =>
+            {
+                ". If this listener uses TLS or SASL, add --command-config FILE, or --config with the file of one of its controllers"
             }
             _ => "",
         };
         Ended::Failed(format!("{}: {error}{hint}", path.display()))
     };
-    let connector = Connector::of_file(file, remote_log::TIMEOUT);
-    let connector = connector.map_err(|error| Ended::Failed(error.to_string()))?;
-    let (mut log, snapshot) = RemoteLog::open(address, &connector).map_err(failed)?;
+    let target = arguments.remote.target(file, remote_log::TIMEOUT);
+    let Target { servers, connector } = target.map_err(|error| Ended::Failed(error.to_string()))?;
+    let mut opened = RemoteLog::open(address, &connector);
+    for (host, port) in servers.iter().skip(1) {
+        opened =
+            opened.or_else(|first| RemoteLog::open((host, *port), &connector).map_err(|_| first));
+    }
+    let (mut log, snapshot) = opened.map_err(failed)?;
     if let Some(id) = snapshot {
         note_snapshot(path, id.offset);
         let batches = log.snapshot(id).map(|batch| batch.map_err(failed));

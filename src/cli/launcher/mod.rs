@@ -6,18 +6,13 @@
 mod call;
 mod node;
 
-use std::{
-    env,
-    error::Error,
-    ffi::OsString,
-    os::unix::process::CommandExt,
-    path::Path,
-    process::{Command, ExitCode},
-};
+use std::{env, ffi::OsString, os::unix::process::CommandExt, path::Path, process::Command};
 
 use kraftd::{
     config::{CONTAINER_SWITCH, Environment, JavaCommand, RealJava},
     console::{self, complain},
+    failure::{Failure, Outcome, fail},
+    machine::LAUNCHER,
     server::{
         self,
         signals::{self, Startup},
@@ -29,38 +24,29 @@ use tracing::warn;
 use self::{call::Call, node::Node};
 use super::{server::logging::Logging, storage::format};
 
-/// The name of the link. `kraftd java ...` means the same.
-pub const NAME: &str = "java";
 const SWITCH: &str = "KRAFTD";
 /// Where kraftd's own image keeps its log by default. Apache's image has another default.
 const IMAGE_VOLUME: &str = "/var/lib/kafka/data";
 
-type Outcome<T = ()> = Result<T, Box<dyn Error>>;
-
 /// What follows when the launcher has done its part.
 enum Next {
     Java,
-    Exit(ExitCode),
+    Exit,
 }
 
 /// Returns the words for Java, if this process was called as the launcher.
 pub fn words() -> Option<Vec<OsString>> {
     let mut words = env::args_os();
-    let is_launcher = Path::new(&words.next()?).ends_with(NAME) || words.next()? == NAME;
+    let is_launcher = Path::new(&words.next()?).ends_with(LAUNCHER) || words.next()? == LAUNCHER;
     is_launcher.then(|| words.collect())
 }
 
-pub fn run(words: &[OsString]) -> ExitCode {
-    match Call::parse(words).map_or(Ok(Next::Java), |call| perform(call, words)) {
-        Ok(Next::Exit(code)) => code,
-        Ok(Next::Java) => {
+pub fn run(words: &[OsString]) -> Outcome {
+    match Call::parse(words).map_or(Ok(Next::Java), |call| perform(call, words))? {
+        Next::Exit => Ok(()),
+        Next::Java => {
             let error = RealJava::find().map_or_else(Into::into, |java| exec(java.command(words)));
-            server::report(&error.to_string());
-            ExitCode::from(CANNOT_RUN)
-        }
-        Err(error) => {
-            server::report(&error.to_string());
-            ExitCode::FAILURE
+            Err(error.with_code(CANNOT_RUN))
         }
     }
 }
@@ -87,18 +73,17 @@ fn perform(Call { node, format }: Call, words: &[OsString]) -> Outcome<Next> {
 /// keeps `java` and `kafka.Kafka`, by which scripts find the process.
 fn again(java: &JavaCommand, words: &[OsString]) -> Outcome<Command> {
     let program = env::current_exe()?;
-    if program.ends_with(NAME) {
-        return Err(format!(
+    if program.ends_with(LAUNCHER) {
+        return fail!(
             "{} must be a symbolic link to kraftd, not a copy",
             program.display()
-        )
-        .into());
+        );
     }
     let mut command = Command::new(program);
     // The script has already written its variables to the file.
     command
         .arg0("kraftd")
-        .arg(NAME)
+        .arg(LAUNCHER)
         .args(words)
         .env_remove(CONTAINER_SWITCH);
     java.pass_to(&mut command);
@@ -118,18 +103,16 @@ fn start(node: &Node) -> Outcome<Next> {
                 warn!(
                     "{SWITCH}=off, but kraftd runs the node of {file}, because it cannot give it back now: {reason}"
                 );
-                return node.serve(node.config()?, startup).map(Next::Exit);
+                return node.serve(node.config()?, startup).map(|()| Next::Exit);
             }
             Err(error) => {
-                return Err(
-                    format!("{error}\nThe next start of the node repeats this step.").into(),
-                );
+                return fail!("{error}\nThe next start of the node repeats this step.");
             }
         }
     } else {
         match node.take() {
-            Ok(config) => return node.serve(config, startup).map(Next::Exit),
-            Err(error) if node.is_taken() => return Err(with_way_back(&*error)),
+            Ok(config) => return node.serve(config, startup).map(|()| Next::Exit),
+            Err(error) if node.is_taken() => return Err(with_way_back(&error)),
             Err(reason) => {
                 warn!("Java runs the node of {file}, because kraftd cannot take it over: {reason}")
             }
@@ -153,8 +136,8 @@ fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Ne
         Ok(())
     });
     match done {
-        Ok(()) => Ok(Next::Exit(ExitCode::SUCCESS)),
-        Err(error) if node.is_taken() => Err(with_way_back(&*error)),
+        Ok(()) => Ok(Next::Exit),
+        Err(error) if node.is_taken() => Err(with_way_back(&error)),
         Err(error) if RealJava::find().is_err() => Err(error),
         Err(reason) => {
             complain!("kraftd leaves this command to Java: {reason}");
@@ -163,12 +146,12 @@ fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Ne
     }
 }
 
-fn with_way_back(error: &dyn Error) -> Box<dyn Error> {
+fn with_way_back(error: &Failure) -> Failure {
     format!("{error}\nTo run this node on Java, start it with {SWITCH}=off.").into()
 }
 
 /// YAML turns `off` into `false`, and a file of variables may leave quotes or a line end in the value.
-fn is_off() -> Result<bool, String> {
+fn is_off() -> Outcome<bool> {
     let value = env::var_os(SWITCH).unwrap_or_default();
     let value = value.to_string_lossy();
     match value
@@ -179,12 +162,12 @@ fn is_off() -> Result<bool, String> {
     {
         "" | "on" | "true" | "yes" | "1" => Ok(false),
         "off" | "false" | "no" | "0" => Ok(true),
-        _ => Err(format!("{SWITCH}={value}: expected on or off")),
+        _ => fail!("{SWITCH}={value}: expected on or off"),
     }
 }
 
 /// Replaces this process. Returns only if that fails.
-fn exec(mut command: Command) -> Box<dyn Error> {
+fn exec(mut command: Command) -> Failure {
     console::flush();
     let error = command.exec();
     format!("cannot run {}: {error}", command.get_program().display()).into()

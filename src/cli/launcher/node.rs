@@ -3,26 +3,28 @@
 use std::{
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
-    process::ExitCode,
 };
 
 use kraftd::{
+    adopt::at_start,
     config::{Config, Environment, Identity, JavaCommand, RealJava, values::Values},
     console,
+    failure::{Outcome, fail},
     log::{
         adopted::{self, Adoption},
         directory, kafka,
         lost_majority::Survivor,
         meta_properties,
     },
+    machine::ServerArguments,
     server::{self, signals::Startup},
     supervisor::java_kafka::JavaKafka,
 };
 use rustix::process::geteuid;
 use tracing::{info, warn};
 
-use super::{Outcome, SWITCH, is_under_strimzi};
-use crate::cli::{self, adopt::at_start, server::logging::Logging, storage::export};
+use super::{SWITCH, is_under_strimzi};
+use crate::cli::{self, server::logging::Logging, storage::export};
 
 /// Older controllers cannot be voters beside kraftd.
 const OLDEST_PEER: (u32, u32) = (3, 9);
@@ -106,7 +108,9 @@ impl Node {
             && owner(other) == owner(&self.dir)
         {
             let (dir, other) = (self.dir.display(), other.display());
-            return Err(format!("{dir} has no metadata log, but {other} has the log of this node. Set KAFKA_LOG_DIRS={other}").into());
+            return fail!(
+                "{dir} has no metadata log, but {other} has the log of this node. Set KAFKA_LOG_DIRS={other}"
+            );
         }
         Ok(())
     }
@@ -114,8 +118,10 @@ impl Node {
     /// Fails if kraftd cannot run a node with this file and in these surroundings.
     pub fn config(&self) -> Outcome<Config> {
         if self.is_broker && is_under_strimzi() {
-            return Err("it has both roles. Strimzi would see other settings in its broker, and restart the pod again and again. \
-                        Give the controllers a node pool of their own".into());
+            return fail!(
+                "it has both roles. Strimzi would see other settings in its broker, and restart the pod again and again. \
+                        Give the controllers a node pool of their own"
+            );
         }
         if let Some(option) = self
             .java
@@ -123,14 +129,13 @@ impl Node {
             .iter()
             .find(|it| it.starts_with('@') || it.starts_with("-XX:VMOptionsFile="))
         {
-            return Err(format!("kraftd does not read {option}, which may have security settings. Put those options into KAFKA_OPTS").into());
+            return fail!(
+                "kraftd does not read {option}, which may have security settings. Put those options into KAFKA_OPTS"
+            );
         }
         let kafka = JavaKafka::of_command(self.java.clone())?;
         if kafka.is_confluent_server() {
-            return Err(format!(
-                "{kafka}. That is Confluent Server, whose metadata kraftd does not know"
-            )
-            .into());
+            return fail!("{kafka}. That is Confluent Server, whose metadata kraftd does not know");
         }
         Logging::from_env()?;
         Ok(Config::load(&self.file, &self.overrides)?)
@@ -147,14 +152,13 @@ impl Node {
         let kafka = JavaKafka::of_command(self.java.clone())?;
         if kafka.is_older_than(OLDEST_PEER) {
             let (major, minor) = OLDEST_PEER;
-            return Err(format!(
+            return fail!(
                 "{kafka}. Upgrade the controllers to Kafka {major}.{minor} or later first"
-            )
-            .into());
+            );
         }
         // kraftd would not vote with this log. If all voters were like this, they would elect no leader.
         log.loss.map_or(Ok(()), |loss| {
-            Err(format!("{loss}. Restart the node when it has caught up. If a script deletes quorum-state, skip that once").into())
+            fail!("{loss}. Restart the node when it has caught up. If a script deletes quorum-state, skip that once")
         })
     }
 
@@ -188,8 +192,8 @@ impl Node {
         Ok(config)
     }
 
-    pub fn serve(&self, config: Config, startup: Startup) -> Outcome<ExitCode> {
-        let arguments = cli::server::Arguments {
+    pub fn serve(&self, config: Config, startup: Startup) -> Outcome {
+        let arguments = ServerArguments {
             overrides: self.overrides.clone(),
             ..Default::default()
         };

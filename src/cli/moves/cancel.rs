@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use kraftd::{
     client::wishes::Setting,
+    failure::Outcome,
     metadata::{
         State,
         moves::{
@@ -20,9 +21,9 @@ use kraftd::{
 };
 
 use super::{session::Session, watch::watch};
-use crate::cli::output::{self, Done};
+use crate::cli::output::{self};
 
-pub fn drain(session: &mut Session, ids: &BTreeSet<NodeId>) -> Done {
+pub fn drain(session: &mut Session, ids: &BTreeSet<NodeId>) -> Outcome {
     if let Some(plan) = reduced_plan(session.state(), ids) {
         session.send_plan(Some(&plan), None)?;
     }
@@ -41,7 +42,7 @@ pub fn drain(session: &mut Session, ids: &BTreeSet<NodeId>) -> Done {
     cancel(session, &settings, &format!("drain of {}", brokers(ids)))
 }
 
-pub fn rebalance(session: &mut Session) -> Done {
+pub fn rebalance(session: &mut Session) -> Outcome {
     let setting = session
         .state()
         .wishes
@@ -50,7 +51,7 @@ pub fn rebalance(session: &mut Session) -> Done {
     cancel(session, setting.as_slice(), "rebalance")
 }
 
-fn cancel(session: &mut Session, settings: &[Setting], what: &str) -> Done {
+fn cancel(session: &mut Session, settings: &[Setting], what: &str) -> Outcome {
     if session.arguments.json {
         output::print(|out| {
             writeln!(

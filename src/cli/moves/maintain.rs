@@ -2,6 +2,7 @@
 
 use kraftd::{
     client::wishes::elect_preferred,
+    failure::Outcome,
     inspect::Replica,
     metadata::{
         State,
@@ -17,7 +18,7 @@ use serde_json::json;
 use super::session::{self, Pending, Session};
 use crate::cli::{
     broker_ids,
-    output::{self, Done},
+    output::{self},
 };
 
 /// How many leaders return in one request.
@@ -37,7 +38,7 @@ pub fn maintain(
         brokers: ids,
         session,
     }: &Arguments,
-) -> Done {
+) -> Outcome {
     let mut session = Session::open(session, "broker maintain")?;
     broker_ids::check_known(session.state(), ids)?;
     let settings = ids
@@ -89,7 +90,7 @@ pub fn resume(
         brokers: ids,
         session,
     }: &Arguments,
-) -> Done {
+) -> Outcome {
     let mut session = Session::open(session, "broker resume")?;
     broker_ids::check_known(session.state(), ids)?;
     // A script that patches all brokers, or that tries again, must not end a drain.
@@ -190,7 +191,7 @@ fn pending(left: usize, most: &mut usize) -> Option<Pending> {
 }
 
 /// `line` gets a broker, and the number of partitions that it leads.
-fn report(session: &Session, ids: &[NodeId], line: impl Fn(NodeId, usize) -> String) -> Done {
+fn report(session: &Session, ids: &[NodeId], line: impl Fn(NodeId, usize) -> String) -> Outcome {
     let state = session.state();
     let rows = ids.iter().map(|id| (*id, state.topics.led_by(*id).count()));
     if session.arguments.json {

@@ -4,10 +4,7 @@
 mod arguments;
 mod cancel;
 pub mod maintain;
-mod plan_file;
 mod preview;
-mod proposal;
-mod remarks;
 mod session;
 mod sizes;
 mod watch;
@@ -15,6 +12,7 @@ mod watch;
 use std::collections::BTreeSet;
 
 use kraftd::{
+    failure::{Outcome, fail},
     metadata::{
         configs::minimum::Minimum,
         moves::{
@@ -24,21 +22,20 @@ use kraftd::{
             wishes::UNLIMITED,
         },
     },
+    plans::{PlanFile, Proposal, remarks},
     protocol::NodeId,
     words::{brokers, counted, joined},
 };
 
 pub use self::arguments::{Drain, Rebalance};
-use self::{
-    arguments::Arguments, plan_file::PlanFile, preview::Preview, proposal::Proposal,
-    session::Session, sizes::Gauge, watch::watch,
-};
+use self::{arguments::Arguments, preview::Preview, session::Session, sizes::Gauge, watch::watch};
 use super::{
-    broker_ids, fail,
-    output::{self, Done},
+    broker_ids,
+    output::{self},
+    progress::Bar,
 };
 
-pub fn drain(drain: &Drain) -> Done {
+pub fn drain(drain: &Drain) -> Outcome {
     let (ids, arguments) = (BTreeSet::from_iter(drain.brokers.clone()), &drain.arguments);
     let mut session = Session::open(&arguments.session, "broker drain")?;
     broker_ids::check_known(session.state(), &drain.brokers)?;
@@ -57,7 +54,7 @@ pub fn drain(drain: &Drain) -> Done {
     )
 }
 
-pub fn rebalance(rebalance: &Rebalance) -> Done {
+pub fn rebalance(rebalance: &Rebalance) -> Outcome {
     let arguments = &rebalance.arguments;
     let mut session = Session::open(&arguments.session, "rebalance")?;
     if arguments.cancel {
@@ -72,8 +69,8 @@ fn run(
     arguments: &Arguments,
     command: Command,
     mut constraints: Constraints,
-) -> Done {
-    let cluster_id = session.replica.leader.cluster_id().map_err(fail)?;
+) -> Outcome {
+    let cluster_id = session.replica.leader.cluster_id()?;
     let gauge = Gauge::open(arguments, &cluster_id)?;
     if let Some(gauge) = &gauge {
         constraints.reported_min_isr = gauge.min_isr();
@@ -82,13 +79,16 @@ fn run(
     let proposal = match &arguments.plan {
         Some(path) => PlanFile::read(path)
             .and_then(|it| it.proposal(session.state(), &cluster_id, &command, constraints)),
-        None => Proposal::make(session.state(), command, constraints),
+        None => {
+            let _bar = Bar::spinner("Planning");
+            Proposal::make(session.state(), command, constraints)
+        }
     };
-    let proposal = proposal.map_err(fail)?;
+    let proposal = proposal?;
     show(session, arguments, &proposal)?;
     if let Some(path) = &arguments.save {
         let file = PlanFile::of(session.state(), cluster_id, &proposal);
-        session.tell(file.write(path, &arguments.space_options()).map_err(fail)?);
+        session.tell(file.write(path, &arguments.space_options())?);
     }
     match (arguments.execute, proposal.is_stored) {
         (_, false) if !proposal.changes_anything(session.state()) => {
@@ -102,7 +102,7 @@ fn run(
 }
 
 /// Prints the plan. Fails if it cannot be carried out.
-fn show(session: &Session, arguments: &Arguments, proposal: &Proposal) -> Done {
+fn show(session: &Session, arguments: &Arguments, proposal: &Proposal) -> Outcome {
     let (state, goal) = (session.state(), &proposal.command.goal);
     let preview = Preview::new(state, &proposal.plan, proposal.constraints.usage.as_ref());
     let throttle = arguments
@@ -118,7 +118,7 @@ fn show(session: &Session, arguments: &Arguments, proposal: &Proposal) -> Done {
     match remarks::obstacles(&proposal.command, &proposal.plan) {
         // The operator must be able to change the throttle.
         Some(problem) if arguments.execute && is_running && keeps_moves => session.tell(problem),
-        Some(problem) => return Err(fail(problem)),
+        Some(problem) => return Err(problem.into()),
         None => {}
     }
     let is_new_rebalance = goal.is_rebalance() && arguments.plan.is_none() && !proposal.is_stored;
@@ -131,9 +131,9 @@ fn show(session: &Session, arguments: &Arguments, proposal: &Proposal) -> Done {
     lines.for_each(|line| session.tell(line));
     match remarks::starting(state).next() {
         Some(id) if arguments.execute && is_new_rebalance && arguments.targets.is_empty() => {
-            Err(fail(format!(
+            fail!(
                 "Wait until broker {id} is active. To leave it out, name the others with --to, or drain or unregister it."
-            )))
+            )
         }
         Some(_) | None => Ok(()),
     }
@@ -144,7 +144,7 @@ fn execute(
     arguments: &Arguments,
     proposal: &Proposal,
     gauge: Option<Gauge>,
-) -> Done {
+) -> Outcome {
     let awaited = [
         session.state().moves_under_way(),
         proposal.plan.moves.clone(),
@@ -166,7 +166,7 @@ fn execute(
 }
 
 /// Says whether the goal is reached. `awaited` is `None` if there was nothing to move.
-fn conclude(session: &Session, proposal: &Proposal, awaited: Option<&[Move]>) -> Done {
+fn conclude(session: &Session, proposal: &Proposal, awaited: Option<&[Move]>) -> Outcome {
     let (state, command) = (session.state(), &proposal.command);
     if let Some(ids) = command.emptied() {
         return conclude_drain(session, ids);
@@ -181,16 +181,16 @@ fn conclude(session: &Session, proposal: &Proposal, awaited: Option<&[Move]>) ->
             Status::Done => {}
             Status::Stale(_) => missed = missed.saturating_add(1),
             Status::Pending | Status::UnderWay => {
-                return Err(fail("The plan was cancelled, or a drain has replaced it."));
+                return fail!("The plan was cancelled, or a drain has replaced it.");
             }
         }
     }
     let left = command.unmet(state).count().max(missed);
     if left > 0 {
-        return Err(fail(format!(
+        return fail!(
             "The plan has ended, but {} did not move. To see why, or to plan the rest, run the command again.",
             counted(left, "partition")
-        )));
+        );
     }
     session.tell(match &command.goal {
         Goal::Drain(ids) => format!("No replica of those topics is left on {}.", brokers(ids)),
@@ -205,7 +205,7 @@ fn conclude(session: &Session, proposal: &Proposal, awaited: Option<&[Move]>) ->
     Ok(())
 }
 
-fn conclude_drain(session: &Session, ids: &BTreeSet<NodeId>) -> Done {
+fn conclude_drain(session: &Session, ids: &BTreeSet<NodeId>) -> Outcome {
     let state = session.state();
     let Some(id) = ids.iter().find(|id| state.topics.has_replica_on(**id)) else {
         session.tell(format!(
@@ -216,11 +216,11 @@ fn conclude_drain(session: &Session, ids: &BTreeSet<NodeId>) -> Done {
         ));
         return Ok(());
     };
-    Err(fail(match state.wishes.avoids(*id) {
+    Err(match state.wishes.avoids(*id) {
         true => format!(
             "All planned moves have ended, but broker {id} still has replicas: they are offline, or were not in the plan. Keep its \
              disks. To list them, run `kraftd partition list --broker {id}`. To move those that have a leader, run this command again."
         ),
         false => format!("The drain was cancelled. Broker {id} still has replicas."),
-    }))
+    }.into())
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use kraftd::{
+    failure::Outcome,
     metadata::{
         State,
         moves::{
@@ -21,7 +22,7 @@ use kraftd::{
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::output::{self, Done, MAX_ROWS};
+use crate::cli::output::{self, MAX_ROWS};
 
 pub struct Preview<'a> {
     state: &'a State,
@@ -155,7 +156,7 @@ impl<'a> Preview<'a> {
         }
     }
 
-    pub fn print_json(&self) -> Done {
+    pub fn print_json(&self) -> Outcome {
         let obstacle = |(key, obstacle): &(TopicIdPartition, Obstacle)| json!({"topic": self.topic(*key), "partition": key.partition_id, "reason": obstacle});
         let spread = |(each, partitions)| json!({"replicasInEach": each, "partitions": partitions});
         let head = json!({

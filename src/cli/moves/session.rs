@@ -2,7 +2,6 @@
 
 use std::{
     fmt::Display,
-    process::ExitCode,
     thread,
     time::{Duration, Instant},
 };
@@ -10,6 +9,7 @@ use std::{
 use kraftd::{
     client::wishes::{self, Setting},
     console::{complain, say},
+    failure::{Outcome, fail},
     inspect::{Replica, Start},
     metadata::{
         State,
@@ -22,8 +22,7 @@ use kraftd::{
 };
 
 use crate::cli::{
-    fail,
-    output::{self, Done},
+    duration,
     progress::Bar,
     target::{self, Cluster},
 };
@@ -41,7 +40,7 @@ pub struct Arguments {
     #[arg(long)]
     pub no_wait: bool,
     /// Stop waiting after this time, such as 90s or 10m, and exit with 1. That cancels nothing.
-    #[arg(long, value_name = "TIME", conflicts_with = "no_wait", value_parser = output::duration)]
+    #[arg(long, value_name = "TIME", conflicts_with = "no_wait", value_parser = duration::with_unit)]
     timeout: Option<Duration>,
     /// Print one JSON object instead of text.
     #[arg(long)]
@@ -68,7 +67,7 @@ pub struct Pending {
 }
 
 impl<'a> Session<'a> {
-    pub fn open(arguments: &'a Arguments, command: &str) -> Result<Session<'a>, ExitCode> {
+    pub fn open(arguments: &'a Arguments, command: &str) -> Outcome<Session<'a>> {
         let cluster = arguments.target.cluster(command)?;
         Ok(Session {
             arguments,
@@ -90,7 +89,7 @@ impl<'a> Session<'a> {
     }
 
     /// Changes settings, and returns when the copy of the metadata has them.
-    pub fn send(&mut self, settings: &[Setting]) -> Done {
+    pub fn send(&mut self, settings: &[Setting]) -> Outcome {
         for attempt in 1.. {
             match wishes::send(&mut self.replica.leader, settings) {
                 Ok(()) => break,
@@ -98,14 +97,14 @@ impl<'a> Session<'a> {
                     thread::sleep(POLL_INTERVAL);
                     self.replica = self.cluster.read(Start::Newest)?;
                 }
-                Err(error) => return Err(fail(error)),
+                Err(error) => return Err(error.into()),
             }
         }
         self.refresh()
     }
 
     /// Gives the controller a plan, a throttle, or both in one batch.
-    pub fn send_plan(&mut self, plan: Option<&StoredPlan>, throttle: Option<String>) -> Done {
+    pub fn send_plan(&mut self, plan: Option<&StoredPlan>, throttle: Option<String>) -> Outcome {
         let values = plan.map(StoredPlan::settings).unwrap_or_default();
         let of_plan = values
             .iter()
@@ -115,7 +114,7 @@ impl<'a> Session<'a> {
         ))
     }
 
-    pub fn refresh(&mut self) -> Done {
+    pub fn refresh(&mut self) -> Outcome {
         self.cluster.refresh(&mut self.replica, &|| false)
     }
 
@@ -124,23 +123,20 @@ impl<'a> Session<'a> {
         &mut self,
         title: &'static str,
         mut look: impl FnMut(&mut Replica<()>) -> Option<Pending>,
-    ) -> Done {
+    ) -> Outcome {
         let (began, bar) = (Instant::now(), Bar::new(title));
         let has_time = || self.arguments.timeout.is_none_or(|it| began.elapsed() < it);
         let (mut note, mut print_at, mut checked_epoch) = (None, None, None);
         while let Some(pending) = look(&mut self.replica) {
             if !has_time() {
                 drop(bar);
-                return Err(fail(format!(
-                    "Timed out, but nothing is cancelled. {}",
-                    pending.text
-                )));
+                return fail!("Timed out, but nothing is cancelled. {}", pending.text);
             }
             let epoch = Some(self.replica.content.id.epoch);
             if pending.needs_kraftd && checked_epoch != epoch {
                 match wishes::check_leader(&mut self.replica.leader, REBALANCE) {
                     Err(error) if error.code == ErrorCode::UNSUPPORTED_VERSION => {
-                        return Err(fail(error));
+                        return Err(error.into());
                     }
                     Err(_has_changed) => {}
                     Ok(()) => checked_epoch = epoch,

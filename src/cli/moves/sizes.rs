@@ -2,7 +2,6 @@
 
 use std::{
     collections::VecDeque,
-    process::ExitCode,
     time::{Duration, Instant},
 };
 
@@ -12,6 +11,7 @@ use kraftd::{
         sizes::{Brokers, Sizes},
     },
     console::complain,
+    failure::{Outcome, fail},
     metadata::{
         State,
         moves::{plan::space::Usage, planned_move::Move, progress::Progress},
@@ -19,7 +19,6 @@ use kraftd::{
 };
 
 use super::{arguments::Arguments, session::Session};
-use crate::cli::fail;
 
 /// A broker looks at each of its logs before it answers.
 const ALL_LOGS_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,7 +40,7 @@ pub struct Gauge {
 
 impl Gauge {
     /// Returns `None` without `--bootstrap-server`.
-    pub fn open(arguments: &Arguments, cluster_id: &str) -> Result<Option<Gauge>, ExitCode> {
+    pub fn open(arguments: &Arguments, cluster_id: &str) -> Outcome<Option<Gauge>> {
         if arguments.bootstrap_server.is_empty() {
             return Ok(None);
         }
@@ -49,6 +48,7 @@ impl Gauge {
             arguments
                 .session
                 .target
+                .remote
                 .connector(arguments.broker_config.as_deref(), timeout)
         };
         let (patient, quick) = (connector(ALL_LOGS_TIMEOUT)?, connector(SOME_LOGS_TIMEOUT)?);
@@ -58,14 +58,14 @@ impl Gauge {
                 .inspect_err(|error| complain!("{host}:{port}: {error}"))
                 .ok()
         };
-        let brokers = arguments.bootstrap_server.iter().find_map(ask).ok_or_else(|| {
-            fail("Use the address of a broker's listener. If it has other security settings than the controllers, add --broker-config FILE.")
-        })?;
+        let brokers = arguments.bootstrap_server.iter().find_map(ask).ok_or(
+            "Use the address of a broker's listener. If it has other security settings than the controllers, add --broker-config FILE.",
+        )?;
         if brokers.cluster_id != cluster_id {
-            return Err(fail(format!(
+            return fail!(
                 "That broker belongs to another cluster, {}.",
                 brokers.cluster_id
-            )));
+            );
         }
         Ok(Some(Gauge {
             brokers,
@@ -81,7 +81,7 @@ impl Gauge {
     }
 
     /// This may take seconds, so it also brings the metadata up to date.
-    pub fn usage(&self, session: &mut Session, max_percent: u8) -> Result<Usage, ExitCode> {
+    pub fn usage(&self, session: &mut Session, max_percent: u8) -> Outcome<Usage> {
         let before = session.state().clone();
         let sizes = self.brokers.sizes(&before, None, &self.patient);
         for (id, error) in &sizes.failures {

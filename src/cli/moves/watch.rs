@@ -1,24 +1,24 @@
 //! Waits for the moves, with a progress bar.
 
 use kraftd::{
+    failure::Outcome,
     metadata::{State, moves::progress::Progress},
+    plans::remarks,
     status::text::span,
     words::bytes,
 };
 
 use super::{
-    remarks,
     session::{Pending, Session},
     sizes::Gauge,
 };
-use crate::cli::output::Done;
 
 /// Waits while a wish `runs`. If no other one does, it also waits until the throttles are removed.
 pub fn watch(
     session: &mut Session,
     mut gauge: Option<Gauge>,
     runs: impl Fn(&State) -> bool,
-) -> Done {
+) -> Outcome {
     session.wait("Moving", |replica| {
         let state = replica.state();
         let progress = state.progress()?;

@@ -1,10 +1,11 @@
 //! `kraftd quickstart --with-kafka`: runs a real Kafka broker with our controllers, and sends a message through
 //! it.
 
-use std::{error::Error, path::Path, process::Command, time::Duration};
+use std::{path::Path, process::Command, time::Duration};
 
 use kraftd::{
     console::{complain, say},
+    failure::{Outcome, fail},
     supervisor::nodes::{Nodes, Role},
 };
 use tokio::net::TcpStream;
@@ -17,7 +18,7 @@ const TOPIC: &str = "quickstart";
 /// How long a broker may take to start. It usually takes about ten seconds.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(super) async fn run(site: &Site, nodes: &mut Nodes) -> Result<(), Box<dyn Error>> {
+pub(super) async fn run(site: &Site, nodes: &mut Nodes) -> Outcome {
     let jars = maven::fetch(&site.dir).await?;
     let properties = site.dir.join("broker.properties");
     site.format(&properties)?;
@@ -36,7 +37,7 @@ pub(super) async fn run(site: &Site, nodes: &mut Nodes) -> Result<(), Box<dyn Er
     if received == MESSAGE {
         Ok(())
     } else {
-        Err(format!("the consumer read a different message: `{received}`").into())
+        fail!("the consumer read a different message: `{received}`")
     }
 }
 
@@ -52,7 +53,7 @@ fn java(jars: &Path) -> Command {
     command
 }
 
-async fn wait_for_broker(site: &Site, nodes: &mut Nodes) -> Result<(), Box<dyn Error>> {
+async fn wait_for_broker(site: &Site, nodes: &mut Nodes) -> Outcome {
     complain!("waiting for the broker");
     let started = std::time::Instant::now();
     // The broker opens its listener once a controller has unfenced it.
@@ -63,28 +64,28 @@ async fn wait_for_broker(site: &Site, nodes: &mut Nodes) -> Result<(), Box<dyn E
         nodes.check()?;
         if started.elapsed() > BROKER_TIMEOUT {
             let log = site.dir.join("broker-4.log");
-            return Err(format!("the broker did not start; see {}", log.display()).into());
+            return fail!("the broker did not start; see {}", log.display());
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     Ok(())
 }
 
-async fn produce(jars: &Path, bootstrap: &str) -> Result<(), String> {
+async fn produce(jars: &Path, bootstrap: &str) -> Outcome {
     let mut command = java(jars);
     command.arg("org.apache.kafka.tools.ConsoleProducer");
     command.args(["--bootstrap-server", bootstrap, "--topic", TOPIC]);
     let output = tool::output(&command, &format!("{MESSAGE}\n")).await;
-    let status = output.map_err(|error| error.to_string())?.status;
+    let status = output?.status;
     if status.success() {
         Ok(())
     } else {
-        Err(format!("the console producer failed ({status})"))
+        fail!("the console producer failed ({status})")
     }
 }
 
 /// Reads the first message of the topic. Every run sends the same one.
-async fn consume(jars: &Path, bootstrap: &str) -> Result<String, String> {
+async fn consume(jars: &Path, bootstrap: &str) -> Outcome<String> {
     let mut command = java(jars);
     command.arg("org.apache.kafka.tools.consumer.ConsoleConsumer");
     command.args([
@@ -96,12 +97,13 @@ async fn consume(jars: &Path, bootstrap: &str) -> Result<String, String> {
     ]);
     command.args(["--max-messages", "1", "--timeout-ms", "60000"]);
     let output = tool::output(&command, "").await;
-    let output = output.map_err(|error| error.to_string())?;
+    let output = output?;
     let text = String::from_utf8_lossy(&output.stdout);
     text.lines().next_back().map(str::to_owned).ok_or_else(|| {
         format!(
             "the consumer read no message from topic {TOPIC}: {}",
             String::from_utf8_lossy(&output.stderr)
         )
+        .into()
     })
 }

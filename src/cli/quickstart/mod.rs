@@ -4,12 +4,10 @@
 mod kafka;
 
 use std::{
-    error::Error,
     fs::{self, File},
     io,
     net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
-    process::ExitCode,
     time::{Duration, Instant},
 };
 
@@ -17,6 +15,7 @@ use kraftd::{
     client::{connection::Connector, quorum},
     config::{HTTP_LISTENER, Voter},
     console::{self, complain, say},
+    failure::{Outcome, exit_with, fail},
     log::{directory, meta_properties},
     properties,
     protocol::NodeId,
@@ -30,7 +29,7 @@ use kraftd::{
     words::shell_word,
 };
 
-use super::{fail, storage};
+use super::storage;
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -65,38 +64,30 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a controller may take to answer whether it is the leader.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub fn run(arguments: Arguments) -> ExitCode {
+pub fn run(arguments: &Arguments) -> Outcome {
     if arguments.ports.len() != 3 {
-        return fail("--ports takes three ports, for example --ports 9093,9094,9095");
+        return fail!("--ports takes three ports, for example --ports 9093,9094,9095");
     }
     let mut all = arguments.ports.clone();
     all.push(arguments.broker_port);
     all.sort_unstable();
     if let Some(pair) = all.windows(2).find(|pair| pair[0] == pair[1]) {
-        return fail(format!(
+        return fail!(
             "--ports and --broker-port: port {} is specified twice. Each node needs its own port",
             pair[0]
-        ));
+        );
     }
     // A paused terminal must not keep this process from stopping the nodes.
     if let Err(error) = console::unblock_command() {
-        return fail(format!("cannot start a thread: {error}"));
+        return fail!("cannot start a thread: {error}");
     }
-    prepare_and_supervise(&arguments).unwrap_or_else(fail)
-}
-
-fn prepare_and_supervise(arguments: &Arguments) -> Result<ExitCode, Box<dyn Error>> {
     let startup = Startup::begin()?;
     let site = Site::prepare(arguments)?;
     let work = async |nodes: &mut Nodes| quickstart(arguments, &site, nodes).await;
-    Ok(supervise(startup, work)?)
+    exit_with(supervise(startup, work)?)
 }
 
-async fn quickstart(
-    arguments: &Arguments,
-    site: &Site,
-    nodes: &mut Nodes,
-) -> Result<(), Box<dyn Error>> {
+async fn quickstart(arguments: &Arguments, site: &Site, nodes: &mut Nodes) -> Outcome {
     nodes.replaces_controllers = true;
     let ports = (1..).zip(&site.ports);
     let voters = ports.map(|(id, port)| Voter {
@@ -138,11 +129,11 @@ pub(super) struct Site {
 
 impl Site {
     /// Writes the configuration files, and formats the directories that are not formatted yet.
-    fn prepare(arguments: &Arguments) -> Result<Site, String> {
+    fn prepare(arguments: &Arguments) -> Outcome<Site> {
         let dir = &arguments.dir;
         fs::create_dir_all(dir)
             .map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
-        let dir = dir.canonicalize().map_err(|error| error.to_string())?;
+        let dir = dir.canonicalize()?;
         let lock = directory_lock::lock(&dir, Duration::ZERO);
         let lock = lock.map_err(|error| format!("cannot lock {}: {error}", dir.display()))?;
         let lock = lock.ok_or_else(|| {
@@ -153,10 +144,10 @@ impl Site {
         })?;
         let mut cluster_id = None;
         for controller in (1..=3).map(|id| dir.join(format!("controller-{id}"))) {
-            if directory::is_in_use(&controller).map_err(|error| error.to_string())? {
-                return Err(directory::in_use(&controller).to_string());
+            if directory::is_in_use(&controller)? {
+                return Err(directory::in_use(&controller).to_string().into());
             }
-            let known = meta_properties::read(&controller).map_err(|error| error.to_string())?;
+            let known = meta_properties::read(&controller)?;
             cluster_id = cluster_id.or(known.map(|known| known.cluster_id));
         }
         for port in &arguments.ports {
@@ -177,14 +168,13 @@ impl Site {
         for id in 1..=3 {
             let properties =
                 site.write(&format!("controller-{id}.properties"), &site.controller(id))?;
-            site.format(&properties)
-                .map_err(|error| error.to_string())?;
+            site.format(&properties)?;
         }
         site.write("broker.properties", &site.broker())?;
         Ok(site)
     }
 
-    fn write(&self, name: &str, text: &str) -> Result<PathBuf, String> {
+    fn write(&self, name: &str, text: &str) -> Outcome<PathBuf> {
         let path = self.dir.join(name);
         let written = fs::write(&path, text);
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
@@ -248,7 +238,7 @@ impl Site {
         Ok(())
     }
 
-    async fn wait_for_leader(&self, nodes: &mut Nodes) -> Result<NodeId, Box<dyn Error>> {
+    async fn wait_for_leader(&self, nodes: &mut Nodes) -> Outcome<NodeId> {
         let started = Instant::now();
         complain!("waiting for the controllers to elect a leader");
         while started.elapsed() < LEADER_TIMEOUT {
@@ -258,12 +248,11 @@ impl Site {
             }
             tokio::time::sleep(POLL).await;
         }
-        Err(format!(
+        fail!(
             "no leader was elected within {} s; see the logs in {}",
             LEADER_TIMEOUT.as_secs(),
             self.dir.display()
         )
-        .into())
     }
 
     fn print_summary(&self, leader: NodeId) {
@@ -290,14 +279,14 @@ impl Site {
 }
 
 /// Fails if a program already uses a port: quickstart would take it for one of its own nodes.
-fn check_is_free(port: u16, option: &str) -> Result<(), String> {
+fn check_is_free(port: u16, option: &str) -> Outcome {
     let bound = listener::bind_all("localhost", port);
     bound.map(drop).map_err(|error| {
         format!(
             "cannot listen on localhost:{port}: {error}. Stop the program that uses this port, or choose another one \
              with {option}."
         )
-    })
+    .into() })
 }
 
 /// Returns three ports that are free now, and that no node of the quickstart will use.

@@ -4,10 +4,11 @@ use std::path::Path;
 
 use kraftd::{
     log::{directory, lost_majority::Restarted},
+    recover::Situation,
     words::{listed, shell_word},
 };
 
-use super::{Arguments, report, situation::Situation};
+use super::{Arguments, report};
 
 /// Says what a recovery from each history would lose, and how to confirm it. `outlook` is that of the last history.
 pub fn choice(arguments: &Arguments, histories: &[Situation], outlook: &str) -> String {

@@ -6,11 +6,11 @@ use kraftd::{
     log::{LogError, directory, lost_majority::Survivor},
     metadata::restore::Listing,
     protocol::{Offset, Uuid},
+    recover::Situation,
     status::text::ago,
     words::{counted, listed},
 };
 
-use super::situation::Situation;
 use crate::cli::output::time;
 
 /// Describes what was found in a directory.

@@ -11,6 +11,7 @@ use std::{
 use kraftd::{
     config::{Environment, JavaOptions},
     console::{self, complain},
+    failure::{Outcome, fail},
 };
 use tracing::{Event, Subscriber, level_filters::LevelFilter};
 use tracing_log::NormalizeEvent;
@@ -24,6 +25,7 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
+use super::loggers;
 use crate::cli::launcher::is_under_strimzi;
 
 /// Log levels, for example `warn` or `info,kraftd.raft=warn`. Takes precedence over both of Kafka's variables.
@@ -39,50 +41,6 @@ const QUIET: &str = "raft_engine=error";
 
 /// The launcher says what it has decided, whatever the level.
 const DECISIONS: &str = "kraftd::cli::launcher=info";
-
-/// The modules of kraftd for which a level can be set (`cli`, and those of `core.rs` and `lib.rs`). The names of their
-/// submodules are not checked.
-const MODULES: &[&str] = &[
-    "chaos",
-    "cli",
-    "client",
-    "config",
-    "console",
-    "controller",
-    "driver",
-    "files",
-    "history",
-    "inspect",
-    "keys",
-    "log",
-    "metadata",
-    "meters",
-    "procfs",
-    "properties",
-    "protocol",
-    "raft",
-    "security",
-    "server",
-    "status",
-    "stopping",
-    "stored",
-    "supervisor",
-    "time",
-    "transport",
-    "words",
-];
-
-/// Loggers that have moved, with their former names. A level for a former name still applies to them.
-const FORMER_NAMES: &[(&str, &str)] = &[
-    ("raft::voters::join", "raft::join"),
-    ("raft::voters::upgrade", "raft::upgrade"),
-    ("server::connection::accept", "server::accept"),
-    (
-        "server::connection::authentication",
-        "server::connection::log_in",
-    ),
-    ("server::connection::open_files", "server::open_files"),
-];
 
 const TIME: &str = "%Y-%m-%d %H:%M:%S,%3f";
 
@@ -124,19 +82,19 @@ impl Default for Logging {
 }
 
 impl Logging {
-    pub fn from_env() -> Result<Logging, String> {
+    pub fn from_env() -> Outcome<Logging> {
         let variable = |name: &str| match env::var(name) {
             // In a list of variables, Compose keeps the quotes around a value.
             Ok(text) => {
                 Ok(Some(text.replace(['"', '\''], "")).filter(|text| !text.trim().is_empty()))
             }
             Err(VarError::NotPresent) => Ok(None),
-            Err(VarError::NotUnicode(_)) => Err(format!("{name} is not UTF-8")),
+            Err(VarError::NotUnicode(_)) => fail!("{name} is not UTF-8"),
         };
         let is_json = match variable(OUR_FORMAT)?.as_deref() {
             None | Some("text") => false,
             Some("json") => true,
-            Some(other) => return Err(format!("{OUR_FORMAT}={other}: expected text or json")),
+            Some(other) => return fail!("{OUR_FORMAT}={other}: expected text or json"),
         };
         let directives = match variable(OUR_LEVELS)? {
             Some(text) => ours(&text)?,
@@ -148,7 +106,7 @@ impl Logging {
     }
 
     /// Starts logging to standard output, without blocking if its reader is slow. If the node has a broker, that keeps `server.log`.
-    pub fn start(self, has_broker: bool) -> Result<(), String> {
+    pub fn start(self, has_broker: bool) -> Outcome {
         console::unblock().map_err(|error| format!("cannot start a thread: {error}"))?;
         let name = if has_broker {
             "controller.log"
@@ -172,7 +130,11 @@ impl Logging {
         // either.
         let lines = lines.log_internal_errors(false);
         if self.is_json {
-            lines.json().flatten_event(true).init()
+            lines
+                .json()
+                .flatten_event(true)
+                .map_event_format(JsonLine)
+                .init()
         } else {
             let time = ChronoLocal::new(TIME.to_owned());
             lines.event_format(KafkaLine { time }).init();
@@ -199,7 +161,7 @@ const OUR_FORM: &str = "Expected a level (off, error, warn, info, debug or trace
                         levels of single loggers, for example info,kraftd.server=debug";
 
 /// Builds the filter from `KRAFTD_LOG`. Modules that it does not name keep their usual level.
-fn ours(text: &str) -> Result<String, String> {
+fn ours(text: &str) -> Outcome<String> {
     let (mut root, mut levels) = (LevelFilter::INFO, BTreeMap::new());
     for item in text.split(',').map(str::trim).filter(|it| !it.is_empty()) {
         let Some((target, name)) = item.split_once('=') else {
@@ -208,28 +170,28 @@ fn ours(text: &str) -> Result<String, String> {
         };
         let target = target.trim().replace('.', "::");
         if !is_ours(&target) {
-            return Err(format!(
+            return fail!(
                 "{OUR_LEVELS}: unknown logger `{}`: the loggers are kraftd, raft_engine and kraftd.{}. {OUR_FORM}",
                 target.replace("::", "."),
-                MODULES.join(", kraftd.")
-            ));
+                loggers::modules().join(", kraftd.")
+            );
         }
         levels.insert(target, our_level(name)?);
     }
     Ok(directives(root, &levels))
 }
 
-fn our_level(name: &str) -> Result<LevelFilter, String> {
+fn our_level(name: &str) -> Outcome<LevelFilter> {
     let name = name.trim();
     level(OUR_LEVELS, name)
-        .map_err(|_| format!("{OUR_LEVELS}: `{name}` is not a log level. {OUR_FORM}"))
+        .map_err(|_| format!("{OUR_LEVELS}: `{name}` is not a log level. {OUR_FORM}").into())
 }
 
 /// Whether this target exists in kraftd.
 fn is_ours(target: &str) -> bool {
     let mut parts = target.split("::");
     match (parts.next(), parts.next()) {
-        (Some("kraftd"), Some(module)) => MODULES.contains(&module),
+        (Some("kraftd"), Some(module)) => loggers::modules().contains(&module),
         (Some(name), _) => ["kraftd", "raft_engine"].contains(&name),
         (None, _) => false,
     }
@@ -238,18 +200,12 @@ fn is_ours(target: &str) -> bool {
 fn directives(root: LevelFilter, levels: &BTreeMap<String, LevelFilter>) -> String {
     let levels = levels
         .iter()
-        .map(|(target, level)| format!(",{}={level}", present_name(target)));
+        .map(|(target, level)| format!(",{}={level}", loggers::target(target)));
     format!("{root},{QUIET}{}", levels.collect::<String>())
 }
 
-fn present_name(target: &str) -> String {
-    let mut moved = FORMER_NAMES.iter();
-    let moved = moved.find(|(_, former)| target.strip_prefix("kraftd::") == Some(former));
-    moved.map_or_else(|| target.to_owned(), |(name, _)| format!("kraftd::{name}"))
-}
-
 /// Builds the filter from Kafka's variables.
-fn kafkas(root: Option<String>, loggers: Option<String>) -> Result<String, String> {
+fn kafkas(root: Option<String>, loggers: Option<String>) -> Outcome<String> {
     let root = root.map(|name| level(ROOT_LEVEL, &name)).transpose()?;
     let root = root.unwrap_or(LevelFilter::INFO);
     let mut levels: BTreeMap<String, LevelFilter> = BTreeMap::new();
@@ -284,7 +240,7 @@ fn targets(logger: &str, loud: bool) -> Vec<String> {
 }
 
 /// Parses a level of Log4j. FATAL and ALL have no equivalent here, and mean ERROR and TRACE.
-fn level(variable: &str, name: &str) -> Result<LevelFilter, String> {
+fn level(variable: &str, name: &str) -> Outcome<LevelFilter> {
     match name.trim().to_ascii_uppercase().as_str() {
         "OFF" => Ok(LevelFilter::OFF),
         "FATAL" | "ERROR" => Ok(LevelFilter::ERROR),
@@ -292,9 +248,9 @@ fn level(variable: &str, name: &str) -> Result<LevelFilter, String> {
         "INFO" => Ok(LevelFilter::INFO),
         "DEBUG" => Ok(LevelFilter::DEBUG),
         "TRACE" | "ALL" => Ok(LevelFilter::TRACE),
-        _ => Err(format!(
+        _ => fail!(
             "{variable}: `{name}` is not a log level: expected OFF, FATAL, ERROR, WARN, INFO, DEBUG, TRACE or ALL"
-        )),
+        ),
     }
 }
 
@@ -322,8 +278,32 @@ where
         write!(line, "] {} ", metadata.level())?;
         let mut message = String::new();
         context.format_fields(Writer::new(&mut message), event)?;
-        let logger = metadata.target().replace("::", ".");
+        let logger = loggers::name(metadata.target()).replace("::", ".");
         writeln!(line, "{} ({logger})", indented(&message))
+    }
+}
+
+/// Gives a line of JSON the name of its logger as its `target`.
+struct JsonLine<F>(F);
+
+impl<S, N, F> FormatEvent<S, N> for JsonLine<F>
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+    F: FormatEvent<S, N>,
+{
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        mut line: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        let (mut json, target) = (String::new(), event.metadata().target());
+        self.0
+            .format_event(context, Writer::new(&mut json), event)?;
+        // A message cannot contain this text, because its quotes are escaped.
+        let field = |value: &str| format!(r#""target":"{value}""#);
+        line.write_str(&json.replace(&field(target), &field(&loggers::name(target))))
     }
 }
 
@@ -337,7 +317,7 @@ fn indented(message: &str) -> String {
 mod tests {
     use super::*;
 
-    fn filter(root: Option<&str>, loggers: Option<&str>) -> Result<String, String> {
+    fn filter(root: Option<&str>, loggers: Option<&str>) -> Outcome<String> {
         kafkas(root.map(str::to_owned), loggers.map(str::to_owned))
     }
 
@@ -350,17 +330,17 @@ mod tests {
             (
                 None,
                 Some("kafka=WARN, org.apache.kafka.raft=ALL"),
-                "info,raft_engine=error,kraftd=warn,kraftd::raft=trace,kraftd::server::peers=trace",
+                "info,raft_engine=error,kraftd=warn,kraftd_core::raft=trace,kraftd_node::server::peers=trace",
             ),
             (
                 None,
                 Some("org.apache.kafka.controller.QuorumController=DEBUG"),
-                "info,raft_engine=error,kraftd::controller=debug,kraftd::metadata=debug",
+                "info,raft_engine=error,kraftd_core::controller=debug,kraftd_core::metadata=debug",
             ),
             (
                 None,
                 Some("org.apache.kafka.snapshot=WARN,org.apache.kafka.storage=DEBUG"),
-                "info,raft_engine=error,kraftd::log=debug",
+                "info,raft_engine=error,kraftd_node::log=debug",
             ),
             // A single class of a package, and functions that a controller does not have.
             (
@@ -373,7 +353,7 @@ mod tests {
             (
                 None,
                 Some("kraftd.server.node=TRACE"),
-                "info,raft_engine=error,kraftd::server::node=trace",
+                "info,raft_engine=error,kraftd_node::server::node=trace",
             ),
         ] {
             let filter = filter(root, loggers).expect("levels");
@@ -388,11 +368,11 @@ mod tests {
             ("WARNING", "warn,raft_engine=error"),
             (
                 "info, kraftd.raft=Debug",
-                "info,raft_engine=error,kraftd::raft=debug",
+                "info,raft_engine=error,kraftd_core::raft=debug",
             ),
             (
                 "kraftd::server::connection=trace",
-                "info,raft_engine=error,kraftd::server::connection=trace",
+                "info,raft_engine=error,kraftd_node::server::connection=trace",
             ),
             (
                 "off,raft_engine=info",
@@ -415,27 +395,18 @@ mod tests {
             ),
             ("kraftd=loud", "KRAFTD_LOG: `loud` is not a log level"),
         ] {
-            let error = ours(text).expect_err("an error");
+            let error = ours(text).expect_err("an error").to_string();
             assert!(error.starts_with(named), "{error}");
         }
     }
 
     #[test]
     fn a_level_for_a_former_name_applies_to_the_moved_logger() {
-        let expected = "info,raft_engine=error,kraftd::server::connection::accept=debug";
+        let expected = "info,raft_engine=error,kraftd_node::server::connection::accept=debug";
         assert_eq!(
             ours("kraftd.server.accept=debug").expect("a filter"),
             expected
         );
-    }
-
-    #[test]
-    fn every_module_has_a_logger() {
-        let roots = [include_str!("../../core.rs"), include_str!("../../lib.rs")];
-        let lines = roots.into_iter().flat_map(str::lines);
-        let modules = lines.filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';'));
-        let modules: std::collections::BTreeSet<&str> = modules.chain(["cli"]).collect();
-        assert_eq!(modules.into_iter().collect::<Vec<_>>(), MODULES);
     }
 
     #[test]
@@ -447,7 +418,7 @@ mod tests {
 
     #[test]
     fn an_invalid_log_level_is_reported() {
-        let wrong = |root, loggers| filter(root, loggers).expect_err("an error");
+        let wrong = |root, loggers| filter(root, loggers).expect_err("an error").to_string();
         assert!(wrong(Some("LOUD"), None).starts_with("KAFKA_LOG4J_ROOT_LOGLEVEL: `LOUD` is not"));
         assert!(
             wrong(None, Some("kafka=")).starts_with("KAFKA_LOG4J_LOGGERS: `` is not a log level")

@@ -1,19 +1,21 @@
 //! `kafka-server-start.sh FILE`: runs a controller. If the file asks for a broker, too, runs Java's Kafka
 //! beside it.
 
+mod loggers;
 pub mod logging;
 
 use std::{
-    error::Error,
     panic,
     path::{Path, PathBuf},
-    process::{self, ExitCode},
+    process::{self},
 };
 
 use kraftd::{
     config::{Config, Warning},
     console::{self, complain, say},
+    failure::{Outcome, exit_with, fail},
     log::engine,
+    machine::ServerArguments,
     server::{self, signals::Startup},
     supervisor::{child_process::stop_at_end_of_input, combined},
 };
@@ -22,43 +24,8 @@ use tracing::{info, warn};
 use self::logging::Logging;
 use super::KAFKA_RELEASE;
 
-#[derive(clap::Args, Default)]
-pub struct Arguments {
-    /// The configuration file of the node.
-    #[arg(required = true)]
-    pub(super) file: Option<PathBuf>,
-    /// Override a property of the file. May be repeated.
-    #[arg(long = "override", value_name = "PROPERTY=VALUE")]
-    pub(super) overrides: Vec<String>,
-    /// The Kafka installation that runs the broker if the file has process.roles=broker,controller. Default:
-    /// KAFKA_HOME.
-    #[arg(long, value_name = "DIR")]
-    pub(super) with_java_broker: Option<PathBuf>,
-    /// Check the configuration and the directories, then exit. Writes nothing.
-    #[arg(long)]
-    pub(super) check: bool,
-    /// Print the Kafka release that kraftd corresponds to and kraftd's own version, then exit.
-    #[arg(long, exclusive = true)]
-    pub(super) version: bool,
-    /// The file with both roles from which this one was generated.
-    #[arg(long, hide = true)]
-    pub(super) half_of: Option<PathBuf>,
-    /// Shut down when standard input is closed.
-    #[arg(long, hide = true)]
-    pub(super) supervised: bool,
-    #[arg(hide = true)]
-    pub(super) words: Vec<String>,
-}
-
-pub fn run(arguments: &Arguments) -> ExitCode {
-    start(arguments).unwrap_or_else(|error| {
-        server::report(&error.to_string());
-        ExitCode::FAILURE
-    })
-}
-
-fn start(arguments: &Arguments) -> Result<ExitCode, Box<dyn Error>> {
-    let Arguments {
+pub fn run(arguments: &ServerArguments) -> Outcome {
+    let ServerArguments {
         file: Some(file),
         overrides,
         check,
@@ -66,12 +33,12 @@ fn start(arguments: &Arguments) -> Result<ExitCode, Box<dyn Error>> {
     } = arguments
     else {
         say!("{KAFKA_RELEASE} (kraftd {})", env!("CARGO_PKG_VERSION"));
-        return Ok(ExitCode::SUCCESS);
+        return Ok(());
     };
     if !arguments.words.is_empty() {
         // This is Kafka's message.
         let words = arguments.words.join(",");
-        return Err(format!("Found non argument parameters: {words}").into());
+        return fail!("Found non argument parameters: {words}");
     }
     let startup = if *check {
         None
@@ -90,9 +57,7 @@ fn start(arguments: &Arguments) -> Result<ExitCode, Box<dyn Error>> {
     let logging = Logging::from_env()?;
     if arguments.with_java_broker.is_some() && !config.identity.is_broker {
         let file = file.display();
-        return Err(
-            format!("--with-java-broker: process.roles in {file} does not include broker").into(),
-        );
+        return fail!("--with-java-broker: process.roles in {file} does not include broker");
     }
     if let Some(startup) = startup {
         logging.start(is_half || config.identity.is_broker)?;
@@ -106,18 +71,18 @@ fn start(arguments: &Arguments) -> Result<ExitCode, Box<dyn Error>> {
         true => combined::check(&with_broker(arguments, file, &config))?,
         false => server::check(&config)?,
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// Runs the node until it is told to stop. The logging must have started.
 pub fn serve(
-    arguments: &Arguments,
+    arguments: &ServerArguments,
     file: &Path,
     config: Config,
     startup: Startup,
-) -> Result<ExitCode, Box<dyn Error>> {
+) -> Outcome {
     if config.identity.is_broker {
-        return Ok(combined::run(
+        return exit_with(combined::run(
             &with_broker(arguments, file, &config),
             startup,
         )?);
@@ -140,11 +105,11 @@ pub fn serve(
     }
     stop_on_panic(config.identity.metadata_log_dir.clone());
     server::run(&config, startup, edited, arguments.half_of.is_some())?;
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 fn with_broker<'a>(
-    arguments: &'a Arguments,
+    arguments: &'a ServerArguments,
     file: &'a Path,
     config: &'a Config,
 ) -> combined::Start<'a> {

@@ -5,15 +5,15 @@ use std::path::Path;
 use kraftd::{
     config::Identity,
     console::say,
+    failure::{Outcome, fail},
     log::{
         ensemble::Ensemble,
         kafka::{self, Exported},
     },
+    machine::advice_for_owner,
     supervisor::{layout::Layout, role_files::BROKER_DIR},
     words::shell_word,
 };
-
-use crate::cli::advice_for_owner;
 
 /// What an export has done, in words.
 pub struct Report {
@@ -21,11 +21,11 @@ pub struct Report {
     pub manual_step: Option<String>,
 }
 
-pub fn run(file: &Path) -> Result<(), String> {
-    let identity = Identity::load_available(file, &[]).map_err(text)?;
+pub fn run(file: &Path) -> Outcome {
+    let identity = Identity::load_available(file, &[])?;
     refuse_roles(file, &identity)?;
     if let Some(advice) = advice_for_owner(&identity.metadata_log_dir) {
-        return Err(format!("Nothing was changed. {advice}"));
+        return fail!("Nothing was changed. {advice}");
     }
     let report = convert(&identity)?;
     say!(
@@ -37,11 +37,11 @@ pub fn run(file: &Path) -> Result<(), String> {
     Ok(())
 }
 
-pub fn convert(identity: &Identity) -> Result<Report, String> {
+pub fn convert(identity: &Identity) -> Outcome<Report> {
     let dir = &identity.metadata_log_dir;
     let ensemble = Ensemble::load(dir, &identity.log_dirs);
     let properties = ensemble.verify(identity.node_id, identity.has_voters_in_log());
-    let properties = properties.map_err(text)?;
+    let properties = properties?;
     let directory_id = properties.directory_id.ok_or_else(|| {
         format!(
             "{} has no directory.id, so kraftd has never run there. There is nothing to export.",
@@ -51,7 +51,7 @@ pub fn convert(identity: &Identity) -> Result<Report, String> {
     let is_only_voter = identity.voters.len() == 1;
     let exported = kafka::export(dir, identity.node_id, directory_id, is_only_voter);
     let (dir, mut manual_step) = (dir.display(), None);
-    let summary = match exported.map_err(text)? {
+    let summary = match exported? {
         Exported::Done {
             start,
             end,
@@ -81,25 +81,21 @@ pub fn convert(identity: &Identity) -> Result<Report, String> {
 
 /// Only the log of a controller is exported. Java would run a file with both roles as one node, and kraftd runs it as
 /// two, each with its own id and directory.
-fn refuse_roles(file: &Path, identity: &Identity) -> Result<(), String> {
+fn refuse_roles(file: &Path, identity: &Identity) -> Outcome {
     let (shown, typed) = (file.display(), shell_word(file.display()));
     match (identity.is_controller, identity.is_broker) {
         (true, false) => Ok(()),
-        (true, true) if matches!(Layout::read(identity), Ok(Layout::Adopted(_))) => Err(format!(
+        (true, true) if matches!(Layout::read(identity), Ok(Layout::Adopted(_))) => fail!(
             "{shown} configures an adopted node. Nothing was changed. To give it back to Java, run `kraftd adopt --undo {typed}`"
-        )),
-        (true, true) => Err(format!(
+        ),
+        (true, true) => fail!(
             "{shown} has both roles. The broker that runs beside kraftd has its own node.id, and its partitions in the \
              folder {BROKER_DIR} of each log directory, so Java cannot run both from this file. Nothing was changed.\n\
              hint: run `kraftd split {typed}`, export with its controller.properties, and start two Java nodes: one with \
              controller.properties and one with broker.properties"
-        )),
-        (false, _) => Err(format!(
-            "{shown} configures a broker. Only the log of a controller can be exported"
-        )),
+        ),
+        (false, _) => {
+            fail!("{shown} configures a broker. Only the log of a controller can be exported")
+        }
     }
-}
-
-fn text(error: impl ToString) -> String {
-    error.to_string()
 }

@@ -12,6 +12,8 @@ use std::{
 use kraftd::{
     config::{CheckedFile, Identity},
     console::{complain, say},
+    failure::{Outcome, fail},
+    first_voters::FirstVoters,
     log::{
         bootstrap, directory,
         ensemble::Ensemble,
@@ -27,7 +29,7 @@ use kraftd::{
     words::shell_word,
 };
 
-use super::{first_voters::FirstVoters, parse_feature, random_uuid, scram, unknown_version};
+use super::{parse_feature, random_uuid, scram, unknown_version};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -96,28 +98,27 @@ fn doubt(cluster_id: &str) -> Option<String> {
     })
 }
 
-pub fn run(arguments: Arguments) -> Result<(), String> {
+pub fn run(arguments: Arguments) -> Outcome {
     if arguments.cluster_id.trim().is_empty() {
         // This is Kafka's message for a missing id. Kafka accepts an empty one, but then cannot read the file
         // that it wrote.
-        return Err(format!(
+        return fail!(
             "You must specify the cluster id.\nhint: the value of -t is empty: is the variable set? {ONE_ID}"
-        ));
+        );
     }
     let file = &arguments.config.config;
-    let CheckedFile { identity, warnings } =
-        CheckedFile::load(file).map_err(|error| error.to_string())?;
+    let CheckedFile { identity, warnings } = CheckedFile::load(file)?;
     for warning in warnings {
         complain!("{}: {warning}", file.display());
     }
     let unstable = identity.values.boolean("unstable.feature.versions.enable");
-    let unstable = unstable.map_err(|error| error.to_string())?;
+    let unstable = unstable?;
     let release = arguments.release_version.as_deref().map(|text| {
         MetadataVersion::parse(text, unstable).ok_or_else(|| unknown_version(text, unstable))
     });
     let release = release.transpose()?;
     let asked = arguments.feature.iter().map(|text| parse_feature(text));
-    let asked = asked.collect::<Result<BTreeMap<&str, i16>, String>>()?;
+    let asked = asked.collect::<Outcome<BTreeMap<&str, i16>>>()?;
     let first_voters = first_voters(&arguments, &identity)?;
     let named = named_version(release, &asked, unstable)?;
     let kafka = JavaKafka::nearby().filter(|_| named.is_none());
@@ -128,7 +129,7 @@ pub fn run(arguments: Arguments) -> Result<(), String> {
     });
     let records = records(&arguments, &identity, version, &asked, unstable);
     let records = records.map_err(|error| match &reason {
-        Some(reason) => format!("{error}\nhint: {reason}"),
+        Some(reason) => format!("{error}\nhint: {reason}").into(),
         None => error,
     })?;
     let mut unformatted = unformatted(&arguments, &identity)?;
@@ -183,7 +184,7 @@ pub fn run(arguments: Arguments) -> Result<(), String> {
         };
         if identity.is_controller {
             // A format that was interrupted may have left first voters that this one does not have.
-            snapshot_file::delete_first_voters(dir).map_err(|error| error.to_string())?;
+            snapshot_file::delete_first_voters(dir)?;
         }
         format_directory(dir, &properties, &records, first_voters)?;
     }
@@ -197,7 +198,7 @@ fn records(
     version: MetadataVersion,
     asked: &BTreeMap<&str, i16>,
     unstable: bool,
-) -> Result<Vec<MetadataRecord>, String> {
+) -> Outcome<Vec<MetadataRecord>> {
     let levels = levels(version, asked, unstable, identity.voters.is_empty())?;
     // Control records hold the level of kraft.version.
     let in_metadata = levels.iter().filter(|(name, _)| **name != KRAFT_VERSION);
@@ -211,24 +212,24 @@ fn named_version(
     release: Option<MetadataVersion>,
     asked: &BTreeMap<&str, i16>,
     unstable: bool,
-) -> Result<Option<MetadataVersion>, String> {
+) -> Outcome<Option<MetadataVersion>> {
     match (release, asked.get(METADATA_VERSION)) {
-        (Some(_), Some(_)) => Err(format!(
+        (Some(_), Some(_)) => fail!(
             "Use --release-version instead of --feature {METADATA_VERSION}=X to avoid ambiguity."
-        )),
+        ),
         (Some(release), None) => Ok(Some(release)),
         (None, Some(level)) => {
             let version = MetadataVersion(*level);
             let newest = MetadataVersion::LATEST_PRODUCTION;
             match version.name() {
-                None => Err(format!(
+                None => fail!(
                     "No MetadataVersion with feature level {level}. Valid feature levels are from {} to \
                      {}.",
                     MetadataVersion::MINIMUM.0,
                     MetadataVersion::LATEST_TESTING.0
-                )),
+                ),
                 Some(name) if version > newest && !unstable => {
-                    Err(format!("{METADATA_VERSION} {name} is not yet stable."))
+                    fail!("{METADATA_VERSION} {name} is not yet stable.")
                 }
                 Some(_) => Ok(Some(version)),
             }
@@ -238,29 +239,23 @@ fn named_version(
 }
 
 /// Returns the records for `--add-scram`.
-fn credentials(
-    version: MetadataVersion,
-    arguments: &[String],
-) -> Result<Vec<MetadataRecord>, String> {
+fn credentials(version: MetadataVersion, arguments: &[String]) -> Outcome<Vec<MetadataRecord>> {
     let since = MetadataVersion::V3_5_IV2;
     if !arguments.is_empty() && version < since {
-        return Err(format!(
-            "SCRAM is only supported in {METADATA_VERSION} {since} or later."
-        ));
+        return fail!("SCRAM is only supported in {METADATA_VERSION} {since} or later.");
     }
     let records = arguments.iter().map(|text| scram::parse(text));
     records.map(|record| Ok(record?.into())).collect()
 }
 
 /// Returns the first voters of a new quorum that keeps them in the log (KIP-853), if the options name them.
-fn first_voters(arguments: &Arguments, identity: &Identity) -> Result<Option<FirstVoters>, String> {
+fn first_voters(arguments: &Arguments, identity: &Identity) -> Outcome<Option<FirstVoters>> {
     let begins = arguments.standalone || arguments.initial_controllers.is_some();
     if !identity.voters.is_empty() && begins {
-        return Err(
+        return fail!(
             "You cannot specify controller.quorum.voters and format the node with \
              --initial-controllers or --standalone. If you want to use dynamic quorum, please remove \
              controller.quorum.voters and specify controller.quorum.bootstrap.servers instead."
-                .to_owned(),
         );
     }
     if let Some(text) = &arguments.initial_controllers {
@@ -271,10 +266,9 @@ fn first_voters(arguments: &Arguments, identity: &Identity) -> Result<Option<Fir
     }
     let joins = arguments.no_initial_controllers || !identity.voters.is_empty();
     if identity.is_controller && !joins {
-        Err(
+        fail!(
             "Because controller.quorum.voters is not set on this controller, you must specify one of the \
              following: --standalone, --initial-controllers, or --no-initial-controllers."
-                .to_owned(),
         )
     } else {
         Ok(None)
@@ -288,34 +282,34 @@ fn levels(
     asked: &BTreeMap<&str, i16>,
     unstable: bool,
     is_dynamic: bool,
-) -> Result<BTreeMap<&'static str, i16>, String> {
+) -> Outcome<BTreeMap<&'static str, i16>> {
     let mut names: Vec<&str> = FEATURES.iter().map(|feature| feature.name).collect();
     names.sort_unstable();
     let known = |name: &str| name == METADATA_VERSION || names.contains(&name);
     if let Some(name) = asked.keys().find(|name| !known(name)) {
-        return Err(format!(
+        return fail!(
             "Unsupported feature: {name}. Supported features are: {}",
             names.join(", ")
-        ));
+        );
     }
     let mut levels = BTreeMap::from([(METADATA_VERSION, version.0)]);
     for feature in FEATURES {
         let level = match (asked.get(feature.name), feature.name == KRAFT_VERSION) {
             (Some(0), true) if is_dynamic => {
-                return Err(format!(
+                return fail!(
                     "Cannot set {KRAFT_VERSION} to 0 if controller.quorum.voters is empty and one of the flags \
                      --standalone, --initial-controllers, or --no-initial-controllers is used. For dynamic \
                      controllers support, try removing the --feature flag for {KRAFT_VERSION}."
-                ));
+                );
             }
             (Some(level), true) if *level != 0 && !is_dynamic => {
-                return Err(format!(
+                return fail!(
                     "Cannot set {KRAFT_VERSION} to {level} unless controller.quorum.voters is empty \
                      and one of the flags --standalone, --initial-controllers, or \
                      --no-initial-controllers is used. For dynamic controllers support, try using one \
                      of --standalone, --initial-controllers, or --no-initial-controllers and removing \
                      controller.quorum.voters."
-                ));
+                );
             }
             (Some(level), _) => *level,
             (None, true) => i16::from(is_dynamic),
@@ -327,22 +321,22 @@ fn levels(
         let level = levels[feature.name];
         if !feature.range(unstable).contains(level) {
             let name = feature.name;
-            return Err(format!("No feature:{name} with feature level {level}"));
+            return fail!("No feature:{name} with feature level {level}");
         }
     }
     check_dependencies(&levels)?;
     Ok(levels)
 }
 
-fn check_dependencies(levels: &BTreeMap<&'static str, i16>) -> Result<(), String> {
+fn check_dependencies(levels: &BTreeMap<&'static str, i16>) -> Outcome {
     let level_of = |name: &str| levels.get(name).copied().unwrap_or_default();
     for (name, level) in levels {
         let missing =
             Feature::named(name).and_then(|feature| feature.missing_dependency(*level, level_of));
         if let Some((other, minimum)) = missing {
-            return Err(format!(
+            return fail!(
                 "{name} could not be set to {level} because it depends on {other} level {minimum}"
-            ));
+            );
         }
     }
     Ok(())
@@ -350,7 +344,7 @@ fn check_dependencies(levels: &BTreeMap<&'static str, i16>) -> Result<(), String
 
 /// Returns the directories that are not formatted yet. Fails if one belongs to another node or cluster. Like
 /// Kafka's tool, ignores directories that cannot be read if there are others.
-fn unformatted(arguments: &Arguments, identity: &Identity) -> Result<Vec<PathBuf>, String> {
+fn unformatted(arguments: &Arguments, identity: &Identity) -> Outcome<Vec<PathBuf>> {
     let mut ensemble = Ensemble::load(&identity.metadata_log_dir, &identity.log_dirs);
     ensemble
         .verify_identity(Some(&arguments.cluster_id), identity.node_id)
@@ -358,11 +352,11 @@ fn unformatted(arguments: &Arguments, identity: &Identity) -> Result<Vec<PathBuf
     if let Some(dir) = ensemble.formatted.keys().next()
         && !arguments.ignore_formatted
     {
-        return Err(format!(
+        return fail!(
             "Log directory {} is already formatted. Use --ignore-formatted to ignore this directory \
              and format the others.",
             dir.display()
-        ));
+        );
     }
     for (dir, error) in &ensemble.unreadable {
         let shown = dir.display();
@@ -375,7 +369,7 @@ fn unformatted(arguments: &Arguments, identity: &Identity) -> Result<Vec<PathBuf
         }
     }
     if ensemble.unformatted.is_empty() && ensemble.formatted.is_empty() {
-        return Err("No available log directories to format.".to_owned());
+        return fail!("No available log directories to format.");
     }
     let mut all = identity.all_dirs();
     all.retain(|dir| ensemble.unformatted.remove(dir));
@@ -386,7 +380,7 @@ fn unformatted(arguments: &Arguments, identity: &Identity) -> Result<Vec<PathBuf
 /// Locks the directory against other formats of this node, and waits if one is at work. Formats that share only other
 /// directories do not notice each other. Returns `None` if the directory cannot be locked, for example because it cannot
 /// be created: the format itself then says why.
-fn lock(metadata_log_dir: &Path) -> Result<Option<File>, String> {
+fn lock(metadata_log_dir: &Path) -> Outcome<Option<File>> {
     let is_formatted = || meta_properties::path(metadata_log_dir).exists();
     // A running node with both roles holds the same lock. Others of its directories may be formatted meanwhile.
     let timeout = Duration::from_secs(if is_formatted() { 1 } else { 10 });
@@ -394,10 +388,10 @@ fn lock(metadata_log_dir: &Path) -> Result<Option<File>, String> {
     match created.and_then(|()| directory_lock::lock(metadata_log_dir, timeout)) {
         Ok(None) if !is_formatted() => {
             let dir = shell_word(metadata_log_dir.display());
-            Err(format!(
+            fail!(
                 "Another process is formatting {dir}, or holds a lock on it for another reason. Run `lsof {dir}` to \
                  find it."
-            ))
+            )
         }
         locked => Ok(locked.ok().flatten()),
     }
@@ -411,10 +405,10 @@ fn cannot_write(dir: &Path, error: impl Display) -> String {
 /// Rejects unformatted directories that still hold a metadata log. Kafka's tool formats them, and its
 /// controllers continue to use that log. Ours cannot, because the voter's state belongs to the identity with
 /// which the directory was formatted before.
-fn refuse_leftovers(unformatted: &[PathBuf], identity: &Identity) -> Result<(), String> {
+fn refuse_leftovers(unformatted: &[PathBuf], identity: &Identity) -> Outcome {
     let mut dirs = unformatted.iter().filter(|_| identity.is_controller);
     let refused = dirs.try_for_each(|dir| directory::refuse_leftovers(dir));
-    refused.map_err(|error| error.to_string())
+    refused.map_err(Into::into)
 }
 
 /// Returns a hint if the directories were formatted with another cluster id.
@@ -437,8 +431,8 @@ fn format_directory(
     properties: &MetaProperties,
     records: &[MetadataRecord],
     first_voters: Option<&FirstVoters>,
-) -> Result<(), String> {
-    let now_ms = crate::cli::now_ms();
+) -> Outcome {
+    let now_ms = kraftd::machine::now_ms();
     fs::create_dir_all(dir).map_err(|error| cannot_write(dir, error))?;
     bootstrap::write(dir, records, now_ms).map_err(|error| cannot_write(dir, error))?;
     if let Some(voters) = first_voters {
@@ -446,5 +440,5 @@ fn format_directory(
             .map_err(|error| cannot_write(dir, error))?;
     }
     // This comes last: a directory without this file counts as unformatted, whatever else it holds.
-    meta_properties::write(dir, properties).map_err(|error| cannot_write(dir, error))
+    meta_properties::write(dir, properties).map_err(|error| cannot_write(dir, error).into())
 }

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    error::Error,
     fs, io,
     path::{Path, PathBuf},
 };
@@ -10,48 +9,43 @@ use std::{
 use kraftd::{
     config::Identity,
     console::{complain, say},
+    failure::{Outcome, fail},
     log::{
         directory,
         kafka::{partition_folder, segments},
         meta_properties::{self, MetaProperties},
     },
+    machine::now_ms,
     metadata::restore::{Folder, Listing},
     protocol::{Offset, Uuid},
     supervisor::{layout::Layout, role_files::BROKER_DIR},
     words::counted,
 };
 
-use crate::cli::now_ms;
-
-type Outcome<T = ()> = Result<T, Box<dyn Error>>;
-
 pub fn run(file: &Path) -> Outcome {
     let identity = Identity::load(file, &[])?;
     if !identity.is_broker {
-        return Err(format!(
+        return fail!(
             "{} configures a controller, which has no partitions. Specify the file of a broker.",
             file.display()
-        )
-        .into());
+        );
     }
     let (mut owner, mut found) = (None, Found::default());
     for dir in &identity.log_dirs {
         let (dir, properties) = broker_dir(dir)?;
         let this = (properties.node_id, properties.cluster_id);
         if *owner.get_or_insert_with(|| this.clone()) != this {
-            return Err(format!(
+            return fail!(
                 "{} belongs to another node or cluster than the first log directory.",
                 dir.display()
-            )
-            .into());
+            );
         }
         if directory::is_in_use(&dir)? {
-            return Err(format!(
+            return fail!(
                 "Broker {} is running on {}. Stop it first: its partitions can still change.",
                 this.0,
                 dir.display()
-            )
-            .into());
+            );
         }
         let paths = fs::read_dir(&dir)
             .and_then(|all| all.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>());
@@ -96,11 +90,11 @@ fn refuse_metadata_log(identity: &Identity) -> Outcome {
         .into_iter();
     match logs.find(|log| segments::list(log).is_ok_and(|it| !it.is_empty())) {
         None => Ok(()),
-        Some(log) => Err(format!(
+        Some(log) => fail!(
             "The broker must not start with its old metadata log, {}. Move it out of the log directory, and run this command \
              again. That log may be newer than your backup, so give it to `kraftd recover`, too.",
             log.display()
-        ).into()),
+        ),
     }
 }
 
@@ -114,7 +108,7 @@ fn broker_dir(dir: &Path) -> Outcome<(PathBuf, MetaProperties)> {
             return Ok((place, properties));
         }
     }
-    Err(format!("{} is not formatted. {REMEDY}", dir.display()).into())
+    fail!("{} is not formatted. {REMEDY}", dir.display())
 }
 
 #[derive(Default)]
@@ -141,10 +135,17 @@ impl Found {
         let topic_id = match partition_folder::topic_id(&path)? {
             Some(id) => id,
             None if end.offset == Offset(0) => return Ok(()),
-            None => return Err(format!("{shown} has messages, but no topic id. Copy partition.metadata from another folder of this topic.").into()),
+            None => {
+                return fail!(
+                    "{shown} has messages, but no topic id. Copy partition.metadata from another folder of this topic."
+                );
+            }
         };
         if let Some((other, _)) = self.folders.get(&name) {
-            return Err(format!("{} and {shown} are the same partition. Move the one with fewer messages out of its log directory.", other.display()).into());
+            return fail!(
+                "{} and {shown} are the same partition. Move the one with fewer messages out of its log directory.",
+                other.display()
+            );
         }
         let folder = Folder {
             topic: topic.to_owned(),

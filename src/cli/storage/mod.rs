@@ -1,20 +1,20 @@
 //! `kafka-storage.sh`: texts and exit codes as Kafka 4.4.0 has them (`kafka.tools.StorageTool`).
 
 pub(super) mod export;
-pub mod first_voters;
 pub(super) mod format;
 mod list_partitions;
 mod scram;
 
 use std::{
     path::{Path, PathBuf},
-    process::{ExitCode, Stdio},
+    process::Stdio,
 };
 
 use clap::Subcommand;
 use kraftd::{
     config::Identity,
     console::say,
+    failure::{Failure, Outcome, fail},
     log::{
         LogError,
         meta_properties::{self, MetaProperties, random_uuid},
@@ -26,7 +26,7 @@ use kraftd::{
     },
 };
 
-use super::{ConfigFile, fail};
+use super::ConfigFile;
 
 /// Long options may be shortened, as with Kafka's tool.
 #[derive(Subcommand)]
@@ -61,8 +61,8 @@ pub enum Command {
     ListPartitions(ConfigFile),
 }
 
-pub fn run(command: Command) -> ExitCode {
-    let done = match command {
+pub fn run(command: Command) -> Outcome {
+    match command {
         Command::Info(ConfigFile { config }) => info(config),
         Command::Format(arguments) => format::run(arguments),
         Command::VersionMapping { release_version } => version_mapping(release_version),
@@ -72,13 +72,7 @@ pub fn run(command: Command) -> ExitCode {
             Ok(())
         }
         Command::Export(ConfigFile { config }) => export::run(&config),
-        Command::ListPartitions(ConfigFile { config }) => {
-            list_partitions::run(&config).map_err(|error| error.to_string())
-        }
-    };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(error),
+        Command::ListPartitions(ConfigFile { config }) => list_partitions::run(&config),
     }
 }
 
@@ -97,8 +91,8 @@ pub fn format_quietly(cluster_id: &str, properties: &Path) -> Result<(), Supervi
     run_quietly(&command, Stdio::null())
 }
 
-fn info(config: PathBuf) -> Result<(), String> {
-    let identity = Identity::load(&config, &[]).map_err(|error| error.to_string())?;
+fn info(config: PathBuf) -> Outcome {
+    let identity = Identity::load(&config, &[])?;
     let mut dirs = identity.all_dirs();
     dirs.sort();
     let (mut directories, mut first, mut problems) = (Vec::new(), None, Vec::new());
@@ -126,7 +120,7 @@ fn info(config: PathBuf) -> Result<(), String> {
                 problems.push(format!("Error loading {}: {reason}.", path.display()));
                 continue;
             }
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(error.to_string().into()),
         };
         let first = first.get_or_insert_with(|| properties.clone());
         if first.cluster_id != properties.cluster_id {
@@ -143,7 +137,7 @@ fn info(config: PathBuf) -> Result<(), String> {
     if problems.is_empty() {
         Ok(())
     } else {
-        std::process::exit(1)
+        Err(Failure::REPORTED)
     }
 }
 
@@ -168,7 +162,7 @@ fn describe(properties: &MetaProperties) -> String {
     format!("{{cluster.id={cluster_id}, {directory}node.id={node_id}, version=1}}")
 }
 
-fn version_mapping(release: Option<String>) -> Result<(), String> {
+fn version_mapping(release: Option<String>) -> Outcome {
     let version = match &release {
         None => MetadataVersion::LATEST_PRODUCTION,
         Some(text) => {
@@ -198,7 +192,7 @@ pub(super) fn unknown_version(text: &str, unstable: bool) -> String {
 }
 
 /// Reads `name=level`.
-pub(super) fn parse_feature(text: &str) -> Result<(&str, i16), String> {
+pub(super) fn parse_feature(text: &str) -> Outcome<(&str, i16)> {
     let (name, level) = text.split_once('=').ok_or_else(|| {
         format!("Can't parse feature=level string {text}: equals sign not found.")
     })?;
@@ -208,7 +202,7 @@ pub(super) fn parse_feature(text: &str) -> Result<(&str, i16), String> {
     Ok((name.trim(), level))
 }
 
-fn feature_dependencies(features: &[String]) -> Result<(), String> {
+fn feature_dependencies(features: &[String]) -> Outcome {
     for text in features {
         let (name, level) = text.split_once('=').ok_or_else(|| {
             format!(
@@ -232,9 +226,7 @@ fn feature_dependencies(features: &[String]) -> Result<(), String> {
             (Some(known), _) => known.dependencies,
             (None, 0) => &[],
             (None, _) => {
-                return Err(format!(
-                    "Feature level {level} is not supported for feature {name}"
-                ));
+                return fail!("Feature level {level} is not supported for feature {name}");
             }
         };
         if dependencies.is_empty() {

@@ -8,6 +8,7 @@ use base64::{
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
 use kraftd::{
+    failure::{Outcome, fail},
     protocol::records::UserScramCredentialRecord,
     security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, Mechanism},
 };
@@ -26,7 +27,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 /// Parses `SCRAM-SHA-256=[name=alice,password=secret]`, which may also contain `iterations`, `salt` and
 /// `saltedpassword`. Error messages are Kafka's, except that possible secrets are hidden.
-pub fn parse(argument: &str) -> Result<UserScramCredentialRecord, String> {
+pub fn parse(argument: &str) -> Outcome<UserScramCredentialRecord> {
     let argument = argument.trim();
     let (name, config) = argument.split_once('=').ok_or_else(|| {
         let shown = without_secrets(argument);
@@ -57,7 +58,7 @@ fn without_secrets(text: &str) -> String {
 /// The keys that a credential may contain.
 const KEYS: [&str; 5] = ["name", "password", "salt", "saltedpassword", "iterations"];
 
-fn components(config: &str) -> Result<BTreeMap<&str, &str>, String> {
+fn components(config: &str) -> Outcome<BTreeMap<&str, &str>> {
     let component = |text| {
         let (key, value) = str::split_once(text, '=').ok_or_else(|| {
             // This may be part of a password that contains a comma.
@@ -77,7 +78,7 @@ fn components(config: &str) -> Result<BTreeMap<&str, &str>, String> {
 fn record(
     mechanism: Mechanism,
     mut given: BTreeMap<&str, &str>,
-) -> Result<UserScramCredentialRecord, String> {
+) -> Outcome<UserScramCredentialRecord> {
     let name = given
         .remove("name")
         .ok_or("You must supply 'name' to add-scram")?;
@@ -96,12 +97,10 @@ fn record(
     let salted = match (password, salted) {
         (Some(_), _) => None,
         (None, None) => {
-            return Err(
-                "You must supply one of 'password' or 'saltedpassword' to add-scram".to_owned(),
-            );
+            return fail!("You must supply one of 'password' or 'saltedpassword' to add-scram");
         }
         (None, Some(_)) if salt.is_none() => {
-            return Err("You must supply 'salt' with 'saltedpassword' to add-scram".to_owned());
+            return fail!("You must supply 'salt' with 'saltedpassword' to add-scram");
         }
         (None, Some(text)) => Some(
             BASE64
@@ -112,14 +111,12 @@ fn record(
     // Java's HMAC rejects an empty key, and the tool fails with "Empty key". The password may come from a
     // variable that is not set.
     if password == Some("") || salted.as_ref().is_some_and(Vec::is_empty) {
-        return Err(
-            "Empty key: 'password' and 'saltedpassword' must not be empty in add-scram".to_owned(),
-        );
+        return fail!("Empty key: 'password' and 'saltedpassword' must not be empty in add-scram");
     }
     if !given.is_empty() {
         let unknown: Vec<&str> = given.into_keys().collect();
         let unknown = unknown.join(", ");
-        return Err(format!("Unknown SCRAM configurations: {unknown}"));
+        return fail!("Unknown SCRAM configurations: {unknown}");
     }
     let bound = match iterations {
         ..MIN_ITERATIONS => Some(format!(">= {MIN_ITERATIONS}")),
@@ -127,10 +124,10 @@ fn record(
         _ => Some(format!("<= {MAX_ITERATIONS}")),
     };
     if let Some(bound) = bound {
-        return Err(format!(
+        return fail!(
             "The 'iterations' value must be {bound} for add-scram using {}",
             mechanism.constant()
-        ));
+        );
     }
     let salt = salt.unwrap_or_else(|| random_uuid().to_string().into_bytes());
     let salted = match (salted, password) {

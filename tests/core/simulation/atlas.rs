@@ -81,7 +81,7 @@ const HARMS: &[Harm] = &[
     harm(14, "clients reach some nodes and not others", &[CutClients], Nowhere, &[Mark::NotController]),
     harm(15, "links delay messages and deliver them in a burst", &[Clog], Nowhere, &[]),
     harm(16, "messages are lost, duplicated, reordered or late, or arrive after their sender has ended; connections break", &[Reset], In("plan.rs", "delay_one_in"), &[Mark::RequestOutlivedSender]),
-    harm(17, "half-open connections, truncated frames, one byte at a time", &[], Elsewhere("tests/faults, tests/it/mistakes, src/server/connection/mod.rs"), &[]),
+    harm(17, "half-open connections, truncated frames, one byte at a time", &[], Elsewhere("tests/faults, tests/it/mistakes, src/node/server/connection/mod.rs"), &[]),
     harm(18, "a process is suspended and resumed", &[Pause], In("clients.rs", "sleep_ms"), &[]),
     harm(19, "clocks jump, or run fast or slow", &[WallClockJump], In("plan.rs", "skew_percent"), &[]),
     harm(20, "a host is out of CPU time or memory", &[Overload], Nowhere, &[]),

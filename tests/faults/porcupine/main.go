@@ -1,5 +1,5 @@
 // Checks with Porcupine whether histories are linearizable. Reads operations from standard input, one JSON object a
-// line (the Operation of src/chaos/history.rs), and checks those on each object by themselves. If the operations on an
+// line (the Operation of src/tools/chaos/history.rs), and checks those on each object by themselves. If the operations on an
 // object could not have happened in any order, prints a line and writes a visualization to the given directory. Exits
 // with 1 if there was such an object, and with 2 if one could not be checked.
 package main

@@ -121,8 +121,9 @@ fn describes_its_file(pod: &Container) {
         node.own_voter().expect("a voter"),
         requests::describe((4, &node.node_id.to_string()), None, false, false),
     );
-    let answer =
-        Connector::of(&node, Duration::from_secs(30)).ask((&own.host, own.port), &request, 4);
+    let answer = Connector::of(&node, Duration::from_secs(30))
+        .connect((&own.host, own.port))
+        .and_then(|mut it| it.exchange(&request, 4));
     let Ok(Response::DescribeConfigs(answer)) = answer else {
         panic!("{answer:?}")
     };

@@ -12,10 +12,9 @@ use bytes::{Bytes, BytesMut};
 use kraftd::{
     client::stream::Stream,
     protocol::{
-        api::{ApiKey, Request, Response},
+        api::{ApiKey, Call, Request, Response},
         frame,
         header::ResponseHeader,
-        messages::*,
         schema::Message,
         wire::Reader,
     },
@@ -33,40 +32,6 @@ pub struct Client {
     stream: Stream,
     received: BytesMut,
     correlation_id: i32,
-}
-
-/// A request, with the type of its response.
-pub trait Call: Into<Request> {
-    type Answer;
-    fn answer(response: Response) -> Option<Self::Answer>;
-}
-
-macro_rules! calls {
-    ($($module:ident $Variant:ident $Request:ident $Response:ident;)*) => { $(
-        impl Call for $module::$Request {
-            type Answer = $module::$Response;
-
-            fn answer(response: Response) -> Option<$module::$Response> {
-                match response {
-                    Response::$Variant(answer) => Some(answer),
-                    _ => None,
-                }
-            }
-        }
-    )* };
-}
-
-calls! {
-    allocate_producer_ids AllocateProducerIds AllocateProducerIdsRequest AllocateProducerIdsResponse;
-    api_versions ApiVersions ApiVersionsRequest ApiVersionsResponse;
-    broker_heartbeat BrokerHeartbeat BrokerHeartbeatRequest BrokerHeartbeatResponse;
-    broker_registration BrokerRegistration BrokerRegistrationRequest BrokerRegistrationResponse;
-    create_topics CreateTopics CreateTopicsRequest CreateTopicsResponse;
-    describe_configs DescribeConfigs DescribeConfigsRequest DescribeConfigsResponse;
-    describe_quorum DescribeQuorum DescribeQuorumRequest DescribeQuorumResponse;
-    fetch Fetch FetchRequest FetchResponse;
-    fetch_snapshot FetchSnapshot FetchSnapshotRequest FetchSnapshotResponse;
-    incremental_alter_configs IncrementalAlterConfigs IncrementalAlterConfigsRequest IncrementalAlterConfigsResponse;
 }
 
 impl Client {
@@ -108,7 +73,7 @@ impl Client {
     /// Sends a request in this version and waits for the response.
     pub fn call<C: Call>(&mut self, version: i16, request: C) -> io::Result<C::Answer> {
         let response = self.exchange(version, &request.into())?;
-        Ok(C::answer(response).expect("the answer of the API that was asked"))
+        Ok(C::answer(response))
     }
 
     /// Does the same for requests of any API.

@@ -10,11 +10,8 @@ use std::{
 use kraftd::{
     client::connection::Connector,
     log::lost_majority::Survivor,
-    protocol::{
-        api::Response,
-        messages::incremental_alter_configs::{
-            AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-        },
+    protocol::messages::incremental_alter_configs::{
+        AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     },
 };
 use testing::{
@@ -180,17 +177,10 @@ impl Quorum {
             resources: vec![resource],
             ..Default::default()
         };
-        let request = request.into();
         let connector = Connector::new(Duration::from_secs(2));
         self.ports.iter().any(|port| {
-            let answer = connector.ask(("localhost", *port), &request, 1);
-            match answer {
-                Ok(Response::IncrementalAlterConfigs(answer)) => {
-                    answer.responses.iter().all(|it| it.error_code.is_ok())
-                        && !answer.responses.is_empty()
-                }
-                _ => false,
-            }
+            let answer = connector.ask(("localhost", *port), request.clone(), 1);
+            answer.is_ok_and(|it| matches!(&it.responses[..], [only] if only.error_code.is_ok()))
         })
     }
 

@@ -1,0 +1,56 @@
+//! The text of `kraftd --help`, which groups the commands by task.
+
+use clap::Command;
+
+#[rustfmt::skip]
+const TASKS: [(&str, &[&str]); 7] = [
+    ("Try and test", &["quickstart", "chaos"]),
+    ("Run controllers", &["storage", "server", "stop", "cluster", "check", "config"]),
+    ("Inspect a cluster", &["status", "partition", "history", "dump"]),
+    ("Maintain brokers", &["broker", "rebalance"]),
+    ("Back up and recover", &["backup", "recover"]),
+    ("Move from Java", &["adopt", "split", "install-scripts"]),
+    ("Get help", &["manual"]),
+];
+const NAME_WIDTH: usize = 17;
+const WIDTH: usize = 80;
+
+/// Replaces clap's flat list of commands.
+pub fn grouped(all: Command) -> Command {
+    let (mut list, style) = (String::new(), all.get_styles().get_header());
+    for (task, names) in TASKS {
+        list += &format!("{style}{task}:{style:#}\n");
+        for command in names.iter().filter_map(|it| all.find_subcommand(it)) {
+            let [first, rest] = [command.get_name(), ""].map(|it| format!("  {it:NAME_WIDTH$}"));
+            let layout = textwrap::Options::new(WIDTH)
+                .initial_indent(&first)
+                .subsequent_indent(&rest);
+            list += &(textwrap::fill(&command.get_about().unwrap_or_default().to_string(), layout)
+                + "\n");
+        }
+        list += "\n";
+    }
+    let template = format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{list}{style}Options:{style:#}\n{{options}}\n\n`kraftd help COMMAND` explains a command.\n"
+    );
+    all.help_template(template)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_help_lists_each_visible_command_once() {
+        let all = crate::cli::Arguments::command();
+        let help = grouped(all.clone()).render_help().to_string();
+        for command in all.get_subcommands() {
+            let count = help
+                .matches(&format!("\n  {} ", command.get_name()))
+                .count();
+            assert_eq!(count, usize::from(!command.is_hide_set()), "{command}");
+        }
+    }
+}

@@ -1,0 +1,268 @@
+//! Sends requests to a controller over the network and waits for the responses.
+
+use std::{
+    io::{self, Read, Write},
+    net::{SocketAddr, TcpStream, ToSocketAddrs},
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::BytesMut;
+use rustls::ClientConfig;
+use thiserror::Error;
+
+use super::stream::Stream;
+use crate::{
+    config::{ClientSecurity, Identity, login_of, tls::Tls},
+    protocol::{
+        ErrorCode,
+        api::{ApiKey, Call, Request, Response},
+        frame,
+        header::{COMMAND_CLIENT_ID, ResponseHeader},
+        schema::Message,
+        wire::{Malformed, Reader},
+    },
+    security::sasl::{LogIn, Login},
+    transport::{PeerError, random_text, tls::client_config, tls_error},
+};
+
+/// Larger than any response that a tool asks for.
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
+
+/// Added to the timeout if the connection uses TLS or SASL. Both take several round trips, and
+/// SCRAM hashes the password thousands of times.
+const HANDSHAKE_ALLOWANCE: Duration = Duration::from_millis(250);
+
+/// Why a request failed.
+#[derive(Clone, Debug, Error)]
+#[error("{reason}")]
+pub struct RequestError {
+    pub kind: PeerError,
+    pub reason: String,
+    /// Whether the request was not sent because the host name was still being looked up.
+    pub slow_lookup: bool,
+    /// The error in the response, if there was one.
+    pub code: ErrorCode,
+}
+
+impl RequestError {
+    pub fn new(kind: PeerError, reason: impl ToString) -> RequestError {
+        RequestError {
+            kind,
+            reason: reason.to_string(),
+            slow_lookup: false,
+            code: ErrorCode::NONE,
+        }
+    }
+
+    /// Fails if a response has an error.
+    pub fn check(code: ErrorCode) -> Result<(), RequestError> {
+        code.is_ok()
+            .then_some(())
+            .ok_or_else(|| RequestError::refused(code, code))
+    }
+
+    /// Returns the error for a response with this code.
+    pub fn refused(code: ErrorCode, reason: impl ToString) -> RequestError {
+        RequestError {
+            code,
+            ..RequestError::new(PeerError::Other, reason)
+        }
+    }
+}
+
+impl From<io::Error> for RequestError {
+    fn from(error: io::Error) -> RequestError {
+        if let Some(reason) = tls_error::explain(&error) {
+            return RequestError::new(PeerError::Tls, reason);
+        }
+        let reason = match error.kind() {
+            // The operating system's message for a timeout of a socket would not help.
+            io::ErrorKind::WouldBlock => "timed out waiting for a response".to_owned(),
+            io::ErrorKind::UnexpectedEof => {
+                "the connection was closed before a response arrived".to_owned()
+            }
+            _ => error.to_string(),
+        };
+        RequestError::new(PeerError::of(&error), reason)
+    }
+}
+
+impl From<Malformed> for RequestError {
+    fn from(error: Malformed) -> RequestError {
+        RequestError::new(PeerError::NotKafka, error)
+    }
+}
+
+/// How to connect to controllers.
+#[derive(Clone, Default)]
+pub struct Connector {
+    /// Limits the time for each address, and later for each response.
+    pub timeout: Duration,
+    /// `None` if they do not use TLS. Otherwise the certificates, or why they cannot be used.
+    tls: Option<Result<Arc<ClientConfig>, String>>,
+    /// `None` if they do not use SASL. Otherwise the credentials, or why they cannot be read.
+    login: Option<Result<Arc<Login>, String>>,
+}
+
+impl Connector {
+    /// Returns a connector without TLS and SASL.
+    pub fn new(timeout: Duration) -> Connector {
+        Connector {
+            timeout,
+            ..Connector::default()
+        }
+    }
+
+    /// Returns a connector with the TLS and SASL settings of a node.
+    pub fn of(identity: &Identity, timeout: Duration) -> Connector {
+        let login = login_of(identity).map_err(|problem| problem.message);
+        let tls = Tls::to_controllers(identity).map_err(|error| error.to_string());
+        Connector::with(tls.transpose(), login.transpose(), timeout)
+    }
+
+    /// Returns a connector with the settings of `--command-config`.
+    pub fn secured(security: ClientSecurity, timeout: Duration) -> Connector {
+        Connector::with(security.tls.map(Ok), security.login.map(Ok), timeout)
+    }
+
+    fn with(
+        tls: Option<Result<Tls, String>>,
+        login: Option<Result<Login, String>>,
+        timeout: Duration,
+    ) -> Connector {
+        let login = login.map(|login| login.map(Arc::new));
+        let tls =
+            tls.map(|settings| client_config(&settings?).map_err(|problem| problem.on_one_line()));
+        let allowance = match (&login, &tls) {
+            (None, None) => Duration::ZERO,
+            _ => HANDSHAKE_ALLOWANCE,
+        };
+        Connector {
+            timeout: timeout + allowance,
+            tls,
+            login,
+        }
+    }
+
+    /// Returns a connector with the security settings of the node, if there is one.
+    pub fn like(node: Option<&Identity>, timeout: Duration) -> Connector {
+        match node {
+            Some(identity) => Connector::of(identity, timeout),
+            None => Connector::new(timeout),
+        }
+    }
+
+    /// Connects to the first of a host's addresses that accepts.
+    pub fn connect_any(
+        &self,
+        host: &str,
+        addresses: &[SocketAddr],
+    ) -> Result<Client, RequestError> {
+        let socket = open(addresses, self.timeout)?;
+        let stream = match &self.tls {
+            None => Stream::Plain(socket),
+            Some(Ok(config)) => Stream::tls(socket, host, config)?,
+            Some(Err(reason)) => return Err(RequestError::new(PeerError::Tls, reason)),
+        };
+        let mut client = Client {
+            stream,
+            received: BytesMut::new(),
+        };
+        if let Some(login) = &self.login {
+            let failed = |reason: &String| RequestError::new(PeerError::Authentication, reason);
+            client.authenticate(login.clone().map_err(|reason| failed(&reason))?)?;
+        }
+        Ok(client)
+    }
+
+    pub fn connect(&self, address: (&str, u16)) -> Result<Client, RequestError> {
+        self.connect_any(address.0, &resolve(address)?)
+    }
+
+    /// Sends one request, in the given version, over a new connection.
+    pub fn ask<C: Call>(
+        &self,
+        address: (&str, u16),
+        request: C,
+        version: i16,
+    ) -> Result<C::Answer, RequestError> {
+        self.connect(address)?.call(request, version)
+    }
+}
+
+/// A connection to one controller. Responses arrive in the order of the requests.
+pub struct Client {
+    stream: Stream,
+    received: BytesMut,
+}
+
+impl Client {
+    fn authenticate(&mut self, login: Arc<Login>) -> Result<(), RequestError> {
+        let refused = |reason| RequestError::new(PeerError::Authentication, reason);
+        let mut exchange = LogIn::new(login, random_text());
+        let mut response = None;
+        while let Some((request, version)) = exchange.next(response).map_err(refused)? {
+            response = Some(self.exchange(&request, version)?);
+        }
+        Ok(())
+    }
+
+    /// Sends a request, and waits for its response.
+    pub fn call<C: Call>(&mut self, request: C, version: i16) -> Result<C::Answer, RequestError> {
+        self.exchange(&request.into(), version).map(C::answer)
+    }
+
+    /// Like [`Client::call`], for a request of any API.
+    pub fn exchange(&mut self, request: &Request, version: i16) -> Result<Response, RequestError> {
+        self.send(request, version)?;
+        self.receive(request.api_key(), version)
+    }
+
+    pub fn send(&mut self, request: &Request, version: i16) -> Result<(), RequestError> {
+        let message = request.encode_with_header(version, 0, COMMAND_CLIENT_ID)?;
+        Ok(self.stream.write_all(&frame::frame(&message))?)
+    }
+
+    /// Waits for the response to the oldest request that has none yet.
+    pub fn receive(&mut self, key: ApiKey, version: i16) -> Result<Response, RequestError> {
+        loop {
+            if let Some(response) = frame::split(&mut self.received, MAX_RESPONSE_BYTES)? {
+                let mut reader = Reader::new(&response);
+                ResponseHeader::decode(&mut reader, key.response_header_version(version))?;
+                return Ok(Response::decode(key, version, &mut reader)?);
+            }
+            let mut chunk = [0; 32 << 10];
+            match self.stream.read(&mut chunk) {
+                Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+                Ok(count) => self.received.extend_from_slice(&chunk[..count]),
+                // A signal, for example that a terminal window was resized, must not end the request.
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}
+
+fn open(addresses: &[SocketAddr], timeout: Duration) -> io::Result<TcpStream> {
+    let mut failure = io::Error::other("the host name resolves to no address");
+    for address in addresses {
+        match TcpStream::connect_timeout(address, timeout) {
+            Ok(socket) => {
+                socket.set_nodelay(true)?;
+                socket.set_read_timeout(Some(timeout))?;
+                return Ok(socket);
+            }
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
+/// Returns all addresses of a host name.
+pub fn resolve(address: (&str, u16)) -> Result<Vec<SocketAddr>, RequestError> {
+    match address.to_socket_addrs() {
+        Ok(addresses) => Ok(addresses.collect()),
+        Err(error) => Err(RequestError::new(PeerError::UnknownName, error)),
+    }
+}

@@ -1,0 +1,247 @@
+//! Asks all voters at once, with a short timeout, which leader they follow, to which cluster they belong, and, if
+//! they lead, how far each replica has caught up. Java's controllers answer as well.
+
+use std::{sync::mpsc, thread, time::Instant};
+
+use super::{
+    connection::{self, Client, Connector, RequestError},
+    quorum::{self, FETCH_VERSION},
+};
+use crate::{
+    config::Voter,
+    protocol::{
+        Epoch, ErrorCode, NodeId, OffsetAndEpoch,
+        api::{ApiKey, Request, Response},
+        messages::{
+            describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
+            describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
+            describe_quorum::ResponsePartitionData,
+            fetch::FetchResponse,
+        },
+        quorum_answer::{LOST_RECORDS, NO_VOTER},
+    },
+    raft::{Claim, RefusedLog, RefusedLogs},
+    transport::PeerError,
+};
+
+/// Supported by kraftd, and by Kafka since version 3.9.
+const DESCRIBE_CLUSTER_VERSION: i16 = 1;
+pub const DESCRIBE_CONFIGS_VERSION: i16 = 4;
+/// The `ConfigResource.Type` of a node's settings.
+const BROKER_RESOURCE: i8 = 4;
+/// The `EndpointType` of controllers.
+const CONTROLLERS: i8 = 2;
+
+/// A voter's view of the quorum.
+#[derive(Clone, Debug, Default)]
+pub struct Probe {
+    /// `None` if the node has no metadata yet.
+    pub cluster_id: Option<String>,
+    /// The id of the node that answers, if it is not the voter that was asked for.
+    pub other_node: Option<NodeId>,
+    /// Whether the node has confirmed that it is that voter.
+    pub has_confirmed_id: bool,
+    /// Whether the node says that it belongs to another cluster than ours.
+    pub is_foreign: bool,
+    /// The leader and its epoch, as far as this voter knows.
+    pub leader: Option<NodeId>,
+    pub epoch: Option<Epoch>,
+    /// Whether the node says that it has lost records. Only kraftd does.
+    pub has_lost_records: bool,
+    /// The directory id of the node, if it says that it is no voter. Only kraftd does.
+    pub observer_directory_id: Option<String>,
+    /// What the node says about its history. Only kraftd does.
+    pub claim: Option<Claim>,
+    /// The nodes that it refuses for their logs, if it is the leader.
+    pub refused: RefusedLogs,
+    /// The state of the quorum, if this voter is the leader.
+    pub quorum: Option<ResponsePartitionData>,
+}
+
+pub type Probed = Result<Probe, RequestError>;
+
+/// Asks all voters. Takes no longer than the timeout of the connector.
+pub fn all(voters: &[Voter], cluster_id: Option<&str>, connector: &Connector) -> Vec<Probed> {
+    enum Step {
+        Resolved,
+        Done(Box<Probed>),
+    }
+    let (started, timeout) = (Instant::now(), connector.timeout);
+    let (sender, steps) = mpsc::channel();
+    for (index, voter) in voters.iter().cloned().enumerate() {
+        let (sender, cluster_id) = (sender.clone(), cluster_id.map(str::to_owned));
+        let connector = connector.clone();
+        // The thread is abandoned if it takes too long, because the operating system sets no
+        // time limit for looking up names.
+        let on_failure = sender.clone();
+        let ask = move || {
+            let addresses = connection::resolve((&voter.host, voter.port));
+            let _ignored = sender.send((index, Step::Resolved));
+            let probed = addresses
+                .and_then(|addresses| connector.connect_any(&voter.host, &addresses))
+                .and_then(|mut client| probe(&mut client, voter.id, cluster_id));
+            let _ignored = sender.send((index, Step::Done(Box::new(probed))));
+        };
+        if let Err(error) = thread::Builder::new().spawn(ask) {
+            let reason = format!("cannot start a thread for the request: {error}");
+            let failed = Err(RequestError::new(PeerError::Other, reason));
+            let _ignored = on_failure.send((index, Step::Done(Box::new(failed))));
+        }
+    }
+    let timeout_ms = timeout.as_millis();
+    let unresolved = RequestError {
+        slow_lookup: true,
+        ..RequestError::new(
+            PeerError::TimedOut,
+            format!("the name lookup took longer than {timeout_ms} ms"),
+        )
+    };
+    let mut probed: Vec<Probed> = voters.iter().map(|_| Err(unresolved.clone())).collect();
+    let mut waiting = voters.len();
+    while waiting > 0 {
+        let left = timeout.saturating_sub(started.elapsed());
+        match steps.recv_timeout(left) {
+            Ok((index, Step::Resolved)) => {
+                let reason = format!("no response within {timeout_ms} ms");
+                probed[index] = Err(RequestError::new(PeerError::TimedOut, reason));
+            }
+            Ok((index, Step::Done(done))) => {
+                probed[index] = *done;
+                waiting -= 1;
+            }
+            Err(_timed_out) => break,
+        }
+    }
+    probed
+}
+
+/// Sends all requests at once, so that they take only one round trip.
+fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed {
+    // There is never a leader in epoch 0. So the response to a Fetch in this epoch contains
+    // only the current leader and its epoch.
+    let mut find_leader =
+        quorum::fetch_request(Epoch(0), OffsetAndEpoch::default(), cluster_id).into();
+    let empty = Claim {
+        node: NodeId::NONE,
+        ..Default::default()
+    };
+    Claim::put(Some(&empty), &mut find_leader);
+    let requests: [(Request, i16); 3] = [
+        (find_leader, FETCH_VERSION),
+        (quorum::describe_request().into(), quorum::VERSION),
+        (describe_cluster_request().into(), DESCRIBE_CLUSTER_VERSION),
+    ];
+    for (request, version) in &requests {
+        client.send(request, *version)?;
+    }
+    // No other request makes a follower tell its id.
+    let ask_for_id = settings_request(id, Some(vec!["node.id".to_owned()]));
+    client.send(&ask_for_id.into(), DESCRIBE_CONFIGS_VERSION)?;
+    let mut probe = Probe::default();
+    for (request, version) in &requests {
+        match client.receive(request.api_key(), *version)? {
+            Response::Fetch(response) => probe.take_leader(response),
+            Response::DescribeQuorum(response) => {
+                if let Some(topic) = response.topics.first() {
+                    probe.refused = RefusedLog::read(&topic.unknown_tagged_fields);
+                }
+                let mut partitions = response.topics.into_iter().flat_map(|it| it.partitions);
+                partitions
+                    .next()
+                    .into_iter()
+                    .for_each(|it| probe.take_quorum(it));
+            }
+            Response::DescribeCluster(response) if response.error_code.is_ok() => {
+                probe.cluster_id = Some(response.cluster_id);
+            }
+            // A controller does not return the cluster id before the metadata has a version
+            // in which controllers register.
+            _ => {}
+        }
+    }
+    if let Ok(Response::DescribeConfigs(response)) =
+        client.receive(ApiKey::DESCRIBE_CONFIGS, DESCRIBE_CONFIGS_VERSION)
+    {
+        let refusal = response
+            .results
+            .first()
+            .and_then(|it| it.error_message.as_deref());
+        probe.has_confirmed_id = response
+            .results
+            .first()
+            .is_some_and(|it| it.error_code.is_ok());
+        probe.other_node = refusal.and_then(own_id_in);
+    }
+    Ok(probe)
+}
+
+fn describe_cluster_request() -> DescribeClusterRequest {
+    DescribeClusterRequest {
+        endpoint_type: CONTROLLERS,
+        ..Default::default()
+    }
+}
+
+/// Asks for the id of the cluster and for its controllers. This needs the right ALTER.
+pub(super) fn describe_cluster(
+    client: &mut Client,
+) -> Result<DescribeClusterResponse, RequestError> {
+    let answer = client.call(describe_cluster_request(), DESCRIBE_CLUSTER_VERSION)?;
+    RequestError::check(answer.error_code).map(|()| answer)
+}
+
+/// Returns the controllers that are registered in the metadata of this one. It needs no leader.
+pub(super) fn registered_controllers(
+    address: (&str, u16),
+    connector: &Connector,
+) -> Result<Vec<Voter>, RequestError> {
+    let nodes = describe_cluster(&mut connector.connect(address)?)?.brokers;
+    let voters = nodes.into_iter().map(|node| Voter {
+        id: node.broker_id,
+        host: node.host,
+        port: u16::try_from(node.port).unwrap_or_default(),
+    });
+    Ok(voters.collect())
+}
+
+/// Returns a request for these settings of a node, or for all. Only the node with this id serves it.
+pub fn settings_request(id: NodeId, keys: Option<Vec<String>>) -> DescribeConfigsRequest {
+    let resource = DescribeConfigsResource {
+        resource_type: BROKER_RESOURCE,
+        resource_name: id.to_string(),
+        configuration_keys: keys,
+        ..Default::default()
+    };
+    DescribeConfigsRequest {
+        resources: vec![resource],
+        ..Default::default()
+    }
+}
+
+/// Returns the id with which another node refuses that request (`ConfigHelper.describeConfigs`).
+fn own_id_in(refusal: &str) -> Option<NodeId> {
+    let id = refusal
+        .strip_prefix("Unexpected broker id, expected ")?
+        .split(' ')
+        .next()?;
+    id.parse().ok().map(NodeId)
+}
+
+impl Probe {
+    fn take_quorum(&mut self, partition: ResponsePartitionData) {
+        let message = partition.error_message.as_deref().unwrap_or_default();
+        self.has_lost_records = message.ends_with(LOST_RECORDS);
+        self.observer_directory_id = message.split_once(NO_VOTER).map(|(_, id)| id.to_owned());
+        self.quorum = partition.error_code.is_ok().then_some(partition);
+    }
+
+    fn take_leader(&mut self, response: FetchResponse) {
+        self.claim = Claim::read(&response.unknown_tagged_fields);
+        self.is_foreign = response.error_code == ErrorCode::INCONSISTENT_CLUSTER_ID;
+        let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
+        if let Some(partition) = partitions.next() {
+            self.leader = partition.current_leader.leader_id.known();
+            self.epoch = partition.current_leader.leader_epoch.known();
+        }
+    }
+}

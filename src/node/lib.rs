@@ -1,0 +1,27 @@
+//! A controller node: the disk, the network, the clock and the threads around the deterministic core.
+//!
+//! The modules are listed in reading order.
+
+pub use kraftd_core::*;
+
+pub mod console;
+
+pub mod files;
+
+pub mod procfs;
+
+pub mod log;
+
+pub mod driver;
+
+pub mod config;
+
+pub mod transport;
+
+pub mod client;
+
+pub mod history;
+
+pub mod status;
+
+pub mod server;

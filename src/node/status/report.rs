@@ -1,0 +1,354 @@
+//! The data of a status report. Scripts read its JSON, so the serialized names and enumerated values must not change.
+
+use std::fmt;
+
+use serde::{Serialize, Serializer};
+
+use super::node::{NodeStatus, PeerStatus};
+use crate::{
+    config::listeners::host_port,
+    metadata::{brokers::detection::Detections, health::Health},
+    protocol::{Epoch, NodeId, Offset},
+    raft::{Claim, RefusedLogs},
+    transport::PeerError,
+};
+
+/// The state of a quorum and its problems. Times are milliseconds since 1970.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Report {
+    pub now_ms: i64,
+    /// The configuration file that names the voters.
+    pub file: String,
+    pub cluster_id: Option<String>,
+    pub leader: Option<Leader>,
+    /// The leaders of other quorums with this cluster id, among the voters and the bootstrap servers.
+    pub other_leaders: Vec<OtherLeader>,
+    /// The number of voters that form a majority.
+    pub majority: usize,
+    /// The number of available voters: those that respond and are not known to be unable to vote.
+    pub usable: usize,
+    pub voters: Vec<VoterReport>,
+    /// Whether the voters are in the log (kraft.version 1).
+    pub has_voters_in_log: bool,
+    /// The observers (brokers), according to the leader.
+    pub observers: Vec<ReplicaReport>,
+    /// The brokers and partitions, according to the local node or to the log of the leader.
+    pub metadata: Option<Health>,
+    /// The id of the voter in the configuration file.
+    pub node_id: Option<NodeId>,
+    /// The status of the local node, if it runs.
+    pub node: Option<NodeStatus>,
+    #[serde(rename = "nodeTrouble")]
+    pub node_error: Option<NodeError>,
+    pub findings: Vec<Finding>,
+    /// Whether the command lacks the Secrets with which it would ask the voters. Then only the local node's view counts.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_local_only: bool,
+}
+
+/// The leader, according to itself.
+#[derive(Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Leader {
+    pub id: NodeId,
+    pub epoch: Epoch,
+    /// `None` if it has been elected, but has not committed anything in its epoch yet.
+    pub high_watermark: Option<Offset>,
+    pub log_end_offset: Offset,
+    /// Whether it would fence each broker at once after a crash. Empty if it has not said so.
+    pub crash_detection: Detections,
+    /// The nodes that it refuses for their logs.
+    pub refused_logs: RefusedLogs,
+    /// The voters that it counts, in order, with their directory ids if these are in the log. Empty for the local node.
+    #[serde(skip)]
+    pub voters: Vec<(NodeId, Option<String>)>,
+}
+
+#[derive(Serialize)]
+pub struct OtherLeader {
+    pub id: NodeId,
+    pub address: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct VoterReport {
+    pub id: NodeId,
+    pub host: String,
+    pub port: u16,
+    pub state: VoterState,
+    /// Why the request to it failed.
+    #[serde(rename = "trouble")]
+    pub error: Option<PeerError>,
+    #[serde(rename = "troubleReason")]
+    pub error_reason: Option<String>,
+    /// Whether the name lookup took longer than the timeout, so that the voter was not asked.
+    pub slow_lookup: bool,
+    /// Whether it did not respond in time, so that this data comes from the local node.
+    pub is_late: bool,
+    /// Whether its name does not resolve here, although it fetches from the local node, which is the leader.
+    #[serde(skip)]
+    pub fetches_without_a_name: bool,
+    /// The other voter that responds at its address.
+    pub impostor: Option<NodeId>,
+    pub cluster_id: Option<String>,
+    /// Whether it belongs to another cluster.
+    pub is_foreign: bool,
+    /// Whether the node has another directory id than this voter, so it is not a voter. Its disk was replaced, or has lost
+    /// records.
+    pub has_new_directory: bool,
+    /// Whether the node says that it does not have this voter's records: it has lost some, or has another directory.
+    pub has_lost_records: bool,
+    #[serde(skip)]
+    pub claim: Option<Claim>,
+    pub epoch: Option<Epoch>,
+    pub leader_id: Option<NodeId>,
+    #[serde(flatten)]
+    pub replica: ReplicaReport,
+    /// Its last responses to the local node.
+    #[serde(rename = "heard")]
+    pub peer_status: Option<PeerStatus>,
+}
+
+#[derive(Clone, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplicaReport {
+    #[serde(rename = "replicaId")]
+    pub id: NodeId,
+    pub log_end_offset: Option<Offset>,
+    /// The number of records that it has yet to fetch from the leader.
+    pub lag: Option<i64>,
+    pub last_fetch_ms: Option<i64>,
+    pub last_caught_up_ms: Option<i64>,
+}
+
+/// Why the local node did not report its status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "kind")]
+pub enum NodeError {
+    #[serde(rename = "doesNotRun")]
+    NotRunning,
+    /// A process has locked the directory, but has no socket there.
+    #[serde(rename = "hasNoSocket")]
+    NoSocket { pid: i32 },
+    #[serde(rename = "notForYou")]
+    PermissionDenied,
+    #[serde(rename = "doesNotAnswer")]
+    NoResponse,
+}
+
+/// The role of a voter, or why it is unavailable.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum VoterState {
+    Leader,
+    Follower,
+    /// The role that the local node reports for itself.
+    Local(String),
+    /// It names itself as the leader of its epoch, but is not the current leader.
+    Resigned,
+    NoLeader,
+    /// It names a leader that is not the current one, or that is not responding.
+    WaitsFor(NodeId),
+    /// It did not respond in time, but has recently responded to the local node.
+    Slow,
+    SlowLookup,
+    Failed(PeerError),
+    WrongCluster,
+    /// This other voter responds at its address.
+    WrongNode(NodeId),
+    NewDirectory,
+}
+
+/// A problem, and what to do about it.
+#[derive(Serialize)]
+pub struct Finding {
+    /// Whether another log than the leader's may be the right one.
+    #[serde(skip)]
+    pub(super) is_split: bool,
+    pub what: String,
+    pub remedy: String,
+}
+
+impl Finding {
+    pub(super) fn split(what: impl Into<String>, remedy: impl Into<String>) -> Finding {
+        Finding {
+            is_split: true,
+            ..Finding::new(what, remedy)
+        }
+    }
+
+    pub(super) fn new(what: impl Into<String>, remedy: impl Into<String>) -> Finding {
+        Finding {
+            is_split: false,
+            what: what.into(),
+            remedy: remedy.into(),
+        }
+    }
+}
+
+impl Report {
+    /// Returns the voters that count towards a majority.
+    pub fn usable_voters(&self) -> impl Iterator<Item = &VoterReport> {
+        let cannot_acknowledge =
+            |node: &&NodeStatus| node.must_not_vote() || node.has_stalled_disk();
+        let impaired = self.node.as_ref().filter(cannot_acknowledge);
+        let impaired = impaired.map(|node| node.node_id);
+        let here = self.node.as_ref().map(|node| node.node_id);
+        let usable = move |voter: &&VoterReport| {
+            // The local node answers through its socket, and a voter that fetches from it follows it. Both
+            // work, even if their names or addresses cannot be used from this machine.
+            let works = Some(voter.id) == here || voter.fetches_without_a_name;
+            let answers = voter.error.is_none() || works;
+            let is_there = voter.impostor.is_none() || works;
+            let is_replica = is_there && !voter.is_foreign && !voter.has_new_directory;
+            let cannot_elect = voter.has_lost_records && self.leader.is_none();
+            answers
+                && is_replica
+                && !self.is_refused(voter.id)
+                && !cannot_elect
+                && Some(voter.id) != impaired
+        };
+        self.voters.iter().filter(usable)
+    }
+
+    /// Whether the quorum can commit new records.
+    pub fn is_committing(&self) -> bool {
+        if let Some(node) = self.node.as_ref().filter(|_| self.is_local_only) {
+            return node.quorum.hears_leader;
+        }
+        let has_committed = self
+            .leader
+            .as_ref()
+            .is_some_and(|it| it.high_watermark.is_some());
+        has_committed && self.usable >= self.majority
+    }
+
+    /// Whether the quorum commits, and nothing shows that another log may be the right one.
+    pub fn is_working(&self) -> bool {
+        self.is_committing() && !self.findings.iter().any(|it| it.is_split)
+    }
+
+    /// Whether the leader refuses this node for its log.
+    pub(super) fn is_refused(&self, id: NodeId) -> bool {
+        self.leader
+            .as_ref()
+            .is_some_and(|it| it.refused_logs.contains_key(&id))
+    }
+
+    /// Returns the newest epoch that any voter of the cluster knows.
+    pub fn newest_epoch(&self) -> Option<Epoch> {
+        let ours = self
+            .voters
+            .iter()
+            .filter(|voter| !voter.is_foreign && !self.is_refused(voter.id));
+        ours.filter_map(|voter| voter.epoch).max()
+    }
+}
+
+impl VoterReport {
+    pub fn address(&self) -> String {
+        host_port(&self.host, self.port)
+    }
+}
+
+/// The label in the text report. The web page has the same labels in its table `STATES`.
+impl fmt::Display for VoterState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            VoterState::Leader => f.write_str("leader"),
+            VoterState::Follower => f.write_str("follower"),
+            VoterState::Local(role) => f.write_str(role),
+            VoterState::Resigned => f.write_str("resigned"),
+            VoterState::NoLeader => f.write_str("knows no leader"),
+            VoterState::WaitsFor(leader) => write!(f, "waits for leader {leader}"),
+            VoterState::Slow => f.write_str("slow to respond"),
+            VoterState::SlowLookup => f.write_str("slow name lookup"),
+            VoterState::Failed(error) => error.fmt(f),
+            VoterState::WrongCluster => f.write_str("wrong cluster"),
+            VoterState::WrongNode(other) => write!(f, "is node {other}"),
+            VoterState::NewDirectory => f.write_str("has a new directory id"),
+        }
+    }
+}
+
+/// The value in the JSON. It is independent of the label, because scripts compare it.
+impl Serialize for VoterState {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let value = match self {
+            VoterState::Leader => "leader",
+            VoterState::Follower => "follower",
+            VoterState::Local(role) => role,
+            VoterState::Resigned => "resigned",
+            VoterState::NoLeader => "knows no leader",
+            VoterState::WaitsFor(leader) => {
+                return serializer.collect_str(&format_args!("waits for leader {leader}"));
+            }
+            VoterState::Slow => "answers, but slowly",
+            VoterState::SlowLookup => "slow name lookup",
+            VoterState::Failed(PeerError::Refused) => "connection refused",
+            VoterState::Failed(PeerError::Unreachable) => "unreachable",
+            VoterState::Failed(PeerError::UnknownName) => "name does not resolve",
+            VoterState::Failed(PeerError::TimedOut) => "no answer in time",
+            VoterState::Failed(PeerError::Closed) => "closes the connection",
+            VoterState::Failed(PeerError::NotKafka) => "does not speak Kafka's protocol",
+            VoterState::Failed(PeerError::Tls) => "TLS fails",
+            VoterState::Failed(PeerError::Authentication) => "refuses the log-in",
+            VoterState::Failed(PeerError::Other) => "cannot be reached",
+            VoterState::WrongCluster => "of another cluster",
+            VoterState::WrongNode(other) => {
+                return serializer.collect_str(&format_args!("is node {other}"));
+            }
+            VoterState::NewDirectory => "has a new directory id",
+        };
+        serializer.serialize_str(value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn errors_keep_their_names_in_json() {
+        let errors = [
+            NodeError::NotRunning,
+            NodeError::NoSocket { pid: 7 },
+            NodeError::PermissionDenied,
+            NodeError::NoResponse,
+        ];
+        let expected = json!([
+            {"kind": "doesNotRun"},
+            {"kind": "hasNoSocket", "pid": 7},
+            {"kind": "notForYou"},
+            {"kind": "doesNotAnswer"},
+        ]);
+        assert_eq!(json!(errors), expected);
+        assert_eq!(json!(PeerError::Authentication), "logIn");
+    }
+
+    #[test]
+    fn the_page_shows_the_same_labels_as_the_text() {
+        use PeerError::*;
+        let page = include_str!("../server/http/page.html");
+        let errors = [
+            Refused,
+            Unreachable,
+            UnknownName,
+            TimedOut,
+            Closed,
+            NotKafka,
+            Tls,
+            Authentication,
+            Other,
+        ];
+        let others = [VoterState::Slow, VoterState::WrongCluster];
+        for state in errors.map(VoterState::Failed).into_iter().chain(others) {
+            let (value, label) = (json!(state), json!(state.to_string()));
+            let entry = format!("{value}: {label},");
+            assert!(value == label || page.contains(&entry), "{entry}");
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Adopts a node, or gives it back, when the launcher starts it. Nobody is there to take a manual step.
+
+use std::{
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
+
+use tracing::{info, warn};
+
+use super::{Task, node::Node, voter};
+use crate::{
+    config::Environment,
+    failure::{Outcome, fail},
+    log::adopted::Stage,
+    supervisor::{layout::Layout, role_files::RoleFiles},
+    words::listed,
+};
+
+/// How long each step waits for the other voters. Containers that are replaced together stop within ten seconds.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Enough for an election. The quorum may be waiting for this very node.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(8);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Calls `announce` when it knows of no obstacle, and before it changes anything.
+pub fn adopt(file: &Path, overrides: &[String], announce: impl FnOnce()) -> Outcome {
+    let task = task(file, overrides, false);
+    let node = Node::read(&task)?;
+    super::check(&node)?;
+    RoleFiles::of(
+        file,
+        overrides,
+        &Environment::of_process(),
+        node.identity(),
+        Layout::Adopted(node.adoption),
+        "",
+    )?;
+    let brokers = node.brokers_to_change();
+    if node.noted.is_none() && !brokers.is_empty() {
+        return fail!(
+            "the static voters would get new ids, which the brokers without a controller ({}) do not know. If those brokers \
+             are gone, unregister them with kafka-cluster.sh. Otherwise run `kraftd adopt` by hand",
+            listed(&brokers)
+        );
+    }
+    let handover = node.lock()?;
+    wait_for_others(&node)?;
+    announce();
+    super::adopt(&node, handover)?;
+    info!(
+        "adopted node {}: its controller has the id {}",
+        node.id(),
+        node.adoption.controller_id
+    );
+    if !node.adoption.has_voters_in_log {
+        info!(
+            "a broker without a controller would need {}",
+            node.setting_for_brokers()
+        );
+    }
+    Ok(())
+}
+
+/// The reverse of [`adopt`].
+pub fn undo(file: &Path, overrides: &[String], announce: impl FnOnce()) -> Outcome {
+    let task = task(file, overrides, true);
+    let node = Node::read(&task)?;
+    super::check(&node)?;
+    node.check_exportable()?;
+    let handover = node.lock()?;
+    wait_for_others(&node)?;
+    announce();
+    super::undo(&node, handover)?;
+    info!("gave node {} back to Java", node.id());
+    node.step_for_brokers().inspect(|it| warn!("{it}"));
+    Ok(())
+}
+
+fn task(file: &Path, overrides: &[String], undo: bool) -> Task {
+    Task {
+        file: file.to_owned(),
+        overrides: overrides.to_vec(),
+        undo,
+        timeout: TIMEOUT,
+        is_user_of_node: true,
+        ..Default::default()
+    }
+}
+
+/// Waits until the other voters allow this one to switch. A switch that has begun does not ask.
+fn wait_for_others(node: &Node) -> Outcome {
+    if !voter::needs_quorum(node) {
+        return wait(
+            "Static voters with both roles can only switch together",
+            TIMEOUT,
+            || node.refuse_running_voters(),
+        );
+    }
+    if matches!(node.noted, Some(Stage::Adopting | Stage::Returning)) {
+        return Ok(());
+    }
+    let rule = "Voters in the log with both roles switch only if you restart one at a time, while all others serve";
+    wait(rule, QUORUM_TIMEOUT, || {
+        voter::check_can_stop(node).map_err(|it| format!("{it}.").into())
+    })
+}
+
+fn wait(rule: &str, timeout: Duration, check: impl Fn() -> Outcome) -> Outcome {
+    let (began, mut checked) = (Instant::now(), check());
+    if checked.is_err() {
+        info!(
+            "{rule}. kraftd waits up to {} s for that, and then decides",
+            timeout.as_secs()
+        );
+    }
+    while checked.is_err() && began.elapsed() < timeout {
+        thread::sleep(POLL_INTERVAL);
+        checked = check();
+    }
+    checked.map_err(|obstacle| format!("{obstacle} {rule}.").into())
+}

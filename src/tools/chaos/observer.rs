@@ -1,0 +1,247 @@
+//! Follows the committed log, as a broker does. The nemesis finds the leaders here, and the checker the committed records.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use bytes::Bytes;
+
+use super::{
+    finder::Active,
+    history::{Event, History, LeaderChange, QUORUM},
+};
+use crate::{
+    client::quorum::{FETCH_VERSION, fetch_request},
+    controller::replay,
+    metadata::{State, topics::Mark},
+    protocol::{BrokerEpoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, record_batch::RecordBatch},
+};
+
+/// The beginning of the names of the topics that the metadata workload creates.
+pub const PHANTOM_TOPICS: &str = "kraftd-chaos-member";
+/// The history has the leaders of at most this many partitions.
+const MAX_WATCHED: usize = 24;
+
+/// Whether a topic is on real brokers.
+pub fn is_real(topic: &str) -> bool {
+    !topic.starts_with(PHANTOM_TOPICS)
+}
+
+/// A copy of the committed log, without a gap.
+#[derive(Default)]
+pub struct LogCopy {
+    pub batches: Vec<RecordBatch>,
+    end: OffsetAndEpoch,
+}
+
+/// Why a copy could not be brought up to date.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Interruption {
+    /// The node does not answer, or no longer leads.
+    NoLeader,
+    /// The leader lacks the records from this offset on. They were removed from the copy.
+    Diverged(Offset),
+    /// The leader has deleted the next records.
+    Deleted,
+    /// The response is one that no leader may give. The text says what the node has done.
+    Malformed(String),
+}
+
+impl LogCopy {
+    /// Fetches everything that this leader knows to be committed. An empty copy begins after the leader's snapshot.
+    pub fn catch_up(&mut self, active: &mut Active) -> Result<(), Interruption> {
+        let epoch = active.quorum.leader_epoch;
+        if epoch < self.end.epoch {
+            return Err(Interruption::NoLeader);
+        }
+        loop {
+            let response = active
+                .client
+                .call(fetch_request(epoch, self.end, None), FETCH_VERSION)
+                .map_err(|_| Interruption::NoLeader)?;
+            let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
+            let answer = partitions.next().ok_or(Interruption::NoLeader)?;
+            match answer.error_code {
+                ErrorCode::NONE if answer.high_watermark.known().is_some() => {}
+                ErrorCode::NONE
+                | ErrorCode::FENCED_LEADER_EPOCH
+                | ErrorCode::UNKNOWN_LEADER_EPOCH
+                | ErrorCode::NOT_LEADER_OR_FOLLOWER => return Err(Interruption::NoLeader),
+                code => {
+                    return Err(Interruption::Malformed(format!(
+                        "answered a Fetch with {code}"
+                    )));
+                }
+            }
+            if let Some(end) = answer.diverging_epoch.end_offset.known() {
+                let epoch = answer.diverging_epoch.epoch;
+                self.batches
+                    .retain(|it| it.end_offset() <= end && it.epoch() <= epoch);
+                self.end = self.batches.last().map(end_of).unwrap_or_default();
+                return Err(Interruption::Diverged(self.end.offset));
+            }
+            if let Some(offset) = answer.snapshot_id.end_offset.known() {
+                if !self.batches.is_empty() {
+                    return Err(Interruption::Deleted);
+                }
+                self.end = OffsetAndEpoch {
+                    offset,
+                    epoch: answer.snapshot_id.epoch,
+                };
+                continue;
+            }
+            // Otherwise each small batch would keep the whole buffer of its connection.
+            let mut records = Bytes::copy_from_slice(&answer.records.unwrap_or_default());
+            let before = self.end;
+            let corrupt = |error| Interruption::Malformed(format!("sent a corrupt batch: {error}"));
+            while let Some(batch) = RecordBatch::split_off(&mut records).map_err(corrupt)? {
+                if batch.end_offset() > answer.high_watermark {
+                    break;
+                }
+                if batch.base_offset() != self.end.offset || batch.epoch() < self.end.epoch {
+                    return Err(Interruption::Malformed(format!(
+                        "sent a batch that does not follow offset {}",
+                        self.end.offset
+                    )));
+                }
+                self.end = end_of(&batch);
+                self.batches.push(batch);
+            }
+            if self.end.offset >= answer.high_watermark {
+                return Ok(());
+            } else if self.end == before {
+                return Err(Interruption::NoLeader);
+            }
+        }
+    }
+
+    /// Returns the offset of the first batch that differs, in the part of the log that both copies have.
+    pub fn difference(&self, other: &LogCopy) -> Option<Offset> {
+        let from = self
+            .batches
+            .first()?
+            .base_offset()
+            .max(other.batches.first()?.base_offset());
+        let [ours, theirs] = [self, other].map(|it| {
+            it.batches
+                .iter()
+                .skip_while(move |it| it.base_offset() < from)
+        });
+        let differing = ours
+            .zip(theirs)
+            .find(|(one, two)| one.bytes() != two.bytes());
+        differing.map(|(batch, _)| batch.base_offset())
+    }
+}
+
+fn end_of(batch: &RecordBatch) -> OffsetAndEpoch {
+    OffsetAndEpoch {
+        offset: batch.end_offset(),
+        epoch: batch.epoch(),
+    }
+}
+
+/// The copy that is kept up to date during the whole run.
+#[derive(Default)]
+pub struct Observer {
+    /// Locked during a Fetch.
+    log: Mutex<LogCopy>,
+    seen: Mutex<Seen>,
+}
+
+#[derive(Default)]
+pub struct Seen {
+    pub state: State,
+    /// How leaders have contradicted the committed log.
+    pub divergences: BTreeSet<String>,
+    /// Whether the leader has deleted records that the observer lacks.
+    pub has_fallen_behind: bool,
+    /// The number of batches in `state`.
+    replayed: usize,
+    leaders: BTreeMap<String, Option<NodeId>>,
+}
+
+impl Observer {
+    pub fn log(&self) -> MutexGuard<'_, LogCopy> {
+        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn seen(&self) -> MutexGuard<'_, Seen> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the observer has everything that this leader has committed.
+    pub fn catch_up(&self, active: &mut Active, history: &History) -> bool {
+        let mut log = self.log();
+        let (before, fetched) = (log.end.offset, log.catch_up(active));
+        let (mut seen, id) = (self.seen(), active.id());
+        match &fetched {
+            Ok(()) | Err(Interruption::NoLeader) => {}
+            Err(Interruption::Deleted) => seen.has_fallen_behind = true,
+            Err(Interruption::Malformed(what)) => {
+                seen.divergences.insert(format!("Controller {id} {what}."));
+            }
+            Err(Interruption::Diverged(end)) => {
+                let case = format!(
+                    "Controller {id} leads without the committed records from offset {end} to {before}."
+                );
+                history.tell(&case);
+                seen.divergences.insert(case);
+                (seen.state, seen.replayed) = (State::default(), 0);
+            }
+        }
+        for batch in &log.batches[seen.replayed..] {
+            if let Err(reason) = replay(&mut seen.state, batch) {
+                seen.divergences.insert(format!(
+                    "The log of controller {id} cannot be replayed: {reason}."
+                ));
+            }
+        }
+        seen.replayed = log.batches.len();
+        if fetched.is_ok() {
+            seen.note_leaders(id, history);
+        }
+        fetched.is_ok()
+    }
+}
+
+impl Seen {
+    pub fn is_in_sync(&self, broker: NodeId) -> bool {
+        self.state.brokers.is_active(broker)
+            && self
+                .state
+                .topics
+                .with(Mark::OutOfSync(broker))
+                .next()
+                .is_none()
+    }
+
+    pub fn epoch(&self, broker: NodeId) -> Option<BrokerEpoch> {
+        self.state.brokers.get(broker).map(|it| it.epoch)
+    }
+
+    /// Returns the name and the leader of each partition that is on real brokers.
+    pub fn partitions(&self) -> impl Iterator<Item = (String, Option<NodeId>)> {
+        let topics = &self.state.topics;
+        let real = topics.iter().filter(|(name, _)| is_real(name));
+        real.flat_map(|(name, id)| {
+            topics
+                .partitions(id)
+                .map(move |(index, it)| (format!("{name}-{index}"), it.leader))
+        })
+    }
+
+    fn note_leaders(&mut self, active: NodeId, history: &History) {
+        let mut leaders = vec![(QUORUM.to_owned(), Some(active))];
+        // Partitions that were seen earlier keep their place if the user's program creates many.
+        leaders.extend(self.partitions().take(10 * MAX_WATCHED));
+        for (of, leader) in leaders {
+            let is_watched = self.leaders.len() <= MAX_WATCHED || self.leaders.contains_key(&of);
+            if is_watched && self.leaders.insert(of.clone(), leader) != Some(leader) {
+                let at_us = history.now_us();
+                history.push(Event::Leader(LeaderChange { of, leader, at_us }));
+            }
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! Answers questions about a running cluster. A command copies the committed metadata from the leader, as a broker does, and
+//! works on that copy. So the controller does little for it, and may be a Java controller.
+
+pub mod backup;
+pub mod brokers;
+pub mod can_stop;
+mod difference;
+pub mod partitions;
+mod replica;
+mod since;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+pub use difference::first_difference;
+pub use replica::{Progress, ReadError, Replica, Start};
+pub use since::Since;
+
+use crate::{
+    config::Identity,
+    metadata::{self, configs::MIN_INSYNC_REPLICAS},
+    protocol::NodeId,
+};
+
+/// Returns options with the `min.insync.replicas` in a node's file.
+pub fn options_of(node: Option<&Identity>) -> metadata::Options {
+    let values = node.map(|it| &it.values);
+    let min_isr = values.and_then(|values| values.set_text(MIN_INSYNC_REPLICAS));
+    let min_isr = min_isr.map(|value| (MIN_INSYNC_REPLICAS.to_owned(), value.to_owned()));
+    metadata::Options {
+        node_id: NodeId::NONE,
+        static_configs: Arc::new(BTreeMap::from_iter(min_isr)),
+        ..Default::default()
+    }
+}

@@ -1,0 +1,34 @@
+//! The command line of `kraftd server`. Other commands read it, too, to find the running servers.
+
+use std::path::PathBuf;
+
+/// The name of the launcher's link. `kraftd java ...` means the same.
+pub const LAUNCHER: &str = "java";
+
+#[derive(clap::Parser, Default)]
+pub struct ServerArguments {
+    /// The configuration file of the node.
+    #[arg(required = true)]
+    pub file: Option<PathBuf>,
+    /// Override a property of the file. May be repeated.
+    #[arg(long = "override", value_name = "PROPERTY=VALUE")]
+    pub overrides: Vec<String>,
+    /// The Kafka installation that runs the broker if the file has process.roles=broker,controller. Default:
+    /// KAFKA_HOME.
+    #[arg(long, value_name = "DIR")]
+    pub with_java_broker: Option<PathBuf>,
+    /// Check the configuration and the directories, then exit. Writes nothing.
+    #[arg(long)]
+    pub check: bool,
+    /// Print the Kafka release that kraftd corresponds to and kraftd's own version, then exit.
+    #[arg(long, exclusive = true)]
+    pub version: bool,
+    /// The file with both roles from which this one was generated.
+    #[arg(long, hide = true)]
+    pub half_of: Option<PathBuf>,
+    /// Shut down when standard input is closed.
+    #[arg(long, hide = true)]
+    pub supervised: bool,
+    #[arg(hide = true)]
+    pub words: Vec<String>,
+}
