@@ -11,12 +11,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kraftd::{chaos::finder::Finder, protocol::api::Response};
+use kraftd::{
+    chaos::finder::{Ending, Finder},
+    protocol::api::Response,
+};
 use rustix::process::Signal;
-
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, turn},
-    requests,
+    process::wait_for,
+    requests, stopwatch,
 };
 
 const ROUNDS: usize = 12;
@@ -35,31 +38,25 @@ const AT_MOST: Duration = Duration::from_millis(450);
 /// Number of rounds that may be slow because the machine was busy. A fault in the protocol would slow down at least a
 /// third of the rounds, because that many are alike.
 const SLOW_ROUNDS: usize = 2;
-/// The machine may have been busy for longer. A fault in the protocol would show in every attempt.
-const ATTEMPTS: usize = 3;
 
 #[test]
 fn a_stopped_leader_transfers_leadership_at_once() {
-    assert_stop_causes_a_short_gap(3, false);
+    stop_leaders(3, false);
 }
 
 #[test]
 fn leadership_transfer_succeeds_with_a_suspended_follower() {
-    assert_stop_causes_a_short_gap(5, true);
+    stop_leaders(5, true);
 }
 
-fn assert_stop_causes_a_short_gap(voters: usize, suspends: bool) {
+fn stop_leaders(voters: usize, suspends: bool) {
     let _turn = turn();
     let mut settings = Settings::new(Kind::Kraftd, voters, 0);
     // Disks may be slow, and five voters share one. In memory, the disk does not matter.
     settings.parent = "/dev/shm".into();
     let mut cluster = Cluster::format(&settings);
     cluster.start_nodes();
-    let is_quick = (0..ATTEMPTS).any(|_| causes_a_short_gap(&mut cluster, voters, suspends));
-    assert!(is_quick, "{}", cluster.controller_tails());
-}
-
-fn causes_a_short_gap(cluster: &mut Cluster, voters: usize, suspends: bool) -> bool {
+    let cluster = &mut cluster;
     let mut costs: Vec<Duration> = (0..ROUNDS)
         .map(|round| {
             (0..voters).for_each(|index| cluster.wait_until_caught_up(index));
@@ -73,7 +70,11 @@ fn causes_a_short_gap(cluster: &mut Cluster, voters: usize, suspends: bool) -> b
         .collect();
     costs.sort();
     println!("without service when the leader of {voters} is stopped: {costs:?}");
-    costs[ROUNDS - 1 - SLOW_ROUNDS] < AT_MOST
+    stopwatch::report(
+        "the third longest",
+        costs[ROUNDS - 1 - SLOW_ROUNDS],
+        AT_MOST,
+    );
 }
 
 /// Stops the leader. Returns the longest time without a response.
@@ -88,6 +89,7 @@ fn stop_leader(
     let finder = Finder::new(asked.map(|(_, node)| node.address()));
     let (served, over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
     let around = thread::scope(|scope| {
+        let _ending = Ending(&over);
         for client in 0..CLIENTS {
             let (finder, served, over) = (&finder, &served, &over);
             scope.spawn(move || work(client, finder, served, over));
@@ -99,10 +101,19 @@ fn stop_leader(
             thread::sleep(Duration::from_millis(ms));
         }
         let from = Instant::now();
-        cluster.controllers[leader].stop(STOP_TIMEOUT);
+        let node = &mut cluster.controllers[leader];
+        let before = node.log_text().len();
+        assert!(node.stop(STOP_TIMEOUT).success());
+        assert!(node.log_text()[before..].contains("it was asked to resign"));
+        let stopped = Instant::now();
+        wait_for("a write under the next leader", ELECTION_TIMEOUT, || {
+            let last = served.lock().expect("sound").last().copied();
+            last.filter(|it| *it > stopped)
+                .ok_or_else(|| cluster.controller_tails())
+        });
         thread::sleep(AROUND);
         let around = from..Instant::now();
-        over.store(true, Ordering::Relaxed);
+
         if let Some(index) = suspended {
             cluster.controllers[index].process().signal(Signal::CONT);
         }

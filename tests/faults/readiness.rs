@@ -10,12 +10,13 @@ use kraftd::{
     chaos::network::{Network, Trouble},
     protocol::NodeId,
 };
-
-use super::sandbox;
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings, turn},
     process::wait_for,
+    stopwatch,
 };
+
+use super::sandbox;
 
 const IDS: [i32; 3] = [1, 2, 3];
 const HTTP_PORT: u16 = 9404;
@@ -59,9 +60,11 @@ fn cut_off(network: &Network, cluster: &Cluster, node: &Node, role: &str) {
     network.begin(NodeId(node.id), &trouble).expect("a rule");
     let began = Instant::now();
     let reason = wait_for_status(node, "/readyz", 503);
-    let took = began.elapsed();
-    println!("{role} cut off: 503 after {took:.2?}: {reason}");
-    assert!(took < AT_MOST);
+    stopwatch::report(
+        &format!("{role} cut off, until {reason:?}"),
+        began.elapsed(),
+        AT_MOST,
+    );
     // A restart would not help, so the node stays healthy.
     wait_for_status(node, "/healthz", 200);
 

@@ -8,10 +8,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rand::{Rng, SeedableRng};
-use rand_chacha::ChaCha8Rng;
-use rustix::process::Signal;
-
 use kraftd::{
     chaos::{
         finder::{Ending, Finder},
@@ -19,12 +15,16 @@ use kraftd::{
     },
     protocol::NodeId,
 };
-
-use super::{hand_over::work, sandbox, variable};
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rustix::process::Signal;
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings},
     process::{Process, new_command, wait_for},
+    stopwatch,
 };
+
+use super::{hand_over::work, sandbox, variable};
 
 const IDS: [i32; 3] = [1, 2, 3];
 const ROUNDS: usize = 50;
@@ -38,7 +38,7 @@ const SLOW_DISK_FOR: Duration = Duration::from_secs(2);
 
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
-fn a_silent_leader_is_replaced_within_a_median_of_700_ms() {
+fn a_silent_leader_is_replaced_and_returns_without_an_election() {
     assert!(sandbox::run("silence::silence_leaders_in_the_sandbox").success());
 }
 
@@ -103,10 +103,8 @@ fn check_outages(
     }
     outages.sort();
     let (median, longest) = (outages[ROUNDS / 2], outages[ROUNDS - 1]);
-    println!(
-        "{ROUNDS} leaders {fault}: no service for {median:.2?} (median), at most {longest:.2?}"
-    );
-    assert!(median < MAX_MEDIAN);
+    let what = format!("{ROUNDS} leaders {fault}: no service for at most {longest:.2?}; median");
+    stopwatch::report(&what, median, MAX_MEDIAN);
 }
 
 /// Returns when the other controllers have committed a write.

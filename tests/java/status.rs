@@ -11,7 +11,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use testing::limit::RunInTime;
+use testing::{limit::RunInTime, stopwatch};
 
 use super::{
     cluster::{Cluster, Kind, Node, START_TIMEOUT, Settings, kraftd, turn},
@@ -135,16 +135,12 @@ fn two_unreachable_voters_are_reported_with_the_reason() {
             false => Err(report.to_string()),
         }
     });
-    let took = wait_for("a quick status", TIMEOUT, || {
+    let times = (0..20).map(|_| {
         let begun = Instant::now();
         status(node, &["--timeout", "30"]);
-        let took = begun.elapsed();
-        match took < LIMIT {
-            true => Ok(took),
-            false => Err(format!("took {took:?}")),
-        }
+        begun.elapsed()
     });
-    println!("in {took:?}");
+    stopwatch::report("status", times.min().expect("a time"), LIMIT);
     let shown = status(node, PATIENT);
     let said = text(&shown);
     assert_eq!(shown.status.code(), Some(1), "there is no leader");

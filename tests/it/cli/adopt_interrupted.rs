@@ -105,7 +105,11 @@ impl Site {
             .replace("listeners=", "listeners=PLAINTEXT://localhost:0,");
         fs::write(quorum.file(0), file).expect("writes");
         Site {
-            kafka: fake_kafka(quorum.dir.path(), testing::kafka::RELEASE, "#!/bin/sh\n"),
+            kafka: fake_kafka(
+                quorum.cluster.folder(),
+                testing::kafka::RELEASE,
+                "#!/bin/sh\n",
+            ),
             quorum,
         }
     }

@@ -6,7 +6,7 @@ use testing::{
 };
 
 use super::home::{free_ports, text};
-use crate::server::{controllers::kraftd, sasl::PLAIN};
+use crate::{cli::home::kraftd, server::sasl::PLAIN};
 
 const TLS: &str = "listener.security.protocol.map=CONTROLLER:SSL\nssl.client.auth=required\n";
 const SASL: &str = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\n";

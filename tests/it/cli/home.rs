@@ -247,3 +247,9 @@ impl Drop for JavaServer {
         let _ended = self.0.wait_in_time();
     }
 }
+
+pub fn kraftd(words: &[&str]) -> Command {
+    let mut command = new_command(testing::kraftd());
+    command.args(words).env_remove("KAFKA_OPTS");
+    command
+}

@@ -13,12 +13,9 @@ use testing::{
     requests::{self, SET, TOPIC},
 };
 
-use crate::{
-    cli::{
-        home::{self, text, wait_until},
-        moves::says,
-    },
-    server::controllers::kraftd,
+use crate::cli::{
+    home::{self, kraftd, text, wait_until},
+    moves::says,
 };
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);

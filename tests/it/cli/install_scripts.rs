@@ -10,7 +10,7 @@ use std::{
 
 use testing::{limit::RunInTime, process::new_command};
 
-use crate::cli::home::{self, JavaServer};
+use crate::cli::home::{self, JavaServer, text};
 
 /// Stands for each of Kafka's scripts. It prints its name and its arguments.
 const OF_KAFKA: &str = "#!/bin/sh\necho \"Kafka's $(basename \"$0\"): $*\"\n";
@@ -131,10 +131,6 @@ impl Site {
         }
         contents
     }
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
 }
 
 #[test]

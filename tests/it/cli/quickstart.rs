@@ -15,7 +15,7 @@ use testing::{
     process::new_command,
 };
 
-use crate::cli::home::{self, free_ports, text, wait_until, write_program};
+use crate::cli::home::{self, free_ports, kraftd, text, wait_until, write_program};
 
 /// A running quickstart. It is killed with its controllers when the test ends, even if the test fails.
 struct Quickstart {
@@ -68,12 +68,6 @@ impl Drop for Quickstart {
         let _ended = self.process.kill();
         let _ended = self.process.wait_in_time();
     }
-}
-
-fn kraftd(words: &[&str]) -> Command {
-    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
-    command.args(words);
-    command
 }
 
 /// Returns the process of the controller that was started with this file.

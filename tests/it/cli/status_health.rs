@@ -4,16 +4,13 @@ use std::{
     fs,
     io::{Read, Write},
     net::TcpStream,
-    process::{Child, Command, Output, Stdio},
+    process::{Child, Output, Stdio},
     time::Duration,
 };
 
-use testing::{
-    limit::{RunInTime, WaitInTime},
-    process::new_command,
-};
+use testing::limit::{RunInTime, WaitInTime};
 
-use crate::cli::home::{CLUSTER_ID, free_ports, text, wait_until};
+use crate::cli::home::{CLUSTER_ID, free_ports, kraftd, text, wait_until};
 
 struct Running(Child);
 
@@ -22,12 +19,6 @@ impl Drop for Running {
         let _ended = self.0.kill();
         let _ended = self.0.wait_in_time();
     }
-}
-
-fn kraftd(words: &[&str]) -> Command {
-    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
-    command.args(words);
-    command
 }
 
 /// One process must not count as two voters. It knows no leader, so only its id gives it away.

@@ -11,8 +11,8 @@ use serde_json::Value;
 use testing::{limit::RunInTime, process::new_command};
 
 use crate::{
-    cli::home::{text, wait_until},
-    server::controllers::{Controllers, kraftd},
+    cli::home::{kraftd, text, wait_until},
+    server::controllers::Controllers,
 };
 
 /// Returns README.md and the pages in docs/.
@@ -75,10 +75,10 @@ fn is_valid(expression: &str, file: &Path) -> bool {
 
 #[test]
 fn documented_jq_expressions_work_on_real_output() {
-    let mut controllers = Controllers::start(7_300, |_| String::new(), &[], "");
+    let mut controllers = Controllers::start(|_| String::new(), &[], "");
     // With one voter down, the report has both a leader and findings.
-    controllers.running[2].kill().expect("our child");
-    let file = controllers.dir.path().join("status.json");
+    controllers.cluster.controllers[2].kill();
+    let file = controllers.cluster.folder().join("status.json");
     let mut report = Value::Null;
     wait_until("a leader among the other two voters", || {
         let mut command = kraftd(&["status", "--json", "--timeout", "2000"]);

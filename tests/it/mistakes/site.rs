@@ -11,17 +11,17 @@ use std::{
 
 use kraftd::protocol::NodeId;
 use tempfile::TempDir;
-
 use testing::{
     client::Client,
     cluster::describe_quorum,
-    process::{Process, free_port, new_command, run_to_end, tail, wait_for},
+    process::{Process, free_port, run_to_end, tail, wait_for},
 };
+
+pub use crate::cli::home::{CLUSTER_ID, kraftd};
 
 /// Enough time for a start, an election or a shutdown on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 pub const OTHER_CLUSTER: &str = "QkM2RDM0MkQ1MDc1QkVFNw";
 
 /// A directory with the configuration file of a controller. It also holds the controller's log directory once
@@ -227,13 +227,6 @@ fn without_checksums(said: &str) -> String {
         }
     });
     hidden.collect::<Vec<_>>().join(" ")
-}
-
-/// Returns a command that runs kraftd.
-pub fn kraftd(arguments: &[&str]) -> Command {
-    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
-    command.args(arguments);
-    command
 }
 
 /// Runs a command, and returns its exit code and output.

@@ -1,103 +1,53 @@
 //! Quorums of three controllers in real processes, with settings of their own for each.
 
-use std::{
-    fs::{self, File},
-    path::PathBuf,
-    process::{Child, Command, Output},
-    thread,
-    time::Duration,
-};
+use std::{path::PathBuf, process::Output, time::Duration};
 
 use kraftd::{
     client::{connection::Connector, quorum},
     config::Identity,
 };
-use rustix::process::{Pid, Signal, kill_process};
 use testing::{
-    limit::{RunInTime, WaitInTime},
-    process::new_command,
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings},
+    limit::RunInTime,
 };
 
-use crate::cli::home::{self, CLUSTER_ID, free_ports, wait_until};
+use crate::cli::home::{kraftd, wait_until};
 
-/// Three controllers, each with a file of its own.
 pub struct Controllers {
-    pub dir: tempfile::TempDir,
+    pub cluster: Cluster,
     pub files: Vec<PathBuf>,
-    pub running: Vec<Child>,
-    /// `KAFKA_OPTS`.
-    options: String,
 }
 
 impl Controllers {
-    /// Formats and starts them. `first` is the offset of their ids from those of other tests. `lines` returns
-    /// further settings for each controller, in which `NODE` becomes its id. `options` are the value of
-    /// `KAFKA_OPTS`.
-    pub fn start(
-        first: usize,
-        lines: impl Fn(usize) -> String,
-        format: &[&str],
-        options: &str,
-    ) -> Controllers {
-        let dir = tempfile::tempdir().expect("a folder");
-        let ports: [u16; 3] = free_ports();
-        let ids = [0, 1, 2].map(|at| home::first_id() + first + at);
-        let voters = ids.iter().zip(ports);
-        let voters: Vec<String> = voters
-            .map(|(id, port)| format!("{id}@localhost:{port}"))
-            .collect();
-        let mut files = Vec::new();
-        for (at, (id, port)) in ids.iter().zip(ports).enumerate() {
-            let file = dir.path().join(format!("{id}.properties"));
-            let properties = format!(
-                "process.roles=controller\nnode.id={id}\ncontroller.quorum.voters={}\n\
-                 controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://localhost:{port}\n\
-                 log.dirs={}\n{}",
-                voters.join(","),
-                dir.path().join(format!("data-{id}")).display(),
-                lines(at).replace("NODE", &id.to_string())
-            );
-            fs::write(&file, properties).expect("writes");
-            let formatted = kraftd(&["storage", "format", "-t", CLUSTER_ID, "-c"])
-                .arg(&file)
-                .args(format)
-                .env("KAFKA_OPTS", options)
-                .output_in_time()
-                .expect("formats");
-            assert!(formatted.status.success(), "{formatted:?}");
-            files.push(file);
-        }
-        let mut controllers = Controllers {
-            dir,
-            files,
-            running: Vec::new(),
-            options: options.to_owned(),
+    /// Formats and starts them. `lines` returns further settings for each controller, in which `NODE` becomes its id. `options`
+    /// are the value of `KAFKA_OPTS`.
+    pub fn start(lines: impl Fn(usize) -> String, format: &[&str], options: &str) -> Controllers {
+        let settings = Settings {
+            host: Some("localhost"),
+            kafka_options: options.to_owned(),
+            format_arguments: format.iter().map(ToString::to_string).collect(),
+            ..Settings::new(Kind::Kraftd, 3, 0)
         };
+        let cluster = Cluster::unformatted(&settings);
+        for (at, node) in cluster.controllers.iter().enumerate() {
+            node.add_property(&lines(at).replace("NODE", &node.id.to_string()));
+        }
+        cluster.format_nodes(&settings, Node::format);
+        let files = cluster.controllers.iter().map(Node::properties).collect();
+        let mut controllers = Controllers { cluster, files };
         controllers.run();
         controllers
     }
 
     /// Starts all processes, and waits until they have a leader.
     pub fn run(&mut self) {
-        for file in &self.files {
-            let log = File::options()
-                .create(true)
-                .append(true)
-                .open(self.dir.path().join("log"));
-            let mut command = kraftd(&["server"]);
-            command.arg(file).stdout(log.expect("a log"));
-            command.env("KAFKA_OPTS", &self.options);
-            self.running.push(command.spawn().expect("starts"));
-        }
+        self.cluster.controllers.iter_mut().for_each(Node::start);
         wait_until("a leader", || self.has_leader(&self.connector(0)));
     }
 
     pub fn stop(&mut self) {
-        for child in &self.running {
-            let _ended = kill_process(Pid::from_child(child), Signal::TERM);
-        }
-        for mut child in self.running.drain(..) {
-            child.wait_in_time().expect("it ends");
+        for node in &mut self.cluster.controllers {
+            node.stop(ELECTION_TIMEOUT);
         }
     }
 
@@ -133,29 +83,15 @@ impl Controllers {
     }
 
     pub fn log(&self) -> String {
-        fs::read_to_string(self.dir.path().join("log")).expect("a log")
+        self.cluster
+            .controllers
+            .iter()
+            .map(Node::log_text)
+            .collect()
     }
 
     #[track_caller]
     pub fn wait_for_log(&self, line: &str) {
         wait_until(line, || self.log().contains(line));
     }
-}
-
-impl Drop for Controllers {
-    fn drop(&mut self) {
-        for child in &mut self.running {
-            let _ended = child.kill();
-            let _ended = child.wait_in_time();
-        }
-        if thread::panicking() {
-            eprintln!("{}", self.log());
-        }
-    }
-}
-
-pub fn kraftd(words: &[&str]) -> Command {
-    let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
-    command.args(words).env_remove("KAFKA_OPTS");
-    command
 }

@@ -29,14 +29,14 @@ use super::{
 use crate::cli::home::{self, free_ports, wait_until};
 
 /// Starts controllers that take the keys from this URL. `lines` are more settings, and `options` those for Java.
-fn start(first: usize, url: &str, lines: &str, options: &str) -> Controllers {
+fn start(url: &str, lines: &str, options: &str) -> Controllers {
     let lines = format!(
         "{PLAIN}sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url={url}\n\
          listener.name.controller.oauthbearer.sasl.server.callback.handler.class=\
          org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler\n{lines}"
     );
     let options = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url} {options}");
-    start_with(first, &lines, &[], &options)
+    start_with(&lines, &[], &options)
 }
 
 /// Returns whether the first controller accepts a token of this key. Hangs up at once if it does not.
@@ -180,7 +180,7 @@ fn keys_end_when_they_leave_their_file_and_failures_are_counted() {
         "file://{}",
         folder.write("keys.json", &key_set(&old)).display()
     );
-    let mut controllers = start(7_030, &url, "", "");
+    let mut controllers = start(&url, "", "");
     let [port] = free_ports();
     controllers.stop();
     let first = fs::read_to_string(&controllers.files[0]).expect("a file");
@@ -214,7 +214,7 @@ fn a_token_waits_for_the_first_keys_and_for_a_new_one() {
     let (web, old, new) = (Web::start(), signer("old"), signer("new"));
     let url = format!("https://localhost:{}/keys", web.port);
     // The quorum elects a leader while the provider is silent.
-    let controllers = start(7_200, &url, "", &trust_option());
+    let controllers = start(&url, "", &trust_option());
     wait_until("the first controller", || {
         controllers.answers(&controllers.connector(0))
     });
@@ -242,16 +242,16 @@ fn keys_come_through_a_proxy() {
          OAuthBearerLoginModule required ssl.truststore.location=\"{}\";",
         truststore.display()
     );
-    for (first, scheme, request) in [
-        (7_210, "http", "GET http://localhost"),
-        (7_220, "https", "CONNECT localhost"),
+    for (scheme, request) in [
+        ("http", "GET http://localhost"),
+        ("https", "CONNECT localhost"),
     ] {
         let url = format!("{scheme}://localhost:{closed}/keys");
         let options = format!(
             "-D{scheme}.proxyHost=127.0.0.1 -D{scheme}.proxyPort={} -Dhttp.nonProxyHosts=",
             web.port
         );
-        let controllers = start(first, &url, &module, &options);
+        let controllers = start(&url, &module, &options);
         wait_until("the first controller", || {
             controllers.answers(&controllers.connector(0))
         });
@@ -277,12 +277,12 @@ fn keys_do_not_come_from_an_unprotected_or_unknown_server() {
          sasl.oauthbearer.jwks.endpoint.url=${{file:{}:url}}\n",
         secrets.display()
     );
-    let controllers = start(7_230, &url, &lines, &trust_option());
+    let controllers = start(&url, &lines, &trust_option());
     controllers
         .wait_for_log("refresh of [hidden] encountered an error: it redirects from https to http");
     assert!(!plain.has_got("GET") && !controllers.log().contains("open-sesame"));
 
-    let controllers = start(7_240, &url, "", "");
+    let controllers = start(&url, "", "");
     controllers
         .wait_for_log("encountered an error: the peer's certificate is not signed by an authority");
 }

@@ -1,7 +1,7 @@
 //! Quorums whose controllers and clients authenticate with SASL, in real processes.
 
 use std::{
-    fs::{self, File},
+    fs::{self},
     io::{Read, Write},
     net::TcpStream,
     thread,
@@ -17,11 +17,10 @@ use kraftd::{
         messages::create_delegation_token::CreateDelegationTokenRequest,
     },
 };
-use rustix::process::{Pid, Signal, kill_process};
-use testing::limit::{RunInTime, WaitInTime};
+use testing::{cluster::ELECTION_TIMEOUT, limit::RunInTime};
 
-use super::controllers::{Controllers, kraftd};
-use crate::cli::home::{self, text, wait_until};
+use super::controllers::Controllers;
+use crate::cli::home::{self, kraftd, text, wait_until};
 
 pub const PLAIN: &str = "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
     listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \\\n\
@@ -32,30 +31,24 @@ const SCRAM: &str = "sasl.enabled.mechanisms=SCRAM-SHA-512\nsasl.mechanism.contr
     org.apache.kafka.common.security.scram.ScramLoginModule required username=\"admin\" password=\"admin-secret\";\n";
 
 /// Starts three controllers with these settings. `NODE` in them becomes the id of each.
-fn start(first: usize, lines: &str, format: &[&str]) -> Controllers {
-    start_with(first, lines, format, "")
+fn start(lines: &str, format: &[&str]) -> Controllers {
+    start_with(lines, format, "")
 }
 
 /// Does the same with options for Java, some of which concern kraftd, too.
-pub fn start_with(first: usize, lines: &str, format: &[&str], options: &str) -> Controllers {
+pub fn start_with(lines: &str, format: &[&str], options: &str) -> Controllers {
     let map = "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT";
-    Controllers::start(first, |_| format!("{map}\n{lines}"), format, options)
+    Controllers::start(|_| format!("{map}\n{lines}"), format, options)
 }
 
 /// Restarts the last controller with PLAINTEXT, and checks that it logs once why the others do not answer.
 fn stop_one_and_run_without_log_in(controllers: &mut Controllers) {
-    let mut last = controllers.running.pop().expect("it runs");
-    let _ended = kill_process(Pid::from_child(&last), Signal::TERM);
-    last.wait_in_time().expect("it ends");
-    let path = controllers.dir.path().join("plaintext-log");
-    let mut command = kraftd(&["server"]);
-    command.arg(&controllers.files[2]).args([
-        "--override",
-        "listener.security.protocol.map=CONTROLLER:PLAINTEXT",
-    ]);
-    let child = command.stdout(File::create(&path).expect("a log")).spawn();
-    controllers.running.push(child.expect("starts"));
-    let log = || fs::read_to_string(&path).expect("a log");
+    let last = &mut controllers.cluster.controllers[2];
+    last.stop(ELECTION_TIMEOUT);
+    last.arguments = vec!["--override=listener.security.protocol.map=CONTROLLER:PLAINTEXT".into()];
+    let before = last.log_text().len();
+    last.start();
+    let log = || last.log_text().split_off(before);
     let reason = "If it uses SASL, set the same listener.security.protocol.map here";
     wait_until(reason, || log().matches(reason).count() >= 2);
     thread::sleep(Duration::from_secs(3));
@@ -78,7 +71,7 @@ fn connector_with(
 #[test]
 fn controllers_and_tools_log_in_with_plain() {
     let _peace = home::lock_shared();
-    let mut controllers = start(7_000, PLAIN, &[]);
+    let mut controllers = start(PLAIN, &[]);
     let said = controllers.status();
     assert_eq!(said.status.code(), Some(0), "{}", text(&said.stdout));
 
@@ -138,7 +131,7 @@ fn controllers_and_tools_log_in_with_plain() {
 fn controllers_log_in_with_scram_after_a_full_restart() {
     let _peace = home::lock_shared();
     let alice = "SCRAM-SHA-512=[name=alice,password=alice-secret]";
-    let mut controllers = start(7_010, SCRAM, &["--add-scram", alice]);
+    let mut controllers = start(SCRAM, &["--add-scram", alice]);
     controllers.stop();
     controllers.run();
     let connector = |options: &str| {
@@ -172,8 +165,7 @@ fn controllers_log_in_with_scram_after_a_full_restart() {
 #[test]
 fn each_controller_can_have_its_own_user() {
     let _peace = home::lock_shared();
-    let first = 7_050;
-    let ids = [0, 1, 2].map(|at| home::first_id() + first + at);
+    let ids = [1, 2, 3];
     let users = ids.map(|id| format!("SCRAM-SHA-512=[name=c{id},password=secret-{id}]"));
     let format: Vec<&str> = users
         .iter()
@@ -182,7 +174,7 @@ fn each_controller_can_have_its_own_user() {
     let lines = SCRAM
         .replace("username=\"admin\"", "username=\"cNODE\"")
         .replace("admin-secret", "secret-NODE");
-    let mut controllers = start(first, &lines, &format);
+    let mut controllers = start(&lines, &format);
     controllers.stop();
     controllers.run();
 }
@@ -191,7 +183,7 @@ fn each_controller_can_have_its_own_user() {
 fn clients_log_in_with_a_delegation_token() {
     let _peace = home::lock_shared();
     let lines = format!("{SCRAM}delegation.token.secret.key=secret-of-all-nodes\n");
-    let controllers = start(7_040, &lines, &[]);
+    let controllers = start(&lines, &[]);
     let voters = controllers.identity(0, &[]).voters;
     let create = |voter: &Voter| {
         let mut client = controllers
@@ -230,7 +222,7 @@ fn clients_log_in_with_a_delegation_token() {
 fn controllers_reauthenticate_before_their_sessions_expire() {
     let _peace = home::lock_shared();
     let lines = format!("{PLAIN}listener.name.controller.plain.connections.max.reauth.ms=1200\n");
-    let controllers = start(7_020, &lines, &[]);
+    let controllers = start(&lines, &[]);
     let elections = || {
         controllers
             .log()
@@ -330,5 +322,43 @@ fn invalid_sasl_settings_are_reported() {
         let error = refused(&lines);
         assert!(error.contains(expected), "{lines}: {error}");
         assert!(!error.contains("admin-secret"), "{error}");
+    }
+}
+
+#[test]
+fn every_command_takes_the_same_address_and_client_file() {
+    let _peace = home::lock_shared();
+    let controllers = start(PLAIN, &[]);
+    let node = controllers.identity(0, &[]);
+    let login = node
+        .values
+        .text("listener.name.controller.plain.sasl.jaas.config")
+        .expect("a login");
+    let (file, address) = (
+        controllers.cluster.folder().join("client.properties"),
+        format!("localhost:1,{}", node.voters[0].address()),
+    );
+    for (key, succeeds) in [("security.protocol", true), ("security.protocal", false)] {
+        let settings =
+            format!("{key}=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={login}");
+        std::fs::write(&file, settings).expect("writes");
+        for words in [
+            "broker list",
+            "status --timeout 30s",
+            "partition list",
+            "history",
+            "check",
+            "dump",
+        ] {
+            let mut command = kraftd(&Vec::from_iter(words.split(' ')));
+            command.args(["--bootstrap-controller", &address, "--command-config"]);
+            let output = command.arg(&file).output_in_time().expect("runs");
+            let warns = text(&output.stderr).contains("security.protocol is not set");
+            assert_eq!(
+                (output.status.success(), warns),
+                (succeeds, !succeeds),
+                "{words}: {output:?}"
+            );
+        }
     }
 }

@@ -88,7 +88,7 @@ fn connector_with(controllers: &Controllers, keystore: &str) -> Connector {
 #[test]
 fn controllers_and_tools_use_certificates() {
     let _peace = home::lock_shared();
-    let controllers = Controllers::start(7_100, settings, &[], "");
+    let controllers = Controllers::start(settings, &[], "");
     let said = controllers.status();
     assert_eq!(said.status.code(), Some(0), "{}", text(&said.stdout));
 
@@ -139,7 +139,7 @@ fn controllers_log_in_over_tls() {
              ssl.principal.mapping.rules=RULE:^CN=broker.*$/broker/\n{stores}{PLAIN}"
         )
     };
-    let controllers = Controllers::start(7_120, settings, &[], "");
+    let controllers = Controllers::start(settings, &[], "");
     assert!(controllers.answers(&connector_with(&controllers, "")));
 }
 
@@ -167,7 +167,7 @@ fn a_replaced_keystore_is_reloaded() {
             certificate("authority.pem").display()
         )
     };
-    let controllers = Controllers::start(7_110, settings, &[], "");
+    let controllers = Controllers::start(settings, &[], "");
     for (name, reason) in [
         ("make.sh", "it has 0 private keys instead of one"),
         (
@@ -206,7 +206,7 @@ fn stores_that_are_set_with_kafka_configs_take_effect() {
     let settings = |_| {
         format!("listener.security.protocol.map=CONTROLLER:SSL\nssl.client.auth=required\n{stores}")
     };
-    let mut controllers = Controllers::start(7_130, settings, &[], "");
+    let mut controllers = Controllers::start(settings, &[], "");
     let keystore = format!(
         "ssl.keystore.location={}",
         issuer.path("client.pem").display()

@@ -11,20 +11,16 @@ use std::{
 };
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use tempfile::TempDir;
-
-use crate::stopping::broker;
 use testing::{
-    client::Client,
-    cluster::{SMALL_JVM, java},
+    cluster::{self, Kind, Node, SMALL_JVM, Settings, java},
     kafka,
-    limit::{RunInTime, WaitInTime},
+    limit::WaitInTime,
     process::{free_port, new_command, tail},
     programs::write_program,
     requests,
 };
 
-const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
+use crate::stopping::broker;
 
 /// The ids of the nodes. The broker of the node with both roles has the id of that node plus 100.
 pub const CONTROLLERS: [i32; 2] = [1, 2];
@@ -34,9 +30,7 @@ pub const STAND_IN: i32 = 4;
 pub const JAVA: i32 = 5;
 
 pub struct Cluster {
-    folder: Option<TempDir>,
-    /// The ports of controllers 1 to 3.
-    ports: Vec<u16>,
+    nodes: cluster::Cluster,
 }
 
 /// A process that was started, with its child processes.
@@ -51,10 +45,8 @@ pub struct Process {
 impl Cluster {
     /// Formats all nodes, and starts none.
     pub fn format() -> Cluster {
-        let folder = tempfile::Builder::new().prefix("kraftd-stops-").tempdir();
         let cluster = Cluster {
-            folder: Some(folder.expect("a temporary folder")),
-            ports: (1..=3).map(|_| free_port()).collect(),
+            nodes: cluster::Cluster::unformatted(&Settings::new(Kind::Kraftd, 3, 2)),
         };
         for folder in ["tmp", "kafka/libs", "kafka/bin"] {
             fs::create_dir_all(cluster.folder().join(folder)).expect("a folder");
@@ -63,62 +55,38 @@ impl Cluster {
         fs::write(cluster.folder().join("kafka/libs/kafka_2.13-4.3.1.jar"), "").expect("writes");
         let start = cluster.folder().join("kafka/bin/kafka-server-start.sh");
         write_program(&start, &broker::start_script());
-        let port_of_both = cluster.ports[2];
-        for id in CONTROLLERS {
-            let port = cluster.ports[id as usize - 1];
-            cluster.configure(id, "controller", &format!("CONTROLLER://127.0.0.1:{port}"));
-        }
-        let listeners = format!(
-            "PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:{port_of_both}",
-            free_port()
-        );
-        cluster.configure(BOTH, "broker,controller", &listeners);
-        for id in [STAND_IN, JAVA] {
-            let listener = format!("PLAINTEXT://127.0.0.1:{}", free_port());
-            cluster.configure(id, "broker", &listener);
+        let both = cluster.node(BOTH);
+        both.add_property("process.roles=broker,controller");
+        both.add_property(&format!(
+            "listeners=PLAINTEXT://127.0.0.1:{},CONTROLLER://{}",
+            free_port(),
+            both.address()
+        ));
+        for id in 1..=JAVA {
+            let node = cluster.node(id);
+            node.add_property(&format!("node.id={id}\noffsets.topic.replication.factor=1"));
+            // A broker that ended without permission may restart before its session times out.
+            node.add_property("broker.session.timeout.ms=3000");
+            node.format_with_kraftd(&cluster.nodes.cluster_id, &[]);
         }
         cluster
     }
 
-    fn configure(&self, id: i32, roles: &str, listeners: &str) {
-        let voters = (1..).zip(&self.ports);
-        let voters: Vec<String> = voters
-            .map(|(id, port)| format!("{id}@127.0.0.1:{port}"))
-            .collect();
-        let settings = [
-            format!("process.roles={roles}"),
-            format!("node.id={id}"),
-            format!("controller.quorum.voters={}", voters.join(",")),
-            "controller.listener.names=CONTROLLER".to_owned(),
-            format!("listeners={listeners}"),
-            "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT".to_owned(),
-            format!("log.dirs={}", self.data(id).display()),
-            // A broker that ended without permission may restart before its session times out.
-            "broker.session.timeout.ms=3000".to_owned(),
-            "offsets.topic.replication.factor=1".to_owned(),
-        ];
-        fs::write(self.file(id), settings.join("\n") + "\n").expect("writes");
-        let format = ["storage", "format", "-t", CLUSTER_ID, "-c"];
-        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
-        let output = command.args(format).arg(self.file(id)).output_in_time();
-        let output = output.expect("kraftd runs");
-        assert!(output.status.success(), "{output:?}");
+    fn node(&self, id: i32) -> &Node {
+        let mut all = self.nodes.controllers.iter().chain(&self.nodes.brokers);
+        all.nth(id as usize - 1).expect("a node")
     }
 
     pub fn folder(&self) -> &Path {
-        self.folder.as_ref().expect("kept until the end").path()
+        self.nodes.folder()
     }
 
     pub fn file(&self, id: i32) -> PathBuf {
-        self.folder().join(format!("node-{id}.properties"))
+        self.node(id).properties()
     }
 
     pub fn data(&self, id: i32) -> PathBuf {
-        self.folder().join(format!("data-{id}"))
-    }
-
-    fn log(&self, id: i32) -> PathBuf {
-        self.folder().join(format!("node-{id}.log"))
+        self.node(id).data()
     }
 
     /// Returns the command that starts a node in a process group of its own.
@@ -147,7 +115,7 @@ impl Cluster {
     }
 
     pub fn start_command(&self, id: i32, mut command: Command) -> Process {
-        let log = self.log(id);
+        let log = self.node(id).log();
         let output = fs::File::options().create(true).append(true).open(&log);
         let output = output.expect("a log");
         let begin = output.metadata().expect("its length").len() as usize;
@@ -182,9 +150,10 @@ impl Cluster {
             ..Default::default()
         };
         wait_until("a topic", || {
-            self.ports.iter().any(|port| {
-                let answer =
-                    Client::connect(*port).and_then(|mut client| client.call(7, request.clone()));
+            self.nodes.controllers.iter().any(|node| {
+                let answer = node
+                    .connect()
+                    .and_then(|mut client| client.call(7, request.clone()));
                 answer.is_ok_and(|answer| answer.topics[0].error_code.is_ok())
             })
         });
@@ -240,11 +209,6 @@ impl Drop for Cluster {
         // After a failed test, a broker might otherwise wait for minutes.
         for (pid, _) in self.running() {
             let _ended = kill_process(pid, Signal::KILL);
-        }
-        if thread::panicking()
-            && let Some(folder) = self.folder.take()
-        {
-            eprintln!("the cluster's folder is kept: {}", folder.keep().display());
         }
     }
 }

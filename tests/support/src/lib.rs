@@ -43,6 +43,7 @@ pub mod requests;
 pub mod script;
 pub mod secrets_api;
 pub mod seeds;
+pub mod stopwatch;
 pub mod tokens;
 pub mod voters;
 pub mod watcher;

@@ -107,7 +107,7 @@ impl Night {
     }
 
     fn copy_of(&self, name: &str, at: usize) -> PathBuf {
-        self.quorum.dir.path().join(format!("{name}-{at}"))
+        self.quorum.cluster.folder().join(format!("{name}-{at}"))
     }
 
     fn status(&self, at: usize) -> Value {

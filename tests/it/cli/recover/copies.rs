@@ -156,7 +156,7 @@ fn an_old_cluster_is_backed_up_and_its_recovery_warns_of_old_brokers() {
     }
     (0..3).for_each(|at| quorum.start_node(at));
     wait_until("a write", || quorum.write());
-    let backup = quorum.dir.path().join("backup").display().to_string();
+    let backup = quorum.cluster.folder().join("backup").display().to_string();
     let saved = quorum.kraftd(&["backup", &backup, "-c"], 0, &[]);
     assert!(saved.status.success(), "{saved:?}");
     quorum.kill_all();

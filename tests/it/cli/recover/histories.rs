@@ -145,7 +145,7 @@ fn status_names_the_order_in_which_the_only_voter_gets_others() {
 #[test]
 fn voters_that_recover_from_a_log_without_an_id_refuse_the_discarded_history() {
     let mut quorum = Quorum::start(false);
-    let backup = quorum.dir.path().join("backup").display().to_string();
+    let backup = quorum.cluster.folder().join("backup").display().to_string();
     let saved = quorum.kraftd(&["backup", &backup, "-c"], 0, &[]);
     assert!(saved.status.success(), "{saved:?}");
     quorum.kill_all();

@@ -152,7 +152,7 @@ fn a_listing_that_could_mislead_is_refused() {
 #[test]
 fn a_backup_is_restored_with_a_listing_or_with_a_warning() {
     let mut quorum = Quorum::start(false);
-    let broker = Broker::new(quorum.dir.path());
+    let broker = Broker::new(quorum.cluster.folder());
     let [backup, listing] =
         ["backup", "listing"].map(|name| broker.0.join(name).display().to_string());
     assert!(

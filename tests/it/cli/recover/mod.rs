@@ -43,7 +43,7 @@ fn static_voters_recover_from_one_log() {
         next.contains("copy this log to 1 more of these voters: 2 and 3"),
         "{next}"
     );
-    let copied = quorum.dir.path().join("copied");
+    let copied = quorum.cluster.folder().join("copied");
     copy(&quorum.data(0).join("__cluster_metadata-0"), &copied);
     let next = quorum.recover(1, &[&copied.display().to_string()[..]]);
     assert!(

@@ -1,9 +1,9 @@
 //! Three controllers whose disks a test can lose, copy and recover.
 
 use std::{
-    fs::{self, File},
+    fs::{self},
     path::{Path, PathBuf},
-    process::{Child, Output},
+    process::Output,
     time::Duration,
 };
 
@@ -15,19 +15,20 @@ use kraftd::{
     },
 };
 use testing::{
-    limit::{RunInTime, WaitInTime},
+    cluster::{Cluster, Kind, Settings},
+    limit::RunInTime,
     process::new_command,
 };
 
-use crate::cli::home::{CLUSTER_ID, free_ports, text, wait_until};
+use crate::cli::home::{CLUSTER_ID, text, wait_until};
 
 /// Committed before the disks are lost.
 pub const VALUE: &str = "86400123";
 
 pub struct Quorum {
-    pub dir: tempfile::TempDir,
+    pub cluster: Cluster,
     pub ports: [u16; 3],
-    running: [Option<Child>; 3],
+
     pub is_dynamic: bool,
 }
 
@@ -39,38 +40,21 @@ impl Quorum {
 
     /// The same, with further lines in the files.
     pub fn start_with(is_dynamic: bool, lines: &str) -> Quorum {
+        let settings = Settings {
+            cluster_id: CLUSTER_ID.to_owned(),
+            host: Some("localhost"),
+            voters_in_log: is_dynamic,
+            format_arguments: Vec::new(),
+            ..Settings::new(Kind::Kraftd, 3, 0)
+        };
+        let joins = format!("controller.quorum.auto.join.enable={is_dynamic}");
+        let cluster = Cluster::format(&settings.with(&joins).with(lines));
+        let ports = [0, 1, 2].map(|at| cluster.controllers[at].port);
         let mut quorum = Quorum {
-            dir: tempfile::tempdir().expect("a folder"),
-            ports: free_ports(),
-            running: [None, None, None],
+            cluster,
+            ports,
             is_dynamic,
         };
-        let ids = ["B", "C", "D"].map(|letter| letter.repeat(21) + "A");
-        let address = |at: usize| format!("localhost:{}", quorum.ports[at]);
-        let voter = |at: usize| format!("{}@{}", at + 1, address(at));
-        let all = |each: &dyn Fn(usize) -> String| [0, 1, 2].map(each).join(",");
-        let voters = match is_dynamic {
-            true => format!(
-                "controller.quorum.bootstrap.servers={}\ncontroller.quorum.auto.join.enable=true",
-                all(&address)
-            ),
-            false => format!("controller.quorum.voters={}", all(&voter)),
-        };
-        let first = all(&|at| format!("{}:{}", voter(at), ids[at]));
-        for at in 0..3 {
-            let properties = format!(
-                "process.roles=controller\nnode.id={}\n{voters}\ncontroller.listener.names=CONTROLLER\n\
-                 listeners=CONTROLLER://{}\nlog.dirs={}\n{lines}",
-                at + 1,
-                address(at),
-                quorum.data(at).display()
-            );
-            fs::write(quorum.file(at), properties).expect("writes");
-            match is_dynamic {
-                true => quorum.format(at, &["--initial-controllers", &first]),
-                false => quorum.format(at, &[]),
-            }
-        }
         for at in 0..3 {
             quorum.start_node(at);
         }
@@ -88,11 +72,11 @@ impl Quorum {
     }
 
     pub fn data(&self, at: usize) -> PathBuf {
-        self.dir.path().join(format!("data-{}", at + 1))
+        self.cluster.controllers[at].data()
     }
 
     pub fn file(&self, at: usize) -> PathBuf {
-        self.dir.path().join(format!("{}.properties", at + 1))
+        self.cluster.controllers[at].properties()
     }
 
     /// Runs a command with the file of a node.
@@ -109,30 +93,28 @@ impl Quorum {
     }
 
     pub fn start_node(&mut self, at: usize) {
-        let log = File::create(self.log_file(at)).expect("a log");
-        let mut kraftd = new_command(env!("CARGO_BIN_EXE_kraftd"));
-        kraftd.arg("server").arg(self.file(at));
-        kraftd.stdout(log.try_clone().expect("a log")).stderr(log);
-        self.running[at] = Some(kraftd.spawn().expect("starts"));
-    }
-
-    fn log_file(&self, at: usize) -> PathBuf {
-        self.dir.path().join(format!("{}.log", at + 1))
+        let node = &mut self.cluster.controllers[at];
+        fs::write(node.log(), "").expect("an empty log");
+        node.start();
     }
 
     /// Returns the log of a node's newest process.
     pub fn log(&self, at: usize) -> String {
-        fs::read_to_string(self.log_file(at)).unwrap_or_default()
+        self.cluster.controllers[at].log_text()
     }
 
     pub fn is_started(&self, at: usize) -> bool {
-        self.running[at].is_some()
+        self.cluster.controllers[at].is_started()
     }
 
     /// Returns whether a node has exited by itself since this was last asked.
     pub fn has_exited(&mut self, at: usize) -> bool {
-        let has_exited = |node: &mut Child| node.try_wait().expect("our child").is_some();
-        self.running[at].take_if(has_exited).is_some()
+        let node = &mut self.cluster.controllers[at];
+        let has_exited = node.is_started() && node.process().ended().is_some();
+        if has_exited {
+            node.kill();
+        }
+        has_exited
     }
 
     pub fn kill_all(&mut self) {
@@ -140,10 +122,7 @@ impl Quorum {
     }
 
     pub fn kill(&mut self, at: usize) {
-        if let Some(mut node) = self.running[at].take() {
-            node.kill().expect("our child");
-            node.wait_in_time().expect("our child");
-        }
+        self.cluster.controllers[at].kill_if_running();
     }
 
     /// Replaces the disk of a node by an empty one.
@@ -232,12 +211,6 @@ impl Quorum {
             told.contains("Nothing was changed") && told.contains(why),
             "{told}"
         );
-    }
-}
-
-impl Drop for Quorum {
-    fn drop(&mut self) {
-        self.kill_all();
     }
 }
 

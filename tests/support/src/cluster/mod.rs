@@ -72,6 +72,11 @@ impl Place {
 /// What tests can choose. Everything else is the same for all clusters.
 #[derive(Clone, Debug)]
 pub struct Settings {
+    pub cluster_id: String,
+    /// The name of all nodes in their files. Without it, the files have addresses.
+    pub host: Option<&'static str>,
+    /// `KAFKA_OPTS` of all nodes.
+    pub kafka_options: String,
     /// What each voter runs.
     pub voters: Vec<Kind>,
     /// Whether the voters are in the log (KIP-853). Then the files of all nodes have only bootstrap servers.
@@ -99,6 +104,9 @@ pub struct Settings {
 impl Settings {
     pub fn new(kind: Kind, voters: usize, brokers: usize) -> Settings {
         Settings {
+            cluster_id: random_id(),
+            host: None,
+            kafka_options: String::new(),
             voters: vec![kind; voters],
             voters_in_log: false,
             brokers: vec![kafka::RELEASE; brokers],
@@ -164,10 +172,10 @@ impl Cluster {
         cluster
     }
 
-    fn format_nodes(&self, settings: &Settings, format: fn(&Node, &str, &[String])) {
+    pub fn format_nodes(&self, settings: &Settings, format: fn(&Node, &str, &[String])) {
         let mut arguments = settings.format_arguments.clone();
         if settings.voters_in_log {
-            let voter = |node: &Node| format!("{}@{}:{}", node.id, node.address(), random_id());
+            let voter = |node: &Node| format!("{}@{}:{}", node.id, node.endpoint(), random_id());
             let voters: Vec<String> = self.controllers.iter().map(voter).collect();
             arguments.push(format!("--initial-controllers={}", voters.join(",")));
         }
@@ -209,7 +217,7 @@ impl Cluster {
             node.write_properties(&broker_properties(node, &quorum, own));
         }
         Cluster {
-            cluster_id: random_id(),
+            cluster_id: settings.cluster_id.clone(),
             controllers,
             brokers,
             folder: Some(folder),
@@ -494,8 +502,8 @@ fn random_id() -> String {
 /// Returns the line by which a node finds the controllers.
 fn quorum_property(controllers: &[Node], voters_in_log: bool) -> String {
     let entry = |node: &Node| match voters_in_log {
-        true => node.address().to_string(),
-        false => format!("{}@{}", node.id, node.address()),
+        true => node.endpoint(),
+        false => format!("{}@{}", node.id, node.endpoint()),
     };
     let entries: Vec<String> = controllers.iter().map(entry).collect();
     match voters_in_log {
@@ -511,12 +519,12 @@ fn controller_properties(node: &Node, quorum: &str, own: &[String]) -> String {
          {quorum}\n\
          controller.listener.names=CONTROLLER\n\
          listeners=CONTROLLER://{}\n\
-         listener.security.protocol.map=CONTROLLER:PLAINTEXT\n\
+         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n\
          log.dirs={}\n\
          {}\n",
         node.id,
-        node.address(),
-        node.folder.join("data").display(),
+        node.endpoint(),
+        node.data().display(),
         own.join("\n"),
     )
 }
@@ -535,8 +543,8 @@ fn broker_properties(node: &Node, quorum: &str, own: &[String]) -> String {
          group.initial.rebalance.delay.ms=0\n\
          {}\n",
         node.id,
-        node.address(),
-        node.folder.join("data").display(),
+        node.endpoint(),
+        node.data().display(),
         own.join("\n"),
     )
 }

@@ -48,6 +48,8 @@ pub struct Node {
     /// Further arguments of the server, after its file.
     pub arguments: Vec<OsString>,
     place: Place,
+    host: Option<&'static str>,
+    kafka_options: String,
     jvm: &'static [&'static str],
     login: Option<Arc<Login>>,
     /// With what the test connects to this node.
@@ -72,6 +74,8 @@ impl Node {
             folder,
             arguments: Vec::new(),
             place: (settings.place)(id),
+            host: settings.host,
+            kafka_options: settings.kafka_options.clone(),
             jvm,
             login: settings.login.clone(),
             tls: settings.tls.clone(),
@@ -81,6 +85,23 @@ impl Node {
 
     pub fn address(&self) -> SocketAddr {
         (self.place.address, self.port).into()
+    }
+
+    /// Returns the address as the files have it.
+    pub fn endpoint(&self) -> String {
+        self.host.map_or(self.address().to_string(), |host| {
+            format!("{host}:{}", self.port)
+        })
+    }
+
+    /// Its `log.dirs`.
+    pub fn data(&self) -> PathBuf {
+        self.folder.join("data")
+    }
+
+    /// Whether it was started, and not stopped or killed since.
+    pub fn is_started(&self) -> bool {
+        self.process.is_some()
     }
 
     pub fn connect(&self) -> io::Result<Client> {
@@ -130,7 +151,7 @@ impl Node {
 
     /// Returns the directory id of a controller.
     pub fn directory_id(&self) -> Uuid {
-        let read = meta_properties::read(&self.folder.join("data")).expect("meta.properties");
+        let read = meta_properties::read(&self.data()).expect("meta.properties");
         read.and_then(|it| it.directory_id).expect("a directory id")
     }
 
@@ -148,13 +169,14 @@ impl Node {
         self.format_with(command, cluster_id, arguments);
     }
 
-    pub(super) fn format_with_kraftd(&self, cluster_id: &str, arguments: &[String]) {
+    pub fn format_with_kraftd(&self, cluster_id: &str, arguments: &[String]) {
         self.format_with(kraftd("storage"), cluster_id, arguments);
     }
 
     fn format_with(&self, mut command: Command, cluster_id: &str, arguments: &[String]) {
         command.args(["format", "--cluster-id", cluster_id, "--config"]);
         command.arg(self.properties()).args(arguments);
+        command.env("KAFKA_OPTS", &self.kafka_options);
         run_to_end(
             &format!("kafka-storage format of node {}", self.id),
             command,
@@ -164,7 +186,7 @@ impl Node {
     /// Gives the node an empty, formatted disk. The node must not run.
     pub fn replace_disk(&self, cluster_id: &str) {
         assert!(self.process.is_none(), "node {} runs", self.id);
-        for entry in fs::read_dir(self.folder.join("data")).expect("the disk") {
+        for entry in fs::read_dir(self.data()).expect("the disk") {
             let path = entry.expect("a folder entry").path();
             let taken_away = match path.is_dir() {
                 true => fs::remove_dir_all(&path),
@@ -194,7 +216,9 @@ impl Node {
             command = within(namespace, &command);
         }
         command.arg(self.properties()).current_dir(&self.folder);
-        command.args(&self.arguments);
+        command
+            .args(&self.arguments)
+            .env("KAFKA_OPTS", &self.kafka_options);
         let name = format!("node {}", self.id);
         self.process = Some(Process::start(&name, command, &self.log()));
     }
