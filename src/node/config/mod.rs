@@ -21,7 +21,7 @@ mod encoding;
 mod endpoints;
 mod environment;
 mod exporter;
-mod jaas;
+pub mod jaas;
 mod java_command;
 mod java_options;
 mod kubernetes;
@@ -45,13 +45,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-pub use crate::keys::own_keys::{
-    COLOCATED_BROKER, ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, OWN_KEYS,
-};
-use crate::{
-    protocol::NodeId,
-    security::{Authorizer, Principal, TokenOptions},
-};
 pub use client::ClientSecurity;
 pub use connections::ConnectionLimits;
 pub use controller_listener::ControllerListener;
@@ -71,6 +64,14 @@ pub use store::Store;
 pub use unknown::is_removed;
 use values::Values;
 pub use voters::Voter;
+
+pub use crate::keys::own_keys::{
+    COLOCATED_BROKER, ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, OWN_KEYS,
+};
+use crate::{
+    protocol::NodeId,
+    security::{Authorizer, Principal, TokenOptions},
+};
 
 /// The settings that every node has. They are sufficient to format its directories.
 #[derive(Clone, Debug)]
