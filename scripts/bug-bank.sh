@@ -1,10 +1,10 @@
 #!/bin/sh
 # Runs the tests with known bugs built in, one after the other, and writes the seed that finds each bug into
-# docs/BUG-BANK.md. Bugs in the core are patches, applied to a copy of the source. All are compiled in, and a thread has
+# tests/BUG-BANK.md. Bugs in the core are patches, applied to a copy of the source. All are compiled in, and a thread has
 # the bug that it is named after (gate.rs). Arguments choose tests by name, as those of `cargo test` do.
 set -eu
 cd "$(dirname "$0")/.."
-page=$PWD/docs/BUG-BANK.md
+page=$PWD/tests/BUG-BANK.md
 bugs=$PWD/tests/core/simulation/core_bugs
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PWD/target}"
 copy=$CARGO_TARGET_DIR/bug-bank

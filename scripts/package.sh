@@ -73,7 +73,7 @@ name=kraftd-$version
 stage=$out/package/$name
 rm -rf "$stage"
 mkdir -p "$stage/launcher/bin" "$stage/libexec" "$stage/share/systemd"
-cp -R bin config docs examples LICENSE README.md "$stage"
+cp -R bin config docs examples CONTRIBUTING.md LICENSE README.md "$stage"
 ln -s ../../libexec/kraftd "$stage/launcher/bin/java"
 $strip --remove-section=.comment -o "$stage/libexec/kraftd" "$binary"
 $run "$stage/libexec/kraftd" manual "$stage/share"

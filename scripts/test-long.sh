@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the tests that are too slow for CI. Run it before a release, as root. It takes about an hour on two cores.
+# Runs the tests that are too slow for CI. Run it before a release, as root. It takes several hours on two cores.
 # Arguments name the parts to run instead of all:
 #   simulation      new seeds of the simulation and of the random histories
 #   search          a longer search of the orders of events

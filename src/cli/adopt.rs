@@ -73,7 +73,7 @@ pub fn run(arguments: Arguments) -> Outcome {
 fn intention(node: &Node) -> String {
     let (id, controller_id, file) = (node.id(), node.adoption.controller_id, node.file());
     let turns = match node.adoption.has_voters_in_log {
-        true => "The voters are in the log, so the cluster changes one node at a time.",
+        true => "The quorum is dynamic, so the cluster changes one node at a time.",
         false => "The voters are static. Stop all of them, and then run this command on each.",
     };
     match (node.task.undo, node.is_done()) {

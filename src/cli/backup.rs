@@ -39,7 +39,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let mut replica = cluster.read::<()>(Start::Newest)?;
     let (cluster_id, condition) = match replica.leader.cluster_id() {
         Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-            (None, "to users with the right ALTER")
+            (None, "to users with the permission ALTER")
         }
         Err(error) if error.code == ErrorCode::UNSUPPORTED_VERSION => {
             (None, "from metadata.version 3.7 on")

@@ -84,7 +84,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
              `kraftd history` also shows older changes and users."
         ),
         _ => complain!(
-            "The history of this controller goes back to {since}. It ends where the controller has stopped, if it is down. \
+            "The history of this controller goes back to {since}. If it is stopped, later changes are missing. \
              Users are shown only for changes that were made while it was active."
         ),
     }

@@ -1,5 +1,5 @@
 //! The bug bank of the log. What a correct process did is changed as if it had left out syncs, or had written a vote
-//! to both slots at once, and the lab must notice. See docs/BUG-BANK.md.
+//! to both slots at once, and the lab must notice. See tests/BUG-BANK.md.
 
 use std::{
     iter,

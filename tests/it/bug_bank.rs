@@ -1,4 +1,4 @@
-//! Checks that the bug bank is complete: its patches apply to the source, and docs/BUG-BANK.md has a row for every
+//! Checks that the bug bank is complete: its patches apply to the source, and tests/BUG-BANK.md has a row for every
 //! bug.
 
 use std::{
@@ -89,7 +89,7 @@ fn every_bug_has_a_row_in_the_docs() {
         .map(String::from);
     let built_in: BTreeSet<String> = planted.chain(patches().into_keys()).collect();
 
-    let page = read("docs/BUG-BANK.md");
+    let page = read("tests/BUG-BANK.md");
     let rows = page.lines().filter_map(|line| line.strip_prefix("| `"));
     let rows: Vec<&str> = rows.filter_map(|row| row.split('`').next()).collect();
     let told: BTreeSet<String> = rows.iter().map(|name| name.to_string()).collect();

@@ -351,12 +351,18 @@ fn files_begin_with_a_summary_and_are_not_too_long() {
     assert_none("files a reader can finish", breaches);
 }
 
-/// Returns the README and the pages in docs/.
+/// Returns all pages of the repository.
 fn pages() -> Vec<PathBuf> {
     let docs = fs::read_dir(repository("docs")).expect("docs");
     let files = docs.map(|entry| entry.expect("a folder entry").path());
     let pages = files.filter(|path| path.extension().is_some_and(|ending| ending == "md"));
-    pages.chain([repository("README.md")]).collect()
+    let others = [
+        "README.md",
+        "CONTRIBUTING.md",
+        "tests/BUG-BANK.md",
+        "tests/FAULTS.md",
+    ];
+    pages.chain(others.map(repository)).collect()
 }
 
 /// Whether a page has a heading that a link can name by this anchor.
@@ -390,6 +396,16 @@ fn every_link_in_the_docs_leads_to_a_file() {
         }
     }
     assert_none("links lead somewhere", breaches);
+}
+
+#[test]
+fn the_manual_stays_short() {
+    let manual = pages()
+        .into_iter()
+        .filter(|it| !it.starts_with(repository("tests")));
+    let texts = manual.map(|it| fs::read_to_string(it).expect("a readable page"));
+    let words: usize = texts.map(|it| it.split_whitespace().count()).sum();
+    assert!(words <= 35_000, "{words} words");
 }
 
 /// Returns the places in `files` whose line `is_wrong`. This file is left out, because it names what is wrong.

@@ -178,7 +178,7 @@ fn each_question_of_a_bad_night_takes_one_command() {
         );
         let (found, said) = run(&cluster, &format!("{words} --command-config guest"));
         assert!(
-            found == Some(1) && said.contains("needs the right CLUSTER_ACTION"),
+            found == Some(1) && said.contains("needs the permission CLUSTER_ACTION"),
             "{words}: {found:?}"
         );
     }

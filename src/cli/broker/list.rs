@@ -39,7 +39,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
         .and_then(quorum::partition_of);
     match &quorum {
         Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-            complain!("The lag is unknown, because it needs the right DESCRIBE on the cluster.");
+            complain!(
+                "The lag is unknown, because it needs the permission DESCRIBE on the cluster."
+            );
         }
         Err(error) => complain!("The lag is unknown: {error}"),
         Ok(_) => {}

@@ -246,7 +246,7 @@ pub(in crate::metadata) fn check(access: Access, record: &ConfigRecord) -> Resul
     }
     if !access.allows_on_cluster(Operation::ALTER) {
         let message = format!(
-            "{key} moves partitions or leaders, so it needs the right ALTER on the cluster."
+            "{key} moves partitions or leaders, so it needs the permission ALTER on the cluster."
         );
         return Err(ApiError::new(
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED,

@@ -182,7 +182,7 @@ fn describe_cluster_request() -> DescribeClusterRequest {
     }
 }
 
-/// Asks for the id of the cluster and for its controllers. This needs the right ALTER.
+/// Asks for the id of the cluster and for its controllers. This needs the permission ALTER.
 pub(super) fn describe_cluster(
     client: &mut Client,
 ) -> Result<DescribeClusterResponse, RequestError> {

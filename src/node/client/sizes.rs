@@ -63,7 +63,7 @@ impl Brokers {
         })
     }
 
-    /// Returns the `min.insync.replicas` of one broker. That needs the right DESCRIBE_CONFIGS.
+    /// Returns the `min.insync.replicas` of one broker. That needs the permission DESCRIBE_CONFIGS.
     pub fn min_isr(&self, connector: &Connector) -> Option<usize> {
         let broker = self.brokers.first()?;
         let resource = DescribeConfigsResource {

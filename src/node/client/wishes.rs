@@ -109,7 +109,7 @@ fn check(code: ErrorCode, message: Option<String>) -> Result<(), RequestError> {
     let reason = match code {
         ErrorCode::NONE => return Ok(()),
         ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-            "This command needs the rights ALTER and ALTER_CONFIGS on the cluster.".to_owned()
+            "This command needs the permissions ALTER and ALTER_CONFIGS on the cluster.".to_owned()
         }
         _ => message.unwrap_or_else(|| code.message().to_owned()),
     };

@@ -100,7 +100,7 @@ fn wait_for_others(node: &Node) -> Outcome {
     if matches!(node.noted, Some(Stage::Adopting | Stage::Returning)) {
         return Ok(());
     }
-    let rule = "Voters in the log with both roles switch only if you restart one at a time, while all others serve";
+    let rule = "Dynamic voters with both roles switch only if you restart one at a time, while all others serve";
     wait(rule, QUORUM_TIMEOUT, || {
         voter::check_can_stop(node).map_err(|it| format!("{it}.").into())
     })

@@ -122,7 +122,7 @@ impl Quorum {
         );
         match code {
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-                fail!("{answer} The user of this node needs the right to alter the cluster")
+                fail!("{answer} The user of this node needs the permission to alter the cluster")
             }
             ErrorCode::INCONSISTENT_CLUSTER_ID | ErrorCode::UNSUPPORTED_VERSION => {
                 Err(answer.into())

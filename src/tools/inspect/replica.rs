@@ -59,7 +59,7 @@ impl ReadError {
 fn hint(error: &RequestError) -> &'static str {
     match (error.code, error.kind) {
         (ErrorCode::CLUSTER_AUTHORIZATION_FAILED, _) => {
-            "\nThis command reads the metadata log, which needs the right CLUSTER_ACTION on the cluster."
+            "\nThis command reads the metadata log, which needs the permission CLUSTER_ACTION on the cluster."
         }
         (_, PeerError::NotKafka | PeerError::Closed) => {
             "\nUse the address of a controller listener. If it has TLS or SASL, add --command-config FILE."

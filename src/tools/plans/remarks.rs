@@ -163,7 +163,7 @@ fn unknown_minimum(state: &State, proposal: &Proposal) -> Option<String> {
     (proposal.constraints.minimum(state).source == Source::Unknown && !topics.is_empty()).then(|| {
         format!(
             "The plan moves topics with one replica: {}. If the brokers have a {MIN_INSYNC_REPLICAS} above 1, they refuse acks=all \
-             during those moves. With --bootstrap-server and the right DESCRIBE_CONFIGS, this command checks that.",
+             during those moves. With --bootstrap-server and the permission DESCRIBE_CONFIGS, this command checks that.",
             first_of(topics)
         )
     })

@@ -1,6 +1,6 @@
 //! docs/APIS.md is generated from the table of APIs.
 
-use std::fs;
+use std::{collections::BTreeMap, fs};
 
 use kraftd::controller::apis::APIS;
 
@@ -23,21 +23,20 @@ fn the_docs_have_the_current_table_of_apis() {
 }
 
 fn table() -> String {
-    let mut text =
-        "| key | API | versions | forwarded | right |\n|--:|---|---|---|---|\n".to_owned();
+    let mut text = "| permission | APIs and their versions |\n|---|---|\n".to_owned();
+    let mut rows: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for api in APIS {
         let (first, last) = (api.versions.start(), api.versions.end());
         let versions = match first == last {
             true => first.to_string(),
-            false => format!("{first} to {last}"),
+            false => format!("{first}–{last}"),
         };
-        let forwarded = if api.forwardable { "yes" } else { "" };
-        text += &format!(
-            "| {} | {} | {versions} | {forwarded} | {} |\n",
-            api.key.0,
-            api.key.name(),
-            api.right
-        );
+        let mark = if api.forwardable { "†" } else { "" };
+        let row = rows.entry(api.right.to_string()).or_default();
+        row.push(format!("{}{mark} {versions}", api.key.name()));
+    }
+    for (permission, apis) in rows {
+        text += &format!("| {permission} | {} |\n", apis.join(", "));
     }
     text
 }

@@ -1,4 +1,4 @@
-//! Lists what can go wrong and what must hold, and where the simulation covers each. docs/FAULTS.md is generated from
+//! Lists what can go wrong and what must hold, and where the simulation covers each. tests/FAULTS.md is generated from
 //! it: a test compares the two, and `UPDATE=1` rewrites the page.
 
 use std::{env, fmt::Debug, fs};
@@ -135,7 +135,7 @@ const RULES: &[Rule] = &[
 
 const INTRODUCTION: &str = "# Faults and invariants
 
-What can go wrong in a quorum, what must hold all the same, and where the [simulation](TESTING.md#the-simulation) covers
+What can go wrong in a quorum, what must hold all the same, and where the [simulation](../docs/TESTING.md#the-simulation) covers
 it. Faults have the names in `tests/core/simulation/nemesis.rs`. In the runs of every `cargo test`, each fault must have an
 effect, and everything in the last column must happen. This page is generated from `tests/core/simulation/atlas.rs`, and a
 test checks that every place exists.
@@ -181,14 +181,14 @@ fn page() -> String {
 
 #[test]
 fn the_page_of_faults_is_up_to_date() {
-    let path = repository("docs/FAULTS.md");
+    let path = repository("tests/FAULTS.md");
     if env::var("UPDATE").is_ok() {
         fs::write(&path, page()).expect("a page that can be written");
     }
-    let written = fs::read_to_string(&path).expect("docs/FAULTS.md");
+    let written = fs::read_to_string(&path).expect("tests/FAULTS.md");
     assert!(
         written == page(),
-        "docs/FAULTS.md is old: UPDATE=1 writes it"
+        "tests/FAULTS.md is old: UPDATE=1 writes it"
     );
 }
 

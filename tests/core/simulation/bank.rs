@@ -1,5 +1,5 @@
 //! The bug bank. A simulator that finds nothing proves nothing, so bugs of other systems are built in, one at a time,
-//! and each must be found. The same seed must pass without the bug. See docs/BUG-BANK.md.
+//! and each must be found. The same seed must pass without the bug. See tests/BUG-BANK.md.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

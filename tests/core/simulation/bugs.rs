@@ -1,5 +1,5 @@
 //! Bugs of other systems, built into the code around the core to check that the simulator finds them.
-//! docs/BUG-BANK.md says where each comes from.
+//! tests/BUG-BANK.md says where each comes from.
 
 use kraftd::{
     driver::shared::Contact,

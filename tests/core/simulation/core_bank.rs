@@ -1,6 +1,6 @@
 //! Bugs of other systems within the core. The source has none of them: each is a patch in `core_bugs/`, which
 //! `scripts/bug-bank.sh` applies to a copy. A bug is active only in threads that are named after it. See
-//! docs/BUG-BANK.md.
+//! tests/BUG-BANK.md.
 
 use std::{env, thread};
 

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use kraftd::keys::broker_keys::{BROKER_KEYS, BrokerKey, UpdateMode, Usage};
+use kraftd::keys::broker_keys::{BROKER_KEYS, Usage};
 
 /// The generated tables in the document, by their markers.
 const TABLES: &[(&str, Usage)] = &[
@@ -10,8 +10,6 @@ const TABLES: &[(&str, Usage)] = &[
     ("java class", Usage::JavaClass),
     ("java security", Usage::JavaSecurity),
     ("unserved", Usage::Unserved),
-    ("java controller", Usage::JavaController),
-    ("broker", Usage::Broker),
 ];
 
 fn root() -> &'static Path {
@@ -39,40 +37,27 @@ fn the_docs_have_the_current_table_of_keys() {
     );
 }
 
+/// Kafka's docs explain its keys. So a key gets an item of its own only if it concerns the quorum, or if kraftd treats it in its own way.
 fn table(usage: Usage) -> String {
-    let keys = BROKER_KEYS.iter().filter(|key| key.usage == usage);
-    let documented = !matches!(usage, Usage::Broker | Usage::JavaController);
-    let (head, line) = match documented {
-        true => (" what it is for |", "---|"),
-        false => ("", ""),
-    };
-    let mut text =
-        format!("| key | type | default | valid | changed |{head}\n|---|---|---|---|---|{line}\n");
-    for known in keys {
-        let BrokerKey { key, .. } = known;
-        let changed = match known.update_mode {
-            UpdateMode::ReadOnly => "",
-            UpdateMode::PerBroker => "one",
-            UpdateMode::ClusterWide => "all",
-        };
-        let default = match key.default {
-            _ if known.is_required() => "required".to_owned(),
-            None => String::new(),
-            Some("") => "empty".to_owned(),
-            Some(text) => format!("`{}`", text.replace(',', ", ")),
-        };
-        let kind = key.config_type.name().to_lowercase();
-        let valid = key.valid;
-        text += &format!(
-            "| `{}` | {kind} | {default} | {valid} | {changed} |",
-            key.name
-        );
-        match documented {
-            true => text += &format!(" {} |\n", key.documentation),
-            false => text.push('\n'),
-        }
+    const OF_QUORUM: [&str; 4] = [
+        "broker.session.",
+        "controller.quorum.",
+        "leader.",
+        "metadata.",
+    ];
+    let keys = BROKER_KEYS
+        .iter()
+        .filter(|it| it.usage == usage)
+        .map(|it| &it.key);
+    let (explained, others): (Vec<_>, Vec<_>) = keys.partition(|key| {
+        OF_QUORUM.iter().any(|it| key.name.starts_with(it)) || key.documentation.contains("kraftd")
+    });
+    let mut text = String::new();
+    for key in explained {
+        text += &format!("- `{}`: {}\n", key.name, key.documentation);
     }
-    text
+    let names = Vec::from_iter(others.iter().map(|key| format!("`{}`", key.name)));
+    format!("{text}- {}\n", names.join(", "))
 }
 
 /// Documented variables without the prefix of kraftd or Kafka.

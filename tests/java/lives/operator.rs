@@ -118,7 +118,7 @@ impl Operator {
                 self.try_run(host, check)
             })
         };
-        if await_turn(HOSTS[0]).contains("all of them must be stopped") {
+        if await_turn(HOSTS[0]).contains("Stop all of them") {
             self.site.cluster("stop");
             HOSTS
                 .iter()

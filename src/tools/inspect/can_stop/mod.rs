@@ -125,7 +125,7 @@ impl Inquiry {
         {
             Ok(both) => both,
             Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-                let reason = "This command needs the right DESCRIBE on the cluster, to see which brokers run.".to_owned();
+                let reason = "This command needs the permission DESCRIBE on the cluster, to see which brokers run.".to_owned();
                 return Err(RequestError { reason, ..error });
             }
             Err(error)

@@ -1,4 +1,4 @@
-//! Known bugs that a golden script must find. See docs/BUG-BANK.md.
+//! Known bugs that a golden script must find. See tests/BUG-BANK.md.
 
 use std::thread;
 

@@ -1,0 +1,21 @@
+name: CI
+on:
+  push:
+    branches: [main]
+  pull_request:
+permissions:
+  contents: read
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: true
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    # The tests need Debian's packages, root, namespaces and loop devices.
+    container:
+      image: rust:bookworm
+      options: --privileged --init --shm-size 4g
+    steps:
+      - uses: actions/checkout@v4
+      - run: .ci/run
