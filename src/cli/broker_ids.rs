@@ -15,8 +15,7 @@ pub fn parse(text: &str) -> Result<NodeId, &'static str> {
 
 /// Fails if the metadata does not know one of these brokers. One that was unregistered may still have replicas.
 pub fn check_known(state: &State, ids: &[NodeId]) -> Outcome {
-    let is_known = |id: &&NodeId| state.brokers.contains(**id) || state.topics.has_replica_on(**id);
-    let Some(id) = ids.iter().find(|id| !is_known(id)) else {
+    let Some(id) = ids.iter().find(|id| state.is_gone(**id)) else {
         return Ok(());
     };
     let registered = listed(state.brokers.iter().map(|(id, _)| id));

@@ -104,7 +104,7 @@ pub use status::{
 };
 use timers::Failures;
 use voters::History;
-pub use voters::{Endpoint, KRAFT_VERSIONS, Voter, VoterSet, majority};
+pub use voters::{Endpoint, KRAFT_VERSIONS, Voter, VoterSet, majority, needed_logs};
 
 /// The only topic that raft replicates.
 pub const TOPIC: &str = METADATA_TOPIC;

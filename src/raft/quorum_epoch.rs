@@ -65,14 +65,7 @@ impl Raft {
         if verdict == Verdict::DoNotCount(Doubt::OtherReplica) {
             return ErrorCode::INVALID_VOTER_KEY;
         }
-        let told = request.leader_endpoints.iter();
-        let told: Vec<Endpoint> = told
-            .map(|it| Endpoint {
-                listener_name: it.name.clone(),
-                host: it.host.clone(),
-                port: it.port,
-            })
-            .collect();
+        let told = endpoints(&request.leader_endpoints);
         self.learn_leader_address(leader, epoch, &told);
         let error = self.on_announced_leader(now, verdict, leader, epoch);
         if self.state.leader == Some(leader) && self.state.epoch == epoch {
@@ -286,14 +279,7 @@ impl Raft {
             return ErrorCode::INVALID_VOTER_KEY;
         }
         let (leader, epoch) = (partition.leader_id, partition.leader_epoch);
-        let told = request.leader_endpoints.iter();
-        let told: Vec<Endpoint> = told
-            .map(|it| Endpoint {
-                listener_name: it.name.clone(),
-                host: it.host.clone(),
-                port: it.port,
-            })
-            .collect();
+        let told = endpoints(&request.leader_endpoints);
         self.learn_leader_address(leader, epoch, &told);
         let error = self.on_announced_leader(now, verdict, leader, epoch);
         if error.is_ok() {
@@ -352,28 +338,12 @@ impl Raft {
         epoch: Epoch,
         error_code: ErrorCode,
     ) -> end::EndQuorumEpochResponse {
-        let (leader_id, leader_epoch) = self.leader_to_tell(inbound, epoch);
+        let same = self.begin_response(inbound, epoch, error_code);
         end::EndQuorumEpochResponse {
-            topics: vec![end::ResponseTopicData {
-                topic_name: TOPIC.to_owned(),
-                partitions: vec![end::ResponsePartitionData {
-                    error_code,
-                    leader_id,
-                    leader_epoch,
-                    ..Default::default()
-                }],
-                ..Default::default()
-            }],
-            unknown_tagged_fields: self.claim_for(inbound),
-            node_endpoints: self.node_endpoints(inbound, 1, |node_id, endpoint| {
-                end::NodeEndpoint {
-                    node_id,
-                    host: endpoint.host.clone(),
-                    port: endpoint.port,
-                    ..Default::default()
-                }
-            }),
-            ..Default::default()
+            error_code: same.error_code,
+            topics: same.topics,
+            node_endpoints: same.node_endpoints,
+            unknown_tagged_fields: same.unknown_tagged_fields,
         }
     }
 
@@ -557,4 +527,12 @@ fn end_error(error_code: ErrorCode) -> end::EndQuorumEpochResponse {
 /// one with the less complete log yields (`vote.rs`).
 fn successor_backoff_ms(position: Option<usize>, step_ms: u64, max_ms: u64) -> u64 {
     position.map_or(max_ms, |position| max_ms.min(step_ms * position as u64))
+}
+
+fn endpoints(told: &[begin::LeaderEndpoint]) -> Vec<Endpoint> {
+    Vec::from_iter(told.iter().map(|it| Endpoint {
+        listener_name: it.name.clone(),
+        host: it.host.clone(),
+        port: it.port,
+    }))
 }

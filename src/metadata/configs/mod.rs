@@ -21,6 +21,7 @@ use super::{
     moves::{stored_plan, wishes},
     partitions::eligibility,
 };
+pub use crate::keys::config_defs::{MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION_ENABLE};
 use crate::{
     protocol::{
         ErrorCode, NodeId,
@@ -29,8 +30,6 @@ use crate::{
     },
     security::{self, Operation},
 };
-
-pub use crate::keys::config_defs::{MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION_ENABLE};
 
 /// Name of the metadata transaction for a change that does not fit into one batch.
 const TRANSACTION: &str = "Configuration change";
@@ -195,18 +194,8 @@ pub fn incremental_alter_configs(
         request.validate_only,
         |at, change| change.apply_ops(&request.resources[at].configs),
     )?;
-    let responses = results.into_iter().map(|(resource, error)| {
-        let (error_code, error_message) = wire(error);
-        incremental::AlterConfigsResourceResponse {
-            error_code,
-            error_message,
-            resource_type: resource.resource_type.0,
-            resource_name: resource.name,
-            ..Default::default()
-        }
-    });
     let response = incremental::IncrementalAlterConfigsResponse {
-        responses: responses.collect(),
+        responses: responses(results),
         ..Default::default()
     };
     Ok(Outcome::together(TRANSACTION, records, response))
@@ -232,28 +221,23 @@ pub fn alter_configs(
             Ok(())
         },
     )?;
-    let responses = results.into_iter().map(|(resource, error)| {
-        let (error_code, error_message) = wire(error);
-        legacy::AlterConfigsResourceResponse {
-            error_code,
-            error_message,
-            resource_type: resource.resource_type.0,
-            resource_name: resource.name,
-            ..Default::default()
-        }
-    });
     let response = legacy::AlterConfigsResponse {
-        responses: responses.collect(),
+        responses: responses(results),
         ..Default::default()
     };
     Ok(Outcome::together(TRANSACTION, records, response))
 }
 
-fn wire(result: Result<(), ApiError>) -> (ErrorCode, Option<String>) {
-    match result {
-        Ok(()) => (ErrorCode::NONE, None),
-        Err(error) => (error.code, Some(error.message)),
-    }
+fn responses(results: Results) -> Vec<incremental::AlterConfigsResourceResponse> {
+    Vec::from_iter(results.into_iter().map(|(resource, result)| {
+        incremental::AlterConfigsResourceResponse {
+            error_code: result.as_ref().err().map_or(ErrorCode::NONE, |it| it.code),
+            error_message: result.err().map(|it| it.message),
+            resource_type: resource.resource_type.0,
+            resource_name: resource.name,
+            ..Default::default()
+        }
+    }))
 }
 
 type Results = Vec<(ConfigResource, Result<(), ApiError>)>;

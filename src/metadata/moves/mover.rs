@@ -293,17 +293,14 @@ impl Basis {
 
     /// Returns the records that end the wishes and the plan. These drains have left replicas, or they would have ended before.
     fn end(&self, state: &State) -> Vec<ConfigRecord> {
-        let set = |id, key, value: Option<&str>| {
-            wishes::resource(id).record(key, value.map(str::to_owned))
-        };
         let mut records = Vec::from_iter(
             self.drains
                 .iter()
-                .map(|id| set(Some(*id), DRAIN, Some(INCOMPLETE))),
+                .map(|id| wishes::record(Some(*id), DRAIN, Some(INCOMPLETE))),
         );
         if self.drains.is_empty() {
             tracing::info!("The rebalance has ended.");
-            records.extend([Some(DONE), None].map(|value| set(None, REBALANCE, value)));
+            records.extend([Some(DONE), None].map(|value| wishes::record(None, REBALANCE, value)));
         }
         [records, stored_plan::removal(state)].concat()
     }

@@ -157,9 +157,7 @@ impl StoredPlan {
     /// Checks that the plan fits the cluster as it is now. It may be the stored one, or be partly done.
     pub fn check(&self, state: &State) -> Result<(), Refusal> {
         let (header, moves) = (&self.header, self.moves(state)?);
-        let is_known =
-            |id: &NodeId| state.brokers.contains(*id) || state.topics.has_replica_on(*id);
-        if header.command.is_none() || !header.drains.iter().all(is_known) {
+        if header.command.is_none() || header.drains.iter().any(|id| state.is_gone(*id)) {
             return Err(Refusal::Malformed);
         }
         if header.json().len() > PIECE_BYTES {
@@ -196,20 +194,18 @@ impl StoredPlan {
     /// Returns the records that replace the stored plan with this one, and begin its wishes. `own` is the id of this controller.
     pub(super) fn records(&self, state: &State, own: NodeId) -> Vec<ConfigRecord> {
         let (drains, wishes) = (&self.header.drains, &state.wishes);
-        let set = |id, key, value: Option<&str>| {
-            wishes::resource(id).record(key, value.map(str::to_owned))
-        };
         let begun = drains
             .iter()
             .filter(|id| wishes.mode(**id) != Some(Mode::Draining));
-        let mut records = Vec::from_iter(begun.map(|id| set(Some(*id), DRAIN, Some(RUNNING))));
+        let mut records =
+            Vec::from_iter(begun.map(|id| wishes::record(Some(*id), DRAIN, Some(RUNNING))));
         // The operator's rebalance ends with its plan, because the controller cannot make that one again.
         let is_planned = wishes
             .plan()
             .is_some_and(|it| it.drains.is_empty() && it.command.is_some());
         match (drains.is_empty(), wishes.rebalance) {
-            (true, false) => records.push(set(None, REBALANCE, Some(ON))),
-            (false, true) if is_planned => records.push(set(None, REBALANCE, None)),
+            (true, false) => records.push(wishes::record(None, REBALANCE, Some(ON))),
+            (false, true) if is_planned => records.push(wishes::record(None, REBALANCE, None)),
             _ => {}
         }
         records.extend(removal(state));

@@ -207,8 +207,8 @@ impl State {
         records
     }
 
-    /// A new broker may get the id of one that is gone.
-    fn is_gone(&self, id: NodeId) -> bool {
+    /// Whether the broker is unregistered and has no replicas. A new broker may get its id.
+    pub fn is_gone(&self, id: NodeId) -> bool {
         !self.brokers.contains(id) && !self.topics.has_replica_on(id)
     }
 }
@@ -222,6 +222,10 @@ pub fn resource(broker: Option<NodeId>) -> ConfigResource {
 /// Returns the record that sets or removes a key of one broker, or of all.
 pub(super) fn set(broker: Option<NodeId>, key: &str, value: Option<String>) -> MetadataRecord {
     resource(broker).record(key, value).into()
+}
+
+pub(super) fn record(broker: Option<NodeId>, key: &str, value: Option<&str>) -> ConfigRecord {
+    resource(broker).record(key, value.map(str::to_owned))
 }
 
 pub fn is_wish(key: &str) -> bool {

@@ -43,6 +43,7 @@ pub mod voters;
 use std::{
     iter,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 pub use client::ClientSecurity;
@@ -69,8 +70,10 @@ pub use crate::keys::own_keys::{
     COLOCATED_BROKER, ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, OWN_KEYS,
 };
 use crate::{
+    controller::{PeriodicOptions, SnapshotOptions},
+    metadata::{self, partitions::transition::PARTITIONS_PER_STEP},
     protocol::NodeId,
-    security::{Authorizer, Principal, TokenOptions},
+    security::Principal,
 };
 
 /// The settings that every node has. They are sufficient to format its directories.
@@ -224,43 +227,17 @@ pub struct Config {
     pub append_linger_ms: Option<u64>,
     pub fetch_max_bytes: usize,
     pub fetch_snapshot_max_bytes: usize,
-    pub session_timeout_ms: u64,
     pub heartbeat_interval_ms: u64,
-    /// 0 turns off NoOp records.
-    pub max_idle_interval_ms: u64,
-    /// `None` if it is not set. By default, leaders also return soon after a graceful restart.
-    pub leader_imbalance_check_interval_ms: Option<u64>,
-    pub auto_leader_rebalance: bool,
-    pub unclean_election_interval_ms: u64,
-    pub max_bytes_between_snapshots: u64,
-    /// 0 turns off snapshots that are due only because of the time.
-    pub max_snapshot_interval_ms: u64,
-    /// Negative: no limit.
-    pub max_retention_bytes: i64,
-    /// Negative: no limit.
-    pub max_retention_ms: i64,
+    pub periodic: PeriodicOptions,
+    pub snapshots: SnapshotOptions,
+    /// A start adds the cluster id and the first records from the disk.
+    pub metadata: metadata::Options,
     pub max_frame_bytes: usize,
     pub max_connection_idle_ms: u64,
     pub connections: ConnectionLimits,
     pub monitoring: Monitoring,
-    pub num_partitions: i32,
-    pub default_replication_factor: i16,
-    pub delete_topic_enable: bool,
-    pub elect_replaced_replicas: bool,
-    pub fence_dead_brokers: bool,
-    pub colocated_broker: Option<NodeId>,
-    pub unstable_feature_versions_enable: bool,
-    /// `None` if every client may do everything.
-    pub authorizer: Option<Authorizer>,
-    /// `None` if the cluster has no delegation tokens.
-    pub tokens: Option<TokenOptions>,
-    pub token_expiry_check_interval_ms: u64,
-    /// `controller.quota.window.num` times `controller.quota.window.size.seconds`.
-    pub mutation_burst_seconds: f64,
     /// `quota.window.num` times `quota.window.size.seconds`.
     pub client_burst_seconds: f64,
-    /// Whether the quotas of users and client ids in the metadata apply. Strimzi's quota class replaces them.
-    pub has_client_quotas: bool,
 }
 
 impl Config {
@@ -322,37 +299,54 @@ impl Config {
                 .filter(|ms| *ms > 0),
             fetch_max_bytes: size("controller.quorum.fetch.max.bytes")?,
             fetch_snapshot_max_bytes: size("controller.quorum.fetch.snapshot.max.bytes")?,
-            session_timeout_ms: values.ms("broker.session.timeout.ms")?,
             heartbeat_interval_ms: values.ms("broker.heartbeat.interval.ms")?,
-            max_idle_interval_ms: values.ms("metadata.max.idle.interval.ms")?,
-            leader_imbalance_check_interval_ms: values
-                .is_set(imbalance_check)
-                .then(|| seconds.saturating_mul(1000)),
-            auto_leader_rebalance: values.boolean("auto.leader.rebalance.enable")?,
-            unclean_election_interval_ms: values.ms("unclean.leader.election.interval.ms")?,
-            max_bytes_between_snapshots: bytes("metadata.log.max.record.bytes.between.snapshots")?,
-            max_snapshot_interval_ms: values.ms("metadata.log.max.snapshot.interval.ms")?,
-            max_retention_bytes: values.number("metadata.max.retention.bytes", i64::MIN)?,
-            max_retention_ms: values.number("metadata.max.retention.ms", i64::MIN)?,
             max_frame_bytes: size("socket.request.max.bytes")?,
             max_connection_idle_ms: match values.number("connections.max.idle.ms", i64::MIN)? {
                 never if never < 0 => u64::MAX,
                 ms => ms as u64,
             },
-            num_partitions: values.number("num.partitions", 1)?,
-            default_replication_factor: values.number("default.replication.factor", 1)?,
-            delete_topic_enable: values.boolean("delete.topic.enable")?,
-            elect_replaced_replicas: values.own_boolean(ELECT_REPLACED_REPLICAS, true)?,
-            fence_dead_brokers: values.own_boolean(FENCE_DEAD_BROKERS, true)?,
-            colocated_broker: values.own_id(COLOCATED_BROKER)?,
-            unstable_feature_versions_enable: values.boolean("unstable.feature.versions.enable")?,
-            authorizer,
-            tokens: access::tokens(&values)?,
-            mutation_burst_seconds: access::quota_seconds(&values, "controller.quota")?,
             client_burst_seconds: access::quota_seconds(&values, "quota")?,
-            has_client_quotas: access::has_client_quotas(&values)?,
-            token_expiry_check_interval_ms: values
-                .ms("delegation.token.expiry.check.interval.ms")?,
+            periodic: PeriodicOptions {
+                max_idle_interval_ms: values.ms("metadata.max.idle.interval.ms")?,
+                leader_imbalance_check_interval_ms: values
+                    .is_set(imbalance_check)
+                    .then(|| seconds.saturating_mul(1000)),
+                auto_leader_rebalance_enable: values.boolean("auto.leader.rebalance.enable")?,
+                unclean_leader_election_interval_ms: values
+                    .ms("unclean.leader.election.interval.ms")?,
+                token_expiry_check_interval_ms: values
+                    .ms("delegation.token.expiry.check.interval.ms")?,
+            },
+            snapshots: SnapshotOptions {
+                max_bytes_between_snapshots: bytes(
+                    "metadata.log.max.record.bytes.between.snapshots",
+                )?,
+                max_snapshot_interval_ms: values.ms("metadata.log.max.snapshot.interval.ms")?,
+                max_retention_bytes: values.number("metadata.max.retention.bytes", i64::MIN)?,
+                max_retention_ms: values.number("metadata.max.retention.ms", i64::MIN)?,
+            },
+            metadata: metadata::Options {
+                session_timeout_ms: values.ms("broker.session.timeout.ms")?,
+                num_partitions: values.number("num.partitions", 1)?,
+                default_replication_factor: values.number("default.replication.factor", 1)?,
+                delete_topic_enable: values.boolean("delete.topic.enable")?,
+                elect_replaced_replicas: values.own_boolean(ELECT_REPLACED_REPLICAS, true)?,
+                fence_dead_brokers: values.own_boolean(FENCE_DEAD_BROKERS, true)?,
+                colocated_broker: values.own_id(COLOCATED_BROKER)?,
+                unstable_feature_versions_enable: values
+                    .boolean("unstable.feature.versions.enable")?,
+                authorizer: authorizer.map(Arc::new),
+                tokens: access::tokens(&values)?,
+                mutation_burst_seconds: access::quota_seconds(&values, "controller.quota")?,
+                has_client_quotas: access::has_client_quotas(&values)?,
+                node_id: identity.node_id,
+                cluster_id: String::new(),
+                voter_ids: identity.voters.iter().map(|voter| voter.id).collect(),
+                kraft_version: 0,
+                static_configs: values.all_set().clone(),
+                bootstrap: Arc::default(),
+                partitions_per_step: PARTITIONS_PER_STEP,
+            },
             identity,
         })
     }

@@ -150,7 +150,7 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
             tls: bound.tls,
             sasl: SaslListener::of(
                 settings,
-                config.tokens.clone(),
+                config.metadata.tokens.clone(),
                 &shared.credentials,
                 bound.signing_keys,
             ),

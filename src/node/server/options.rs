@@ -4,7 +4,7 @@ use std::{iter, net::ToSocketAddrs, sync::Arc};
 
 use crate::{
     config::{Config, ControllerListener, Identity},
-    controller::{Options, PeriodicOptions, SnapshotOptions},
+    controller::Options,
     log::meta_properties::MetaProperties,
     metadata,
     protocol::{
@@ -86,40 +86,13 @@ pub fn controller_options(
         },
         voters: raft::VoterSet::new(voters.collect()),
         metadata: metadata::Options {
-            node_id: identity.node_id,
             cluster_id: properties.cluster_id.clone(),
-            voter_ids: identity.voters.iter().map(|voter| voter.id).collect(),
-            kraft_version: 0,
-            session_timeout_ms: config.session_timeout_ms,
-            num_partitions: config.num_partitions,
-            default_replication_factor: config.default_replication_factor,
-            delete_topic_enable: config.delete_topic_enable,
-            elect_replaced_replicas: config.elect_replaced_replicas,
-            fence_dead_brokers: config.fence_dead_brokers,
-            colocated_broker: config.colocated_broker,
-            unstable_feature_versions_enable: config.unstable_feature_versions_enable,
-            static_configs: identity.values.all_set().clone(),
             bootstrap: Arc::new(bootstrap),
-            authorizer: config.authorizer.clone().map(Arc::new),
-            tokens: config.tokens.clone(),
-            mutation_burst_seconds: config.mutation_burst_seconds,
-            has_client_quotas: config.has_client_quotas,
-            partitions_per_step: metadata::partitions::transition::PARTITIONS_PER_STEP,
+            ..config.metadata.clone()
         },
         listeners: registered,
-        periodic: PeriodicOptions {
-            max_idle_interval_ms: config.max_idle_interval_ms,
-            leader_imbalance_check_interval_ms: config.leader_imbalance_check_interval_ms,
-            auto_leader_rebalance_enable: config.auto_leader_rebalance,
-            unclean_leader_election_interval_ms: config.unclean_election_interval_ms,
-            token_expiry_check_interval_ms: config.token_expiry_check_interval_ms,
-        },
-        snapshots: SnapshotOptions {
-            max_bytes_between_snapshots: config.max_bytes_between_snapshots,
-            max_snapshot_interval_ms: config.max_snapshot_interval_ms,
-            max_retention_bytes: config.max_retention_bytes,
-            max_retention_ms: config.max_retention_ms,
-        },
+        periodic: config.periodic,
+        snapshots: config.snapshots,
         append_linger_ms: config.append_linger_ms,
         broker_heartbeat_interval_ms: config.heartbeat_interval_ms,
     }

@@ -70,11 +70,15 @@ pub fn run(
     let replies = Arc::new(Replies::default());
     let (directory_id, disk, restored) = start_disk(config, ensemble, clock, &inbox, &replies)?;
     let directory = config.identity.metadata_log_dir.join(directory::NAME);
-    let history = HistoryThread::start(directory, config.max_retention_ms, inbox.clone())?;
+    let history =
+        HistoryThread::start(directory, config.snapshots.max_retention_ms, inbox.clone())?;
     let tail = Tail::of(&restored.batches);
     let has_sasl = config.listeners().any(|listener| listener.sasl.is_some());
     let accounts = has_sasl.then(|| RestoredAccounts::of(&restored, &bootstrap));
-    let client_quotas = ClientQuotas::new(config.client_burst_seconds, config.has_client_quotas);
+    let client_quotas = ClientQuotas::new(
+        config.client_burst_seconds,
+        config.metadata.has_client_quotas,
+    );
     let shared = Arc::new(SharedState::new(accounts, client_quotas));
     let voters = &restored.recovered.voters;
     let options = controller_options(config, &properties, directory_id, bootstrap, voters);

@@ -5,7 +5,7 @@ use crate::{
     client::probe::Probe,
     config::{Voter, listeners::host_port},
     protocol::{NodeId, Offset, messages::describe_quorum::ReplicaState},
-    raft::RefusedLog,
+    raft::{RefusedLog, needed_logs},
     words::{listed, shell_word},
 };
 
@@ -23,11 +23,7 @@ pub fn lost_majority(report: &Report) -> Option<Finding> {
     let lost = report.voters.iter().filter(|voter| voter.has_lost_records);
     let lost: Vec<NodeId> = lost.map(|voter| voter.id).collect();
     let all = report.voters.len();
-    let needed = match all {
-        // One of two static voters votes for the other one, also without records.
-        2 if !report.has_voters_in_log => 1,
-        _ => report.majority,
-    };
+    let needed = needed_logs(all, report.has_voters_in_log);
     let what = format!(
         "No leader can be elected: {} of {all} voters lost their records ({}).",
         lost.len(),

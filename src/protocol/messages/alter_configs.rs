@@ -4,7 +4,8 @@
 //! Changes by version:
 //! - 2: flexible.
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+pub use super::incremental_alter_configs::AlterConfigsResourceResponse;
+use crate::protocol::schema::message;
 
 message! {
     AlterConfigsRequest: 0..=2, flexible 2 {
@@ -24,11 +25,5 @@ message! {
     AlterConfigsResponse: 0..=2, flexible 2 {
         throttle_time_ms: i32,
         responses: Vec<AlterConfigsResourceResponse>,
-    }
-    AlterConfigsResourceResponse {
-        error_code: ErrorCode,
-        error_message: Option<String> = Some(String::new()) => nullable(0),
-        resource_type: i8,
-        resource_name: String,
     }
 }

@@ -3,6 +3,9 @@
 //! Changes by version:
 //! - 1: the directory ids of the successors, and the endpoints of the leader (KIP-853).
 
+pub use super::begin_quorum_epoch::{
+    LeaderEndpoint, NodeEndpoint, ResponsePartitionData, ResponseTopicData,
+};
 use crate::protocol::{Epoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
@@ -26,30 +29,10 @@ message! {
         candidate_id: NodeId => since(1),
         candidate_directory_id: Uuid => since(1),
     }
-    LeaderEndpoint {
-        name: String => since(1),
-        host: String => since(1),
-        port: u16 => since(1),
-    }
 
     EndQuorumEpochResponse: 0..=1, flexible 1 {
         error_code: ErrorCode,
         topics: Vec<ResponseTopicData>,
         node_endpoints: Vec<NodeEndpoint> => since(1) tag(0),
-    }
-    ResponseTopicData {
-        topic_name: String,
-        partitions: Vec<ResponsePartitionData>,
-    }
-    ResponsePartitionData {
-        partition_index: i32,
-        error_code: ErrorCode,
-        leader_id: NodeId,
-        leader_epoch: Epoch,
-    }
-    NodeEndpoint {
-        node_id: NodeId => since(1),
-        host: String => since(1),
-        port: u16 => since(1),
     }
 }

@@ -29,7 +29,7 @@ mod upgrade;
 
 pub(super) use change::{Change, default_refusal};
 pub(super) use history::History;
-pub use set::{Endpoint, Voter, VoterSet, majority};
+pub use set::{Endpoint, Voter, VoterSet, majority, needed_logs};
 
 use super::{Peer, Raft, role::Role};
 use crate::{

@@ -266,3 +266,13 @@ impl VoterSet {
 pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
+
+/// Returns how many voters must have a log before a leader can be elected. In a static quorum of two, every committed record was on
+/// both disks. So a voter with a blank disk votes for the other one.
+pub fn needed_logs(voters: usize, is_dynamic: bool) -> usize {
+    if voters == 2 && !is_dynamic {
+        1
+    } else {
+        majority(voters)
+    }
+}

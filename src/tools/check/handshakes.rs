@@ -303,7 +303,8 @@ impl<'a> Server<'a> {
     }
 
     fn check_rights(&self, client: &Client, principal: Option<Principal>, findings: &mut Findings) {
-        if let Some((principal, authorizer)) = principal.zip(self.config.authorizer.as_ref())
+        if let Some((principal, authorizer)) =
+            principal.zip(self.config.metadata.authorizer.as_ref())
             && client.node.is_controller
             && !authorizer.super_users.contains(&principal)
         {

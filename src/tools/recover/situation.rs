@@ -8,7 +8,7 @@ use crate::{
     log::{directory, ensemble::Ensemble, lost_majority::Survivor},
     machine::advice_for_owner,
     protocol::{NodeId, ReplicaKey, Uuid},
-    raft::majority,
+    raft::needed_logs,
     supervisor::combined,
     words::listed,
 };
@@ -76,13 +76,8 @@ impl<'a> Situation<'a> {
         self.new_cluster_id.or_else(found)
     }
 
-    /// Returns how many voters must have a log before a leader can be elected. In a static quorum of two, every committed
-    /// record was on both disks. So a voter with a blank disk votes for the other one.
     pub fn needed_logs(&self) -> usize {
-        match self.voters.len() {
-            2 if !self.has_voters_in_log() => 1,
-            voters => majority(voters),
-        }
+        needed_logs(self.voters.len(), self.has_voters_in_log())
     }
 
     /// Returns the voters other than this node, first those that have the recovered log already, then those that lack it.

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use kraftd::keys::broker_keys::{BROKER_KEYS, Usage};
+use kraftd::keys::broker_keys::{BROKER_KEYS, BrokerKey, Usage};
 
 /// The generated tables in the document, by their markers.
 const TABLES: &[(&str, Usage)] = &[
@@ -45,18 +45,19 @@ fn table(usage: Usage) -> String {
         "leader.",
         "metadata.",
     ];
-    let keys = BROKER_KEYS
-        .iter()
-        .filter(|it| it.usage == usage)
-        .map(|it| &it.key);
-    let (explained, others): (Vec<_>, Vec<_>) = keys.partition(|key| {
+    let keys = BROKER_KEYS.iter().filter(|it| it.usage == usage);
+    let (explained, others): (Vec<&BrokerKey>, _) = keys.partition(|BrokerKey { key, .. }| {
         OF_QUORUM.iter().any(|it| key.name.starts_with(it)) || key.documentation.contains("kraftd")
     });
     let mut text = String::new();
-    for key in explained {
+    for BrokerKey { key, .. } in explained {
         text += &format!("- `{}`: {}\n", key.name, key.documentation);
     }
-    let names = Vec::from_iter(others.iter().map(|key| format!("`{}`", key.name)));
+    let names = Vec::from_iter(
+        others
+            .iter()
+            .map(|BrokerKey { key, .. }| format!("`{}`", key.name)),
+    );
     format!("{text}- {}\n", names.join(", "))
 }
 

@@ -115,7 +115,10 @@ fn start(folder: &Issuer, lines: &str, variables: &[(&str, &str)]) -> Result<Str
     let warnings: Vec<String> = config.warnings.iter().map(ToString::to_string).collect();
     Ok(format!(
         "{:?}\n{}",
-        (config.listeners().collect::<Vec<_>>(), &config.authorizer),
+        (
+            config.listeners().collect::<Vec<_>>(),
+            &config.metadata.authorizer
+        ),
         warnings.join("\n")
     ))
 }

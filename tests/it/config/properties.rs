@@ -49,7 +49,10 @@ fn the_defaults_equal_those_of_kafka() {
         (1_000, 2_000)
     );
     assert_eq!(
-        (config.session_timeout_ms, config.max_idle_interval_ms),
+        (
+            config.metadata.session_timeout_ms,
+            config.periodic.max_idle_interval_ms
+        ),
         (9_000, 500)
     );
     assert_eq!(
@@ -57,10 +60,13 @@ fn the_defaults_equal_those_of_kafka() {
         "nothing waits unless it is asked to"
     );
     assert_eq!(
-        (config.num_partitions, config.default_replication_factor),
+        (
+            config.metadata.num_partitions,
+            config.metadata.default_replication_factor
+        ),
         (1, 1)
     );
-    assert_eq!(config.max_bytes_between_snapshots, 20 << 20);
+    assert_eq!(config.snapshots.max_bytes_between_snapshots, 20 << 20);
     assert_eq!(config.max_frame_bytes, 100 << 20);
     let last = &config.identity.voters[2];
     assert_eq!(
@@ -133,7 +139,10 @@ fn java_properties_are_parsed_and_overrides_win() {
     );
     let config = config.expect("loads");
     assert_eq!(
-        (config.num_partitions, config.default_replication_factor),
+        (
+            config.metadata.num_partitions,
+            config.metadata.default_replication_factor
+        ),
         (5, 2)
     );
     assert_eq!(config.append_linger_ms, Some(7));
@@ -166,7 +175,7 @@ fn replacements_are_elected_unless_the_file_forbids_it() {
         ("FALSE ", false),
     ] {
         let config = load(&format!("{KEY}={value}"), &[]).expect("loads");
-        assert_eq!(config.elect_replaced_replicas, expected, "{value}");
+        assert_eq!(config.metadata.elect_replaced_replicas, expected, "{value}");
     }
     assert_refused(&format!("{KEY}=no"), "either true or false");
 }
@@ -414,10 +423,10 @@ fn the_settings_of_the_authorizer_are_read() {
          delegation.token.secret.key=s\ndelegation.token.expiry.time.ms=5\n"
     );
     let config = load(&lines, &[]).expect("loads");
-    let authorizer = config.authorizer.expect("it is set");
+    let authorizer = config.metadata.authorizer.expect("it is set");
     assert_eq!(authorizer.super_users.len(), 2);
     assert!(authorizer.allows_without_acl);
-    assert_eq!(config.tokens.expect("a secret").expiry_time_ms, 5);
+    assert_eq!(config.metadata.tokens.expect("a secret").expiry_time_ms, 5);
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
 
     let lines = format!("{STANDARD}early.start.listeners=\n");

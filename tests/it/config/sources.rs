@@ -52,11 +52,14 @@ fn environment_variables_set_keys_in_containers() {
     let file = "num.partitions=2\ndefault.replication.factor=2\n";
     let config = load_in(IMAGE, file, &["num.partitions=4"]).expect("loads");
     assert_eq!(
-        (config.num_partitions, config.default_replication_factor),
+        (
+            config.metadata.num_partitions,
+            config.metadata.default_replication_factor
+        ),
         (4, 2)
     );
     let config = load_in(IMAGE, file, &[]).expect("loads");
-    assert_eq!(config.num_partitions, 3);
+    assert_eq!(config.metadata.num_partitions, 3);
     // Underscores, dashes, and escapes in a value.
     let mut more = IMAGE.to_vec();
     more.push(("KAFKA_SOME__KEY___OF_MINE", "a\\tb"));
@@ -76,7 +79,10 @@ fn environment_variables_are_ignored_outside_containers() {
     let file = "process.roles=controller\nnode.id=7\ncontroller.quorum.voters=7@a:9093\nlog.dirs=/x\n\
                 controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://:9093\n";
     assert_eq!(
-        load_in(elsewhere, file, &[]).expect("loads").num_partitions,
+        load_in(elsewhere, file, &[])
+            .expect("loads")
+            .metadata
+            .num_partitions,
         1
     );
     let error = load_in(&[("KRAFTD_CONTAINER", "maybe")], file, &[]).expect_err("unclear");
@@ -169,7 +175,13 @@ fn config_providers_resolve_values() {
     .expect("loads");
     assert_eq!(config.identity.node_id, NodeId(1));
     assert_eq!(config.identity.voters[1].host, "b");
-    assert_eq!((config.num_partitions, config.max_retention_ms), (5, 1234));
+    assert_eq!(
+        (
+            config.metadata.num_partitions,
+            config.snapshots.max_retention_ms
+        ),
+        (5, 1234)
+    );
     // As in Kafka, a reference that cannot be resolved stays as it is. kraftd also warns of it.
     let config = load("ours=${env:MISSING} ${nobody:x}\n").expect("loads");
     let told = config

@@ -143,7 +143,7 @@ fn the_quota_class_replaces_the_quotas_of_clients() {
     let has_quotas = |lines: &[&str]| {
         let values = load(&lines.concat(), Environment::default()).expect("values");
         Config::of(values)
-            .map(|it| it.has_client_quotas)
+            .map(|it| it.metadata.has_client_quotas)
             .map_err(|it| it.to_string())
     };
     assert_eq!(

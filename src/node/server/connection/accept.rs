@@ -252,9 +252,9 @@ impl ConnectionQuotas {
     /// Creates the quotas. Resolves the hosts with limits of their own, and fails if one does not resolve, as
     /// Kafka does.
     pub fn of(config: &Config) -> Result<ConnectionQuotas, UnresolvedHost> {
-        let log_bytes = u64::try_from(config.max_retention_bytes)
+        let log_bytes = u64::try_from(config.snapshots.max_retention_bytes)
             .ok()
-            .map(|retained| retained.saturating_add(config.max_bytes_between_snapshots));
+            .map(|retained| retained.saturating_add(config.snapshots.max_bytes_between_snapshots));
         let room = open_files::room_for_connections(log_bytes);
         ConnectionQuotas::new(&config.connections, room)
     }
