@@ -1,8 +1,9 @@
 //! What clients and an operator feel of the controllers when a broker dies, restarts or hangs. Three real brokers, a
 //! producer and a consumer group with default settings run first under Java's controllers, and then under kraftd.
 //!
-//! `scripts/bench.sh brokers` needs a JDK and Maven (see scripts/setup.sh). Further words choose scenarios (`forward`, `kill`,
-//! `both`, `restart`, `roll`), one contender (`java`, `kraftd`), the number of rounds, and settings of the brokers (`key=value`).
+//! `scripts/bench.sh brokers` needs a JDK and Maven (see scripts/setup.sh). Further words choose scenarios (`forward`,
+//! `kill`, `both`, `restart`, `roll`), one contender (`java`, `kraftd`), the number of rounds, and settings of the
+//! brokers (`key=value`).
 
 use std::{
     collections::BTreeMap,
@@ -157,7 +158,8 @@ impl Run {
         self.note_gaps("kill -9 with the active controller", gap);
     }
 
-    /// Kills a broker, perhaps with a controller, and starts them again. Returns when the broker was fenced, and the gap.
+    /// Kills a broker, perhaps with a controller, and starts them again. Returns when the broker was fenced, and the
+    /// gap.
     fn kill_with(&mut self, victim: usize, controller: Option<usize>) -> (Duration, Gaps) {
         let (id, begun, cluster) = (
             self.busy.broker_id(victim),

@@ -1,7 +1,7 @@
 //! Compares commits of kraftd, etcd and Java's controllers, in one run and with clients that are all written in Go.
 //!
-//! Run it with `scripts/bench.sh etcd`, which needs a JDK, Maven and Go (see scripts/setup.sh). Each contender has three
-//! nodes. The rounds of the contenders alternate. `benches/etcd` has the clients, and runs etcd itself.
+//! Run it with `scripts/bench.sh etcd`, which needs a JDK, Maven and Go (see scripts/setup.sh). Each contender has
+//! three nodes. The rounds of the contenders alternate. `benches/etcd` has the clients, and runs etcd itself.
 //!
 //! `KRAFTD_OTHER_BUILD=PROGRAM` compares with another build of kraftd instead of Java.
 

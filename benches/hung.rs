@@ -1,9 +1,9 @@
-//! Which timeouts shorten the outage after a broker hangs, and which are still safe. A hung host closes no connection, so only
-//! its session and the clients' request timeout end the outage.
+//! Which timeouts shorten the outage after a broker hangs, and which are still safe. A hung host closes no connection,
+//! so only its session and the clients' request timeout end the outage.
 //!
-//! `scripts/bench.sh hung` needs a JDK and Maven (see scripts/setup.sh). For each set of timeouts it runs three real brokers
-//! under kraftd. It counts the live brokers that are fenced while other threads keep all cores busy, and while brokers are
-//! paused as by a garbage collection. Then it suspends brokers, and measures the producer's gap.
+//! `scripts/bench.sh hung` needs a JDK and Maven (see scripts/setup.sh). For each set of timeouts it runs three real
+//! brokers under kraftd. It counts the live brokers that are fenced while other threads keep all cores busy, and while
+//! brokers are paused as by a garbage collection. Then it suspends brokers, and measures the producer's gap.
 
 use std::{
     hint,

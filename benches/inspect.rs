@@ -1,5 +1,6 @@
 //! Measures the commands that copy the metadata of a large cluster: their time, their memory, and how long commits take
-//! meanwhile. `scripts/bench.sh inspect` uses a million partitions, `scripts/bench.sh inspect 50000 10` that many, in topics of ten.
+//! meanwhile. `scripts/bench.sh inspect` uses a million partitions, `scripts/bench.sh inspect 50000 10` that many, in
+//! topics of ten.
 
 use std::{
     process::Stdio,

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use kraftd::{console, failure::Failure, server};
 
-/// musl's own allocator returns each large buffer to the kernel at once. That causes eight times as many page faults while
-/// partitions are created.
+/// musl's own allocator returns each large buffer to the kernel at once. That causes eight times as many page faults
+/// while partitions are created.
 #[cfg(target_env = "musl")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -1,5 +1,5 @@
-//! A simulated broker with Kafka's default timeouts. It registers, sends heartbeats, fetches the metadata, answers probes, and
-//! adds followers to its ISRs.
+//! A simulated broker with Kafka's default timeouts. It registers, sends heartbeats, fetches the metadata, answers
+//! probes, and adds followers to its ISRs.
 
 use std::{
     cell::Cell,

@@ -272,7 +272,8 @@ pub fn create_acls(numbers: &[usize]) -> Request {
     .into()
 }
 
-/// Tells the leaders of partitions which followers have caught up. The first broker always sends a request, to sample the wait.
+/// Tells the leaders of partitions which followers have caught up. The first broker always sends a request, to sample
+/// the wait.
 async fn extend_isrs(world: Rc<World>, brokers: Rc<RefCell<Processes>>) {
     loop {
         sleep(ISR_INTERVAL).await;

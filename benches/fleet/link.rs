@@ -1,4 +1,5 @@
-//! A connection to one controller at a time. It behaves like Java's client: it begins with ApiVersions, and closes after a timeout.
+//! A connection to one controller at a time. It behaves like Java's client: it begins with ApiVersions, and closes
+//! after a timeout.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 

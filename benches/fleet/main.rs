@@ -1,5 +1,5 @@
-//! Compares kraftd with Java on clusters with many brokers and small topics. `scripts/bench.sh fleet [WORD...]` runs these
-//! parts, or those that are named:
+//! Compares kraftd with Java on clusters with many brokers and small topics. `scripts/bench.sh fleet [WORD...]` runs
+//! these parts, or those that are named:
 //!
 //! - `small` and `large`: a day with 100 or 1,000 brokers. `small-tls` and `large-tls` are the same with TLS.
 //! - `memory`: 100,000 topics.

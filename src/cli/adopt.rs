@@ -18,14 +18,15 @@ pub struct Arguments {
     /// Give the node back to Java's Kafka, with all that was written meanwhile.
     #[arg(long)]
     undo: bool,
-    /// Say what the command would do, and whether the cluster can spare the node now. The node may be running. Changes nothing.
+    /// Say what the command would do, and whether the cluster can spare the node now. The node may be running. Changes
+    /// nothing.
     #[arg(long)]
     check: bool,
     /// With --check: print one JSON object instead of text.
     #[arg(long, requires = "check")]
     json: bool,
-    /// How much to add to node.id for the id of the controller. Static voters must all use the same number. Default: the smallest
-    /// multiple of 100 that leads to no id in use.
+    /// How much to add to node.id for the id of the controller. Static voters must all use the same number. Default:
+    /// the smallest multiple of 100 that leads to no id in use.
     #[arg(long, value_name = "N", conflicts_with = "undo", value_parser = clap::value_parser!(i32).range(1..))]
     id_offset: Option<i32>,
     /// The Kafka installation that will run the broker. Default: KAFKA_HOME.

@@ -63,11 +63,12 @@ pub struct Arguments {
     /// Play at most this many rounds. A round has one or two faults.
     #[arg(long)]
     rounds: Option<usize>,
-    /// Names of faults or of actions, separated by commas. `default` is what Kafka promises to survive. `all` adds damaged disks of
-    /// controllers. With `none`, faults come only from `kraftd chaos inject`.
+    /// Names of faults or of actions, separated by commas. `default` is what Kafka promises to survive. `all` adds
+    /// damaged disks of controllers. With `none`, faults come only from `kraftd chaos inject`.
     #[arg(long, value_delimiter = ',', default_value = "default", value_parser = |word: &str| Kind::named(word.trim()))]
     faults: Vec<Vec<Kind>>,
-    /// What the controllers run. With `mixed`, they begin on Java, and switch to kraftd and back, one in every second round.
+    /// What the controllers run. With `mixed`, they begin on Java, and switch to kraftd and back, one in every second
+    /// round.
     #[arg(long, value_enum, default_value_t = Controllers::Kraftd)]
     controllers: Controllers,
     /// Keep the voters in the log (KIP-853). This adds the removal of a voter to the faults.

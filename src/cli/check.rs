@@ -22,8 +22,8 @@ use super::target::Remote;
     mut_arg("command_config", |it| it.requires("bootstrap_controller"))
 )]
 pub struct Arguments {
-    /// The configuration files of some or all nodes of a cluster. For a running quorum, one controller's file can stand in for
-    /// --command-config.
+    /// The configuration files of some or all nodes of a cluster. For a running quorum, one controller's file can stand
+    /// in for --command-config.
     #[arg(
         required_unless_present = "bootstrap_controller",
         value_name = "FILE",

@@ -237,7 +237,8 @@ fn install(dir: &Path) -> Outcome {
     Ok(())
 }
 
-/// Warns about nodes whose next start would be refused: those that run on this machine, and those of Kafka's usual files.
+/// Warns about nodes whose next start would be refused: those that run on this machine, and those of Kafka's usual
+/// files.
 fn warn_about_java_nodes(dir: &Path) {
     let usual = ["config/server.properties", "config/kraft/server.properties"]
         .map(|name| (dir.join(name), Vec::new()));

@@ -73,8 +73,8 @@ impl NodeFile {
         }
     }
 
-    /// Reads the file as the process that names it does. If that belongs to another user, neither config providers nor the
-    /// environment are used: that user could choose secrets of this one, and the server that they are sent to.
+    /// Reads the file as the process that names it does. If that belongs to another user, neither config providers nor
+    /// the environment are used: that user could choose secrets of this one, and the server that they are sent to.
     pub fn values(&self) -> Result<Values, ConfigError> {
         let (path, overrides) = (&self.path, &self.overrides);
         let load = |environment| Values::load_available(path, overrides, &environment);

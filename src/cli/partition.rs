@@ -27,7 +27,8 @@ use super::{
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// List partitions with their leaders, replicas and problems. Several conditions select the partitions that meet any.
+    /// List partitions with their leaders, replicas and problems. Several conditions select the partitions that meet
+    /// any.
     List(Arguments),
 }
 

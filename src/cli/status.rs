@@ -82,7 +82,8 @@ fn remote(cluster: &Cluster) -> Outcome<Report> {
     Report::remote(&cluster.target, metadata).map_err(|error| ReadError::from(error).into())
 }
 
-/// Formats the report for the width of the terminal. Output to a file or a pipe is not wrapped, so that scripts can parse it.
+/// Formats the report for the width of the terminal. Output to a file or a pipe is not wrapped, so that scripts can
+/// parse it.
 fn for_terminal(report: &Report) -> String {
     let text = text::format(report);
     match terminal_size_of(io::stdout()) {

@@ -42,8 +42,8 @@ pub struct Remote {
 pub struct Arguments {
     #[command(flatten)]
     pub remote: Remote,
-    /// The configuration file of a node, instead of addresses. Defaults to the file of the `kraftd server` that is running
-    /// on this machine, or else config/controller.properties.
+    /// The configuration file of a node, instead of addresses. Defaults to the file of the `kraftd server` that is
+    /// running on this machine, or else config/controller.properties.
     #[arg(short = 'c', long = "config", value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// Override a property of that file, as `kraftd server` does.

@@ -67,8 +67,8 @@ pub struct Cluster {
     /// Brokers that have announced their shutdown and wait for permission.
     pub leaving_brokers: usize,
     pub has_leader: bool,
-    /// Whether this controller has begun a large operation that is not committed as a whole. If it handed over now, a dead
-    /// broker would keep its remaining leaderships for another session.
+    /// Whether this controller has begun a large operation that is not committed as a whole. If it handed over now, a
+    /// dead broker would keep its remaining leaderships for another session.
     pub has_uncommitted_steps: bool,
 }
 

@@ -62,8 +62,8 @@ pub fn joined(items: impl IntoIterator<Item = impl Display>) -> String {
     text
 }
 
-/// Returns the text of a user for a line of a log or a table. Unless it is one plain word, it gets quotes and escapes, so that
-/// it cannot pass for another line or control a terminal. A long text is cut.
+/// Returns the text of a user for a line of a log or a table. Unless it is one plain word, it gets quotes and escapes,
+/// so that it cannot pass for another line or control a terminal. A long text is cut.
 pub fn escaped(text: &str) -> String {
     const MAX_CHARS: usize = 256;
     let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+=:,@%*[]".contains(letter);
@@ -74,7 +74,8 @@ pub fn escaped(text: &str) -> String {
     }
 }
 
-/// Returns the value of a setting. If it is a URL, its user and its password are hidden, and so is a query that may be secret.
+/// Returns the value of a setting. If it is a URL, its user and its password are hidden, and so is a query that may be
+/// secret.
 pub fn without_credentials(key: &str, value: &str) -> String {
     if !key.ends_with(".url") {
         return value.to_owned();

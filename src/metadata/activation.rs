@@ -94,8 +94,9 @@ pub fn records(state: &State, options: &Options) -> Result<Outcome<String>, Acti
     Ok(Outcome::atomic(records, story))
 }
 
-/// Makes brokers with several directories report the replicas that they have not reported yet. Java's controllers do not ask,
-/// so their logs may lack all of them. Fenced brokers report when they start. The response is true if there may be more to do.
+/// Makes brokers with several directories report the replicas that they have not reported yet. Java's controllers do
+/// not ask, so their logs may lack all of them. Fenced brokers report when they start. The response is true if there
+/// may be more to do.
 pub fn ask_for_directories(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let last = cx.leader.last_asked_directory;
     let brokers = state

@@ -1,5 +1,5 @@
-//! What the controller does because of how Java's brokers behave, and no protocol promises. `tests/java/broker_quirks.rs`
-//! checks each quirk with the oldest release that has it and with the newest.
+//! What the controller does because of how Java's brokers behave, and no protocol promises.
+//! `tests/java/broker_quirks.rs` checks each quirk with the oldest release that has it and with the newest.
 
 use super::{
     State,
@@ -16,18 +16,18 @@ use crate::protocol::{
 /// Whether a broker that has stopped in order with the directories `old` only has new ids for them.
 ///
 /// A broker reports an orderly stop only if each of its directories has the marker of that stop
-/// (`LogManager.readBrokerEpochFromCleanShutdownFiles`). A blank disk has none, so each new id belongs to an old directory or to
-/// a copy of one. But nothing shows what has become of a directory that was taken out of `log.dirs`.
+/// (`LogManager.readBrokerEpochFromCleanShutdownFiles`). A blank disk has none, so each new id belongs to an old
+/// directory or to a copy of one. But nothing shows what has become of a directory that was taken out of `log.dirs`.
 pub(super) fn are_renamed(old: &[Uuid], new: &[Uuid]) -> bool {
     new.len() >= old.len() && old.iter().any(|directory| !new.contains(directory))
 }
 
 /// Returns what to list in a record in place of `directory`, so that the broker reports where its replica is.
 ///
-/// A broker reports its replicas when it starts, but not one that is added to an existing partition. It reports again whenever a
-/// record lists the directories, even unchanged, unless all are [`MIGRATING`] (`TopicDelta.localChanges`). While a failed disk is
-/// in its `log.dirs`, it creates no replacements, and so reports none. It does create an [`UNASSIGNED`] replica
-/// when it starts (`Partition.createLogInAssignedDirectoryId`).
+/// A broker reports its replicas when it starts, but not one that is added to an existing partition. It reports again
+/// whenever a record lists the directories, even unchanged, unless all are [`MIGRATING`] (`TopicDelta.localChanges`).
+/// While a failed disk is in its `log.dirs`, it creates no replacements, and so reports none. It does create an
+/// [`UNASSIGNED`] replica when it starts (`Partition.createLogInAssignedDirectoryId`).
 pub(super) fn asking(directory: Uuid) -> Uuid {
     match directory {
         MIGRATING | ASKED => UNASSIGNED,
@@ -52,12 +52,13 @@ pub(super) fn separator() -> [MetadataRecord; 2] {
     [begin, EndTransactionRecord::default().into()]
 }
 
-/// Whether a [`separator`] must follow a record: one that changes `min.insync.replicas` while the ELR feature is on, or turns
-/// the feature on.
+/// Whether a [`separator`] must follow a record: one that changes `min.insync.replicas` while the ELR feature is on, or
+/// turns the feature on.
 ///
-/// A broker that reads a new minimum and a new ISR at once applies the ISR first (`BrokerMetadataPublisher.onMetadataUpdate`).
-/// As a leader, it could then acknowledge messages by the old minimum that an eligible replica lacks. A new active controller
-/// writes a separator as well, since the change may come from a controller that did not.
+/// A broker that reads a new minimum and a new ISR at once applies the ISR first
+/// (`BrokerMetadataPublisher.onMetadataUpdate`). As a leader, it could then acknowledge messages by the old minimum
+/// that an eligible replica lacks. A new active controller writes a separator as well, since the change may come from a
+/// controller that did not.
 pub(super) fn must_precede_later_ones(record: &MetadataRecord) -> bool {
     match record {
         MetadataRecord::ClearElr(_) => true,
@@ -68,9 +69,9 @@ pub(super) fn must_precede_later_ones(record: &MetadataRecord) -> bool {
     }
 }
 
-/// Puts records between two separators, so that brokers apply them apart from all others. Without a metadata.version that
-/// supports transactions, returns them as they are. Java's brokers misread these records if they read others at once, as they
-/// do when they start:
+/// Puts records between two separators, so that brokers apply them apart from all others. Without a metadata.version
+/// that supports transactions, returns them as they are. Java's brokers misread these records if they read others at
+/// once, as they do when they start:
 ///
 /// - RemoveTopic keeps settings that the topic got in the same go. The next topic of that name has them, and a short
 ///   `retention.ms` then deletes its messages (`ConfigurationsDelta.replay`).

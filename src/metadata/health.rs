@@ -1,5 +1,5 @@
-//! Problems that an operator should know of: fenced brokers, partitions without a leader, and leaders that may have started
-//! over.
+//! Problems that an operator should know of: fenced brokers, partitions without a leader, and leaders that may have
+//! started over.
 
 use std::fmt;
 

@@ -70,8 +70,8 @@ impl LeaderState {
             .has_applied(id, self.minimums.newest(topic_id))
     }
 
-    /// Forgets what a broker has reported, because it registers again or is unregistered. Its session stays until it times
-    /// out, because the records of the change may be rejected.
+    /// Forgets what a broker has reported, because it registers again or is unregistered. Its session stays until it
+    /// times out, because the records of the change may be rejected.
     pub(super) fn forget_reports(&mut self, id: NodeId) {
         self.progress.forget(id);
         self.notes.forget_reports(id);

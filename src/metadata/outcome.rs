@@ -47,7 +47,8 @@ pub struct Options {
     pub default_replication_factor: i16,
     /// `delete.topic.enable`.
     pub delete_topic_enable: bool,
-    /// `kraftd.elect.replaced.replicas`: whether a partition gets a leader although the directories of all replicas are missing.
+    /// `kraftd.elect.replaced.replicas`: whether a partition gets a leader although the directories of all replicas are
+    /// missing.
     pub elect_replaced_replicas: bool,
     /// `kraftd.fence.dead.brokers`: whether a broker whose process is provably dead is fenced before its session ends.
     pub fence_dead_brokers: bool,
@@ -64,8 +65,8 @@ pub struct Options {
     pub authorizer: Option<Arc<Authorizer>>,
     /// `None` if the cluster has no delegation tokens.
     pub tokens: Option<TokenOptions>,
-    /// `controller.quota.window.num` times `controller.quota.window.size.seconds`: a client that has been idle may do at once
-    /// what `controller_mutation_rate` allows in this time.
+    /// `controller.quota.window.num` times `controller.quota.window.size.seconds`: a client that has been idle may do
+    /// at once what `controller_mutation_rate` allows in this time.
     pub mutation_burst_seconds: f64,
     /// Whether the quotas of users and client ids apply.
     pub has_client_quotas: bool,

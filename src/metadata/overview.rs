@@ -32,7 +32,8 @@ pub struct Overview {
     pub moves: Option<Progress>,
 }
 
-/// The numbers of topics and partitions. Offline partitions are also under the minimum, and those are also under-replicated.
+/// The numbers of topics and partitions. Offline partitions are also under the minimum, and those are also
+/// under-replicated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Totals {

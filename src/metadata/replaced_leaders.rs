@@ -1,5 +1,5 @@
-//! Remembers the brokers that were elected although the directory of their replica was missing. Their partitions may have
-//! started over without messages, and nothing in the metadata shows that afterwards.
+//! Remembers the brokers that were elected although the directory of their replica was missing. Their partitions may
+//! have started over without messages, and nothing in the metadata shows that afterwards.
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};

@@ -54,8 +54,8 @@ impl MetadataVersion {
     /// The highest level that this release considers ready for production.
     pub const LATEST_PRODUCTION: MetadataVersion = MetadataVersion::V4_4_IV2;
     /// The level of a new cluster if its `format` names none. Kafka takes the highest level of the release that
-    /// formats, which its brokers support, too. If kraftd does not know the release of the brokers, it takes the highest
-    /// level that both of the two newest releases support.
+    /// formats, which its brokers support, too. If kraftd does not know the release of the brokers, it takes the
+    /// highest level that both of the two newest releases support.
     pub const DEFAULT: MetadataVersion = MetadataVersion::V4_3_IV0;
     /// The highest level that is known. Levels above the production level are allowed only if
     /// `unstable.feature.versions.enable` is set.

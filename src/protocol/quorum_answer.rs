@@ -10,8 +10,8 @@ pub struct QuorumResponse {
     pub partition: Option<PartitionResult>,
 }
 
-/// Ends the message with which a kraftd that does not lead refuses DescribeQuorum, if it has lost records. No field of the
-/// protocol says this, and `kraftd status` needs it when there is no leader.
+/// Ends the message with which a kraftd that does not lead refuses DescribeQuorum, if it has lost records. No field of
+/// the protocol says this, and `kraftd status` needs it when there is no leader.
 pub const LOST_RECORDS: &str = " This node has lost records, and does not vote.";
 /// Ends that message if the node is no voter. Its directory id follows.
 pub const NO_VOTER: &str = " This node is not a voter. Its directory id is ";

@@ -47,7 +47,8 @@
 //! 5. *The voter becomes sound only because of records that are on disk.* `recover_from_amnesia` compares with
 //!    `durable_end`, and the effect that saves the new standing comes later. F's log may also hold records of a
 //!    deposed leader. So the present leader must have found the end of F's log in its own log
-//!    (`Follower::leader_has_our_log`). What a leader has answered is part of the role, so F asks each new leader again.
+//!    (`Follower::leader_has_our_log`). What a leader has answered is part of the role, so F asks each new leader
+//!    again.
 //!
 //! # Quorums of five and more
 //!
@@ -77,8 +78,8 @@
 //! becomes amnesiac.
 //!
 //! A blank voter holds no election if any voter refuses its pre-vote in a later epoch than 0, and it gives every voter
-//! some time to refuse. Otherwise two voters with replaced disks could found a new quorum while the third still has the old
-//! records. So when a blank voter becomes a candidate, a majority has confirmed that the quorum is new. It is
+//! some time to refuse. Otherwise two voters with replaced disks could found a new quorum while the third still has the
+//! old records. So when a blank voter becomes a candidate, a majority has confirmed that the quorum is new. It is
 //! therefore sound even if another voter wins that election.
 //!
 //! An empty log does not prove that nothing was ever written. A leader may have truncated the only record of a
@@ -86,9 +87,9 @@
 //! has a committed record.
 //!
 //! A vote request from the first election would also make a blank voter sound if it arrived after the disk was
-//! replaced. A voter gives up a request after `controller.quorum.request.timeout.ms` (2 s), and the request may first wait as
-//! long for an earlier one to the same voter. So do not replace a disk within twice this time after the first election
-//! either.
+//! replaced. A voter gives up a request after `controller.quorum.request.timeout.ms` (2 s), and the request may first
+//! wait as long for an earlier one to the same voter. So do not replace a disk within twice this time after the first
+//! election either.
 //!
 //! # Quorums whose voters change
 //!
@@ -97,35 +98,33 @@
 //! takes a new directory id, and is another replica from then on.
 //!
 //! 1. *The old replica never speaks again.* The new id is on disk before the log is truncated
-//!    (`EngineLog::take_new_directory_id`). To the others, the old replica is a voter that is down, and keeps all promises
-//!    by its silence. Raft is safe with voters that are down, also while voters change one at a time.
+//!    (`EngineLog::take_new_directory_id`). To the others, the old replica is a voter that is down, and keeps all
+//!    promises by its silence. Raft is safe with voters that are down, also while voters change one at a time.
 //! 2. *The new replica has promised nothing.* No candidate has its vote, and no leader has counted its acknowledgement,
-//!    because both name a directory id. `decide_vote` refuses a request for the old replica, and the leader counts a Fetch
-//!    only for the replica that sent it (`Progress::voter_mut`), however late it arrives. A candidate that has missed the
-//!    change from static voters names no directory id. It gets no vote of the new replica, which knows by the voters in the
-//!    log that it is one (`is_replaced`), or has a configuration without voters.
-//! 3. *It becomes a voter like any other node*: an administrator removes the old replica, and adds the new one when it has
-//!    reached the end of the leader's log. Each of these is a change of one voter. The next one begins when the previous
-//!    one is committed, and when the leader has committed a record of its own epoch. So a majority of the voters before
-//!    the change and a majority of those after it have a voter in common. That voter has kept its promises.
+//!    because both name a directory id. `decide_vote` refuses a request for the old replica, and the leader counts a
+//!    Fetch only for the replica that sent it (`Progress::voter_mut`), however late it arrives. A candidate that has
+//!    missed the change from static voters names no directory id. It gets no vote of the new replica, which knows by
+//!    the voters in the log that it is one (`is_replaced`), or has a configuration without voters.
+//! 3. *It becomes a voter like any other node*: an administrator removes the old replica, and adds the new one when it
+//!    has reached the end of the leader's log. Each of these is a change of one voter. The next one begins when the
+//!    previous one is committed, and when the leader has committed a record of its own epoch. So a majority of the
+//!    voters before the change and a majority of those after it have a voter in common. That voter has kept its
+//!    promises.
 //!
-//! The damaged part of the log may have named the newest voters, so the quorum state holds them, too (`save_voters`). With
-//! them, the start decides how the node continues (`log/loss.rs`). A quorum of one or two voters could not replace the damaged
-//! one, so that node does not start, and leaves its log as it is.
+//! The damaged part of the log may have named the newest voters, so the quorum state holds them, too (`save_voters`).
+//! With them, the start decides how the node continues (`log/loss.rs`). A quorum of one or two voters could not replace
+//! the damaged one, so that node does not start, and leaves its log as it is.
 //!
 //! There is one exception. One of the first voters may start late, when the others have a leader. `format
-//! --initial-controllers` has set its directory id, and it is blank. It follows the rules for static quorums as long as the
-//! voters are the same replicas as at the beginning, but acknowledges nothing before it is sound. After any change it takes a
-//! new id. If its disk was replaced and formatted in the same way, it looks the same, and one case is not covered: the voters
-//! have changed and changed back, and a candidate that was a voter in between still has the forgotten vote. So format a
-//! replaced disk with `--no-initial-controllers`.
+//! --initial-controllers` has set its directory id, and it is blank. It follows the rules for static quorums as long as the voters are the same replicas as at the beginning, but acknowledges nothing before it is sound. After any change it takes a new id. If its disk was replaced and formatted in the same way, it looks the same, and one case is not covered: the voters have changed and changed back, and a candidate that was a voter in between still has the forgotten vote. So format a replaced disk with `--no-initial-controllers`.
 //!
-//! A template may also format each new node as one of the first voters. If such a node has all that is committed, and the
-//! voters do not name it, it is sound without a new id (`is_founder_in_vain`): no candidate that counts it can be elected.
+//! A template may also format each new node as one of the first voters. If such a node has all that is committed, and
+//! the voters do not name it, it is sound without a new id (`is_founder_in_vain`): no candidate that counts it can be
+//! elected.
 //!
-//! When a static quorum becomes dynamic, the log gets the directory ids of its voters. A voter that loses records then does
-//! not know whether this is committed. Until a leader confirms the commit, it follows the static rules, except the rule for
-//! two voters. Then it stops, and takes a new id at its next start (`stop_for_new_directory_id`).
+//! When a static quorum becomes dynamic, the log gets the directory ids of its voters. A voter that loses records then
+//! does not know whether this is committed. Until a leader confirms the commit, it follows the static rules, except the
+//! rule for two voters. Then it stops, and takes a new id at its next start (`stop_for_new_directory_id`).
 //!
 //! All of this requires that the other voters keep their data. If a majority has lost data, elections cannot
 //! repair the quorum, and no leader is elected.
@@ -240,7 +239,8 @@ impl Raft {
         }
     }
 
-    /// Makes a blank voter amnesiac because the voter `other` has records, or refused its pre-vote in a later epoch than
+    /// Makes a blank voter amnesiac because the voter `other` has records, or refused its pre-vote in a later epoch
+    /// than
     /// 0. Only a voter that has or had a leader does that, so the quorum is not new.
     pub(super) fn become_amnesiac(&mut self, other: NodeId) {
         let why =
@@ -263,8 +263,8 @@ impl Raft {
         self.may_vote() || (self.has_static_voters() && self.may_recover())
     }
 
-    /// Returns whether this node is a new replica whose log lacks the move of the voters into it. Nodes with such logs count
-    /// by node id, and would take this one for the voter that has lost records.
+    /// Returns whether this node is a new replica whose log lacks the move of the voters into it. Nodes with such logs
+    /// count by node id, and would take this one for the voter that has lost records.
     pub(super) fn would_pass_for_static_voter(&self) -> bool {
         self.kraft_version() == 0 && self.is_replaced()
     }
@@ -297,8 +297,8 @@ impl Raft {
         self.has_static_voters() || (are_unchanged() && !self.has_given_up_founding())
     }
 
-    /// Saves the voters in the log if they are new and committed. A voter that is amnesiac or behind its leader keeps those
-    /// that it has saved, because its log may lack newer ones.
+    /// Saves the voters in the log if they are new and committed. A voter that is amnesiac or behind its leader keeps
+    /// those that it has saved, because its log may lack newer ones.
     pub(super) fn save_voters(&mut self) {
         // This runs after each input, so it compares without a copy.
         let is_saved = || {
@@ -314,8 +314,8 @@ impl Raft {
         }
     }
 
-    /// Returns whether the newest voters are known to be committed. While a snapshot replaces the log, they are still those of
-    /// the old log, which may never have been committed.
+    /// Returns whether the newest voters are known to be committed. While a snapshot replaces the log, they are still
+    /// those of the old log, which may never have been committed.
     fn are_voters_committed(&self) -> bool {
         self.installing.is_none() && self.history.newest_offset() < self.committed_end()
     }
@@ -325,9 +325,10 @@ impl Raft {
         self.save_state();
     }
 
-    /// Stops an amnesiac node that needs a new directory id. The next start gives it one, because the saved quorum state has
-    /// voters. Until these are committed, the quorum may turn out to be static. Until the node has all that is committed, the
-    /// voters may have changed again: a start without a new directory id is right for one of two voters.
+    /// Stops an amnesiac node that needs a new directory id. The next start gives it one, because the saved quorum
+    /// state has voters. Until these are committed, the quorum may turn out to be static. Until the node has all that
+    /// is committed, the voters may have changed again: a start without a new directory id is right for one of two
+    /// voters.
     pub(super) fn stop_for_new_directory_id(&mut self) {
         let is_dynamic = self.kraft_version() > 0 && self.are_voters_committed();
         let needs_new_id = is_dynamic && !self.recovers_in_place() && self.has_all_committed();
@@ -420,9 +421,9 @@ impl Raft {
         silent.filter_map(|peer| self.requests.ready_at(peer)).min()
     }
 
-    /// Returns the voters to ask for their epochs. After a request to the leader has failed, the leader gets a Fetch before the
-    /// next question. It refuses the questions if its voters have changed, and this voter learns the new ones only from the
-    /// leader's log.
+    /// Returns the voters to ask for their epochs. After a request to the leader has failed, the leader gets a Fetch
+    /// before the next question. It refuses the questions if its voters have changed, and this voter learns the new
+    /// ones only from the leader's log.
     fn silent_voters(&self) -> Vec<NodeId> {
         if self.may_vote() || !self.recovers_in_place() {
             return Vec::new();

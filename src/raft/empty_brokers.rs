@@ -1,14 +1,15 @@
 //! Gives a broker with an empty metadata log a current snapshot, and nothing before it.
 //!
-//! A Java broker takes the end of what it has fetched for the high watermark (`KafkaRaftClient.updateFollowerHighWatermark`).
-//! So it may act on an old snapshot, or on the first part of the log. It then drops its newer partitions, and leads under old
-//! epochs, which makes its followers cut their logs.
+//! A Java broker takes the end of what it has fetched for the high watermark
+//! (`KafkaRaftClient.updateFollowerHighWatermark`). So it may act on an old snapshot, or on the first part of the log.
+//! It then drops its newer partitions, and leads under old epochs, which makes its followers cut their logs.
 
 use super::{Raft, role::Role};
 use crate::protocol::{NodeId, Offset, messages::fetch::FetchRequest};
 
 impl Raft {
-    /// Must be called before a Fetch request is handled. The caller must write the [wanted](Raft::wanted_snapshot_end) snapshots.
+    /// Must be called before a Fetch request is handled. The caller must write the [wanted](Raft::wanted_snapshot_end)
+    /// snapshots.
     pub fn before_fetch(
         &mut self,
         request: &FetchRequest,

@@ -192,8 +192,8 @@ impl Raft {
         }
     }
 
-    /// Returns the end of the records that replicas get. The only voter sends none that a power cut could take back. So a
-    /// replica with more records proves a loss (`identity/newer_logs.rs`).
+    /// Returns the end of the records that replicas get. The only voter sends none that a power cut could take back. So
+    /// a replica with more records proves a loss (`identity/newer_logs.rs`).
     pub(super) fn served_end(&self) -> Offset {
         match self.has_one_voter_at(self.durable_end) {
             true => self.durable_end,

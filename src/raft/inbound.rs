@@ -15,7 +15,8 @@ pub(super) struct Inbound {
 }
 
 impl Inbound {
-    /// Returns the top-level error if the sender is refused. A Java broker would stop if the partition had INVALID_REQUEST.
+    /// Returns the top-level error if the sender is refused. A Java broker would stop if the partition had
+    /// INVALID_REQUEST.
     pub fn refusal(self) -> Option<ErrorCode> {
         match self.verdict {
             Verdict::Accept | Verdict::DoNotCount(_) => None,

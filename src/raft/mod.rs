@@ -274,8 +274,8 @@ impl Raft {
         };
         let voters = &history.newest().voters;
         if let Some(leader) = state.leader.take_if(|leader| !voters.contains(*leader)) {
-            // It was removed from the voters since, or the log does not name it yet. In its epoch, this node must not vote for
-            // another candidate. Files of Kafka 3.9 do not have the vote.
+            // It was removed from the voters since, or the log does not name it yet. In its epoch, this node must not
+            // vote for another candidate. Files of Kafka 3.9 do not have the vote.
             state.voted.get_or_insert(ReplicaKey {
                 id: leader,
                 directory_id: Uuid::ZERO,
@@ -375,8 +375,9 @@ impl Raft {
         self.after_input(now);
     }
 
-    /// Handles a `peer` that does not answer a Fetch in time, nor a new connection: its process hangs, or the network is
-    /// cut. If the peer is the leader, an election starts soon. It succeeds if a majority of the voters misses the leader.
+    /// Handles a `peer` that does not answer a Fetch in time, nor a new connection: its process hangs, or the network
+    /// is cut. If the peer is the leader, an election starts soon. It succeeds if a majority of the voters misses the
+    /// leader.
     pub fn on_silence(&mut self, now: Now, peer: NodeId) {
         if self.state.leader == Some(peer) {
             self.on_leader_lost(now, LeaderLoss::Silent);
@@ -608,8 +609,8 @@ impl Raft {
         }
     }
 
-    /// Returns whether the voters in the log name another replica of this node. Since then it has taken a new directory id,
-    /// because it had lost records.
+    /// Returns whether the voters in the log name another replica of this node. Since then it has taken a new directory
+    /// id, because it had lost records.
     fn is_replaced(&self) -> bool {
         let own = self.own_key();
         let in_log = self.history.newest().in_log();
@@ -631,8 +632,8 @@ impl Raft {
         iter::once(&self.options.advertised).chain(&self.options.further_endpoints)
     }
 
-    /// Returns the leader and epoch for the response to a request in `epoch`. A Java voter would adopt them from any node.
-    /// So it learns nothing from another replica than it has addressed, nor from a node that runs alone.
+    /// Returns the leader and epoch for the response to a request in `epoch`. A Java voter would adopt them from any
+    /// node. So it learns nothing from another replica than it has addressed, nor from a node that runs alone.
     fn leader_to_tell(&self, inbound: Inbound, epoch: Epoch) -> (NodeId, Epoch) {
         let is_unrelated = match inbound.verdict {
             Verdict::DoNotCount(Doubt::OtherReplica) => true,
@@ -661,8 +662,8 @@ impl Raft {
     }
 
     /// Returns the leader of the current epoch and its endpoint for the listener on which a request arrived: the one
-    /// that the leader announced, or else the one that the voters have. Another endpoint would be of no use, because the
-    /// sender connects to it with the security protocol of this listener.
+    /// that the leader announced, or else the one that the voters have. Another endpoint would be of no use, because
+    /// the sender connects to it with the security protocol of this listener.
     fn leader_endpoint(&self, inbound: Inbound) -> Option<(NodeId, &Endpoint)> {
         let leader = self.state.leader?;
         let own = self.own_endpoints().nth(inbound.listener?)?;

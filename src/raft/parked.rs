@@ -1,7 +1,8 @@
 //! The fetches that wait for new records or a higher high watermark (long polls).
 //!
-//! Each commit is news for every broker, twice. With hundreds of brokers, that would leave no time for the voters. So observers take
-//! turns under load, and each response then has several commits. A lone change still reaches all of them at once.
+//! Each commit is news for every broker, twice. With hundreds of brokers, that would leave no time for the voters. So
+//! observers take turns under load, and each response then has several commits. A lone change still reaches all of them
+//! at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -172,8 +172,8 @@ impl Progress {
         self.observers.iter().map(|(key, replica)| (*key, replica))
     }
 
-    /// Returns the replica with this id that has fetched last. Others had another directory. A Java node with both roles
-    /// fetches as a voter.
+    /// Returns the replica with this id that has fetched last. Others had another directory. A Java node with both
+    /// roles fetches as a voter.
     pub fn newest_replica(&self, id: NodeId) -> Option<&Replica> {
         let directory_id = Uuid::ZERO;
         let from_id = self.observers.range(ReplicaKey { id, directory_id }..);

@@ -72,7 +72,8 @@ impl Raft {
             self.remember_leader_address(leader, epoch, &told);
             self.forget_found_endpoint(leader);
         }
-        // A leader adds a node that accepts this request. One that has lost records will take a new directory id instead.
+        // A leader adds a node that accepts this request. One that has lost records will take a new directory id
+        // instead.
         let must_not_be_added = !self.may_vote() && !self.is_voter();
         match error.is_ok() && (must_not_be_added || !self.is_own_key(receiver, directory_id)) {
             true => ErrorCode::INVALID_VOTER_KEY,

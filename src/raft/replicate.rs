@@ -94,8 +94,8 @@ impl Raft {
         }
     }
 
-    /// Returns the directory id for a Fetch. Static voters do not need it, but a leader may write it into the log, which
-    /// must not name a voter that has lost records (`voters/upgrade.rs`).
+    /// Returns the directory id for a Fetch. Static voters do not need it, but a leader may write it into the log,
+    /// which must not name a voter that has lost records (`voters/upgrade.rs`).
     fn told_directory_id(&self) -> Uuid {
         match self.may_vote() || !self.has_static_voters() {
             true => self.options.directory_id,

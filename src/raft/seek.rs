@@ -66,9 +66,9 @@ impl Raft {
         }
     }
 
-    /// Returns whether each new leader tells this node about itself. Leaders do so in a static quorum. But a voter that has
-    /// lost its records may not know that the voters are in the log now, and that it is no voter any more. It notices no
-    /// election when every other voter has answered its questions ([`super::amnesia`]).
+    /// Returns whether each new leader tells this node about itself. Leaders do so in a static quorum. But a voter that
+    /// has lost its records may not know that the voters are in the log now, and that it is no voter any more. It
+    /// notices no election when every other voter has answered its questions ([`super::amnesia`]).
     fn is_told_about_leaders(&self) -> bool {
         let still_asks = || !self.recovery().unheard.is_empty();
         self.has_static_voters()

@@ -147,13 +147,15 @@ impl Raft {
         self.role.as_leader()?.progress.quorum_lost_at(0)
     }
 
-    /// Returns whether a replica has fetched within [`MAX_FETCH_SILENCE_MS`]. `None` if this leader knows no Fetch of it.
+    /// Returns whether a replica has fetched within [`MAX_FETCH_SILENCE_MS`]. `None` if this leader knows no Fetch of
+    /// it.
     pub fn has_fetched_lately(&self, now: Now, id: NodeId) -> Option<bool> {
         let replica = self.role.as_leader()?.progress.newest_replica(id)?;
         Some(now.time.ms_since(replica.last_fetch?) <= MAX_FETCH_SILENCE_MS)
     }
 
-    /// Returns the end of the records that a replica has, and was told to be committed. `None` if it has not fetched lately.
+    /// Returns the end of the records that a replica has, and was told to be committed. `None` if it has not fetched
+    /// lately.
     pub fn told_commit(&self, now: Now, id: NodeId) -> Option<Offset> {
         let replica = self.fetching_replica(now, id)?;
         Some(replica.end.min(replica.told_high_watermark))

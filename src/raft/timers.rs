@@ -41,8 +41,8 @@ pub(super) struct Failures {
 }
 
 impl Raft {
-    /// Takes note that the disk needed `took_ms` to save the quorum state. A timeout that began before is extended by that
-    /// time, and by as much again for the disk of the voter that acts next.
+    /// Takes note that the disk needed `took_ms` to save the quorum state. A timeout that began before is extended by
+    /// that time, and by as much again for the disk of the voter that acts next.
     pub fn on_state_saved(&mut self, took_ms: u64) {
         let extra_ms = took_ms + took_ms.min(self.options.election_timeout_ms);
         let until = match &mut self.role {
@@ -54,8 +54,8 @@ impl Raft {
         *until = until.plus_ms(extra_ms);
     }
 
-    /// Returns how much longer than the election timeout a candidate waits. It grows with each failed election, until the
-    /// candidate waits as long as its requests do.
+    /// Returns how much longer than the election timeout a candidate waits. It grows with each failed election, until
+    /// the candidate waits as long as its requests do.
     pub(super) fn patience_ms(&self) -> u64 {
         let timeout_ms = self.options.election_timeout_ms;
         let most_ms = self.options.request_timeout_ms.saturating_sub(timeout_ms);

@@ -260,8 +260,8 @@ impl Raft {
         self.append(now, batch.expect("a LeaderChange record has a fixed form"));
     }
 
-    /// Returns the voters for the first batch of a new leader of a dynamic quorum, if the log does not have them yet, or
-    /// if they have an old endpoint of this node (`LeaderState.appendStartOfEpochControlRecords`).
+    /// Returns the voters for the first batch of a new leader of a dynamic quorum, if the log does not have them yet,
+    /// or if they have an old endpoint of this node (`LeaderState.appendStartOfEpochControlRecords`).
     fn first_voter_records(&self) -> Vec<ControlRecord> {
         let own = self.options.node_id;
         let is_first = self.history.newest_offset().known().is_none();

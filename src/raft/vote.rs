@@ -67,7 +67,8 @@ impl Raft {
     }
 
     /// Decides whether to grant a vote or pre-vote. The order of the checks is Kafka's
-    /// (`KafkaRaftClient.handleVoteRequest`), except that a voter in the log checks the receiver first ([`super::identity`]).
+    /// (`KafkaRaftClient.handleVoteRequest`), except that a voter in the log checks the receiver first
+    /// ([`super::identity`]).
     fn decide_vote(
         &mut self,
         now: Now,
@@ -124,8 +125,8 @@ impl Raft {
                 self.postpone_election(now.time.plus_ms(soon_ms));
             }
         }
-        // A candidate that still has static voters names no directory id. It may mean an earlier replica of this node, which
-        // may have promised something else.
+        // A candidate that still has static voters names no directory id. It may mean an earlier replica of this node,
+        // which may have promised something else.
         let means_static_voter = request.voter_directory_id == Uuid::ZERO;
         let is_static_voter = self.history.base().voters.size() > 0 && !self.is_replaced();
         if (means_static_voter && !is_static_voter)

@@ -1,7 +1,7 @@
 //! kraftd, a native replacement for Apache Kafka's KRaft controllers.
 //!
-//! This crate has what operators do to nodes and clusters, in reading order. It also exports the modules of the node and of
-//! the core. docs/ARCHITECTURE.md gives an overview.
+//! This crate has what operators do to nodes and clusters, in reading order. It also exports the modules of the node
+//! and of the core. docs/ARCHITECTURE.md gives an overview.
 
 pub use kraftd_node::*;
 

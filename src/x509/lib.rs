@@ -1,5 +1,6 @@
-//! Calls the verifier of X.509 certificates in AWS-LC, the library that also does the cryptography of TLS. It finds the path from
-//! a certificate to an authority, and checks signatures and the constraints on names, policies and length (RFC 5280).
+//! Calls the verifier of X.509 certificates in AWS-LC, the library that also does the cryptography of TLS. It finds the
+//! path from a certificate to an authority, and checks signatures and the constraints on names, policies and length
+//! (RFC 5280).
 //!
 //! aws-lc-rs has no safe interface to it, so this crate has all the unsafe code of kraftd. No pointer outlives a call.
 
@@ -25,8 +26,8 @@ pub enum Error {
     Other(&'static str),
 }
 
-/// Returns which of the `intermediates` lead from `leaf` to `authority`, beginning with the issuer of `leaf`. All are in DER.
-/// The caller has to check the dates of the certificates, and what they may be used for.
+/// Returns which of the `intermediates` lead from `leaf` to `authority`, beginning with the issuer of `leaf`. All are
+/// in DER. The caller has to check the dates of the certificates, and what they may be used for.
 pub fn find_path(
     leaf: &[u8],
     intermediates: &[&[u8]],
@@ -40,8 +41,8 @@ pub fn find_path(
     let (leaf, authority) = (parse(leaf)?, parse(authority)?);
     let intermediates = intermediates.iter().map(|der| parse(der));
     let intermediates = intermediates.collect::<Result<Vec<_>, _>>()?;
-    // SAFETY: Every pointer comes from an `Owned` that is still alive. The context borrows the others, and the stack borrows the
-    // certificates. Both are declared after what they borrow, so they are dropped first.
+    // SAFETY: Every pointer comes from an `Owned` that is still alive. The context borrows the others, and the stack
+    // borrows the certificates. Both are declared after what they borrow, so they are dropped first.
     unsafe {
         let store = Owned::new(sys::X509_STORE_new(), sys::X509_STORE_free)?;
         succeeded(sys::X509_STORE_add_cert(store.get(), authority.get()) == 1)?;

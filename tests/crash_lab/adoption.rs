@@ -1,5 +1,5 @@
-//! Power cuts while a Java node with both roles is adopted, and while it is given back. After each of them, at most one of the two
-//! programs can start, and either command then ends with all records and the vote.
+//! Power cuts while a Java node with both roles is adopted, and while it is given back. After each of them, at most one
+//! of the two programs can start, and either command then ends with all records and the vote.
 
 use std::{env, fs, panic, path::Path, thread};
 

@@ -1,5 +1,5 @@
-//! Power cuts while a voter becomes another replica, because it has lost records and the voters are in the log; and while
-//! the only whole log of a quorum gets a quorum of its own.
+//! Power cuts while a voter becomes another replica, because it has lost records and the voters are in the log; and
+//! while the only whole log of a quorum gets a quorum of its own.
 
 use std::{env, fs, panic, path::Path, thread};
 
@@ -160,8 +160,8 @@ fn start(root: &Path) -> (Recovered, Vec<RecordBatch>) {
     })
 }
 
-/// The others still count on what the old replica has acknowledged. So no start may go on as the old one, and all starts
-/// must be the same new one.
+/// The others still count on what the old replica has acknowledged. So no start may go on as the old one, and all
+/// starts must be the same new one.
 #[test]
 fn a_power_cut_during_a_new_directory_id_leaves_only_the_new_id() {
     let _alone = lock_exclusive();

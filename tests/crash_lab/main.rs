@@ -205,8 +205,8 @@ fn crash(seed: u64, events: &[Event], limit: u64, only: Option<u64>) -> u64 {
     made
 }
 
-/// Cuts the power at the moments after the first of these marks. `check` gets each disk and the index of the last mark, and
-/// returns which of two outcomes it has found. Returns how often it was each of them.
+/// Cuts the power at the moments after the first of these marks. `check` gets each disk and the index of the last mark,
+/// and returns which of two outcomes it has found. Returns how often it was each of them.
 fn outcomes(
     events: &[Event],
     marks: &[&str],

@@ -122,8 +122,8 @@ fn linearizable_histories_pass() {
     );
 }
 
-/// A leader that is not active yet answers dozens of requests with NOT_CONTROLLER. The read and the refusal show that none
-/// of these had an effect.
+/// A leader that is not active yet answers dozens of requests with NOT_CONTROLLER. The read and the refusal show that
+/// none of these had an effect.
 #[test]
 fn many_unknown_outcomes_are_checked_quickly() {
     use Action::*;

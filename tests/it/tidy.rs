@@ -419,6 +419,17 @@ fn lines_where(files: Vec<PathBuf>, is_wrong: impl Fn(&str) -> bool) -> Vec<Stri
     places
 }
 
+/// rustfmt does not wrap comments.
+#[test]
+fn comments_have_at_most_120_columns() {
+    let mut files = Vec::new();
+    for folder in ["src", "tests", "benches", "fuzz/fuzz_targets"] {
+        collect(&repository(folder), &mut files);
+    }
+    let is_wide = |line: &str| line.trim_start().starts_with("//") && line.chars().count() > 120;
+    assert_none("comments fit on a screen", lines_where(files, is_wide));
+}
+
 #[test]
 fn no_test_command_names_another_profile() {
     let mut files = pages();

@@ -171,7 +171,8 @@ impl Site {
         command
     }
 
-    /// Adds the last of these topics, and checks that all of them have their messages, their committed offsets and their ACL.
+    /// Adds the last of these topics, and checks that all of them have their messages, their committed offsets and
+    /// their ACL.
     #[track_caller]
     fn visit(&self, topics: &[&str]) {
         let found = run_to_end(

@@ -1,5 +1,5 @@
-//! Checks what `src/metadata/broker_quirks.rs` assumes of Java's brokers, with the oldest release that has each quirk and with
-//! the newest.
+//! Checks what `src/metadata/broker_quirks.rs` assumes of Java's brokers, with the oldest release that has each quirk
+//! and with the newest.
 
 use std::{fs, slice};
 
@@ -34,8 +34,8 @@ fn records_from(world: &World, end: Offset) -> String {
     encoded.join(" ")
 }
 
-/// A broker applies the partitions of a state before its settings. So it must have applied a new minimum before it reads an
-/// ISR that the controller judges by it.
+/// A broker applies the partitions of a state before its settings. So it must have applied a new minimum before it
+/// reads an ISR that the controller judges by it.
 #[test]
 fn brokers_apply_a_new_minimum_before_a_later_isr() {
     let mut world = World::default();
@@ -138,7 +138,8 @@ fn brokers_report_their_replicas_when_they_are_asked() {
     }
 }
 
-/// Broker 101 has all messages, and 102 is behind. If a blank disk had the proof, 101 would lead, and 102 would lose its messages.
+/// Broker 101 has all messages, and 102 is behind. If a blank disk had the proof, 101 would lead, and 102 would lose
+/// its messages.
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn brokers_prove_an_orderly_stop_only_with_their_files() {
@@ -160,7 +161,8 @@ fn brokers_prove_an_orderly_stop_only_with_their_files() {
     }
 }
 
-/// The folders are copied to a new volume without the marker of the orderly stop. The advice of `kraftd status` keeps all messages.
+/// The folders are copied to a new volume without the marker of the orderly stop. The advice of `kraftd status` keeps
+/// all messages.
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn brokers_accept_their_old_directory_id() {

@@ -102,7 +102,8 @@ fn a_killed_broker_is_fenced_at_once_and_probes_leave_no_trace() {
 struct Proxied {
     busy: BusyCluster,
     cuts: Cuts,
-    /// The three of the controllers, and the three of the brokers: the port, where it leads, and the proxy while it runs.
+    /// The three of the controllers, and the three of the brokers: the port, where it leads, and the proxy while it
+    /// runs.
     proxies: Vec<(u16, u16, Option<Proxy>)>,
 }
 

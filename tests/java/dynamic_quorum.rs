@@ -1,5 +1,5 @@
-//! A quorum with its voters in the log, from Kafka's sample files (`samples/`). One controller begins and two join. Then the
-//! leader is removed and disks are replaced, while messages flow and the metadata changes.
+//! A quorum with its voters in the log, from Kafka's sample files (`samples/`). One controller begins and two join.
+//! Then the leader is removed and disks are replaced, while messages flow and the metadata changes.
 
 use std::{
     fs::{self, Permissions},
@@ -67,8 +67,8 @@ fn a_quorum_grows_from_kafkas_file_with_both_roles() {
     assert!(cluster.controllers[0].stop(STOP_TIMEOUT).success());
 }
 
-/// Gives a node a sample file and formats it. Only the id, the directory and the ports differ from the sample, and the node
-/// listens on loopback only. The first controller is the only bootstrap server.
+/// Gives a node a sample file and formats it. Only the id, the directory and the ports differ from the sample, and the
+/// node listens on loopback only. The first controller is the only bootstrap server.
 fn format(cluster: &Cluster, node: &Node, sample: &str, arguments: &[&str]) {
     let line = |line: &str| {
         let (key, value) = line.split_once('=')?;

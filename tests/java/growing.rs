@@ -1,4 +1,5 @@
-//! Real brokers are maintained, filled and drained under traffic. With `--nocapture`, the test prints what an operator sees.
+//! Real brokers are maintained, filled and drained under traffic. With `--nocapture`, the test prints what an operator
+//! sees.
 
 use std::{collections::BTreeMap, fs, thread};
 

@@ -174,8 +174,8 @@ fn the_tutorial_works_with_the_tarball() {
     });
 }
 
-/// Follows the tutorial with a release of Kafka, whose metadata.version is `version`. `unpack` installs our folder on a host, given the host's `/opt/module` and a function that
-/// runs commands there.
+/// Follows the tutorial with a release of Kafka, whose metadata.version is `version`. `unpack` installs our folder on a
+/// host, given the host's `/opt/module` and a function that runs commands there.
 fn follow(release: &str, version: &str, unpack: impl Fn(&Path, &dyn Fn(&str))) {
     kafka::classpath(release);
     let hosts = Hosts::start(&HOSTS, PROFILE);

@@ -1,5 +1,5 @@
-//! A quorum of three loses two disks, and `kraftd recover` lets it begin anew. The controller that is left was down before,
-//! so the broker has read metadata that it lacks.
+//! A quorum of three loses two disks, and `kraftd recover` lets it begin anew. The controller that is left was down
+//! before, so the broker has read metadata that it lacks.
 
 use std::{fs, path::PathBuf, time::Duration};
 

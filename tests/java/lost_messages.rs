@@ -1,6 +1,6 @@
-//! A broker loses a disk and comes back before the broker that still has the messages. Java's controllers let it lead with
-//! an empty log, and the other cuts its own log to that: acknowledged messages are gone although one disk of two failed.
-//! kraftd's controllers do not. Both are shown, so that the difference is known to be one.
+//! A broker loses a disk and comes back before the broker that still has the messages. Java's controllers let it lead
+//! with an empty log, and the other cuts its own log to that: acknowledged messages are gone although one disk of two
+//! failed. kraftd's controllers do not. Both are shown, so that the difference is known to be one.
 
 use std::{fs, path::Path, process::Stdio, time::Duration};
 
@@ -181,7 +181,8 @@ fn give_back(node: &Node) {
     fs::write(node.properties(), changed).expect("the broker's properties");
 }
 
-/// The controller must know on which disk a replica is before one fails. Until metadata.version 3.7, brokers do not report that.
+/// The controller must know on which disk a replica is before one fails. Until metadata.version 3.7, brokers do not
+/// report that.
 #[test]
 fn brokers_report_their_old_replicas_after_an_upgrade() {
     let _turn = turn();

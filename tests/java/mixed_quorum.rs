@@ -1,5 +1,5 @@
-//! Quorums of Java's controllers and kraftd: snapshots and changes of voters under a leader of either kind, and leaders that
-//! are killed in turn.
+//! Quorums of Java's controllers and kraftd: snapshots and changes of voters under a leader of either kind, and leaders
+//! that are killed in turn.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -106,7 +106,8 @@ fn share_a_quorum(release: &'static str, voters_in_log: bool) {
     cluster.controllers[JAVA].start();
     wait_for_line(&cluster.controllers[JAVA], "after downloading snapshot");
     cluster.wait_until_caught_up(JAVA);
-    // A log that begins with a snapshot lacks the earlier records. The check must have read them before that node leads.
+    // A log that begins with a snapshot lacks the earlier records. The check must have read them before that node
+    // leads.
     follower.wait_for_a_snapshot();
     if voters_in_log {
         led_by(&mut cluster, 1, |cluster| remove_and_add(cluster, JAVA));
@@ -145,7 +146,8 @@ fn share_a_quorum(release: &'static str, voters_in_log: bool) {
     );
 }
 
-/// Returns the errors in the log of a Java controller, each with its exception. Leaves out those that any quorum has by chance.
+/// Returns the errors in the log of a Java controller, each with its exception. Leaves out those that any quorum has by
+/// chance.
 fn faults(node: &Node) -> BTreeSet<String> {
     const BY_CHANCE: [&str; 4] = [
         // A request has reached a controller that does not lead.
@@ -209,8 +211,9 @@ fn wait_until_it_votes(node: &Node) {
     });
 }
 
-/// Removes a follower from the voters and adds it again. kraftd is stopped meanwhile, because its leader is Java: 3.9.2 ends
-/// with a fatal fault if any voter answers a BeginQuorumEpoch request after its removal (`LeaderState.ensureValidVoter`).
+/// Removes a follower from the voters and adds it again. kraftd is stopped meanwhile, because its leader is Java: 3.9.2
+/// ends with a fatal fault if any voter answers a BeginQuorumEpoch request after its removal
+/// (`LeaderState.ensureValidVoter`).
 fn remove_and_add(cluster: &mut Cluster, index: usize) {
     let others: Vec<usize> = (0..3).filter(|other| *other != index).collect();
     let is_stopped = cluster.controllers[index].kind == Kind::Kraftd;
@@ -245,7 +248,8 @@ fn add(cluster: &Cluster, index: usize) {
     commit(cluster, 0, &request);
 }
 
-/// Runs a step while this controller leads. On a busy machine there may be an election meanwhile; then the step is repeated.
+/// Runs a step while this controller leads. On a busy machine there may be an election meanwhile; then the step is
+/// repeated.
 #[track_caller]
 fn led_by(cluster: &mut Cluster, index: usize, mut step: impl FnMut(&mut Cluster)) {
     const ATTEMPTS: usize = 8;
@@ -263,7 +267,8 @@ fn led_by(cluster: &mut Cluster, index: usize, mut step: impl FnMut(&mut Cluster
     panic!("controller {} does not stay the leader", index + 1);
 }
 
-/// Lets another controller lead. The third one misses a write, and then the leader fails. So the third one cannot be elected.
+/// Lets another controller lead. The third one misses a write, and then the leader fails. So the third one cannot be
+/// elected.
 fn hand_over(cluster: &mut Cluster, leader: Leader, to: usize) {
     let third = 3 - leader.index - to;
     take_away(&mut cluster.controllers[third]);

@@ -15,8 +15,8 @@ const QUORUM_TOOL: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
 const TOPIC_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
 const CONFIG_TOOL: &str = "org.apache.kafka.tools.ConfigCommand";
 
-/// Adds what makes every node and the test authenticate as `admin`. The controllers also get `users`, further options of
-/// the login module.
+/// Adds what makes every node and the test authenticate as `admin`. The controllers also get `users`, further options
+/// of the login module.
 pub fn secured(mut settings: Settings, mechanism: &str, module: &str, users: &str) -> Settings {
     let module = format!("org.apache.kafka.common.security.{module}");
     let key = format!(

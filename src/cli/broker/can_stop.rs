@@ -41,15 +41,15 @@ pub struct Arguments {
     /// With --wait: give up after this time, such as 90s or 10m.
     #[arg(long, value_name = "TIME", requires = "wait", value_parser = duration::with_unit)]
     timeout: Option<Duration>,
-    /// Accept the outage of partitions that can never spare a replica, such as those with only one. Also accepts that of a
-    /// quorum with fewer than three voters.
+    /// Accept the outage of partitions that can never spare a replica, such as those with only one. Also accepts that
+    /// of a quorum with fewer than three voters.
     #[arg(long)]
     accept_outage: bool,
     /// Say yes only if all replicas on the other brokers are in sync.
     #[arg(long)]
     all_in_sync: bool,
-    /// The minimum for topics that set none. If the metadata has a higher default, that one counts. Without either, the node's
-    /// file counts, or else 2 for topics with three or more replicas.
+    /// The minimum for topics that set none. If the metadata has a higher default, that one counts. Without either, the
+    /// node's file counts, or else 2 for topics with three or more replicas.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_insync_replicas: Option<u16>,
     /// Print one JSON object instead of text.

@@ -11,7 +11,8 @@ use super::moves::{self, maintain};
 pub enum Command {
     /// List the registered brokers, including those that are down.
     List(list::Arguments),
-    /// Exit with 0 if these brokers can stop now: no partition goes offline or falls below min.insync.replicas, and the quorum keeps its majority.
+    /// Exit with 0 if these brokers can stop now: no partition goes offline or falls below min.insync.replicas, and the
+    /// quorum keeps its majority.
     CanStop(can_stop::Arguments),
     /// Move the leaders off a broker, and keep them off until `resume`. Its replicas stay.
     Maintain(maintain::Arguments),

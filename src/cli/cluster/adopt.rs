@@ -1,5 +1,5 @@
-//! `kraftd cluster adopt`: moves the Java nodes with both roles of all hosts to kraftd, in the order that their quorum needs.
-//! It can be repeated after a failure.
+//! `kraftd cluster adopt`: moves the Java nodes with both roles of all hosts to kraftd, in the order that their quorum
+//! needs. It can be repeated after a failure.
 
 use std::{slice, time::Duration};
 
@@ -14,8 +14,8 @@ use super::{
     others, start_one, wait, wait_until_all_serve,
 };
 
-/// How long a Java node may take to stop after the quorum has lost its majority. It would wait for five minutes for a controller's
-/// permission.
+/// How long a Java node may take to stop after the quorum has lost its majority. It would wait for five minutes for a
+/// controller's permission.
 const WITHOUT_MAJORITY: Duration = Duration::from_secs(15);
 
 pub fn run(hosts: &[Host], timeout: Duration) -> Outcome {

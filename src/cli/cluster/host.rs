@@ -209,8 +209,8 @@ impl<'a> Host<'a> {
         )
     }
 
-    /// Sends a signal to the Java process of this node, and waits for its exit. That process may have been started from a copy of
-    /// the file, so it is found by its directory.
+    /// Sends a signal to the Java process of this node, and waits for its exit. That process may have been started from
+    /// a copy of the file, so it is found by its directory.
     pub fn stop_java(&self, signal: &str, wait: Duration) -> Outcome<StopOutcome> {
         let dir = shell_word(self.identity.metadata_log_dir.to_string_lossy());
         self.run_stop(&format!(

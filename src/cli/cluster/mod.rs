@@ -57,8 +57,8 @@ pub struct Arguments {
     /// The hosts with a new disk. They are formatted even if other hosts are already formatted.
     #[arg(long, value_delimiter = ',', value_name = "HOST,...")]
     new_disk: Vec<String>,
-    /// How long to wait for the nodes to start and elect a leader, or to exit. A bare number means seconds. Default: 30s,
-    /// and 5m for adopt.
+    /// How long to wait for the nodes to start and elect a leader, or to exit. A bare number means seconds. Default:
+    /// 30s, and 5m for adopt.
     #[arg(long, value_name = "TIME", value_parser = duration::or_seconds)]
     timeout: Option<Duration>,
 }

@@ -1,5 +1,5 @@
-//! The launcher: kraftd called through a link named `java`. Kafka's scripts end in `$JAVA_HOME/bin/java`, so one variable
-//! switches a controller, and all that surrounds it stays. docs/CONTAINERS.md is the manual.
+//! The launcher: kraftd called through a link named `java`. Kafka's scripts end in `$JAVA_HOME/bin/java`, so one
+//! variable switches a controller, and all that surrounds it stays. docs/CONTAINERS.md is the manual.
 //!
 //! One rule covers both directions: if a node cannot switch, the program that has its directory runs it.
 
@@ -69,8 +69,8 @@ fn perform(Call { node, format }: Call, words: &[OsString]) -> Outcome<Next> {
     }
 }
 
-/// Returns the command that repeats this call under the name kraftd, with Java's options in its environment. The command line
-/// keeps `java` and `kafka.Kafka`, by which scripts find the process.
+/// Returns the command that repeats this call under the name kraftd, with Java's options in its environment. The
+/// command line keeps `java` and `kafka.Kafka`, by which scripts find the process.
 fn again(java: &JavaCommand, words: &[OsString]) -> Outcome<Command> {
     let program = env::current_exe()?;
     if program.ends_with(LAUNCHER) {
@@ -123,7 +123,8 @@ fn start(node: &Node) -> Outcome<Next> {
     Ok(Next::Java)
 }
 
-/// Strimzi deletes Java's vote between this step and the start. So this step takes over the log, together with the vote.
+/// Strimzi deletes Java's vote between this step and the start. So this step takes over the log, together with the
+/// vote.
 fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Next> {
     let done = node.config().and_then(|config| {
         format::run(arguments)?;

@@ -17,7 +17,8 @@ pub struct Drain {
     /// The brokers to empty. They may be down.
     #[arg(value_name = "ID", required = true, value_delimiter = ',', value_parser = broker_ids::parse)]
     pub(super) brokers: Vec<NodeId>,
-    /// Let partitions end in fewer racks, or with more replicas in one rack, if there is no other place. For a lost zone.
+    /// Let partitions end in fewer racks, or with more replicas in one rack, if there is no other place. For a lost
+    /// zone.
     #[arg(long, conflicts_with = "cancel")]
     pub(super) allow_fewer_racks: bool,
     #[command(flatten)]

@@ -1,5 +1,5 @@
-//! `kraftd broker drain` and `kraftd rebalance`, and the commands for maintenance. They make a plan, show it, give it to the
-//! controller, and watch it work.
+//! `kraftd broker drain` and `kraftd rebalance`, and the commands for maintenance. They make a plan, show it, give it
+//! to the controller, and watch it work.
 
 mod arguments;
 mod cancel;

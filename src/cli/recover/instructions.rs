@@ -57,7 +57,8 @@ pub fn choice(arguments: &Arguments, histories: &[Situation], outlook: &str) -> 
     )
 }
 
-/// Says what was done, and what to do with the other controllers and with the brokers. An adopted node has an `id_offset`.
+/// Says what was done, and what to do with the other controllers and with the brokers. An adopted node has an
+/// `id_offset`.
 pub fn after(
     file: &Path,
     situation: &Situation,

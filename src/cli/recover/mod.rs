@@ -30,8 +30,8 @@ pub struct Arguments {
     /// directory, or a file of `kraftd backup`.
     #[arg(value_name = "DIR")]
     copies: Vec<PathBuf>,
-    /// The output of `kraftd storage list-partitions` on each stopped broker. If the log is older than the brokers' disks, as
-    /// a backup is, these listings keep their messages.
+    /// The output of `kraftd storage list-partitions` on each stopped broker. If the log is older than the brokers'
+    /// disks, as a backup is, these listings keep their messages.
     #[arg(long, value_name = "LISTING", num_args = 1..)]
     partitions: Vec<PathBuf>,
     /// Recover from the best of these logs, which must end at OFFSET. Everything that was committed from that offset on

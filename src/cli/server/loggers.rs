@@ -1,4 +1,5 @@
-//! The names of loggers. Users know a module as `kraftd.raft`, whichever crate has it. `tracing` calls it `kraftd_core::raft`.
+//! The names of loggers. Users know a module as `kraftd.raft`, whichever crate has it. `tracing` calls it
+//! `kraftd_core::raft`.
 
 /// Each crate with its modules. The names of submodules are not checked.
 #[rustfmt::skip]
@@ -26,7 +27,8 @@ pub fn modules() -> Vec<&'static str> {
     all
 }
 
-/// Returns the target of `tracing` for a name such as `kraftd::raft`. A filter compares prefixes, so `kraftd` means all crates.
+/// Returns the target of `tracing` for a name such as `kraftd::raft`. A filter compares prefixes, so `kraftd` means all
+/// crates.
 pub fn target(name: &str) -> String {
     let Some(path) = name.strip_prefix("kraftd::") else {
         return name.to_owned();

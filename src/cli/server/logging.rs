@@ -105,7 +105,8 @@ impl Logging {
         Ok(Logging { filter, is_json })
     }
 
-    /// Starts logging to standard output, without blocking if its reader is slow. If the node has a broker, that keeps `server.log`.
+    /// Starts logging to standard output, without blocking if its reader is slow. If the node has a broker, that keeps
+    /// `server.log`.
     pub fn start(self, has_broker: bool) -> Outcome {
         console::unblock().map_err(|error| format!("cannot start a thread: {error}"))?;
         let name = if has_broker {
@@ -143,8 +144,8 @@ impl Logging {
     }
 }
 
-/// Returns the directory for a copy of the log: the one that Java was told, or `LOG_DIR` if standard output is discarded.
-/// Strimzi names a directory, but wants no files in it.
+/// Returns the directory for a copy of the log: the one that Java was told, or `LOG_DIR` if standard output is
+/// discarded. Strimzi names a directory, but wants no files in it.
 fn log_dir() -> Option<PathBuf> {
     let environment = Environment::of_process();
     let java = JavaOptions::of(&environment);

@@ -378,8 +378,8 @@ fn unformatted(arguments: &Arguments, identity: &Identity) -> Outcome<Vec<PathBu
 }
 
 /// Locks the directory against other formats of this node, and waits if one is at work. Formats that share only other
-/// directories do not notice each other. Returns `None` if the directory cannot be locked, for example because it cannot
-/// be created: the format itself then says why.
+/// directories do not notice each other. Returns `None` if the directory cannot be locked, for example because it
+/// cannot be created: the format itself then says why.
 fn lock(metadata_log_dir: &Path) -> Outcome<Option<File>> {
     let is_formatted = || meta_properties::path(metadata_log_dir).exists();
     // A running node with both roles holds the same lock. Others of its directories may be formatted meanwhile.

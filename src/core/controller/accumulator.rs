@@ -3,10 +3,10 @@
 //!
 //! Two faults of Java's nodes decide where a metadata transaction begins in its batch:
 //!
-//! - A controller cannot start from a snapshot that ends right before a transaction (`OffsetControlManager.endLoadSnapshot`).
-//!   Snapshots end with a batch, so a NoOp record goes first.
-//! - Nodes of Kafka 3.6 to 3.9 may also write a snapshot before a transaction in the middle of a batch, and cannot continue
-//!   from there (KAFKA-17713). While the metadata.version admits such nodes, the transaction goes first.
+//! - A controller cannot start from a snapshot that ends right before a transaction
+//!   (`OffsetControlManager.endLoadSnapshot`). Snapshots end with a batch, so a NoOp record goes first.
+//! - Nodes of Kafka 3.6 to 3.9 may also write a snapshot before a transaction in the middle of a batch, and cannot
+//!   continue from there (KAFKA-17713). While the metadata.version admits such nodes, the transaction goes first.
 //!
 //! An atomic operation has a transaction only at its end, and only with features of Kafka 4.
 
@@ -32,8 +32,8 @@ const LIMITS: Limits = Limits {
     record_bytes: MAX_BATCH_BYTES,
 };
 
-/// Without a linger time, the records of administrators wait at most this long for the commit of earlier ones. The followers could not
-/// fetch them before anyway, and one batch costs every node less than many.
+/// Without a linger time, the records of administrators wait at most this long for the commit of earlier ones. The
+/// followers could not fetch them before anyway, and one batch costs every node less than many.
 const MAX_WAIT_FOR_COMMIT_MS: u64 = 2;
 /// A larger operation would gain nothing by waiting.
 const FEW_RECORDS: i32 = 16;

@@ -245,8 +245,8 @@ impl Controller {
         }
     }
 
-    /// Returns the voters to write into the log, if this is the request that moves them there. Fails if they cannot be moved,
-    /// also if the request only asks that.
+    /// Returns the voters to write into the log, if this is the request that moves them there. Fails if they cannot be
+    /// moved, also if the request only asks that.
     fn voters_for_log(&self, now: Now, request: &Request) -> Result<Option<VoterSet>, ApiError> {
         let Request::UpdateFeatures(request) = request else {
             return Ok(None);

@@ -1,6 +1,6 @@
 //! The table of the APIs that a controller serves: the versions of each API, how long a request may wait, the right
-//! that its sender needs, its handler, its error response, and its limits. ApiVersions responses are derived from this table, and
-//! so is docs/APIS.md. A request for any other API closes the connection.
+//! that its sender needs, its handler, its error response, and its limits. ApiVersions responses are derived from this
+//! table, and so is docs/APIS.md. A request for any other API closes the connection.
 //!
 //! Some clients send requests for APIs that no node has advertised, and brokers forward them. Every API that
 //! brokers forward has a row, even if all its requests are refused. The client can then show an error, while a
@@ -92,7 +92,8 @@ pub(super) enum Handler {
     Read(Read),
     /// Handles the request that is inside this one.
     Envelope,
-    /// Refuses every request with UNKNOWN_SERVER_ERROR. Java's controllers advertise the API, but only brokers serve it.
+    /// Refuses every request with UNKNOWN_SERVER_ERROR. Java's controllers advertise the API, but only brokers serve
+    /// it.
     BrokersOnly,
 }
 

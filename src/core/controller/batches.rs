@@ -42,7 +42,8 @@ impl Batcher {
         self.base_offset.plus(self.builder.count() as i64)
     }
 
-    /// Adds a record. If the current batch has no room for it, the record begins a new one, and the full one is returned.
+    /// Adds a record. If the current batch has no room for it, the record begins a new one, and the full one is
+    /// returned.
     pub fn push(
         &mut self,
         record: &MetadataRecord,

@@ -1,5 +1,5 @@
-//! Connects the evidence about the [processes](crate::metadata::brokers::processes) of brokers to the caller's sockets, and to
-//! the fencing.
+//! Connects the evidence about the [processes](crate::metadata::brokers::processes) of brokers to the caller's sockets,
+//! and to the fencing.
 
 use std::mem::discriminant;
 
@@ -20,8 +20,8 @@ use crate::{
 };
 
 impl Controller {
-    /// Must be called when an authorized sender begins to use a connection in the name of a registered broker, before its
-    /// request is handled. Must be called again when that connection ends.
+    /// Must be called when an authorized sender begins to use a connection in the name of a registered broker, before
+    /// its request is handled. Must be called again when that connection ends.
     pub fn on_broker_connection(&mut self, now: Now, session: Session, event: ConnectionEvent) {
         let verdict = self.processes.on_connection(now.time, session, event);
         self.on_verdict(now, session, verdict);
@@ -39,7 +39,8 @@ impl Controller {
         active.is_some_and(|it| it.leader.deaths.is_dead(session))
     }
 
-    /// Returns whether this controller would fence each unfenced broker at once if it crashed. A standby returns no entries.
+    /// Returns whether this controller would fence each unfenced broker at once if it crashed. A standby returns no
+    /// entries.
     pub(super) fn crash_detections(&self, now: Now) -> Detections {
         let brokers = self.stable_state().brokers.iter();
         let unfenced = brokers.filter(|(_, it)| self.is_active() && !it.fenced);
@@ -54,7 +55,8 @@ impl Controller {
         unfenced.map(|(id, _)| (id, detection(id))).collect()
     }
 
-    /// Adds the crash detections and the colocated broker to the response that raft has just given to a DescribeQuorum request.
+    /// Adds the crash detections and the colocated broker to the response that raft has just given to a DescribeQuorum
+    /// request.
     pub(super) fn describe_brokers(&mut self, now: Now, asked: Token) {
         let detections = self.crash_detections(now);
         for effect in &mut self.effects {
@@ -152,8 +154,8 @@ impl Controller {
         doubt
     }
 
-    /// Whether a broker is connected, and has fetched lately. The sockets of a hung broker stay open. Until the first Fetch of
-    /// a broker, a heartbeat that is not overdue counts.
+    /// Whether a broker is connected, and has fetched lately. The sockets of a hung broker stay open. Until the first
+    /// Fetch of a broker, a heartbeat that is not overdue counts.
     fn is_responsive(&self, now: Now, session: Session) -> bool {
         let overdue_ms = self.options.broker_heartbeat_interval_ms + MAX_FETCH_SILENCE_MS;
         let sessions = self.active.as_ref().map(|it| &it.leader.sessions);

@@ -36,13 +36,14 @@ pub enum Effect {
         id: OffsetAndEpoch,
         batches: SnapshotBatches,
     },
-    /// Probes a listener of a broker. The caller reports the result with [`Controller::on_probe`](super::Controller::on_probe).
+    /// Probes a listener of a broker. The caller reports the result with
+    /// [`Controller::on_probe`](super::Controller::on_probe).
     Probe(Probe),
     /// Plans a drain or a rebalance. Asynchronous, on another thread. The caller reports the result with
     /// [`Controller::on_planned`](super::Controller::on_planned).
     Plan(Box<PlanJob>),
-    /// The controller has paused a large operation. The caller passes on the waiting inputs of the quorum and of brokers,
-    /// and then calls [`Controller::on_resume`](super::Controller::on_resume).
+    /// The controller has paused a large operation. The caller passes on the waiting inputs of the quorum and of
+    /// brokers, and then calls [`Controller::on_resume`](super::Controller::on_resume).
     Resume,
 }
 

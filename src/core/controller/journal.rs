@@ -1,5 +1,5 @@
-//! Keeps the committed batches until another thread takes them, and puts them into words (`metadata::changes`). So a commit
-//! waits for neither the words nor the disk that stores them.
+//! Keeps the committed batches until another thread takes them, and puts them into words (`metadata::changes`). So a
+//! commit waits for neither the words nor the disk that stores them.
 
 use std::mem;
 

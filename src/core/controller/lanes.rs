@@ -7,7 +7,8 @@ use crate::time::Time;
 
 /// An input that has waited this long may overtake the inputs of more urgent lanes.
 const PATIENCE_MS: u64 = 20;
-/// If an input has kept others waiting, its lane does not overtake for this many times as long. So it gets up to a quarter of the time.
+/// If an input has kept others waiting, its lane does not overtake for this many times as long. So it gets up to a
+/// quarter of the time.
 const PAUSE_FACTOR: u32 = 3;
 /// Pauses add up, and count only beyond this time. So many short inputs can overtake in a row.
 const CREDIT: Duration = Duration::from_millis(3);
@@ -28,8 +29,8 @@ pub enum Lane {
 }
 
 impl Lane {
-    /// The lane of [`Effect::Resume`](super::Effect::Resume). Voters and brokers begin each connection with ApiVersions, which
-    /// waits in this lane, too. So they can connect during a large operation.
+    /// The lane of [`Effect::Resume`](super::Effect::Resume). Voters and brokers begin each connection with
+    /// ApiVersions, which waits in this lane, too. So they can connect during a large operation.
     pub const OF_RESUME: Lane = Lane::Broker;
 }
 

@@ -1,7 +1,8 @@
 //! Permits a broker in a controlled shutdown to stop as soon as the other brokers know the new leaders.
 //!
-//! In Kafka, it waits for a heartbeat of each other broker, and then for its own next one: two rounds of up to two seconds.
-//! Here the Fetch requests of the others count, too, and the heartbeat of the leaving broker waits for its permission.
+//! In Kafka, it waits for a heartbeat of each other broker, and then for its own next one: two rounds of up to two
+//! seconds. Here the Fetch requests of the others count, too, and the heartbeat of the leaving broker waits for its
+//! permission.
 
 use std::mem;
 
@@ -16,7 +17,8 @@ use crate::{
     time::{Now, Time},
 };
 
-/// Any input may be the news that a heartbeat waits for. A check examines all brokers, so a pause follows it: a millisecond for this many.
+/// Any input may be the news that a heartbeat waits for. A check examines all brokers, so a pause follows it: a
+/// millisecond for this many.
 const BROKERS_PER_PAUSE_MS: usize = 100;
 
 /// The heartbeats that wait for a permission.
@@ -75,8 +77,8 @@ impl HeldHeartbeats {
 }
 
 impl Controller {
-    /// If this is the heartbeat of a broker that will soon be permitted to stop, returns until when it should wait. It waits
-    /// for at most half of the heartbeat interval: an older heartbeat would be refused.
+    /// If this is the heartbeat of a broker that will soon be permitted to stop, returns until when it should wait. It
+    /// waits for at most half of the heartbeat interval: an older heartbeat would be refused.
     pub(super) fn hold_until(
         &mut self,
         now: Now,

@@ -17,7 +17,8 @@ use crate::{
 pub const MAX_ITEMS: usize = 25_000;
 /// The same for elections and ACLs. Tools name all of them, and most need no work.
 pub const MAX_CHEAP_ITEMS: usize = 100_000;
-/// A resource with this many settings counts as one item. MirrorMaker sends all settings of all its topics in one request.
+/// A resource with this many settings counts as one item. MirrorMaker sends all settings of all its topics in one
+/// request.
 const USUAL_SETTINGS: usize = 64;
 /// The names and hosts of all listeners of a voter. They fit into a record, also in upper case.
 const MAX_LISTENER_BYTES: usize = 10_000;
@@ -27,7 +28,8 @@ const MAX_LISTENER_BYTES: usize = 10_000;
 pub(super) struct Limits {
     /// The memory of all lists, when decoded.
     list_bytes: usize,
-    /// The most items, and how to count them. The requests of brokers have none: a broker would repeat a refused one for ever.
+    /// The most items, and how to count them. The requests of brokers have none: a broker would repeat a refused one
+    /// for ever.
     items: Option<(usize, Size)>,
     listener_bytes: Option<Size>,
 }
@@ -66,8 +68,8 @@ impl Limits {
     }
 }
 
-/// Decodes the body of a request, unless its lists take too much memory. Even the refusal of such a request would take too long,
-/// because it repeats each item.
+/// Decodes the body of a request, unless its lists take too much memory. Even the refusal of such a request would take
+/// too long, because it repeats each item.
 pub fn decode(key: ApiKey, version: i16, reader: &mut Reader) -> Result<Request, Malformed> {
     reader.limit_budget(apis::find(key).map_or(USUAL, |api| api.limits).list_bytes);
     Request::decode(key, version, reader)

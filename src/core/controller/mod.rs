@@ -389,7 +389,8 @@ impl Controller {
     }
 
     /// Returns whether this controller needs only a moment for a step of replication: a Fetch, a response with at most
-    /// [`MAX_QUICK_REPLAY_BYTES`] of records, or a completed sync. Otherwise the step may make it replay much, or activate it.
+    /// [`MAX_QUICK_REPLAY_BYTES`] of records, or a completed sync. Otherwise the step may make it replay much, or
+    /// activate it.
     pub fn next_step_is_quick(&self) -> bool {
         let is_activating = self.raft.is_leader() && !self.is_active();
         let replayed_end = self.replayed.end().offset;

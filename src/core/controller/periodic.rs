@@ -10,8 +10,8 @@ use crate::{
 /// Pause before a task runs again if there was more to do than one run may do.
 const AGAIN_SOON_MS: u64 = 10;
 
-/// After a run, all tasks rest for as long as it took, up to this time. Otherwise a slow task would be due again at once, and
-/// would run before each input.
+/// After a run, all tasks rest for as long as it took, up to this time. Otherwise a slow task would be due again at
+/// once, and would run before each input.
 const MAX_REST_MS: u64 = 200;
 
 /// How often each task runs. Names are those of `server.properties`.
@@ -110,7 +110,8 @@ impl Periodic {
         let mut due: BTreeMap<Task, Time> = interval_ms.iter().map(first).collect();
         due.insert(Task::FinishElections, now.time);
         due.insert(Task::AskForDirectories, now.time);
-        // The previous controller may have fenced a broker early. Unclean elections wait until its session would have ended.
+        // The previous controller may have fenced a broker early. Unclean elections wait until its session would have
+        // ended.
         if let Some(at) = due.get_mut(&Task::ElectMissingLeaders) {
             *at = now.time.plus_ms(session_timeout_ms);
         }

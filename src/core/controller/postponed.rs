@@ -1,8 +1,8 @@
 //! Lets a standby copy a large operation before it replays it. The leader waits for the copy, but not for the replay,
 //! which takes longer.
 //!
-//! A few records take long although they are short. Their replay is postponed by a moment, so that a timer starts it, and not an
-//! input that should be quick.
+//! A few records take long although they are short. Their replay is postponed by a moment, so that a timer starts it,
+//! and not an input that should be quick.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Holds the response to a forwarded write until the forwarding broker has the commit. Its client often asks that broker about
-//! the change at once.
+//! Holds the response to a forwarded write until the forwarding broker has the commit. Its client often asks that
+//! broker about the change at once.
 
 use super::{caller::ReplyTo, effect::Effect};
 use crate::{

@@ -44,8 +44,8 @@ pub(super) struct View<'a> {
     pub(super) access: Access<'a>,
 }
 
-/// SaslHandshake (17): this request gets here only if it is not part of an authentication, for example because the listener has
-/// none. The client gets an error, because it would take a closed connection for a network failure
+/// SaslHandshake (17): this request gets here only if it is not part of an authentication, for example because the
+/// listener has none. The client gets an error, because it would take a closed connection for a network failure
 /// (`ControllerApis.handleSaslHandshakeRequest`).
 pub(super) fn sasl_handshake(_: &View, _: &SaslHandshakeRequest) -> SaslHandshakeResponse {
     SaslHandshakeResponse {

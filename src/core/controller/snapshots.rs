@@ -90,8 +90,8 @@ pub(super) struct Snapshots {
     bytes_since: u64,
     /// When the newest snapshot was begun, or when this process started.
     since: Time,
-    /// Whether a metadata transaction begins right after the newest snapshot. A Java controller cannot start from such a
-    /// snapshot, so another one is due.
+    /// Whether a metadata transaction begins right after the newest snapshot. A Java controller cannot start from such
+    /// a snapshot, so another one is due.
     precedes_transaction: bool,
 }
 
@@ -137,8 +137,8 @@ impl Snapshots {
     }
 
     /// Begins a snapshot of the committed part of the log, if one is due. A snapshot ends at the end of a batch,
-    /// outside metadata transactions. Only one is written at a time. `voters` returns the records about the voters at the
-    /// end of the snapshot. A broker may wait for a snapshot that reaches `wanted_end`.
+    /// outside metadata transactions. Only one is written at a time. `voters` returns the records about the voters at
+    /// the end of the snapshot. A broker may wait for a snapshot that reaches `wanted_end`.
     pub(super) fn begin(
         &mut self,
         now: Now,

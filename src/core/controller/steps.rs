@@ -1,13 +1,13 @@
 //! Writes a [`Transition`] in steps, so that the active controller serves the quorum while it changes millions of
 //! partitions. The followers copy one step while the leader makes the next.
 //!
-//! Requests that change metadata wait until the last step is written, and so do periodic tasks. So the partitions get the same
-//! records as from one large step.
+//! Requests that change metadata wait until the last step is written, and so do periodic tasks. So the partitions get
+//! the same records as from one large step.
 //!
-//! If another controller takes over in between, the log has only the first steps. A fencing continues when the broker asks for
-//! it again or its new session times out, and a shutdown continues at the broker's next heartbeat. After an unfencing, the new
-//! controller elects the missing leaders by itself. A registration, a removal and the failure of a disk are on record only after
-//! their last step, so their senders repeat them.
+//! If another controller takes over in between, the log has only the first steps. A fencing continues when the broker
+//! asks for it again or its new session times out, and a shutdown continues at the broker's next heartbeat. After an
+//! unfencing, the new controller elects the missing leaders by itself. A registration, a removal and the failure of a
+//! disk are on record only after their last step, so their senders repeat them.
 
 use std::mem;
 

@@ -49,8 +49,8 @@ pub enum Usage {
     /// The key names a Java class that makes decisions. Any class except the default one stops the start of a
     /// controller, because without the class the decisions would be different.
     JavaClass,
-    /// The key selects a Java component for TLS or SASL. On a controller listener with that protocol, it stops the start unless
-    /// kraftd does the work of that component.
+    /// The key selects a Java component for TLS or SASL. On a controller listener with that protocol, it stops the
+    /// start unless kraftd does the work of that component.
     JavaSecurity,
 }
 

@@ -1,5 +1,5 @@
-//! Translates a regular expression of Java (`java.util.regex.Pattern`) for fancy-regex. The two look alike, but in Java `\w`, `\d`,
-//! `\s` and `(?i)` know only ASCII. Otherwise a name with the Kelvin sign would pass for one with a K.
+//! Translates a regular expression of Java (`java.util.regex.Pattern`) for fancy-regex. The two look alike, but in Java
+//! `\w`, `\d`, `\s` and `(?i)` know only ASCII. Otherwise a name with the Kelvin sign would pass for one with a K.
 //!
 //! What has no exact translation is refused.
 

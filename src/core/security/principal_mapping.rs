@@ -137,8 +137,8 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     Some((&text[..at], &text[at + 1..]))
 }
 
-/// Returns whether a replacement has a dollar sign without a number or the name of a group. Java fails when it applies such a
-/// rule.
+/// Returns whether a replacement has a dollar sign without a number or the name of a group. Java fails when it applies
+/// such a rule.
 fn has_illegal_reference(replacement: &str, pattern: &Regex) -> bool {
     let mut letters = replacement.chars().peekable();
     while let Some(letter) = letters.next() {
@@ -163,8 +163,8 @@ fn group_name(letters: &mut Peekable<Chars>) -> Option<String> {
     Some(letters.take_while(|letter| *letter != '}').collect())
 }
 
-/// Replaces all matches as Java does (`String.replaceAll`). After a match, Java also replaces the empty text behind it if
-/// the pattern matches that. Returns `None` if the pattern takes too long.
+/// Replaces all matches as Java does (`String.replaceAll`). After a match, Java also replaces the empty text behind it
+/// if the pattern matches that. Returns `None` if the pattern takes too long.
 fn replace_all(text: &str, pattern: &Regex, replacement: &str) -> Option<String> {
     let (mut replaced, mut end, mut next) = (String::new(), 0, 0);
     while next <= text.len()
@@ -183,8 +183,8 @@ fn replace_all(text: &str, pattern: &Regex, replacement: &str) -> Option<String>
     Some(replaced)
 }
 
-/// Writes a replacement: `$1` stands for the first group, `${NAME}` for the one with that name, and a backslash takes the next letter as it is. Kafka leaves
-/// numbers without a group as they are.
+/// Writes a replacement: `$1` stands for the first group, `${NAME}` for the one with that name, and a backslash takes
+/// the next letter as it is. Kafka leaves numbers without a group as they are.
 fn expand(replacement: &str, found: &Captures<str>, out: &mut String) {
     let mut letters = replacement.chars().peekable();
     while let Some(letter) = letters.next() {

@@ -12,8 +12,8 @@ pub struct QuorumState {
     /// The leader of `epoch`, as far as this node knows.
     pub leader: Option<NodeId>,
     pub standing: Standing,
-    /// The newest committed voters that the log had while it was whole. Empty if they are static. After damage they decide how
-    /// the node restarts.
+    /// The newest committed voters that the log had while it was whole. Empty if they are static. After damage they
+    /// decide how the node restarts.
     pub voters: Vec<ReplicaKey>,
     pub origin: Origin,
     pub parent: Option<Parent>,

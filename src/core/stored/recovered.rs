@@ -20,8 +20,8 @@ pub struct Recovered {
     /// The records about the voters in the log and in the snapshot before it, with their offsets. Those with which the
     /// directory was formatted have no offset.
     pub voters: Vec<(Offset, ControlRecord)>,
-    /// The directory id that the node has taken because its log had lost records, and the quorum keeps its voters in the
-    /// log. `None` if it still has the one from the configured directory.
+    /// The directory id that the node has taken because its log had lost records, and the quorum keeps its voters in
+    /// the log. `None` if it still has the one from the configured directory.
     pub directory_id: Option<Uuid>,
 }
 

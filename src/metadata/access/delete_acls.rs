@@ -10,7 +10,8 @@ use crate::{
     security::{Acl, AclFilter, Operation, PatternType, Permission, ResourceType},
 };
 
-/// How many entries the filters of one request may examine, and how many they may select. An entry counts for each filter.
+/// How many entries the filters of one request may examine, and how many they may select. An entry counts for each
+/// filter.
 const MAX_EXAMINED: usize = 2_000_000;
 const MAX_SELECTED: usize = 100_000;
 

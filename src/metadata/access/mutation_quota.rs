@@ -27,8 +27,8 @@ pub struct MutationQuota {
 }
 
 impl MutationQuota {
-    /// From API version `strict_since` on, a client that has used up its quota gets errors. Older clients do not know the
-    /// error, and only have to pause.
+    /// From API version `strict_since` on, a client that has used up its quota gets errors. Older clients do not know
+    /// the error, and only have to pause.
     pub fn of_sender(state: &State, cx: &Cx, strict_since: i16) -> MutationQuota {
         let sender = cx.access.sender().filter(|_| cx.options.has_client_quotas);
         let quota = sender.and_then(|sender| state.quotas.of_sender(sender, KEY));

@@ -1,5 +1,5 @@
-//! Whether the active controller would fence a broker at once if it crashed now. `kraftd status` and `kraftd broker list` ask
-//! for that in a tagged field of DescribeQuorum, which Java's controllers skip.
+//! Whether the active controller would fence a broker at once if it crashed now. `kraftd status` and
+//! `kraftd broker list` ask for that in a tagged field of DescribeQuorum, which Java's controllers skip.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,8 @@ const TAG: u32 = 10_000;
 /// An entry for each unfenced broker.
 pub type Detections = BTreeMap<NodeId, Detection>;
 
-/// All values but the first say why the controller would wait for the session. Scripts read the names, so they must not change.
+/// All values but the first say why the controller would wait for the session. Scripts read the names, so they must not
+/// change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Detection {

@@ -1,8 +1,8 @@
 //! Fences brokers that do not ask for it: when their session times out, or earlier if their process is
 //! [provably dead](super::processes).
 //!
-//! A broker that is fenced by mistake cuts its logs, and loses what it has acknowledged with `acks=1`. So the controller acts
-//! early only if it has no reason to suspect itself, and if the cluster can spare the broker.
+//! A broker that is fenced by mistake cuts its logs, and loses what it has acknowledged with `acks=1`. So the
+//! controller acts early only if it has no reason to suspect itself, and if the cluster can spare the broker.
 
 use std::collections::BTreeSet;
 
@@ -83,8 +83,9 @@ fn fence(state: &State, cx: &mut Cx<'_>, id: NodeId, cause: FencingCause) -> Tra
     transition
 }
 
-/// Returns why a broker whose process is dead must not be fenced now. A broker `is_responsive` if it is connected to this node, and
-/// has fetched lately. When many brokers die, this runs for each check of each one, so it ends at the first reason.
+/// Returns why a broker whose process is dead must not be fenced now. A broker `is_responsive` if it is connected to
+/// this node, and has fetched lately. When many brokers die, this runs for each check of each one, so it ends at the
+/// first reason.
 pub(crate) fn doubt(
     state: &State,
     leader: &LeaderState,

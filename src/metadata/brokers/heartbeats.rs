@@ -127,8 +127,8 @@ pub fn broker_heartbeat(
     Ok(Outcome::in_steps(transition, response))
 }
 
-/// Whether the process is fenced for good, because it has asked to stop. The log shows that only if the broker had to hand
-/// over leaderships.
+/// Whether the process is fenced for good, because it has asked to stop. The log shows that only if the broker had to
+/// hand over leaderships.
 fn has_stopped(cx: &Cx<'_>, id: NodeId, broker: &Broker) -> bool {
     broker.fenced && (broker.in_controlled_shutdown || cx.leader.progress.may_stop(id))
 }

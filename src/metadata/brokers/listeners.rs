@@ -1,17 +1,19 @@
-//! Whether a listener of a broker answers this node, and at which address. Only the refusal of such an address is evidence of
-//! a death (see [`processes`](super::processes)).
+//! Whether a listener of a broker answers this node, and at which address. Only the refusal of such an address is
+//! evidence of a death (see [`processes`](super::processes)).
 
 use core::net::SocketAddr;
 
 use super::Session;
 use crate::{protocol::records::BrokerEndpoint, time::Time};
 
-/// The first and the longest pause after a greeting has failed. A broker opens its listeners some time after it is unfenced.
+/// The first and the longest pause after a greeting has failed. A broker opens its listeners some time after it is
+/// unfenced.
 const RETRY_MS: (u64, u64) = (100, 300_000);
 /// How often an address that has answered is visited. The addresses of load balancers change.
 const VISIT_EVERY_MS: u64 = 10_000;
-/// An address is forgotten once the pause between retries exceeds this: the first value if it refuses, else the second. That is
-/// after about three seconds, which is longer than a failover, and after about twenty, which is longer than a session.
+/// An address is forgotten once the pause between retries exceeds this: the first value if it refuses, else the second.
+/// That is after about three seconds, which is longer than a failover, and after about twenty, which is longer than a
+/// session.
 const FORGET_AFTER_RETRY_MS: (u64, u64) = (1_500, 10_000);
 /// The longest pause between retries if the listener has answered before.
 const MAX_RETRY_OF_KNOWN_MS: u64 = 15_000;
@@ -45,7 +47,8 @@ pub enum ProbeResult {
     /// This address has sent at least one byte.
     Answered(SocketAddr),
     Refused,
-    /// The other side has accepted the connection, and has closed it without an answer. A proxy does that for a dead broker.
+    /// The other side has accepted the connection, and has closed it without an answer. A proxy does that for a dead
+    /// broker.
     Closed,
     /// Anything else, such as a timeout. The broker may be paused, or out of reach.
     Nothing,
@@ -94,7 +97,8 @@ impl Listener {
         self.is_current || self.concluded_at >= Some(since)
     }
 
-    /// Brings the next greeting forward if the listener is not [known](Listener::is_known_since), and none is in flight.
+    /// Brings the next greeting forward if the listener is not [known](Listener::is_known_since), and none is in
+    /// flight.
     pub fn greet_unless_known(&mut self, now: Time, since: Time) {
         if !self.is_known_since(since) {
             self.due = self.due.map(|due| due.min(now));
@@ -120,7 +124,8 @@ impl Listener {
         Some(self.probe(session, kind, index as u64))
     }
 
-    /// Handles the result of a greeting or a visit. If the broker `may_be_dead`, a failure says nothing about the address.
+    /// Handles the result of a greeting or a visit. If the broker `may_be_dead`, a failure says nothing about the
+    /// address.
     pub fn on_result(&mut self, now: Time, probe: &Probe, result: ProbeResult, may_be_dead: bool) {
         self.concluded_at = Some(self.asked_at);
         let (name, id) = (&self.endpoint.name, probe.session.0);

@@ -6,10 +6,10 @@
 //! 2. An address that has answered a probe under this broker epoch now refuses connections.
 //! 3. Every other such address refuses, too, or closes the connection without an answer.
 //!
-//! Closed connections alone prove nothing, because proxies restart. A refusal alone also proves nothing, because an advertised
-//! address may lead elsewhere from here. So every controller keeps track of the [listeners](super::listeners) that answer it. The
-//! active one *checks* these for as long as their broker has no connection. A new active controller therefore checks all
-//! brokers, until they have found it.
+//! Closed connections alone prove nothing, because proxies restart. A refusal alone also proves nothing, because an
+//! advertised address may lead elsewhere from here. So every controller keeps track of the
+//! [listeners](super::listeners) that answer it. The active one *checks* these for as long as their broker has no
+//! connection. A new active controller therefore checks all brokers, until they have found it.
 
 use core::net::SocketAddr;
 use std::{
@@ -28,11 +28,11 @@ use crate::{metadata::partitions::balance::DEFAULT_INTERVAL_MS, time::Time};
 
 /// Further listeners of a broker are not probed.
 const MAX_LISTENERS: usize = 8;
-/// The shortest and the longest pause before a check. If the fault is on this side, the connections of other brokers close
-/// during the first pause.
+/// The shortest and the longest pause before a check. If the fault is on this side, the connections of other brokers
+/// close during the first pause.
 const CHECK_PAUSE_MS: (u64, u64) = (10, 40);
-/// After an answer, the pause is at least this long for each broker that is being checked. That limits the probes after a
-/// failover.
+/// After an answer, the pause is at least this long for each broker that is being checked. That limits the probes after
+/// a failover.
 const PAUSE_PER_BROKER_MS: u64 = 10;
 /// The same without an answer. Hundreds of dead brokers must not keep the controller from the live ones.
 const PAUSE_PER_SILENT_BROKER_MS: u64 = 1;
@@ -61,7 +61,8 @@ pub struct Processes {
 pub enum ConnectionEvent {
     /// Its first request has arrived, and is a heartbeat.
     Heartbeats,
-    /// Its first request has arrived, and is a Fetch. That may come from the next process, which fetches before it registers.
+    /// Its first request has arrived, and is a Fetch. That may come from the next process, which fetches before it
+    /// registers.
     Fetches,
     ClosedByPeer,
     /// This node has closed it, or has given up on it.
@@ -222,7 +223,8 @@ impl Processes {
             .is_some_and(|it| it.connections > 0)
     }
 
-    /// Returns the processes that have lately begun after a controlled shutdown, and that answer at all their listeners.
+    /// Returns the processes that have lately begun after a controlled shutdown, and that answer at all their
+    /// listeners.
     pub fn restarted(&self, now: Time) -> Vec<Session> {
         let is_recent = |since| now.ms_since(since) < DEFAULT_INTERVAL_MS;
         let restarted = self.unfenced().filter(|((id, _), it)| {
@@ -256,8 +258,8 @@ impl Processes {
         unfenced.map(|(session, it)| (*session, it))
     }
 
-    /// Returns the addresses that have answered for several brokers: shared proxies, or `localhost`. They prove nothing about
-    /// one of these brokers.
+    /// Returns the addresses that have answered for several brokers: shared proxies, or `localhost`. They prove nothing
+    /// about one of these brokers.
     fn shared_addresses(&self) -> &BTreeSet<SocketAddr> {
         self.shared.get_or_init(|| {
             let (mut first_users, mut shared) = (BTreeMap::new(), BTreeSet::new());

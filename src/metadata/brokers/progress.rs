@@ -1,4 +1,5 @@
-//! How far each broker has applied the metadata, and how far its controlled shutdown has come (`BrokerHeartbeatManager`).
+//! How far each broker has applied the metadata, and how far its controlled shutdown has come
+//! (`BrokerHeartbeatManager`).
 
 use std::collections::BTreeMap;
 
@@ -8,8 +9,9 @@ use crate::{
     time::Time,
 };
 
-/// When the other brokers have fetched the records of a controlled shutdown, they get this long to apply them: at least, at
-/// most, and a millisecond more for this many partitions. Meanwhile the old leader tells clients the new ones (KIP-951).
+/// When the other brokers have fetched the records of a controlled shutdown, they get this long to apply them: at
+/// least, at most, and a millisecond more for this many partitions. Meanwhile the old leader tells clients the new ones
+/// (KIP-951).
 const GRACE_MS: (u64, u64) = (100, 800);
 const PARTITIONS_PER_GRACE_MS: u64 = 5;
 
@@ -62,8 +64,8 @@ impl Progress {
         offsets.min().unwrap_or(Some(Offset(i64::MAX)))
     }
 
-    /// Starts the controlled shutdown of a broker, whose records end at `offset` and change this many partitions. Later calls
-    /// do not change the offset (KAFKA-14292).
+    /// Starts the controlled shutdown of a broker, whose records end at `offset` and change this many partitions. Later
+    /// calls do not change the offset (KAFKA-14292).
     pub fn on_controlled_shutdown(&mut self, id: NodeId, offset: Offset, partitions: usize) {
         let grace_ms = GRACE_MS.0 + partitions as u64 / PARTITIONS_PER_GRACE_MS;
         self.shutdowns.entry(id).or_insert(Shutdown::Waiting {
@@ -81,7 +83,8 @@ impl Progress {
         }
     }
 
-    /// Records that all active brokers have fetched the records of a controlled shutdown. Returns when the broker may stop.
+    /// Records that all active brokers have fetched the records of a controlled shutdown. Returns when the broker may
+    /// stop.
     pub fn on_shutdown_fetched(&mut self, id: NodeId, now: Time) -> Option<Time> {
         match self.shutdowns.get_mut(&id)? {
             Shutdown::Waiting {

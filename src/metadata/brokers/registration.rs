@@ -169,8 +169,9 @@ fn check(state: &State, cx: &Cx<'_>, request: &BrokerRegistrationRequest) -> Res
     })
 }
 
-/// Whether the `known` process of a broker may be replaced before its session has ended. That takes it out of its ISRs, so the
-/// doubts against an early fencing apply. The limit of a third does not apply if the new process has the old directories.
+/// Whether the `known` process of a broker may be replaced before its session has ended. That takes it out of its ISRs,
+/// so the doubts against an early fencing apply. The limit of a third does not apply if the new process has the old
+/// directories.
 fn is_gone(cx: &Cx<'_>, request: &BrokerRegistrationRequest, known: &Broker) -> bool {
     match cx.leader.deaths.get((request.broker_id, known.epoch)) {
         Some(Death::Fenced { .. }) => true,

@@ -64,8 +64,8 @@ impl Sessions {
             .is_some_and(|at| now.ms_since(at) < timeout_ms)
     }
 
-    /// Records that this process runs. If it was paused, every broker gets a full session timeout, because heartbeats sent
-    /// during the pause may still be unread.
+    /// Records that this process runs. If it was paused, every broker gets a full session timeout, because heartbeats
+    /// sent during the pause may still be unread.
     pub fn on_awake(&mut self, now: Time, timeout_ms: u64) {
         let last_check = self.last_check.replace(now).unwrap_or(now);
         if now.ms_since(last_check) > timeout_ms / 2 {
@@ -76,8 +76,8 @@ impl Sessions {
         }
     }
 
-    /// Returns the session with the oldest heartbeat, if that is at least `timeout_ms` ago. While brokers still arrive at this new
-    /// leader, the others may wait for their TLS handshakes, so their sessions do not expire.
+    /// Returns the session with the oldest heartbeat, if that is at least `timeout_ms` ago. While brokers still arrive
+    /// at this new leader, the others may wait for their TLS handshakes, so their sessions do not expire.
     pub(super) fn expired(&self, now: Time, timeout_ms: u64) -> Option<Session> {
         let are_arriving = self
             .last_arrival

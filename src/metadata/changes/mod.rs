@@ -1,7 +1,7 @@
 //! Puts records into words, for `kraftd history` and for the log of administrative changes.
 //!
-//! A [`Narrator`] follows a replay, because a record does not say what it replaces. It leaves out what happens all the time:
-//! changes of ISRs, clean elections and producer ids. It never shows a secret, and escapes the text of users.
+//! A [`Narrator`] follows a replay, because a record does not say what it replaces. It leaves out what happens all the
+//! time: changes of ISRs, clean elections and producer ids. It never shows a secret, and escapes the text of users.
 
 mod access;
 mod brokers;

@@ -193,7 +193,8 @@ fn parse_set(
     Ok(parsed)
 }
 
-/// Returns the definition of a topic's key. Below metadata.version 4.0 it is that of Kafka 3, if all brokers can load that.
+/// Returns the definition of a topic's key. Below metadata.version 4.0 it is that of Kafka 3, if all brokers can load
+/// that.
 fn topic_key(state: &State, name: &str) -> Option<&'static ConfigKey> {
     let current = find(TOPIC_KEYS, name);
     if state
@@ -519,8 +520,8 @@ fn validate_group(alteration: &Alteration, new: &Values) -> Result<(), ApiError>
     }
 }
 
-/// Checks that the brokers have an assignor with this name. A class of the user's own has a name that only Java knows, so
-/// with such a class every name is accepted.
+/// Checks that the brokers have an assignor with this name. A class of the user's own has a name that only Java knows,
+/// so with such a class every name is accepted.
 fn check_streams_assignor(alteration: &Alteration, name: &str) -> Result<(), ApiError> {
     let registered = alteration.options.broker_config(STREAMS_ASSIGNORS);
     let is_built_in = |name: &str| name.trim() == BUILT_IN_STREAMS_ASSIGNOR;

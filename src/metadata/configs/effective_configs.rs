@@ -40,7 +40,8 @@ pub struct EffectiveConfig {
 pub struct Replication {
     /// How many replicas must be in sync for a write to succeed (`ReplicationControlManager.getTopicEffectiveMinIsr`).
     pub min_insync_replicas: i32,
-    /// Whether a replica that is not in sync may lead (`ConfigurationControlManager.uncleanLeaderElectionEnabledForTopic`).
+    /// Whether a replica that is not in sync may lead
+    /// (`ConfigurationControlManager.uncleanLeaderElectionEnabledForTopic`).
     pub allows_unclean: bool,
 }
 

@@ -28,8 +28,8 @@ pub enum Source {
 }
 
 impl State {
-    /// Returns the minimum. As on brokers, the metadata comes before the `file`. A `typed` minimum replaces that of the file, and
-    /// counts if it is higher than that of the metadata.
+    /// Returns the minimum. As on brokers, the metadata comes before the `file`. A `typed` minimum replaces that of the
+    /// file, and counts if it is higher than that of the metadata.
     pub fn minimum(&self, file: Option<&Options>, typed: Option<usize>) -> Minimum {
         let parse = |text: &str| text.trim().parse().ok().filter(|it: &usize| *it > 0);
         let of =

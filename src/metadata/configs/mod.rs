@@ -1,7 +1,7 @@
 //! Dynamic configurations of topics, brokers, groups and client metrics subscriptions
-//! (`ConfigurationControlManager`). `stored` keeps them, and this module handles requests that change them. `config_defs` and
-//! `broker_keys` define the keys, `config_rules` validates values, `effective_configs` finds the effective value, and
-//! `describe_configs` reports them.
+//! (`ConfigurationControlManager`). `stored` keeps them, and this module handles requests that change them.
+//! `config_defs` and `broker_keys` define the keys, `config_rules` validates values, `effective_configs` finds the
+//! effective value, and `describe_configs` reports them.
 
 pub mod config_rules;
 pub mod describe_configs;

@@ -1,5 +1,6 @@
-//! The dynamic configurations of all resources. A cluster may have hundreds of thousands of topics with a few short values each, so
-//! those values are packed into one text. Topics are usually created in series with equal values, and then share that text.
+//! The dynamic configurations of all resources. A cluster may have hundreds of thousands of topics with a few short
+//! values each, so those values are packed into one text. Topics are usually created in series with equal values, and
+//! then share that text.
 
 use std::{iter, sync::Arc};
 

@@ -1,5 +1,5 @@
-//! What the mover has begun, and must end or undo. It is JSON in a dynamic setting, and is written in one batch with the changes
-//! that it describes. Later releases read it, so the serialized names must not change.
+//! What the mover has begun, and must end or undo. It is JSON in a dynamic setting, and is written in one batch with
+//! the changes that it describes. Later releases read it, so the serialized names must not change.
 //!
 //! The setting belongs to the node id of a controller, so no broker reconfigures itself for it.
 
@@ -238,7 +238,8 @@ impl Begun {
             .is_some_and(|it| it.leader.is_some())
     }
 
-    /// Returns the brokers for which the move waits: the new ones until they are in sync, and then the others that are not.
+    /// Returns the brokers for which the move waits: the new ones until they are in sync, and then the others that are
+    /// not.
     pub fn awaited(&self, state: &State) -> impl Iterator<Item = NodeId> {
         let isr = state
             .topics

@@ -1,9 +1,9 @@
 //! Maintains, drains and rebalances brokers when an operator asks for it.
 //!
-//! The operator's [wishes] are dynamic broker settings. A command runs the [planner](plan), and the controller keeps the result
-//! as the [stored plan](stored_plan). The [mover] makes these moves, and no others, as ordinary reassignments, a few at a time and
-//! with a [throttle]. The stored plan and the mover's `ledger` are settings, too. So Java replays all of it, and a new active
-//! controller continues from the log alone.
+//! The operator's [wishes] are dynamic broker settings. A command runs the [planner](plan), and the controller keeps
+//! the result as the [stored plan](stored_plan). The [mover] makes these moves, and no others, as ordinary
+//! reassignments, a few at a time and with a [throttle]. The stored plan and the mover's `ledger` are settings, too. So
+//! Java replays all of it, and a new active controller continues from the log alone.
 
 pub mod command;
 mod ledger;

@@ -1,7 +1,7 @@
 //! The task of the active controller that makes the moves of the stored plan.
 //!
-//! It never chooses another target: a move waits for its brokers. The controller plans only for a wish that a client has set
-//! without a plan, and then stores that plan like any other.
+//! It never chooses another target: a move waits for its brokers. The controller plans only for a wish that a client
+//! has set without a plan, and then stores that plan like any other.
 
 use std::collections::BTreeSet;
 
@@ -157,8 +157,8 @@ pub fn step(state: &State, cx: &mut Cx<'_>) -> Outcome<Option<PlanJob>> {
     Outcome::atomic(records, job)
 }
 
-/// Removes the plan, and reassigns the partitions of cancelled moves to their old replicas. Unlike Kafka's cancellation, this is
-/// safe at any time.
+/// Removes the plan, and reassigns the partitions of cancelled moves to their old replicas. Unlike Kafka's
+/// cancellation, this is safe at any time.
 fn go_back(state: &State, reassigner: &mut Reassigner, ledger: &mut Ledger) -> Vec<MetadataRecord> {
     (ledger.rest, ledger.stalled) = Default::default();
     let mut records = Vec::from_iter(stored_plan::removal(state).into_iter().map(Into::into));
@@ -291,7 +291,8 @@ impl Basis {
         self.drains.is_empty() || self.plan.as_ref().is_some_and(|it| it.command.is_some())
     }
 
-    /// Returns the records that end the wishes and the plan. These drains have left replicas, or they would have ended before.
+    /// Returns the records that end the wishes and the plan. These drains have left replicas, or they would have ended
+    /// before.
     fn end(&self, state: &State) -> Vec<ConfigRecord> {
         let mut records = Vec::from_iter(
             self.drains

@@ -88,8 +88,8 @@ impl Move {
     }
 }
 
-/// Puts the partitions that refuse writes first, and then those with the fewest replicas in sync. Offline ones come last, because
-/// they cannot be copied.
+/// Puts the partitions that refuse writes first, and then those with the fewest replicas in sync. Offline ones come
+/// last, because they cannot be copied.
 pub(super) fn sort_by_urgency(moves: &mut [Move], state: &State, minimum: Minimum) {
     moves.sort_by_cached_key(|it| {
         let partition = state.topics.partition(it.key)?;

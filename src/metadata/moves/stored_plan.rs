@@ -1,10 +1,11 @@
-//! The plan that the controller carries out, as dynamic settings. Later releases read it, so the format must not change.
+//! The plan that the controller carries out, as dynamic settings. Later releases read it, so the format must not
+//! change.
 //!
-//! `kraftd.plan` is a header in JSON. `kraftd.plan.0` and the following keys are the pieces of one text, which has a word for each
-//! move: `TOPIC_ID:PARTITION:FROM:TO:BYTES`. An empty topic id repeats the previous one.
+//! `kraftd.plan` is a header in JSON. `kraftd.plan.0` and the following keys are the pieces of one text, which has a
+//! word for each move: `TOPIC_ID:PARTITION:FROM:TO:BYTES`. An empty topic id repeats the previous one.
 //!
-//! A command sends these keys as settings of all brokers. The controller checks them, and stores them under its own node id,
-//! so that no broker reconfigures itself for them.
+//! A command sends these keys as settings of all brokers. The controller checks them, and stores them under its own
+//! node id, so that no broker reconfigures itself for them.
 
 use std::collections::BTreeSet;
 
@@ -175,7 +176,8 @@ impl StoredPlan {
         moves
             .iter()
             .try_for_each(|it| match it.status(state, minimum) {
-                // The running plan has begun more moves since this one was made. Only these partitions are left for another run.
+                // The running plan has begun more moves since this one was made. Only these partitions are left for
+                // another run.
                 Status::Stale(Staleness::Reassigned) if stored.is_some() => Ok(()),
                 Status::Stale(why) => Err(Refusal::Stale(state.topics.partition_name(it.key), why)),
                 Status::Pending | Status::UnderWay | Status::Done => Ok(()),
@@ -191,7 +193,8 @@ impl StoredPlan {
             .collect()
     }
 
-    /// Returns the records that replace the stored plan with this one, and begin its wishes. `own` is the id of this controller.
+    /// Returns the records that replace the stored plan with this one, and begin its wishes. `own` is the id of this
+    /// controller.
     pub(super) fn records(&self, state: &State, own: NodeId) -> Vec<ConfigRecord> {
         let (drains, wishes) = (&self.header.drains, &state.wishes);
         let begun = drains

@@ -1,8 +1,8 @@
-//! Sets and removes Kafka's replication throttle for the moves in the ledger. What an operator has set stays: the ledger says which
-//! entries in the list of a topic, and which rates of brokers, are ours.
+//! Sets and removes Kafka's replication throttle for the moves in the ledger. What an operator has set stays: the
+//! ledger says which entries in the list of a topic, and which rates of brokers, are ours.
 //!
-//! Only the new replicas are throttled. A throttle of leaders would also slow replicas that catch up after a restart, and would
-//! count the traffic to followers that are in sync.
+//! Only the new replicas are throttled. A throttle of leaders would also slow replicas that catch up after a restart,
+//! and would count the traffic to followers that are in sync.
 
 use std::{collections::BTreeSet, mem};
 
@@ -21,7 +21,8 @@ use crate::{
 pub(super) const LIST: &str = "follower.replication.throttled.replicas";
 pub const RATE: &str = "follower.replication.throttled.rate";
 
-/// A broker reconfigures itself for each change, so it keeps our rate while it copies nothing. But the ledger must stay small.
+/// A broker reconfigures itself for each change, so it keeps our rate while it copies nothing. But the ledger must stay
+/// small.
 const MAX_IDLE_BROKERS: usize = 200;
 
 /// Returns the records that throttle the moves of the ledger to this rate, or that remove all our throttles.
@@ -70,7 +71,8 @@ pub(super) fn update(state: &State, ledger: &mut Ledger, rate: Option<u64>) -> V
     records
 }
 
-/// Replaces the entries that we have `added` to a list. Returns the new list, and those of the `wanted` entries that are ours.
+/// Replaces the entries that we have `added` to a list. Returns the new list, and those of the `wanted` entries that
+/// are ours.
 fn edit(list: &str, added: &[String], mut wanted: Vec<String>) -> (String, Vec<String>) {
     let is_foreign = |entry: &&str| !entry.is_empty() && !added.iter().any(|it| it == entry);
     let foreign: Vec<&str> = list.split(',').map(str::trim).filter(is_foreign).collect();
@@ -91,8 +93,8 @@ fn update_rates(
     copying: BTreeSet<NodeId>,
     rate: Option<u64>,
 ) -> Vec<MetadataRecord> {
-    // Brokers before Kafka 3.8 ignore a rate for all brokers, so each gets a copy of it. Our own rate is one less than was asked,
-    // so that an operator's round number is never taken for it.
+    // Brokers before Kafka 3.8 ignore a rate for all brokers, so each gets a copy of it. Our own rate is one less than
+    // was asked, so that an operator's round number is never taken for it.
     let of_all = state.configs.get(&resource(None), RATE);
     let rate = rate.map(|rate| of_all.map_or((rate - 1).max(1).to_string(), str::to_owned));
     let (mut records, mut rated) = (Vec::new(), BTreeSet::new());

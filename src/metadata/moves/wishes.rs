@@ -27,10 +27,11 @@ use crate::{
 
 /// A key of one broker: [`ON`] if it leads only what no other broker can.
 pub const MAINTENANCE: &str = "kraftd.maintenance";
-/// A key of one broker: [`RUNNING`] while its replicas move away, and then [`DONE`], or [`INCOMPLETE`] if its plan has left some.
-/// It gets no new ones.
+/// A key of one broker: [`RUNNING`] while its replicas move away, and then [`DONE`], or [`INCOMPLETE`] if its plan has
+/// left some. It gets no new ones.
 pub const DRAIN: &str = "kraftd.drain";
-/// A key of all brokers: [`ON`] until the rebalance has ended. Unless it was cancelled, it is [`DONE`] just before it is removed.
+/// A key of all brokers: [`ON`] until the rebalance has ended. Unless it was cancelled, it is [`DONE`] just before it
+/// is removed.
 pub const REBALANCE: &str = "kraftd.rebalance";
 /// A key of all brokers: bytes per second for each broker, or [`UNLIMITED`]. It is removed when the moves have ended.
 pub const THROTTLE: &str = "kraftd.moves.throttle";
@@ -178,8 +179,8 @@ impl State {
             && !self.wishes.avoids(id)
     }
 
-    /// Returns the drains that have not ended. A broker that was the target of moves is empty as soon as they get another target.
-    /// Its drain lasts while they run, or they would count as cancelled.
+    /// Returns the drains that have not ended. A broker that was the target of moves is empty as soon as they get
+    /// another target. Its drain lasts while they run, or they would count as cancelled.
     pub(super) fn open_drains(&self, has_moves: bool) -> BTreeSet<NodeId> {
         let draining = self.wishes.draining();
         let (full, mut empty): (BTreeSet<_>, _) =

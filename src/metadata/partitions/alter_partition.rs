@@ -94,7 +94,8 @@ fn alter(
     let changed = describe(key, &changed.map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?);
     records.push(record.into());
     // The change completed a reassignment that removed the sender. Until it reads that, it waits for every replica that
-    // has reached the end of its log lately (`maybeIncrementLeaderHW`). docs/DIFFERENCES.md names the case that remains.
+    // has reached the end of its log lately (`maybeIncrementLeaderHW`). docs/DIFFERENCES.md names the case that
+    // remains.
     match is_removed {
         true => Err(ErrorCode::NEW_LEADER_ELECTED),
         false => Ok(changed),
@@ -186,8 +187,9 @@ fn is_alive(state: &State, (id, epoch): &(NodeId, BrokerEpoch)) -> bool {
     })
 }
 
-/// Returns a change that makes brokers report the replacements that the leader proposes. An earlier report may have gone to
-/// another controller. The directories become [`LOST`], so a leader that repeats its proposal causes no further record.
+/// Returns a change that makes brokers report the replacements that the leader proposes. An earlier report may have
+/// gone to another controller. The directories become [`LOST`], so a leader that repeats its proposal causes no further
+/// record.
 fn ask_for_replacements(
     changes: &Changes,
     key: TopicIdPartition,

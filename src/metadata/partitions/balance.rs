@@ -1,8 +1,8 @@
 //! Returns partitions to their preferred leaders by itself (`auto.leader.rebalance.enable`).
 //!
 //! As in Kafka, all of them return every five minutes. A broker that stays in sync gets its own earlier if it was
-//! [restarted gracefully](crate::metadata::brokers::processes::Processes::restarted), or if an operator's maintenance, drain or
-//! rebalance has ended.
+//! [restarted gracefully](crate::metadata::brokers::processes::Processes::restarted), or if an operator's maintenance,
+//! drain or rebalance has ended.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -47,8 +47,8 @@ pub fn return_all(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     return_to(state, cx, state.brokers.iter().map(|(id, _)| id))
 }
 
-/// Returns their partitions to the brokers that have settled, once for each restart or wish. They return together, because
-/// each change of leaders can stall a producer for a second. The response is true if there may be more.
+/// Returns their partitions to the brokers that have settled, once for each restart or wish. They return together,
+/// because each change of leaders can stall a producer for a second. The response is true if there may be more.
 pub fn return_early(state: &State, cx: &mut Cx<'_>, restarted: &[Session]) -> Outcome<bool> {
     let settled = cx.leader.returning.settled(state, cx.now.time, restarted);
     let outcome = return_to(state, cx, settled.iter().map(|(id, _)| *id));

@@ -1,8 +1,8 @@
-//! What follows from an event of a broker, such as its failure: which partitions change, and when its registration does (the
-//! `handleBroker*` methods of `ReplicationControlManager`).
+//! What follows from an event of a broker, such as its failure: which partitions change, and when its registration does
+//! (the `handleBroker*` methods of `ReplicationControlManager`).
 //!
-//! A broker leads only while its registration says that it may. So the registration changes after the partitions if the broker
-//! loses something, and before them if it gains.
+//! A broker leads only while its registration says that it may. So the registration changes after the partitions if the
+//! broker loses something, and before them if it gains.
 
 use super::{
     edits::{Edit, Restart},
@@ -27,8 +27,8 @@ const IN_CONTROLLED_SHUTDOWN: i8 = 1;
 const FEW_LEADERLESS: u64 = 1_000;
 
 impl Transition {
-    /// The broker leaves all ISRs, and is fenced. Both belong together: Java's leaders also wait for an unfenced follower
-    /// outside the ISR if it was caught up lately (`Partition.maybeIncrementLeaderHW`).
+    /// The broker leaves all ISRs, and is fenced. Both belong together: Java's leaders also wait for an unfenced
+    /// follower outside the ISR if it was caught up lately (`Partition.maybeIncrementLeaderHW`).
     pub(crate) fn fence(&mut self, cause: FencingCause) {
         self.fenced_for = (!self.broker().fenced).then_some(cause);
         self.then([
@@ -39,8 +39,8 @@ impl Transition {
         ]);
     }
 
-    /// The broker is unfenced, and leads partitions that have no leader. It must not lead where its disk has just failed. Kafka
-    /// elects it there, and nothing would take such a leadership away again.
+    /// The broker is unfenced, and leads partitions that have no leader. It must not lead where its disk has just
+    /// failed. Kafka elects it there, and nothing would take such a leadership away again.
     pub(crate) fn unfence(&mut self) {
         self.then([
             Part::Reread,
@@ -72,11 +72,11 @@ impl Transition {
         self.edit_leaderless(Edit::Elect);
     }
 
-    /// A new process replaces the `previous` one. The state of this transition must have the new registration already. The log
-    /// gets the number of records between the two texts of `message`.
+    /// A new process replaces the `previous` one. The state of this transition must have the new registration already.
+    /// The log gets the number of records between the two texts of `message`.
     ///
-    /// The old process leaves all ISRs. If it did not stop in order, the broker may lack acknowledged messages, and leaves all
-    /// ELRs too (KIP-966). If its directories only have new ids, its replicas keep their ranks.
+    /// The old process leaves all ISRs. If it did not stop in order, the broker may lack acknowledged messages, and
+    /// leaves all ELRs too (KIP-966). If its directories only have new ids, its replicas keep their ranks.
     pub(crate) fn restart(
         &mut self,
         previous: Option<&Broker>,
@@ -126,9 +126,9 @@ impl Transition {
         self.edit([Mark::Unreported(self.id)], Edit::AskForDirectory);
     }
 
-    /// Directories of the broker have failed. Its replicas there leave the ISR, and its registration loses the directories.
-    /// Replicas whose directory was never reported may have been there, and count as lost. The broker then reports those that
-    /// it still has.
+    /// Directories of the broker have failed. Its replicas there leave the ISR, and its registration loses the
+    /// directories. Replicas whose directory was never reported may have been there, and count as lost. The broker then
+    /// reports those that it still has.
     pub(crate) fn fail_directories(&mut self, offline: &[Uuid]) {
         let (id, directories) = (self.id, self.broker().directories.iter());
         let (newly_offline, online): (Vec<Uuid>, Vec<Uuid>) =
@@ -161,15 +161,15 @@ impl Transition {
         }
     }
 
-    /// Edits the partitions whose leader may depend on the broker: those in which it is complete, and those that it may have
-    /// kept waiting.
+    /// Edits the partitions whose leader may depend on the broker: those in which it is complete, and those that it may
+    /// have kept waiting.
     fn edit_dependent(&mut self, edit: Edit) {
         self.edit([Mark::InIsr(self.id), Mark::InElr(self.id)], edit.clone());
         self.edit_leaderless(Edit::IfIncomplete(edit.into()));
     }
 
-    /// Kafka examines all partitions without a leader. If they are many, this examines only those of the broker. Otherwise the
-    /// start of a cluster would cost the product of its brokers and its partitions.
+    /// Kafka examines all partitions without a leader. If they are many, this examines only those of the broker.
+    /// Otherwise the start of a cluster would cost the product of its brokers and its partitions.
     fn edit_leaderless(&mut self, edit: Edit) {
         match self.state.topics.counts().offline {
             ..=FEW_LEADERLESS => self.edit([Mark::Leaderless], edit),

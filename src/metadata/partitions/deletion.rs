@@ -1,7 +1,8 @@
 //! Whether replicas may be deleted when a reassignment ends, gets another target or is cancelled.
 //!
-//! A replica with messages is deleted only while a complete one stays and serves. A broker that is away may return without its disk, or
-//! without the messages that it had not flushed. A cancellation takes more risk, since operators use it in an emergency.
+//! A replica with messages is deleted only while a complete one stays and serves. A broker that is away may return
+//! without its disk, or without the messages that it had not flushed. A cancellation takes more risk, since operators
+//! use it in an emergency.
 
 use super::standing::{Presence, Rank, Standings};
 use crate::protocol::NodeId;

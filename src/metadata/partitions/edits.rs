@@ -21,8 +21,8 @@ pub(super) enum Edit {
     Leave,
     /// The replica leaves the ISR if it is in this directory.
     LeaveDirectory(Uuid),
-    /// The replica counts as lost, if another one is complete. The only complete one keeps its rank: no other could take
-    /// over.
+    /// The replica counts as lost, if another one is complete. The only complete one keeps its rank: no other could
+    /// take over.
     Lose,
     /// The replica belongs to a new process.
     Restart(Restart),

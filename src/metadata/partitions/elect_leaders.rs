@@ -1,4 +1,5 @@
-//! ElectLeaders: an operator asks for the preferred leaders, or for unclean elections (`ReplicationControlManager.electLeaders`).
+//! ElectLeaders: an operator asks for the preferred leaders, or for unclean elections
+//! (`ReplicationControlManager.electLeaders`).
 
 use super::{Partition, election::Election, partition_change::Changes};
 use crate::{
@@ -135,7 +136,8 @@ fn elect_leader(
     if !is_needed(election, partition) {
         return Err(refuse(ErrorCode::ELECTION_NOT_NEEDED));
     }
-    // While a rack is down, a third of all partitions end here. A whole election for each would double the time of the request.
+    // While a rack is down, a third of all partitions end here. A whole election for each would double the time of the
+    // request.
     if keeps_leader(changes.state, partition) {
         return Err(refuse(not_available));
     }

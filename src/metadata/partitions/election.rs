@@ -1,8 +1,8 @@
 //! Which replica leads a partition, or why none does.
 //!
-//! The best replica that serves leads. If it may lack acknowledged messages, the others cut their logs to match it. So unless the
-//! operator accepts that, it leads only if it had all messages when its broker last ran, and no better replica may return.
-//! Among equally good replicas, those on brokers in maintenance come last.
+//! The best replica that serves leads. If it may lack acknowledged messages, the others cut their logs to match it. So
+//! unless the operator accepts that, it leads only if it had all messages when its broker last ran, and no better
+//! replica may return. Among equally good replicas, those on brokers in maintenance come last.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,9 +25,11 @@ pub(super) enum Election {
 pub enum Wait {
     /// A broker that has the messages.
     Broker,
-    /// The directories of all replicas are missing. The broker with the best rank needs its disk back, or a replacement.
+    /// The directories of all replicas are missing. The broker with the best rank needs its disk back, or a
+    /// replacement.
     Directory,
-    /// The directory with the messages is missing, and another broker has some. Only the operator can tell which has more.
+    /// The directory with the messages is missing, and another broker has some. Only the operator can tell which has
+    /// more.
     Choice,
     /// No replica is known to have had all messages. The operator must accept a loss.
     UncleanElection,
@@ -42,7 +44,8 @@ impl Standings {
             .next()
             .filter(|_| election == Election::Preferred);
         let is_preferred = |id| preferred.is_some_and(|it| it.id == id);
-        // A leader in maintenance stays until `maintenance` replaces it. A new leader would fail the requests of the old one.
+        // A leader in maintenance stays until `maintenance` replaces it. A new leader would fail the requests of the
+        // old one.
         let is_avoided = |it: &Standing| {
             it.is_in_maintenance && (election == Election::Preferred || !it.led_last)
         };

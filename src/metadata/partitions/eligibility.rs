@@ -1,7 +1,7 @@
 //! What a change of `min.insync.replicas` does to eligible replicas (KIP-966).
 //!
-//! A change of `min.insync.replicas` writes a ClearElr record: the leader now acknowledges messages by the new minimum, and
-//! replicas outside the ISR may miss them. Three kinds of partitions are not affected:
+//! A change of `min.insync.replicas` writes a ClearElr record: the leader now acknowledges messages by the new minimum,
+//! and replicas outside the ISR may miss them. Three kinds of partitions are not affected:
 //!
 //! - partitions without a leader, where no message is acknowledged
 //! - partitions of topics that set their own minimum, when the default changes

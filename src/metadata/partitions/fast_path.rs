@@ -1,7 +1,8 @@
-//! A fast path for the most common change when a broker fails or stops: the broker leaves the ISR of a healthy partition, and enough
-//! replicas stay. Hundreds of thousands of partitions may change like this at once.
+//! A fast path for the most common change when a broker fails or stops: the broker leaves the ISR of a healthy
+//! partition, and enough replicas stay. Hundreds of thousands of partitions may change like this at once.
 //!
-//! The general rules are in [`partition_change`](super::partition_change). A test checks that the fast path gives the same records.
+//! The general rules are in [`partition_change`](super::partition_change). A test checks that the fast path gives the
+//! same records.
 
 use super::{NO_LEADER_CHANGE, Partition};
 use crate::{

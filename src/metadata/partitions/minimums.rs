@@ -1,5 +1,5 @@
-//! Where in the log `min.insync.replicas` has changed last. The controller relies on a minimum only when the leader of the
-//! partition knows it.
+//! Where in the log `min.insync.replicas` has changed last. The controller relies on a minimum only when the leader of
+//! the partition knows it.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ pub(crate) struct MinimumChanges {
 }
 
 impl MinimumChanges {
-    /// A new leader assumes that the last record of its predecessor has changed all minimums. Its own LeaderChange record
-    /// follows that one, and ends at `log_end`.
+    /// A new leader assumes that the last record of its predecessor has changed all minimums. Its own LeaderChange
+    /// record follows that one, and ends at `log_end`.
     pub fn activate(log_end: Offset) -> MinimumChanges {
         MinimumChanges {
             of_all_topics: log_end.plus(-2),
@@ -28,8 +28,8 @@ impl MinimumChanges {
         }
     }
 
-    /// Notes the changes among records that follow `state`, and begin at `start`. A topic that these records create does not
-    /// count, since no leader of it has used another value yet.
+    /// Notes the changes among records that follow `state`, and begin at `start`. A topic that these records create
+    /// does not count, since no leader of it has used another value yet.
     pub fn on_records(&mut self, state: &State, start: Offset, records: &[MetadataRecord]) {
         for (index, record) in (0..).zip(records) {
             if let MetadataRecord::Config(config) = record

@@ -1,7 +1,7 @@
 //! One partition: its replicas, ISR and leader (`org.apache.kafka.metadata.PartitionRegistration`).
 //!
-//! `standing` judges each replica. From that, [`election`] chooses the leader, and `deletion` says which replicas may go.
-//! `partition_change` turns both into a record. The other files are the requests and events that change partitions.
+//! `standing` judges each replica. From that, [`election`] chooses the leader, and `deletion` says which replicas may
+//! go. `partition_change` turns both into a record. The other files are the requests and events that change partitions.
 
 pub mod alter_partition;
 pub mod assign_replicas_to_dirs;
@@ -254,8 +254,8 @@ impl<'a> Partition<'a> {
         !self.removing_replicas.is_empty() || !self.adding_replicas.is_empty()
     }
 
-    /// Returns the number of replicas in sync if the partition is under-replicated. Without a leader, none is in sync. As in
-    /// Kafka, replicas that a reassignment adds are not missed.
+    /// Returns the number of replicas in sync if the partition is under-replicated. Without a leader, none is in sync.
+    /// As in Kafka, replicas that a reassignment adds are not missed.
     #[inline]
     pub fn short_isr_size(&self) -> Option<usize> {
         let expected = self
@@ -290,8 +290,8 @@ fn check_no_duplicates(members: &[NodeId]) -> Result<(), String> {
     }
 }
 
-/// Returns no directories if all are [`MIGRATING`]. Such a list fits any number of replicas, so records need not repeat it
-/// when the replicas change. Before metadata.version 3.7, records have no directories.
+/// Returns no directories if all are [`MIGRATING`]. Such a list fits any number of replicas, so records need not repeat
+/// it when the replicas change. Before metadata.version 3.7, records have no directories.
 pub(super) fn unless_migrating(directories: &[Uuid]) -> &[Uuid] {
     match directories.iter().all(|id| *id == MIGRATING) {
         true => &[],

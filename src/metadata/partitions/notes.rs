@@ -1,5 +1,5 @@
-//! What the active controller knows about replicas of partitions without a leader, and no record of Kafka can say. A new
-//! controller asks brokers for their replacements again. It waits for added replicas as if they had messages.
+//! What the active controller knows about replicas of partitions without a leader, and no record of Kafka can say. A
+//! new controller asks brokers for their replacements again. It waits for added replicas as if they had messages.
 
 use std::mem;
 
@@ -17,10 +17,11 @@ type Replica = (NodeId, TopicIdPartition);
 /// A clone takes constant time.
 #[derive(Clone, Debug, Default)]
 pub struct Notes {
-    /// The directories of the replacements that brokers have reported. Until the partition has a leader, the missing directory
-    /// stays on record: it marks the replacement as one, and it may come back.
+    /// The directories of the replacements that brokers have reported. Until the partition has a leader, the missing
+    /// directory stays on record: it marks the replacement as one, and it may come back.
     pub(super) replacements: OrdMap<Replica, Uuid>,
-    /// The replicas that were added while the partition had no leader, with its leader epoch. An election outdates that.
+    /// The replicas that were added while the partition had no leader, with its leader epoch. An election outdates
+    /// that.
     added_in_outage: OrdMap<Replica, Epoch>,
 }
 
@@ -48,7 +49,8 @@ impl Notes {
         self.added_in_outage.get(&replica) == Some(&partition.leader_epoch)
     }
 
-    /// Notes the replicas that have never copied, if a record that is about to change `state` leaves a partition without a leader.
+    /// Notes the replicas that have never copied, if a record that is about to change `state` leaves a partition
+    /// without a leader.
     pub(super) fn on_reassignment(&mut self, state: &State, record: &PartitionChangeRecord) {
         let key = TopicIdPartition::of(record);
         if let Some(before) = state.topics.partition(key)

@@ -25,7 +25,8 @@ pub const MAX_PARTITIONS: usize = 1_000;
 /// Maximum number of reasons in a report.
 pub const MAX_REASONS: usize = 10;
 
-/// Why a partition has no leader, and which messages its brokers have. Reports of older releases lack the fields with a default.
+/// Why a partition has no leader, and which messages its brokers have. Reports of older releases lack the fields with a
+/// default.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Holders {

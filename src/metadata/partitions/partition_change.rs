@@ -1,11 +1,12 @@
-//! Builds every change to a partition (`PartitionChangeBuilder`). The caller says what has happened, or which replicas it
-//! wants. [`election`](super::election) chooses the leader. The epochs, the eligible replicas and the record follow from that.
+//! Builds every change to a partition (`PartitionChangeBuilder`). The caller says what has happened, or which replicas
+//! it wants. [`election`](super::election) chooses the leader. The epochs, the eligible replicas and the record follow
+//! from that.
 //!
 //! The record must tell later elections which replicas have all acknowledged messages. Three rules keep it correct:
 //!
 //! 1. **A replica outside the ISR stays eligible while no message is acknowledged without it.** That is the case while
-//!    the ISR is smaller than `min.insync.replicas` and than the number of replicas. It is also the case while there is no
-//!    leader, even if the ELR feature is off.
+//!    the ISR is smaller than `min.insync.replicas` and than the number of replicas. It is also the case while there is
+//!    no leader, even if the ELR feature is off.
 //! 2. **A replica that starts over is not eligible.** That is a replica that leaves the partition, a replacement, and a
 //!    replica whose broker was killed.
 //! 3. **The last known leader is the newest leader**, whatever an earlier record says.
@@ -213,8 +214,8 @@ impl PartitionChange<'_> {
         (!is_no_op(&record)).then_some(record)
     }
 
-    /// Returns the record if it gives the partition a new leader. Kafka counts any record as a successful election, even one
-    /// that only updates the lists of replicas.
+    /// Returns the record if it gives the partition a new leader. Kafka counts any record as a successful election,
+    /// even one that only updates the lists of replicas.
     pub fn build_if_elected(self) -> Option<PartitionChangeRecord> {
         let before = self.before.leader;
         let is_new = |leader: NodeId| leader.0 >= 0 && Some(leader) != before;
@@ -278,8 +279,8 @@ impl PartitionChange<'_> {
         }
     }
 
-    /// Checks the leader, the ISR and the ELR that a record leaves behind. It assumes nothing about the partition before,
-    /// which a Java controller may have written.
+    /// Checks the leader, the ISR and the ELR that a record leaves behind. It assumes nothing about the partition
+    /// before, which a Java controller may have written.
     fn assert_rules(&self, record: &PartitionChangeRecord, proposed_isr: &[NodeId]) {
         let before = self.before;
         let isr = record.isr.as_deref().unwrap_or(before.isr);
@@ -360,7 +361,8 @@ impl PartitionChange<'_> {
             || (minds_isr && !includes(isr, self.before.isr))
     }
 
-    /// Returns the eligible replicas outside the ISR. There are none if the leader may acknowledge messages without them.
+    /// Returns the eligible replicas outside the ISR. There are none if the leader may acknowledge messages without
+    /// them.
     fn elr(&self) -> Replicas {
         let is_enough = self.isr.len() >= self.rules.min_isr.min(self.replicas.len());
         let acknowledges = self.leader.is_some() && (is_enough || !self.is_elr_enabled);
@@ -378,16 +380,16 @@ impl PartitionChange<'_> {
         if self.replicas.contains(&newest) {
             return Some(newest);
         }
-        // It has left the partition. An eligible replica takes its place: if that broker was killed, nothing else names a
-        // replica that may lead.
+        // It has left the partition. An eligible replica takes its place: if that broker was killed, nothing else names
+        // a replica that may lead.
         let standings = self.standings();
         let eligible = standings.iter().filter(|it| elr.contains(&it.id));
         let best = eligible.min_by_key(|it| (it.order(), it.presence == Presence::Gone));
         best.map(|it| it.id)
     }
 
-    /// Returns the directories if the record must list them: because they change, or to ask for those of replicas that join
-    /// the ISR. If a disk fails, the controller must know which members of the ISR were on it.
+    /// Returns the directories if the record must list them: because they change, or to ask for those of replicas that
+    /// join the ISR. If a disk fails, the controller must know which members of the ISR were on it.
     fn listed_directories(&self) -> Option<Vec<Uuid>> {
         let version = self.changes.state.metadata_version()?;
         let (mut directories, mut asks) = (self.directories(), false);

@@ -16,8 +16,8 @@ use crate::{
 /// (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
 pub(super) const MAX_ELECTIONS_PER_RUN: usize = 1_000;
 
-/// Holds the clean elections that the previous controller has left. When a broker is unfenced, they may take several batches. The
-/// response is true if there may be more to do.
+/// Holds the clean elections that the previous controller has left. When a broker is unfenced, they may take several
+/// batches. The response is true if there may be more to do.
 pub fn finish_elections(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let (records, next) = elect_some(
         state,
@@ -42,8 +42,8 @@ pub fn elect_missing_leaders(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     Outcome::split(records, more)
 }
 
-/// Holds elections in some partitions without a leader, from `first` on. Also returns where to continue. After a stop of all
-/// brokers, one pass would take so long that each new leader is deposed.
+/// Holds elections in some partitions without a leader, from `first` on. Also returns where to continue. After a stop
+/// of all brokers, one pass would take so long that each new leader is deposed.
 fn elect_some(
     state: &State,
     cx: &Cx<'_>,
@@ -63,7 +63,8 @@ fn elect_some(
     (records, leaderless.next().map(|(key, _)| key))
 }
 
-/// Holds an election in each partition: of this kind, or else as its topic says. Returns the records of the new leaders.
+/// Holds an election in each partition: of this kind, or else as its topic says. Returns the records of the new
+/// leaders.
 pub(super) fn elect<'a>(
     changes: &Changes,
     partitions: impl Iterator<Item = (TopicIdPartition, Partition<'a>)>,
@@ -76,9 +77,9 @@ pub(super) fn elect<'a>(
     })
 }
 
-/// Ends the reassignments that wait only for their leader. An unclean election can leave a partition in this state, and no
-/// follower would join its ISR. The new leader may have been dead already, and the old replicas would delete the messages.
-/// So it must have led in the same epoch at the previous call.
+/// Ends the reassignments that wait only for their leader. An unclean election can leave a partition in this state, and
+/// no follower would join its ISR. The new leader may have been dead already, and the old replicas would delete the
+/// messages. So it must have led in the same epoch at the previous call.
 fn end_reassignments(state: &State, cx: &mut Cx<'_>) -> Vec<MetadataRecord> {
     let changes = Changes::new(state, cx);
     let (mut records, mut waiting) = (Vec::new(), BTreeSet::new());

@@ -33,8 +33,8 @@ use crate::{
     },
 };
 
-/// Alters each partition independently of the others, and puts all records into one batch. If the request names a partition
-/// twice, the second change follows the first.
+/// Alters each partition independently of the others, and puts all records into one batch. If the request names a
+/// partition twice, the second change follows the first.
 pub fn alter_partition_reassignments(
     state: &State,
     cx: &mut Cx,
@@ -149,8 +149,8 @@ impl Reassigner<'_> {
 /// new ones are in sync.
 ///
 /// If the partition is already being reassigned, it continues from its current replicas. A replica that was being
-/// added and is in the new target is still being added. One that is not in the new target leaves at once if it may. (Kafka
-/// keeps an old list where the new one is empty. The reassignment then ends with the wrong replicas, or never.)
+/// added and is in the new target is still being added. One that is not in the new target leaves at once if it may.
+/// (Kafka keeps an old list where the new one is empty. The reassignment then ends with the wrong replicas, or never.)
 fn begin(mut change: PartitionChange<'_>, target: &[NodeId]) -> Option<PartitionChangeRecord> {
     let (partition, standings) = (change.before, change.standings());
     let was_adding = |id: &NodeId| partition.adding_replicas.contains(id);
@@ -180,8 +180,8 @@ fn begin(mut change: PartitionChange<'_>, target: &[NodeId]) -> Option<Partition
     change.build()
 }
 
-/// Cancels a reassignment and returns to the previous replicas (`PartitionReassignmentRevert`). If that may lose messages,
-/// the topic must allow unclean elections. `name` is the partition's name in messages.
+/// Cancels a reassignment and returns to the previous replicas (`PartitionReassignmentRevert`). If that may lose
+/// messages, the topic must allow unclean elections. `name` is the partition's name in messages.
 fn cancel(
     state: &State,
     mut change: PartitionChange<'_>,

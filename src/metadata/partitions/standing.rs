@@ -1,8 +1,8 @@
 //! What the controller knows of each replica of a partition. [`election`](super::election) and
 //! [`deletion`](super::deletion) decide by nothing else.
 //!
-//! A replica is the log in the directory on record. If that directory is missing from the broker's registration, the disk
-//! has failed, was replaced, or has only got another id. The broker may then report a log in another directory, a
+//! A replica is the log in the directory on record. If that directory is missing from the broker's registration, the
+//! disk has failed, was replaced, or has only got another id. The broker may then report a log in another directory, a
 //! *replacement*. Nothing tells whether a replacement has all messages or none, so it ranks below every replica that
 //! has copied some.
 
@@ -141,8 +141,8 @@ impl Standings {
 }
 
 impl State {
-    /// Returns the directory of a broker's replica if it is missing from the broker's registration. Otherwise, and if the
-    /// broker is not registered or has no replica, returns `None`.
+    /// Returns the directory of a broker's replica if it is missing from the broker's registration. Otherwise, and if
+    /// the broker is not registered or has no replica, returns `None`.
     pub fn missing_directory(&self, partition: &Partition, broker: NodeId) -> Option<Uuid> {
         let directory = partition.directory(broker)?;
         let is_missing = !self.brokers.get(broker)?.has_online(directory);

@@ -1,6 +1,6 @@
-//! The records that follow from an event of one broker, such as its fencing or the failure of a disk. An event may change a
-//! third of all partitions, so the records are made in steps. [`broker_events`](super::broker_events) says which parts each
-//! event has.
+//! The records that follow from an event of one broker, such as its fencing or the failure of a disk. An event may
+//! change a third of all partitions, so the records are made in steps. [`broker_events`](super::broker_events) says
+//! which parts each event has.
 
 use std::{collections::VecDeque, mem};
 
@@ -21,8 +21,8 @@ use crate::{
 /// Partitions per step. Their records and the change of the registration fit into one batch.
 pub const PARTITIONS_PER_STEP: usize = MAX_RECORDS_PER_USER_OP - 1;
 
-/// The records of an event that are still to be made. No other operation may change brokers, topics or settings until it is
-/// finished.
+/// The records of an event that are still to be made. No other operation may change brokers, topics or settings until
+/// it is finished.
 #[derive(Clone, Debug)]
 pub struct Transition {
     /// The state by which the partitions are judged.

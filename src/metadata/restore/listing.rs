@@ -55,7 +55,8 @@ fn is_leap(from: Epoch, to: Epoch) -> bool {
     to.0.saturating_sub(from.0) > RECOVERY_GAP
 }
 
-/// Fails if an earlier recovery chose a log without the messages of another folder. Its later epoch then proves nothing.
+/// Fails if an earlier recovery chose a log without the messages of another folder. Its later epoch then proves
+/// nothing.
 pub(super) fn refuse_two_logs(holders: &Holders) -> Result<(), RestoreError> {
     for (newer, new) in holders {
         for (older, old) in holders

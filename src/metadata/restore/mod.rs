@@ -1,10 +1,11 @@
 //! Makes recovered metadata fit the brokers' disks, which may be newer.
 //!
-//! Messages, committed offsets and clients keep leader epochs. Under a lower one, followers cannot catch up, and consumers
-//! ignore the leader. A PartitionChangeRecord only adds one, so each partition is written again.
+//! Messages, committed offsets and clients keep leader epochs. Under a lower one, followers cannot catch up, and
+//! consumers ignore the leader. A PartitionChangeRecord only adds one, so each partition is written again.
 //!
-//! A broker also drops each folder that the metadata does not assign to it, and cuts the others to match their leaders. So
-//! if there are listings of the folders, they decide which topics exist, where their replicas are, and which one leads.
+//! A broker also drops each folder that the metadata does not assign to it, and cuts the others to match their leaders.
+//! So if there are listings of the folders, they decide which topics exist, where their replicas are, and which one
+//! leads.
 
 mod listing;
 mod replicas;
@@ -96,8 +97,8 @@ pub struct Plan {
     pub unclean_settings: Vec<ConfigRecord>,
 }
 
-/// Plans the recovery of this metadata. The epochs of each partition grow by `skipped_epochs`. `is_unclean_in_file` is the
-/// controller's own `unclean.leader.election.enable`.
+/// Plans the recovery of this metadata. The epochs of each partition grow by `skipped_epochs`. `is_unclean_in_file` is
+/// the controller's own `unclean.leader.election.enable`.
 pub fn plan(
     state: &State,
     evidence: Evidence,

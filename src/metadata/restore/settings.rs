@@ -9,8 +9,8 @@ use crate::{
     protocol::records::{ConfigRecord, MetadataRecord},
 };
 
-/// Returns the records that end each maintenance, drain and rebalance. The operator may have cancelled them since. A drained
-/// broker stays empty.
+/// Returns the records that end each maintenance, drain and rebalance. The operator may have cancelled them since. A
+/// drained broker stays empty.
 pub(super) fn end_wishes(state: &State) -> Vec<ConfigRecord> {
     let open = stored(state)
         .filter(|it| wishes::is_wish(&it.name) && it.value.as_deref() != Some(wishes::DONE));

@@ -77,8 +77,8 @@ pub(super) fn placed(state: &State, replicas: Vec<NodeId>) -> Result<PartitionRe
     })
 }
 
-/// Returns the record of a new partition, without its ids. Its ISR consists of the active brokers, and the first one leads that
-/// is not in maintenance. If there are none, returns `None`.
+/// Returns the record of a new partition, without its ids. Its ISR consists of the active brokers, and the first one
+/// leads that is not in maintenance. If there are none, returns `None`.
 fn new_partition(state: &State, replicas: Vec<NodeId>) -> Option<PartitionRecord> {
     let isr: Vec<NodeId> = replicas
         .iter()

@@ -66,8 +66,8 @@ impl Leader {
 }
 
 impl Chunk {
-    /// Returns an empty chunk with room for all its partitions, if they are like this one. Vectors that grow step by step
-    /// leave many small holes in the heap, which slow down later allocations.
+    /// Returns an empty chunk with room for all its partitions, if they are like this one. Vectors that grow step by
+    /// step leave many small holes in the heap, which slow down later allocations.
     pub fn with_room_for(partition: &Partition) -> Chunk {
         let replicas = partition.replicas.len().min(USUAL_REPLICAS);
         Chunk {

@@ -1,7 +1,7 @@
 //! The index of the topics that have at least one partition with each [`Mark`].
 //!
-//! A small topic has a dozen entries. Topic ids are random, so an entry keeps only the first four bytes of one. A reader
-//! examines all topics whose ids begin with these bytes.
+//! A small topic has a dozen entries. Topic ids are random, so an entry keeps only the first four bytes of one. A
+//! reader examines all topics whose ids begin with these bytes.
 
 use std::ops::RangeInclusive;
 

@@ -88,8 +88,8 @@ impl PartialEq for Topics {
 }
 
 impl Topics {
-    /// Drops the indexes until a question needs them. They take half of the time of a replay, and most readers never use them.
-    /// A controller must not do this: it would stall while it builds them.
+    /// Drops the indexes until a question needs them. They take half of the time of a replay, and most readers never
+    /// use them. A controller must not do this: it would stall while it builds them.
     pub fn postpone_indexes(&mut self) {
         self.indexes.take();
     }

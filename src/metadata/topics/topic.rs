@@ -29,7 +29,8 @@ pub(super) struct Topic {
     pub name: Arc<str>,
     /// The chunks in order, each with the number of its first partition.
     chunks: SmallVec<[(i32, Chunk); 1]>,
-    /// The number of partitions with each mark, sorted by mark. Marks without partitions are left out. Empty for few partitions.
+    /// The number of partitions with each mark, sorted by mark. Marks without partitions are left out. Empty for few
+    /// partitions.
     marks: Vec<(Mark, u32)>,
     short: ShortIsrs,
 }
@@ -183,7 +184,8 @@ pub(super) struct Index<'a> {
 }
 
 impl Index<'_> {
-    /// Indexes the partition `after` instead of `before`. `marks` are those of its topic, `chunk` has it, and `id` is its number.
+    /// Indexes the partition `after` instead of `before`. `marks` are those of its topic, `chunk` has it, and `id` is
+    /// its number.
     #[inline]
     fn replace(
         &mut self,

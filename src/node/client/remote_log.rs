@@ -153,8 +153,8 @@ impl RemoteLog {
 
     /// Moves to the oldest record of the leader, and returns the snapshot before it.
     ///
-    /// A leader names only its newest snapshot. But it tells where its log begins, and answers a Fetch beyond the end of an
-    /// epoch with the latest epoch up to that one. So the first epoch is found by stepping back.
+    /// A leader names only its newest snapshot. But it tells where its log begins, and answers a Fetch beyond the end
+    /// of an epoch with the latest epoch up to that one. So the first epoch is found by stepping back.
     pub fn seek_oldest(&mut self) -> Result<Option<OffsetAndEpoch>, RequestError> {
         let Some(newest) = self.seek_newest()? else {
             return Ok(None);
@@ -173,7 +173,8 @@ impl RemoteLog {
             }
             first = earlier.epoch;
         };
-        // A Fetch at offset 0 gets the newest snapshot. The record there is a LeaderChange, which the state does not need.
+        // A Fetch at offset 0 gets the newest snapshot. The record there is a LeaderChange, which the state does not
+        // need.
         self.at = OffsetAndEpoch {
             offset: start.max(Offset(1)),
             epoch: first,

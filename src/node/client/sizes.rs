@@ -215,8 +215,8 @@ impl Directory {
     }
 }
 
-/// Makes one directory of all, if they may share a file system. Brokers do not say so, but such directories report the same
-/// numbers, except for what was written in between.
+/// Makes one directory of all, if they may share a file system. Brokers do not say so, but such directories report the
+/// same numbers, except for what was written in between.
 fn merged(mut all: Vec<Directory>) -> Vec<Directory> {
     let is_same = |a: Disk, b: Disk| {
         a.total_bytes == b.total_bytes

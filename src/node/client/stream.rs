@@ -25,8 +25,8 @@ impl Stream {
     }
 }
 
-/// Returns the TLS alert that the controller sent before it closed the connection, if any, or else `error`. A failed write
-/// hides the alert.
+/// Returns the TLS alert that the controller sent before it closed the connection, if any, or else `error`. A failed
+/// write hides the alert.
 fn prefer_alert(
     error: io::Error,
     stream: &mut StreamOwned<ClientConnection, TcpStream>,

@@ -46,8 +46,8 @@ impl Target {
         voters.or_else(registered)
     }
 
-    /// Asks all servers at once, so that a host that is down delays nothing, and returns the first success. The error says what
-    /// each server has answered.
+    /// Asks all servers at once, so that a host that is down delays nothing, and returns the first success. The error
+    /// says what each server has answered.
     fn first<T: Send + 'static>(
         &self,
         ask: impl Fn((&str, u16), &Connector) -> Result<T, RequestError> + Clone + Send + 'static,

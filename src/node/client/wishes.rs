@@ -25,7 +25,8 @@ const DELETE: i8 = 1;
 /// A key of one broker or of all, and its new value.
 pub type Setting<'a> = (Option<NodeId>, &'a str, Option<String>);
 
-/// Fails with UNSUPPORTED_VERSION if the leader would store this key of all brokers and ignore it. Such a leader accepts any value.
+/// Fails with UNSUPPORTED_VERSION if the leader would store this key of all brokers and ignore it. Such a leader
+/// accepts any value.
 pub fn check_leader(leader: &mut RemoteLog, key: &str) -> Result<(), RequestError> {
     match alter(leader, &[(None, key, Some("invalid".to_owned()))], true) {
         Err(error) if error.code == ErrorCode::INVALID_CONFIG => Ok(()),

@@ -36,7 +36,8 @@ pub fn quota_seconds(values: &Values, quotas: &str) -> Result<f64, Problem> {
     Ok(f64::from(windows) * f64::from(size))
 }
 
-/// Strimzi's class ignores the quotas in the metadata. Of its own limits, only the one for requests concerns a controller.
+/// Strimzi's class ignores the quotas in the metadata. Of its own limits, only the one for requests concerns a
+/// controller.
 pub fn has_client_quotas(values: &Values) -> Result<bool, Problem> {
     const REQUESTS: &str = "client.quota.callback.static.request";
     let is_replaced = values.text(QUOTA_CLASS) == Some(STRIMZI_QUOTAS);

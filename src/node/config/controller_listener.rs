@@ -1,5 +1,5 @@
-//! The listeners of a controller. A quorum has several while it changes to another security protocol: first every node gets
-//! both listeners, then the nodes switch to the new one, and then the old one is removed.
+//! The listeners of a controller. A quorum has several while it changes to another security protocol: first every node
+//! gets both listeners, then the nodes switch to the new one, and then the old one is removed.
 
 use super::{
     ConfigError, Endpoints, Identity, IdentityProvider, Principal, Problem, Sasl, Warning,
@@ -32,7 +32,8 @@ pub struct ControllerListener {
 }
 
 impl ControllerListener {
-    /// Returns the first listener in `controller.listener.names`, on which controllers reach each other, and the others.
+    /// Returns the first listener in `controller.listener.names`, on which controllers reach each other, and the
+    /// others.
     pub fn all(
         identity: &Identity,
     ) -> Result<(ControllerListener, Vec<ControllerListener>), ConfigError> {
@@ -90,7 +91,8 @@ impl ControllerListener {
         warnings
     }
 
-    /// Returns the name that other nodes have on this listener, if it is known. With TLS alone, this reads the keystore.
+    /// Returns the name that other nodes have on this listener, if it is known. With TLS alone, this reads the
+    /// keystore.
     pub fn principal_of_nodes(&self) -> Option<Principal> {
         match (&self.sasl, &self.tls) {
             (Some(sasl), _) => Some(Principal::user(&sasl.login.name)),
@@ -166,8 +168,8 @@ fn refuse_own_limit(identity: &Identity, listener: &Listener) -> Result<(), Prob
     }
 }
 
-/// Returns the endpoint that is advertised for a listener. If no key gives a host, this is the address of this node in the
-/// list of voters (`own`), or the name of this host if there is no list
+/// Returns the endpoint that is advertised for a listener. If no key gives a host, this is the address of this node in
+/// the list of voters (`own`), or the name of this host if there is no list
 /// (`KafkaConfig.effectiveAdvertisedControllerListeners`). Also returns whether it is the latter.
 fn advertised(endpoints: &Endpoints, bound: &Listener, own: Option<&Voter>) -> (Listener, bool) {
     let mut told = endpoints.advertised.iter();

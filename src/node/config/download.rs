@@ -1,4 +1,5 @@
-//! Downloads what a configuration names, directly or through an HTTP proxy: the keys of an identity provider, and Secrets.
+//! Downloads what a configuration names, directly or through an HTTP proxy: the keys of an identity provider, and
+//! Secrets.
 
 use std::{io, pin::pin, sync::Arc};
 

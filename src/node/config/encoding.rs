@@ -15,7 +15,8 @@ pub fn non_ascii_keys(text: &str, set: &BTreeMap<String, String>) -> BTreeSet<St
         return BTreeSet::new();
     }
     let ascii = |character: char| if character.is_ascii() { character } else { '?' };
-    // Parse again with those bytes replaced. They have no meaning in the syntax, so only the values that contain them change.
+    // Parse again with those bytes replaced. They have no meaning in the syntax, so only the values that contain them
+    // change.
     let ascii = properties::parse(&text.chars().map(ascii).collect::<String>());
     let ascii = ascii.unwrap_or_default();
     let differs = set

@@ -39,8 +39,8 @@ impl Endpoints {
         self.controllers.contains(&listener.name)
     }
 
-    /// Returns the listeners that a controller serves, in the order of `controller.listener.names`. Controllers reach each
-    /// other on the first one.
+    /// Returns the listeners that a controller serves, in the order of `controller.listener.names`. Controllers reach
+    /// each other on the first one.
     pub fn controller_listeners(&self) -> impl Iterator<Item = &Listener> {
         listeners::in_order(&self.listeners, &self.controllers)
     }

@@ -184,8 +184,8 @@ impl Environment {
     }
 }
 
-/// Turns the variables that name files in the folder of secrets into keys, unless these are set. A variable whose file cannot be
-/// read stays, for [`unread_password`].
+/// Turns the variables that name files in the folder of secrets into keys, unless these are set. A variable whose file
+/// cannot be read stays, for [`unread_password`].
 fn resolve_secrets(keys: &mut BTreeMap<String, String>, folder: &Path) {
     for store in ["keystore", "truststore"] {
         if let Some(name) = keys.remove(&format!("ssl.{store}.filename")) {

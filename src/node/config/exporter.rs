@@ -1,5 +1,5 @@
-//! What has monitored the JVM of a controller: agents, Strimzi's reporter and JMX. None of these runs in kraftd. Under the
-//! launcher, kraftd serves its own metrics on the port of a Prometheus exporter.
+//! What has monitored the JVM of a controller: agents, Strimzi's reporter and JMX. None of these runs in kraftd. Under
+//! the launcher, kraftd serves its own metrics on the port of a Prometheus exporter.
 
 use std::{io::ErrorKind, path::Path};
 
@@ -26,7 +26,8 @@ pub fn is_reporter(values: &Values) -> bool {
     listener(values).is_some_and(|it| Some(it) == of_reporter(values))
 }
 
-/// Returns a warning for each kind of monitoring that ends. The options of an agent may have a password, and are not shown.
+/// Returns a warning for each kind of monitoring that ends. The options of an agent may have a password, and are not
+/// shown.
 pub fn warnings(values: &Values) -> Vec<Warning> {
     let served = listener(values);
     let agents = values

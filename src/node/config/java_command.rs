@@ -1,5 +1,5 @@
-//! The command line with which a script has called the launcher in place of Java. The launcher keeps it in the environment,
-//! where its child processes and `kraftd status` find it.
+//! The command line with which a script has called the launcher in place of Java. The launcher keeps it in the
+//! environment, where its child processes and `kraftd status` find it.
 
 use std::{
     env,
@@ -139,7 +139,8 @@ impl RealJava {
         Ok(RealJava { program, home })
     }
 
-    /// The program may be a script that runs `$JAVA_HOME/bin/java`, so that variable must not lead back to the launcher.
+    /// The program may be a script that runs `$JAVA_HOME/bin/java`, so that variable must not lead back to the
+    /// launcher.
     pub fn command(&self, words: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
         let mut command = Command::new(&self.program);
         command.args(words).env_remove(VARIABLE);

@@ -1,13 +1,13 @@
-//! The system properties that Kafka's scripts pass to Java (`-DNAME=VALUE`). Some of them decide what a node trusts. Each of those
-//! has its effect where it is read, or stops the start here.
+//! The system properties that Kafka's scripts pass to Java (`-DNAME=VALUE`). Some of them decide what a node trusts.
+//! Each of those has its effect where it is read, or stops the start here.
 
 use std::{collections::BTreeMap, io::ErrorKind};
 
 use super::{Environment, JavaCommand, Problem};
 use crate::{files, properties};
 
-/// The variables with options, in the order in which Java gets them. The last value of a property counts. Java itself reads
-/// those without `KAFKA_`, except `EXTRA_ARGS`, and removes quotes in them.
+/// The variables with options, in the order in which Java gets them. The last value of a property counts. Java itself
+/// reads those without `KAFKA_`, except `EXTRA_ARGS`, and removes quotes in them.
 const VARIABLES: &[&str] = &[
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
@@ -40,8 +40,8 @@ const FIXED: &str = "make sure that the node can do without this limit";
 /// What to say after the advice.
 const BOTH_ROLES: &str = "If this node is also a broker, first separate the roles with kraftd split, so that the broker keeps it";
 
-/// The items in [`SECURITY_FILE`] that ask for nothing: algorithms that kraftd lacks anyway, and Java's own providers. A star
-/// stands for any ending.
+/// The items in [`SECURITY_FILE`] that ask for nothing: algorithms that kraftd lacks anyway, and Java's own providers.
+/// A star stands for any ending.
 const MET: &[&str] = &[
     "",
     "3DES*",

@@ -1,5 +1,5 @@
-//! The validation of OAUTHBEARER tokens. With Kafka's `OAuthBearerValidatorCallbackHandler`, a token must be signed by an
-//! identity provider. Without it, unsigned tokens are accepted, as in Java.
+//! The validation of OAUTHBEARER tokens. With Kafka's `OAuthBearerValidatorCallbackHandler`, a token must be signed by
+//! an identity provider. Without it, unsigned tokens are accepted, as in Java.
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
@@ -159,8 +159,8 @@ impl IdentityProvider {
     }
 }
 
-/// Returns the settings for connections to the provider. As in Java, they are options of the login module, and not those of the
-/// listener. The name of the host is always verified.
+/// Returns the settings for connections to the provider. As in Java, they are options of the login module, and not
+/// those of the listener. The name of the host is always verified.
 fn tls(values: &Values, options: &BTreeMap<String, String>) -> Result<Tls, Vec<Problem>> {
     let mut options = options.clone();
     options.retain(|name, _| name.starts_with("ssl."));

@@ -1,5 +1,5 @@
-//! SASL on the listener of the controllers: the mechanisms with which clients authenticate, and the credentials with which
-//! this node authenticates to other controllers (`ChannelBuilders`, `JaasContext`).
+//! SASL on the listener of the controllers: the mechanisms with which clients authenticate, and the credentials with
+//! which this node authenticates to other controllers (`ChannelBuilders`, `JaasContext`).
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -336,7 +336,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Returns the login module in the key of a mechanism, or else those in the JAAS file. Returns `None` if neither has any.
+    /// Returns the login module in the key of a mechanism, or else those in the JAAS file. Returns `None` if neither
+    /// has any.
     fn login_modules(&self, mechanism: Mechanism) -> Result<Option<Vec<LoginModule>>, Problem> {
         let key = format!("{}{JAAS}", self.prefix_of(mechanism));
         let modules = match self.values.set_text(&key) {
@@ -441,7 +442,8 @@ impl<'a> Source<'a> {
             let is_known = class
                 .strip_prefix(OAUTH_PACKAGE)
                 .is_some_and(|it| known.contains(&it));
-            // A template may have left out the handler that decides. Without it, OAUTHBEARER would accept unsigned tokens.
+            // A template may have left out the handler that decides. Without it, OAUTHBEARER would accept unsigned
+            // tokens.
             let is_unset = class.is_empty() && name != oauth::HANDLER;
             if is_unset || is_oauth && is_known || !is_oauth && name == VALIDATOR {
                 return None;

@@ -25,7 +25,8 @@ impl Values {
         Values::read(path, overrides, environment)?.resolve(environment, Need::Required)
     }
 
-    /// Like [`Values::load`], for a command that must work during an outage. A Secret that cannot be read causes only a warning.
+    /// Like [`Values::load`], for a command that must work during an outage. A Secret that cannot be read causes only a
+    /// warning.
     pub fn load_available(
         path: &Path,
         overrides: &[String],

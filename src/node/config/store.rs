@@ -1,4 +1,5 @@
-//! Where the keystore and the truststore are. The rules and the messages are those of Kafka's `DefaultSslEngineFactory`.
+//! Where the keystore and the truststore are. The rules and the messages are those of Kafka's
+//! `DefaultSslEngineFactory`.
 
 use std::{env, fmt, io::ErrorKind, path::PathBuf};
 
@@ -169,7 +170,8 @@ impl Store {
         })
     }
 
-    /// Returns the store that Java uses if none is configured, and that a system property such as `javax.net.ssl.keyStore` names.
+    /// Returns the store that Java uses if none is configured, and that a system property such as
+    /// `javax.net.ssl.keyStore` names.
     pub(super) fn of_java(values: &Values, property: &str) -> Option<Store> {
         let path = values.java.get(property)?;
         let password = values.java.get(&format!("{property}Password"));

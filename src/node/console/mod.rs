@@ -178,8 +178,8 @@ fn print(text: &[u8]) -> bool {
     }
 }
 
-/// Writes all of the text. Another program may have made the output non-blocking, for this process as well. It then waits
-/// for the reader all the same.
+/// Writes all of the text. Another program may have made the output non-blocking, for this process as well. It then
+/// waits for the reader all the same.
 fn write_fully(output: BorrowedFd, mut text: &[u8]) -> io::Result<()> {
     const PAUSE: Duration = Duration::from_millis(5);
     while !text.is_empty() {

@@ -1,8 +1,9 @@
-//! Does the jobs for the log, one at a time. The caller runs the tasks, on the disk thread of the server or in simulated
-//! time.
+//! Does the jobs for the log, one at a time. The caller runs the tasks, on the disk thread of the server or in
+//! simulated time.
 //!
-//! Writes are done in order. Reads let them pass: when a hundred brokers return after hours, each reads the whole log, and
-//! the leader must still commit. After each sync, reads get as much time as it took, up to a limit, and one at least.
+//! Writes are done in order. Reads let them pass: when a hundred brokers return after hours, each reads the whole log,
+//! and the leader must still commit. After each sync, reads get as much time as it took, up to a limit, and one at
+//! least.
 
 use std::{collections::VecDeque, mem, time::Duration};
 

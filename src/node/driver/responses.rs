@@ -18,8 +18,8 @@ pub fn with_records(mut response: FetchResponse, records: Bytes) -> Response {
     response.into()
 }
 
-/// Returns the event that reports the result of writing snapshot `id`. The node can continue without the snapshot if there
-/// was no room for it: its log is whole. Any other error is returned.
+/// Returns the event that reports the result of writing snapshot `id`. The node can continue without the snapshot if
+/// there was no room for it: its log is whole. Any other error is returned.
 pub fn snapshot_event(
     id: OffsetAndEpoch,
     written: Result<u64, LogError>,

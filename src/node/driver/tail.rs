@@ -14,8 +14,8 @@ use crate::{
 /// The size of the cache, apart from uncommitted batches. Replicas that are further behind are served from the disk.
 const MAX_BYTES: usize = 2 << 20;
 
-/// Returns the memory that a batch takes: its bytes, two allocations and the struct. An idle cluster writes batches of 72
-/// bytes, which take more than twice as much.
+/// Returns the memory that a batch takes: its bytes, two allocations and the struct. An idle cluster writes batches of
+/// 72 bytes, which take more than twice as much.
 fn size(batch: &RecordBatch) -> usize {
     const ALLOCATIONS: usize = 64;
     size_of::<RecordBatch>() + ALLOCATIONS + batch.bytes().len()

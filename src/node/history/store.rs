@@ -148,7 +148,8 @@ fn segments(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(segments)
 }
 
-/// Skips lines that a crash has damaged. A file that is larger than the whole history is damaged, too, so its rest is skipped.
+/// Skips lines that a crash has damaged. A file that is larger than the whole history is damaged, too, so its rest is
+/// skipped.
 fn read_segment(path: &Path) -> io::Result<Vec<Change>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;

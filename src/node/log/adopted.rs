@@ -1,7 +1,7 @@
 //! The directory of a node that ran both roles in one Java process until `kraftd adopt`.
 //!
-//! The broker keeps the id of the node and all its files. The controller gets another id, and a directory of its own inside the
-//! node's `metadata.log.dir`. For node 2:
+//! The broker keeps the id of the node and all its files. The controller gets another id, and a directory of its own
+//! inside the node's `metadata.log.dir`. For node 2:
 //!
 //! ```text
 //! meta.properties, orders-0/, ...   the broker's, unchanged
@@ -12,13 +12,13 @@
 //!     broker/                       the broker's own copy of that log
 //! ```
 //!
-//! A broker ignores folders of the metadata topic, but fails on any other that is no partition. Java cannot create its log in the
-//! place of the link, so it cannot vote again under the old id, with or without its records.
+//! A broker ignores folders of the metadata topic, but fails on any other that is no partition. Java cannot create its
+//! log in the place of the link, so it cannot vote again under the old id, with or without its records.
 //!
 //! # Why a crash does no harm
 //!
-//! The log and the link change places in one step, so exactly one identity has the log and the vote at any time. kraftd starts
-//! only if the note says that all is done. Every step looks at the disk first, so either command can follow.
+//! The log and the link change places in one step, so exactly one identity has the log and the vote at any time. kraftd
+//! starts only if the note says that all is done. Every step looks at the disk first, so either command can follow.
 
 use std::{
     fs,
@@ -183,8 +183,8 @@ pub fn check_movable(dir: &Path) -> Result<(), LogError> {
     exchange(temporary()?.path(), temporary()?.path())
 }
 
-/// Creates the link in an adopted node's `metadata.log.dir` again if it is missing. People delete a link to nowhere, and some
-/// ways to copy a directory skip it.
+/// Creates the link in an adopted node's `metadata.log.dir` again if it is missing. People delete a link to nowhere,
+/// and some ways to copy a directory skip it.
 pub fn restore_link(dir: &Path) -> Result<(), LogError> {
     let link = dir.join(NAME);
     if is_link(&link) {
@@ -213,7 +213,8 @@ fn is_link(path: &Path) -> bool {
     fs::read_link(path).is_ok_and(|target| target == Path::new(NOWHERE))
 }
 
-/// The steps that move the log of a stopped node to its controller, or back. The node's directory stays locked meanwhile.
+/// The steps that move the log of a stopped node to its controller, or back. The node's directory stays locked
+/// meanwhile.
 pub struct Handover {
     dir: PathBuf,
     /// The identity of the node, and of its broker.
@@ -296,7 +297,8 @@ impl Handover {
         self.note(stage)
     }
 
-    /// Moves the log into the controller's directory, and makes it that of the new id. A node without a log gets an empty one.
+    /// Moves the log into the controller's directory, and makes it that of the new id. A node without a log gets an
+    /// empty one.
     pub fn take(&mut self) -> Result<(), LogError> {
         self.begin(Stage::Adopting)?;
         let (controller_dir, log) = (self.controller_dir(), self.dir.join(NAME));
@@ -328,8 +330,8 @@ impl Handover {
         self.rename(&controller, self.new_ids())
     }
 
-    /// Gives the broker a copy of the [taken](Handover::take) log in this directory, unless it has one. With an empty log, it
-    /// could act on an old snapshot of a Java leader, and drop its newer partitions.
+    /// Gives the broker a copy of the [taken](Handover::take) log in this directory, unless it has one. With an empty
+    /// log, it could act on an old snapshot of a Java leader, and drop its newer partitions.
     pub fn copy_for_broker(&self, dir: &Path) -> Result<(), LogError> {
         let (log, partial) = (
             self.controller_dir().join(NAME),
@@ -436,8 +438,8 @@ impl Handover {
         self.voters.iter().map(pair).collect()
     }
 
-    /// Gives the controller's directory another identity. Static voters are all renamed, so the vote and the leader stay, under
-    /// their other ids. With the voters in the log, this is a new replica, which has never voted.
+    /// Gives the controller's directory another identity. Static voters are all renamed, so the vote and the leader
+    /// stay, under their other ids. With the voters in the log, this is a new replica, which has never voted.
     fn rename(
         &self,
         identity: &MetaProperties,

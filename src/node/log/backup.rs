@@ -1,5 +1,5 @@
-//! The files of `kraftd backup`. A backup is a Kafka snapshot with any name. So its header record has a tagged field with what
-//! the name and the directory of a snapshot would say. Kafka's tools skip that field.
+//! The files of `kraftd backup`. A backup is a Kafka snapshot with any name. So its header record has a tagged field
+//! with what the name and the directory of a snapshot would say. Kafka's tools skip that field.
 
 use std::{
     fs, io,
@@ -89,8 +89,8 @@ fn check_destination(path: &Path, new: &Label) -> Result<(), LogError> {
     )))
 }
 
-/// Writes a backup that only its owner can read, and returns its size. `verify` gets the batches as they are on the disk,
-/// before the file gets its name. Durable on return.
+/// Writes a backup that only its owner can read, and returns its size. `verify` gets the batches as they are on the
+/// disk, before the file gets its name. Durable on return.
 pub fn write(
     path: &Path,
     label: &Label,

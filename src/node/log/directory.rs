@@ -141,8 +141,8 @@ fn check_access(what: &'static str, path: &Path, how: Access) -> Result<(), LogE
     allowed.map_err(LogError::io(what, path))
 }
 
-/// Fails if `__cluster_metadata-0` has files of a node. To be called if `meta.properties` is missing: they are then left over
-/// from an earlier node. The files that `format` writes there do not count: it may have been interrupted.
+/// Fails if `__cluster_metadata-0` has files of a node. To be called if `meta.properties` is missing: they are then
+/// left over from an earlier node. The files that `format` writes there do not count: it may have been interrupted.
 pub fn refuse_leftovers(metadata_log_dir: &Path) -> Result<(), LogError> {
     let log = metadata_log_dir.join(NAME);
     let is_of_format = |entry: io::Result<DirEntry>| {

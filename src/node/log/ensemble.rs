@@ -93,8 +93,8 @@ impl Ensemble {
     }
 
     /// Checks that node `node_id` may start on these directories, and returns the `meta.properties` of its metadata
-    /// directory. A data directory that cannot be read does not stop a controller, which does not use it. `joins` says whether
-    /// this is a controller of a quorum that keeps its voters in the log.
+    /// directory. A data directory that cannot be read does not stop a controller, which does not use it. `joins` says
+    /// whether this is a controller of a quorum that keeps its voters in the log.
     pub fn verify(&self, node_id: NodeId, joins: bool) -> Result<MetaProperties, LogError> {
         let (dir, shown) = (&self.metadata_log_dir, self.metadata_log_dir.display());
         if self.formatted.is_empty() {

@@ -230,8 +230,8 @@ mod tests {
         }
     }
 
-    /// Returns the names of the steps for voter 1. Its log begins at offset 10, was acknowledged up to 30, and is corrupt
-    /// from 20 on. `voters` is the number of voters in the log.
+    /// Returns the names of the steps for voter 1. Its log begins at offset 10, was acknowledged up to 30, and is
+    /// corrupt from 20 on. `voters` is the number of voters in the log.
     fn steps(voters: i32, snapshots: &[i64]) -> Vec<String> {
         let voter = |key: ReplicaKey| Voter {
             voter_id: key.id,

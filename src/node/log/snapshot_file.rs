@@ -41,7 +41,8 @@ pub(super) const BOOTSTRAP_ID: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(0),
 };
 const READ_BYTES: usize = 1 << 20;
-/// A snapshot is synced in pieces of this size. Otherwise a sync of the log could wait until the whole snapshot is on disk.
+/// A snapshot is synced in pieces of this size. Otherwise a sync of the log could wait until the whole snapshot is on
+/// disk.
 const SYNC_BYTES: u64 = 4 << 20;
 
 pub fn path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
@@ -100,8 +101,8 @@ pub fn voters(dir: &Path, id: OffsetAndEpoch) -> Result<Vec<ControlRecord>, LogE
     Ok(records.map(|(_, record)| record).collect())
 }
 
-/// Returns the voters with which `format` has begun a quorum that keeps them in the log. There are none if it is static,
-/// or if the node was formatted to join one.
+/// Returns the voters with which `format` has begun a quorum that keeps them in the log. There are none if it is
+/// static, or if the node was formatted to join one.
 pub fn first_voters(dir: &Path) -> Result<Vec<ControlRecord>, LogError> {
     match path(dir, BOOTSTRAP_ID).exists() {
         true => voters(dir, BOOTSTRAP_ID),
@@ -138,7 +139,8 @@ pub fn write_first_voters(
     write(dir, BOOTSTRAP_ID, batches).map(drop)
 }
 
-/// Returns whether this is the name of a file that `format` writes into `__cluster_metadata-0`, or of an unfinished one.
+/// Returns whether this is the name of a file that `format` writes into `__cluster_metadata-0`, or of an unfinished
+/// one.
 pub(super) fn is_of_format(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     name.starts_with(&BOOTSTRAP_ID.to_string())

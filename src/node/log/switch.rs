@@ -16,8 +16,8 @@ use tracing::info;
 use super::{LogError, directory::ENGINE_NAME, durable, kafka::is_java_log, snapshot_file};
 use crate::protocol::OffsetAndEpoch;
 
-/// Written into a directory before a recovered one takes its place. Both may have a log of kraftd, and only this file says
-/// which of them is the old one.
+/// Written into a directory before a recovered one takes its place. Both may have a log of kraftd, and only this file
+/// says which of them is the old one.
 const LOST_MAJORITY: &str = "lost-majority";
 
 /// Whose log is replaced.

@@ -1,8 +1,9 @@
 //! The queue of inputs for the controller thread, with several lanes of different priority. It is the only way
 //! to reach that thread.
 //!
-//! To wake a thread takes longer than to handle a [quick](super::quick) input. So while the controller thread waits, the
-//! thread that has such an input handles it itself (the [`Shortcut`]). The inbox lets only one thread at a time use the node.
+//! To wake a thread takes longer than to handle a [quick](super::quick) input. So while the controller thread waits,
+//! the thread that has such an input handles it itself (the [`Shortcut`]). The inbox lets only one thread at a time use
+//! the node.
 
 use std::{
     sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError},
@@ -69,8 +70,8 @@ struct Arrived {
 /// Queues up to this length are not purged.
 const FEW: usize = 64;
 
-/// The controller thread waits for at most this long at first. Timers that other threads set meanwhile are usually later,
-/// so they need not wake it.
+/// The controller thread waits for at most this long at first. Timers that other threads set meanwhile are usually
+/// later, so they need not wake it.
 const FIRST_WAIT: Duration = Duration::from_millis(raft::HIGH_WATERMARK_DELAY_MS);
 
 impl Inbox {

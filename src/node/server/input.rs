@@ -49,8 +49,8 @@ pub enum Input {
     Planned(Box<Planned>),
     /// The controller may continue the large operation that it has paused.
     Resume,
-    /// A request for the state of the quorum, of its brokers and their partitions, and for how many milliseconds the disk
-    /// has been busy.
+    /// A request for the state of the quorum, of its brokers and their partitions, and for how many milliseconds the
+    /// disk has been busy.
     Status(oneshot::Sender<(raft::Status, Health, Option<u64>)>),
     /// A request for everything that the controller measures.
     Measure(oneshot::Sender<Measurements>),

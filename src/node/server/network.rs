@@ -1,4 +1,5 @@
-//! Starts the network thread. It serves the listeners, the links to the peers and the status socket, and handles signals.
+//! Starts the network thread. It serves the listeners, the links to the peers and the status socket, and handles
+//! signals.
 
 use std::{net::TcpListener, path::PathBuf, process, sync::Arc, time::Duration};
 

@@ -92,8 +92,8 @@ impl Node {
         }
     }
 
-    /// Handles an input on another thread. If the node must wait for the disk, the controller thread does that, and performs
-    /// the remaining effects.
+    /// Handles an input on another thread. If the node must wait for the disk, the controller thread does that, and
+    /// performs the remaining effects.
     fn handle_without_waiting(&mut self, at: Instant, input: Input) -> Idle {
         // No timer was due at this time, so no periodic task runs here.
         self.handle(self.clock.at(at), Some(input));

@@ -1,7 +1,8 @@
 //! Performs the probes of brokers' listeners that the controller asks for (`metadata/brokers/processes.rs`).
 //!
-//! A probe that asks for an answer sends what a broker answers before it authenticates a client: ApiVersions, or the first
-//! message of TLS. It then waits for one byte, and closes. A broker takes that for a client that has gone away, and logs nothing.
+//! A probe that asks for an answer sends what a broker answers before it authenticates a client: ApiVersions, or the
+//! first message of TLS. It then waits for one byte, and closes. A broker takes that for a client that has gone away,
+//! and logs nothing.
 
 use std::{
     io::{self, ErrorKind},
@@ -31,10 +32,11 @@ use crate::{
     transport::tls::server_name,
 };
 
-/// The most sockets of probes that are open at once. Greetings and visits have a quarter, so that they never delay a check.
+/// The most sockets of probes that are open at once. Greetings and visits have a quarter, so that they never delay a
+/// check.
 pub const MAX_OPEN_PROBES: usize = 64;
-/// How long a probe waits for its connection and its answer. A killed process accepts until the kernel has freed its memory,
-/// and the connection then ends at once.
+/// How long a probe waits for its connection and its answer. A killed process accepts until the kernel has freed its
+/// memory, and the connection then ends at once.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Further addresses of a host are not tried.
 const MAX_ADDRESSES: usize = 4;
@@ -173,8 +175,8 @@ impl Prober {
     }
 }
 
-/// Whether a broker can have this address. A link-local one is more likely the metadata service of a cloud. And a broker's
-/// `localhost` may lead to one of this node's `own` listeners.
+/// Whether a broker can have this address. A link-local one is more likely the metadata service of a cloud. And a
+/// broker's `localhost` may lead to one of this node's `own` listeners.
 fn may_be_broker(address: SocketAddr, own: &[SocketAddr]) -> bool {
     let ip = address.ip().to_canonical();
     let is_link_local = match ip {

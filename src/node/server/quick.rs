@@ -1,5 +1,5 @@
-//! Which inputs are quick: their work is small, and does not grow with the cluster. The network thread and the disk thread
-//! may handle them, although other connections or writes wait meanwhile.
+//! Which inputs are quick: their work is small, and does not grow with the cluster. The network thread and the disk
+//! thread may handle them, although other connections or writes wait meanwhile.
 
 use super::{input::Input, replies::read_bytes};
 use crate::{

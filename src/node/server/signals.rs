@@ -55,8 +55,8 @@ impl Startup {
         let wait = async move {
             tokio::select! {
                 biased;
-                // After a failed start, this thread still handles signals: the main thread may be blocked while it writes the
-                // error.
+                // After a failed start, this thread still handles signals: the main thread may be blocked while it
+                // writes the error.
                 Ok(()) = is_over => signals,
                 kind = signals.first() => {
                     tell(kind);
@@ -77,8 +77,8 @@ impl Startup {
         })
     }
 
-    /// Takes note of sockets that must be closed when a signal ends this process. The kernel does that too late if a thread
-    /// waits for a hanging disk: clients could still connect, and would get no answers.
+    /// Takes note of sockets that must be closed when a signal ends this process. The kernel does that too late if a
+    /// thread waits for a hanging disk: clients could still connect, and would get no answers.
     pub fn bound<'a>(
         &self,
         listeners: impl Iterator<Item = &'a TcpListener>,
@@ -110,8 +110,8 @@ fn stop_listening(listeners: &Mutex<Vec<TcpListener>>) {
     }
 }
 
-/// Makes this process independent of the signals that its parent has blocked or ignored. Must be called before any thread
-/// starts.
+/// Makes this process independent of the signals that its parent has blocked or ignored. Must be called before any
+/// thread starts.
 pub fn restore() -> io::Result<()> {
     use Signal::{SIGCHLD, SIGQUIT, SIGTTOU, SIGXFSZ};
     let mut blocked = stop_signals();
@@ -142,9 +142,9 @@ pub fn tell(kind: SignalKind) {
     info!("Terminating process due to signal {}", name(kind));
 }
 
-/// The signals that ask for a stop: SIGTERM, SIGINT and SIGHUP, as in Java's Kafka. The last two are left out if they are
-/// ignored at the start, because a handler would override that: `nohup` has SIGHUP ignored, and a shell script SIGINT for
-/// commands that end with `&`.
+/// The signals that ask for a stop: SIGTERM, SIGINT and SIGHUP, as in Java's Kafka. The last two are left out if they
+/// are ignored at the start, because a handler would override that: `nohup` has SIGHUP ignored, and a shell script
+/// SIGINT for commands that end with `&`.
 pub struct StopSignals {
     signals: Vec<(SignalKind, unix::Signal)>,
     first_at: Option<Instant>,
@@ -209,8 +209,8 @@ fn name(kind: SignalKind) -> &'static str {
     named.map_or("?", |(_, name)| name)
 }
 
-/// Whether this process ignores a signal. `nohup` starts it so for SIGHUP, and a shell script for SIGINT if the command ends
-/// with `&`.
+/// Whether this process ignores a signal. `nohup` starts it so for SIGHUP, and a shell script for SIGINT if the command
+/// ends with `&`.
 pub fn is_ignored(kind: SignalKind) -> bool {
     has_signal("self", "SigIgn:", kind)
 }

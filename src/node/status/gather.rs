@@ -43,8 +43,8 @@ pub struct Reporter {
 }
 
 impl Reporter {
-    /// `file` is the configuration file of the node. `cluster_id` is the id in its `meta.properties`, if known. The caller
-    /// reads it, so that a report does not wait for a stalled disk.
+    /// `file` is the configuration file of the node. `cluster_id` is the id in its `meta.properties`, if known. The
+    /// caller reads it, so that a report does not wait for a stalled disk.
     pub fn new(file: &Path, identity: Identity, cluster_id: Option<String>) -> Reporter {
         Reporter {
             file: path::absolute(file).unwrap_or_else(|_| file.to_owned()),
@@ -55,8 +55,8 @@ impl Reporter {
 
     /// Queries the voters, and blocks until they have responded or timed out.
     ///
-    /// The voters in the log take precedence over those in the configuration. The local node names them or, if it does not
-    /// respond, a leader among the bootstrap servers.
+    /// The voters in the log take precedence over those in the configuration. The local node names them or, if it does
+    /// not respond, a leader among the bootstrap servers.
     pub fn report(&self, timeout: Duration) -> Report {
         let identity = &self.identity;
         let report = self.report_on(&identity.voters, timeout);
@@ -131,7 +131,8 @@ impl Reporter {
 }
 
 impl Report {
-    /// Creates a report without a local node. `metadata` is called if there is a leader, from which it may copy the metadata.
+    /// Creates a report without a local node. `metadata` is called if there is a leader, from which it may copy the
+    /// metadata.
     pub fn remote(
         target: &Target,
         metadata: impl FnOnce() -> Option<Health>,
@@ -241,8 +242,8 @@ fn with_servers(voters: &[Voter], servers: &[(String, u16)]) -> Vec<Voter> {
     voters.iter().cloned().chain(others).collect()
 }
 
-/// Returns whether the node that has answered lacks the records of voter `id`. One that is no voter by its own account may
-/// only lack the record that adds it, so the directory id in the local node's log decides.
+/// Returns whether the node that has answered lacks the records of voter `id`. One that is no voter by its own account
+/// may only lack the record that adds it, so the directory id in the local node's log decides.
 fn has_lost_records(probe: &Probe, id: NodeId, local: Option<&NodeStatus>) -> bool {
     let mut voters = local.iter().flat_map(|node| &node.quorum.voters_in_log);
     let expected = voters.find(|it| it.id == id).map(|it| &it.directory_id);
@@ -273,8 +274,8 @@ impl LeaderView {
         }
     }
 
-    /// Whether the node of this voter fetches as an observer. The times decide, because the leader keeps a former observer
-    /// for some minutes after it has become a voter.
+    /// Whether the node of this voter fetches as an observer. The times decide, because the leader keeps a former
+    /// observer for some minutes after it has become a voter.
     fn has_new_directory(&self, id: NodeId) -> bool {
         let as_voter = self.voters.get(&id).and_then(|voter| voter.last_fetch_ms);
         let mut observers = self.observers.iter();

@@ -1,8 +1,8 @@
 //! The status report of a quorum, which `kraftd status` prints and the web page of a node shows.
 //!
-//! A [`Reporter`] queries the local node through its socket ([`ask`]) and all voters over the network at the same time, so
-//! it also works without a leader. The [`Report`] has their responses, and a [`Finding`] for each problem. It is the JSON of
-//! `kraftd status --json`; [`text`] formats it for a terminal.
+//! A [`Reporter`] queries the local node through its socket ([`ask`]) and all voters over the network at the same time,
+//! so it also works without a leader. The [`Report`] has their responses, and a [`Finding`] for each problem. It is the
+//! JSON of `kraftd status --json`; [`text`] formats it for a terminal.
 
 mod findings;
 mod gather;

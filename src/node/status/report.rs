@@ -42,7 +42,8 @@ pub struct Report {
     #[serde(rename = "nodeTrouble")]
     pub node_error: Option<NodeError>,
     pub findings: Vec<Finding>,
-    /// Whether the command lacks the Secrets with which it would ask the voters. Then only the local node's view counts.
+    /// Whether the command lacks the Secrets with which it would ask the voters. Then only the local node's view
+    /// counts.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_local_only: bool,
 }
@@ -95,8 +96,8 @@ pub struct VoterReport {
     pub cluster_id: Option<String>,
     /// Whether it belongs to another cluster.
     pub is_foreign: bool,
-    /// Whether the node has another directory id than this voter, so it is not a voter. Its disk was replaced, or has lost
-    /// records.
+    /// Whether the node has another directory id than this voter, so it is not a voter. Its disk was replaced, or has
+    /// lost records.
     pub has_new_directory: bool,
     /// Whether the node says that it does not have this voter's records: it has lost some, or has another directory.
     pub has_lost_records: bool,

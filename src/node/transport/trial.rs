@@ -1,4 +1,5 @@
-//! Tries a connection between two nodes in memory: the TLS handshake and the SASL exchange, with the code that the nodes run.
+//! Tries a connection between two nodes in memory: the TLS handshake and the SASL exchange, with the code that the
+//! nodes run.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -29,7 +30,8 @@ pub enum Refused {
     ByServer(String),
 }
 
-/// Performs a handshake with a server under this name. Returns the certificate of the client, if the server has got one.
+/// Performs a handshake with a server under this name. Returns the certificate of the client, if the server has got
+/// one.
 pub fn handshake(
     client: &Arc<ClientConfig>,
     server: &Arc<ServerConfig>,

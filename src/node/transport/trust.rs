@@ -1,5 +1,5 @@
-//! Decides which certificates a node trusts. The crate `x509` verifies the path to an authority, and `security/certificate` adds
-//! what Java demands beyond that.
+//! Decides which certificates a node trusts. The crate `x509` verifies the path to an authority, and
+//! `security/certificate` adds what Java demands beyond that.
 
 use std::sync::Arc;
 

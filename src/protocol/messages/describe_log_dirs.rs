@@ -1,4 +1,5 @@
-//! DescribeLogDirs (35): returns the sizes of a broker's replicas, and the free space of its disks. Only brokers serve it.
+//! DescribeLogDirs (35): returns the sizes of a broker's replicas, and the free space of its disks. Only brokers serve
+//! it.
 //!
 //! Changes by version:
 //! - 2: flexible.

@@ -1,5 +1,5 @@
-//! What a kraftd node says about its history. It travels in a tagged field of the quorum's requests, which Java skips. A
-//! response has the field only if its request had it.
+//! What a kraftd node says about its history. It travels in a tagged field of the quorum's requests, which Java skips.
+//! A response has the field only if its request had it.
 
 use bytes::{Buf, BufMut};
 

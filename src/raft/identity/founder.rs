@@ -1,6 +1,6 @@
-//! A node that was formatted with `--standalone`. A start script may have done that to the lost volume of a voter. So the
-//! node first asks its bootstrap servers. If one of them knows an epoch, it gives up for good, and joins. They may all
-//! be down, so it keeps asking until it has a topic.
+//! A node that was formatted with `--standalone`. A start script may have done that to the lost volume of a voter. So
+//! the node first asks its bootstrap servers. If one of them knows an epoch, it gives up for good, and joins. They may
+//! all be down, so it keeps asking until it has a topic.
 
 use crate::{
     protocol::{Epoch, Offset},

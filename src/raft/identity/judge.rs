@@ -106,8 +106,8 @@ impl Raft {
         }
     }
 
-    /// Returns whether the usual answer would keep a Java replica from the leader. It would take an epoch that this node has
-    /// led alone. Or it would ignore an earlier epoch than its own, and ask the same node for ever.
+    /// Returns whether the usual answer would keep a Java replica from the leader. It would take an epoch that this
+    /// node has led alone. Or it would ignore an earlier epoch than its own, and ask the same node for ever.
     fn would_strand(&self, fetch: &Message, end: Option<OffsetAndEpoch>) -> bool {
         let is_java_replica = fetch.claim.is_none() && fetch.sender.is_some();
         let has_later_epoch = end.is_some_and(|end| end.epoch > self.state.epoch);
@@ -176,8 +176,8 @@ impl Raft {
         others.count() + 1 >= self.voters().majority()
     }
 
-    /// Returns whether another quorum addresses this node's former disk, or runs at one of its bootstrap servers. Another
-    /// lone founder does not count, or both would give way.
+    /// Returns whether another quorum addresses this node's former disk, or runs at one of its bootstrap servers.
+    /// Another lone founder does not count, or both would give way.
     fn shows_older_quorum(&self, message: &Message) -> bool {
         let (own, origin, claim) = (self.own_key(), self.state.origin, message.claim.as_ref());
         if let Kind::Answer {
@@ -193,8 +193,8 @@ impl Raft {
             && !self.has_same_history(message)
     }
 
-    /// Returns whether this node takes epochs only from messages that name the directory of their receiver. The address of a
-    /// voter may lead to the founder of another history, which need not send a claim.
+    /// Returns whether this node takes epochs only from messages that name the directory of their receiver. The address
+    /// of a voter may lead to the founder of another history, which need not send a claim.
     fn needs_named_receiver(&self) -> bool {
         self.kraft_version() > 0 && self.log.end > Offset(0) && self.may_vote() && self.is_voter()
     }
@@ -207,8 +207,8 @@ impl Raft {
             && (self.needs_named_receiver() || message.epoch < self.state.epoch)
     }
 
-    /// Returns whether an answer has a new epoch or leader that this node should rather learn by pre-votes. It cannot if the
-    /// leader is a voter that it does not know yet.
+    /// Returns whether an answer has a new epoch or leader that this node should rather learn by pre-votes. It cannot
+    /// if the leader is a voter that it does not know yet.
     fn is_news_for_pre_votes(&self, answer: PartitionResult) -> bool {
         let leader = answer.leader.known();
         let is_new =

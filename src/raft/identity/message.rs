@@ -46,7 +46,8 @@ pub(in crate::raft) enum Kind {
 }
 
 impl Message<'_> {
-    /// Reads the first partition of a request to node `own`. The handler refuses a request that has another number of them.
+    /// Reads the first partition of a request to node `own`. The handler refuses a request that has another number of
+    /// them.
     pub fn of_request(request: &Request, own: NodeId) -> Message<'_> {
         let key = |id, directory_id| ReplicaKey { id, directory_id };
         let at = |offset, epoch| OffsetAndEpoch { offset, epoch };

@@ -1,8 +1,8 @@
 //! Decides whether a peer is the replica that this node takes it for, and whether it shares this node's history.
 //! "The identity of peers" in docs/ARCHITECTURE.md argues the rules.
 //!
-//! Each request and response becomes a [`Message`]. [`Raft::judge`] sees it before any epoch is adopted, and changes nothing.
-//! [`Raft::screen`] acts on its [`Verdict`]. The other files collect the evidence:
+//! Each request and response becomes a [`Message`]. [`Raft::judge`] sees it before any epoch is adopted, and changes
+//! nothing. [`Raft::screen`] acts on its [`Verdict`]. The other files collect the evidence:
 //!
 //! - [`origin`]: the id of this node's history, which it sends as a [`claim`]
 //! - [`newer_logs`]: replicas that have records which no leader of this quorum has written

@@ -1,11 +1,12 @@
 //! Voters in the log that start at another address than the log has for them.
 //!
-//! Only a leader changes an address in the log. So if most voters have moved, they must find each other without it. After a
-//! failed round of pre-votes, a voter asks each bootstrap server for the pre-vote of a voter that has not answered. The
-//! request names the directory of that voter, so only it can accept the request. It is then addressed there.
+//! Only a leader changes an address in the log. So if most voters have moved, they must find each other without it.
+//! After a failed round of pre-votes, a voter asks each bootstrap server for the pre-vote of a voter that has not
+//! answered. The request names the directory of that voter, so only it can accept the request. It is then addressed
+//! there.
 //!
-//! A voter at a new address may also be a copy of a volume, whose acknowledgements would count as those of the original. So
-//! it first sends such a request for itself to the address in the log, and stops if it is accepted.
+//! A voter at a new address may also be a copy of a volume, whose acknowledgements would count as those of the
+//! original. So it first sends such a request for itself to the address in the log, and stops if it is accepted.
 
 use std::{
     collections::BTreeMap,

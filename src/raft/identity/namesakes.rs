@@ -1,9 +1,10 @@
-//! Tells a static voter from another node with its id, such as a broker that had both roles. Static voters have no directory
-//! ids, so the Fetch of that node looks like an acknowledgement, and could commit records that no majority has.
+//! Tells a static voter from another node with its id, such as a broker that had both roles. Static voters have no
+//! directory ids, so the Fetch of that node looks like an acknowledgement, and could commit records that no majority
+//! has.
 //!
-//! A directory that fetches counts, as in Kafka. While two fetch under one id, the leader names them in BeginQuorumEpoch
-//! requests to the voter's address, and counts only one that is accepted there. A denied one does not count in this epoch,
-//! unless the address accepts it later. Silence is no denial: the voter may have a new address.
+//! A directory that fetches counts, as in Kafka. While two fetch under one id, the leader names them in
+//! BeginQuorumEpoch requests to the voter's address, and counts only one that is accepted there. A denied one does not
+//! count in this epoch, unless the address accepts it later. Silence is no denial: the voter may have a new address.
 
 use std::{
     collections::BTreeMap,

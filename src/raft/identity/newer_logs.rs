@@ -1,5 +1,6 @@
-//! Finds replicas with records that no leader of this quorum has written: the voters have lost their disks, or were started
-//! from a backup. Such a log may be the only copy of the metadata, and its node would truncate it if it followed.
+//! Finds replicas with records that no leader of this quorum has written: the voters have lost their disks, or were
+//! started from a backup. Such a log may be the only copy of the metadata, and its node would truncate it if it
+//! followed.
 //!
 //! The evidence fades as this quorum's log and epoch grow. So the leader saves it, and its followers inherit it.
 
@@ -10,8 +11,8 @@ use crate::{
     stored::MAX_NEWER_LOGS,
 };
 
-/// A replica with records of a later epoch. Usually that means that this leader was deposed. But a deposed leader cannot
-/// commit what it appends afterwards.
+/// A replica with records of a later epoch. Usually that means that this leader was deposed. But a deposed leader
+/// cannot commit what it appends afterwards.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(in crate::raft) struct Suspect {
     end: OffsetAndEpoch,
@@ -37,7 +38,8 @@ impl Raft {
         is_known || is_beyond_end || is_beyond_epoch || self.would_cut_committed_records(fetch, end)
     }
 
-    /// Returns whether the replica would truncate records that were committed. It may say so, or have them from an only voter.
+    /// Returns whether the replica would truncate records that were committed. It may say so, or have them from an only
+    /// voter.
     fn would_cut_committed_records(&self, fetch: &Message, end: OffsetAndEpoch) -> bool {
         let shared_end = self.log.end_of_epoch(end.epoch).offset;
         let epoch_start = self.log.end_of_epoch(Epoch(end.epoch.0 - 1)).offset;

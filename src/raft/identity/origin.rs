@@ -1,8 +1,9 @@
 //! Gives a history its random id, and passes it on.
 //!
-//! One history must never get two ids, or its voters would refuse each other. So a leader draws one only if no voter can
-//! have one: it has committed the first record of the log itself, or every other voter has said so in this epoch. The second
-//! way serves quorums that Java or an earlier build has founded. A follower saves its leader's id before it copies records.
+//! One history must never get two ids, or its voters would refuse each other. So a leader draws one only if no voter
+//! can have one: it has committed the first record of the log itself, or every other voter has said so in this epoch.
+//! The second way serves quorums that Java or an earlier build has founded. A follower saves its leader's id before it
+//! copies records.
 //!
 //! The only static voter needs no other voter to commit. So it begins a history of its own, also if it had one before.
 //! Voters of that parent history may join it, unless they have written anything since.

@@ -178,8 +178,8 @@ impl Raft {
         self.reported.logged.iter().filter_map(foreign).collect()
     }
 
-    /// Returns the list of refused nodes, if the fields of a request ask for it. A node that has fetched from another leader
-    /// since is taken off at its next Fetch here.
+    /// Returns the list of refused nodes, if the fields of a request ask for it. A node that has fetched from another
+    /// leader since is taken off at its next Fetch here.
     pub(in crate::raft) fn list_refused(
         &self,
         now: Now,

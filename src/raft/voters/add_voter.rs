@@ -3,8 +3,8 @@
 //! The leader first asks the new voter for its supported levels of kraft.version. The order of the checks is Kafka's
 //! (`KafkaRaftClient.handleAddVoterRequest`, `AddVoterHandler`).
 //!
-//! Then it sends a BeginQuorumEpoch request, which names the directory id. The node may have a new disk since it fetched
-//! last, and a quorum of one could never commit or undo the addition of a replica that is gone.
+//! Then it sends a BeginQuorumEpoch request, which names the directory id. The node may have a new disk since it
+//! fetched last, and a quorum of one could never commit or undo the addition of a replica that is gone.
 
 use super::{
     Voter,

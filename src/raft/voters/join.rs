@@ -1,9 +1,9 @@
-//! A follower asks its leader to update its entry in the voter set or, with `controller.quorum.auto.join.enable`, to add it
-//! (KIP-853).
+//! A follower asks its leader to update its entry in the voter set or, with `controller.quorum.auto.join.enable`, to
+//! add it (KIP-853).
 //!
-//! A static voter sends its data to each leader. A Java leader moves the voters into the log only if all of them support
-//! kraft.version 1. A voter reports only kraft.version 0 if it has lost records, or is one of two voters: [`super::upgrade`]
-//! explains why the voters must not be moved then.
+//! A static voter sends its data to each leader. A Java leader moves the voters into the log only if all of them
+//! support kraft.version 1. A voter reports only kraft.version 0 if it has lost records, or is one of two voters:
+//! [`super::upgrade`] explains why the voters must not be moved then.
 
 use super::KRAFT_VERSIONS;
 use crate::{
@@ -127,8 +127,8 @@ impl Raft {
         Some(request.into())
     }
 
-    /// Handles a leader of Kafka 4.1 or earlier, which would answer only when the new voter is committed. Meanwhile this node
-    /// could not fetch.
+    /// Handles a leader of Kafka 4.1 or earlier, which would answer only when the new voter is committed. Meanwhile
+    /// this node could not fetch.
     pub(in crate::raft) fn on_joining_unsupported(&mut self, now: Now) {
         const ASK_AGAIN_MS: u64 = 3_600_000;
         tracing::warn!(

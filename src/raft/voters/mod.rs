@@ -7,16 +7,16 @@
 //! - The newest voters in the log count, committed or not. [`history`] restores earlier ones when the log is truncated.
 //! - The leader changes one voter at a time ([`change`]). It first commits the previous change and a record of its own
 //!   epoch. So any majority before a change and any majority after it have a voter in common.
-//! - A voter is added only when it has reached the end of the leader's log in this epoch. Otherwise the quorum could not
-//!   commit anything until it had copied the log.
+//! - A voter is added only when it has reached the end of the leader's log in this epoch. Otherwise the quorum could
+//!   not commit anything until it had copied the log.
 //! - A leader that removes itself does not count itself, and resigns when its removal is committed.
 //! - A node may lack the newest voters. So it follows leaders and votes for candidates that it does not know, and votes
 //!   although it does not know that it is a voter. Candidates and leaders count only their own voters.
 //! - A removed voter stands for election only until its removal is committed. Until then its vote, or its log, may be
 //!   needed to elect any leader at all (Ongaro's dissertation, section 4.2.2).
 //!
-//! The leader handles requests in [`add_voter`], [`remove_voter`] and [`update_voter`], and followers send them in [`join`].
-//! [`upgrade`] moves static voters into the log.
+//! The leader handles requests in [`add_voter`], [`remove_voter`] and [`update_voter`], and followers send them in
+//! [`join`]. [`upgrade`] moves static voters into the log.
 
 mod add_voter;
 mod change;
@@ -66,7 +66,8 @@ impl Raft {
         self.voters().is_only(self.own_key())
     }
 
-    /// Returns the directory id of a voter, which a request for this voter names. It is `Uuid::ZERO` if it is not known.
+    /// Returns the directory id of a voter, which a request for this voter names. It is `Uuid::ZERO` if it is not
+    /// known.
     pub(super) fn directory_of(&self, id: NodeId) -> Uuid {
         let key = self.voters().key(id);
         key.map_or(Uuid::ZERO, |key| key.directory_id)

@@ -65,8 +65,8 @@ impl Raft {
         Ok(())
     }
 
-    /// Whether these voters could commit the change. One that has lost records does not acknowledge any, and would never do so
-    /// again if it learned that the voters have changed.
+    /// Whether these voters could commit the change. One that has lost records does not acknowledge any, and would
+    /// never do so again if it learned that the voters have changed.
     fn is_followed_by(&self, now: Now, voters: &VoterSet) -> bool {
         let Some(leader) = self.role.as_leader() else {
             return false;

@@ -18,8 +18,8 @@ pub struct Endpoint {
     pub port: u16,
 }
 
-/// Returns the endpoints that a request names, each with the name of its listener, its host and its port. They have the form
-/// and the order that they have in a voter set.
+/// Returns the endpoints that a request names, each with the name of its listener, its host and its port. They have the
+/// form and the order that they have in a voter set.
 pub(in crate::raft) fn named_endpoints(
     listeners: impl Iterator<Item = (String, String, u16)>,
 ) -> Vec<Endpoint> {
@@ -158,8 +158,8 @@ impl VoterSet {
             .map(|(other, _)| *other)
     }
 
-    /// Describes the problem if a node asks for a local host, such as `localhost`, in a quorum that is not local. Only the
-    /// listener on which voters reach each other matters, and only an address that the voter does not have yet.
+    /// Describes the problem if a node asks for a local host, such as `localhost`, in a quorum that is not local. Only
+    /// the listener on which voters reach each other matters, and only an address that the voter does not have yet.
     pub(in crate::raft) fn local_address(
         &self,
         id: NodeId,
@@ -267,8 +267,8 @@ pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// Returns how many voters must have a log before a leader can be elected. In a static quorum of two, every committed record was on
-/// both disks. So a voter with a blank disk votes for the other one.
+/// Returns how many voters must have a log before a leader can be elected. In a static quorum of two, every committed
+/// record was on both disks. So a voter with a blank disk votes for the other one.
 pub fn needed_logs(voters: usize, is_dynamic: bool) -> usize {
     if voters == 2 && !is_dynamic {
         1

@@ -1,8 +1,8 @@
 //! Answers UpdateRaftVoter requests (KIP-853), by which a voter tells the leader its endpoints and the levels
 //! of kraft.version that it supports.
 //!
-//! In a dynamic quorum, the leader writes them into the log. Static voters send them, too: those of kraftd, and those of
-//! Java from 4.1 on, which repeat the request until the leader answers with its epoch. A static quorum has this
+//! In a dynamic quorum, the leader writes them into the log. Static voters send them, too: those of kraftd, and those
+//! of Java from 4.1 on, which repeat the request until the leader answers with its epoch. A static quorum has this
 //! information in its configuration, so the request changes nothing there. The checks are those of Java
 //! (`KafkaRaftClient.handleUpdateVoterRequest`, `UpdateVoterHandler`).
 

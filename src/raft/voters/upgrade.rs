@@ -1,8 +1,8 @@
 //! Moves the voters of a static quorum into the log (kraft.version 1, KIP-853).
 //!
-//! The log gets the directory ids with which the voters fetch. A voter that has lost records does not name its id, so the
-//! quorum stays static until it has recovered. It also stays static while a voter is down, which may come back with a loss.
-//! The caller must know that all voters support kraft.version 1.
+//! The log gets the directory ids with which the voters fetch. A voter that has lost records does not name its id, so
+//! the quorum stays static until it has recovered. It also stays static while a voter is down, which may come back with
+//! a loss. The caller must know that all voters support kraft.version 1.
 
 use super::{KRAFT_VERSIONS, Voter, VoterSet};
 use crate::{

@@ -1,5 +1,5 @@
-//! Takes over a stopped Java node with both roles, or gives it back. [`crate::log::adopted`] has the steps on the disk, and
-//! [`quorum`] those with the other voters. Each step says when it is done.
+//! Takes over a stopped Java node with both roles, or gives it back. [`crate::log::adopted`] has the steps on the disk,
+//! and [`quorum`] those with the other voters. Each step says when it is done.
 
 pub mod at_start;
 mod check;

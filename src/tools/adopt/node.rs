@@ -123,7 +123,8 @@ impl<'a> Node<'a> {
         Ok(node)
     }
 
-    /// Returns the first voters of a node that was formatted with `--standalone`, unless its file names further controllers.
+    /// Returns the first voters of a node that was formatted with `--standalone`, unless its file names further
+    /// controllers.
     fn standalone_voters(&self) -> Outcome<Option<VotersRecord>> {
         let is_alone = self.identity().bootstrap_servers.len() == 1;
         let mut first = snapshot_file::first_voters(&self.log.dir)?.into_iter();
@@ -323,7 +324,8 @@ impl<'a> Node<'a> {
         Ok(())
     }
 
-    /// Returns a manual step if the running node was started with settings that this command lacks, and so might the next start.
+    /// Returns a manual step if the running node was started with settings that this command lacks, and so might the
+    /// next start.
     pub fn step_for_start(&self) -> Option<String> {
         let mut servers = running_servers::all()
             .into_iter()
@@ -389,8 +391,8 @@ impl<'a> Node<'a> {
         )?)
     }
 
-    /// Fails if the static voters still work under the ids that they are about to give up. They would lose a voter with each
-    /// node, until none of the two quorums has a majority.
+    /// Fails if the static voters still work under the ids that they are about to give up. They would lose a voter with
+    /// each node, until none of the two quorums has a majority.
     pub fn refuse_running_voters(&self) -> Outcome {
         // A command that has begun must be able to finish.
         let begun = if self.task.undo {
@@ -477,7 +479,8 @@ fn update(noted: Adoption, task: &Task, identity: &Identity, log: &Survivor) -> 
     })
 }
 
-/// Chooses the id of the controller. All static voters come to the same offset, because their logs name the same brokers.
+/// Chooses the id of the controller. All static voters come to the same offset, because their logs name the same
+/// brokers.
 fn plan(identity: &Identity, log: &Survivor, offset: Option<i32>) -> Outcome<Adoption> {
     let in_log = log.voters.iter().flat_map(|record| &record.voters);
     // A voter at the node's own address is its controller from an earlier disk, and gives its id to the new one.

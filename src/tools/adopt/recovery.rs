@@ -8,7 +8,8 @@ use crate::{
     log::{adopted::Handover, lost_majority::Survivor},
 };
 
-/// Gives a stopped node the directory of a controller for `log`. The caller puts the log there, and finishes the adoption.
+/// Gives a stopped node the directory of a controller for `log`. The caller puts the log there, and finishes the
+/// adoption.
 pub fn begin(file: &Path, log: &Survivor, id_offset: Option<i32>) -> Outcome<Handover> {
     let task = Task {
         file: file.to_owned(),

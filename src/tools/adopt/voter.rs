@@ -1,5 +1,5 @@
-//! Replaces the voter of a stopped node by one with its other id, if the voters are in the log. With static voters, these
-//! functions do nothing.
+//! Replaces the voter of a stopped node by one with its other id, if the voters are in the log. With static voters,
+//! these functions do nothing.
 
 use std::{
     fs::File,

@@ -101,8 +101,9 @@ struct Row {
     targets: &'static [Target],
     /// The targets that `--faults all` has.
     planned: &'static [Target],
-    /// How long the fault lasts in a plan, for controllers, for brokers and for the service. The last entry stands for those that
-    /// are missing. A broker's session lasts 9 s, a consumer's 45 s, and a Java producer gives up after 120 s.
+    /// How long the fault lasts in a plan, for controllers, for brokers and for the service. The last entry stands for
+    /// those that are missing. A broker's session lasts 9 s, a consumer's 45 s, and a Java producer gives up after 120
+    /// s.
     lasts_ms: &'static [(u64, u64)],
 }
 
@@ -296,7 +297,8 @@ impl Kind {
         }
     }
 
-    /// A plan for an application has the faults that it feels first, and of those the short ones. Returns `None` for the others.
+    /// A plan for an application has the faults that it feels first, and of those the short ones. Returns `None` for
+    /// the others.
     pub fn urgency(self) -> Option<u8> {
         match (self.action, self.target) {
             // After any other fault, the service might be idle.

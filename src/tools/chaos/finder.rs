@@ -60,8 +60,8 @@ impl Finder {
             })
     }
 
-    /// Calls `step` with a connection to the active controller until `is_over`. It returns the pause before the next call, or
-    /// `None` if it needs a new connection.
+    /// Calls `step` with a connection to the active controller until `is_over`. It returns the pause before the next
+    /// call, or `None` if it needs a new connection.
     pub fn repeat(
         &self,
         is_over: &AtomicBool,

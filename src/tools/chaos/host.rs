@@ -1,5 +1,5 @@
-//! The part of a run that stays outside the sandbox. It runs the user's program and service with the machine's own network, as
-//! the run [orders](super::link).
+//! The part of a run that stays outside the sandbox. It runs the user's program and service with the machine's own
+//! network, as the run [orders](super::link).
 
 use std::{
     env, fs, io,
@@ -30,8 +30,8 @@ const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 /// A service that always exits sooner than this has not been tested.
 pub(super) const STEADY_AFTER: Duration = Duration::from_secs(5);
 
-/// Performs a run in its sandbox, and kills whatever is left. Returns its exit code, or `None` after a signal. Must be called
-/// from the main thread.
+/// Performs a run in its sandbox, and kills whatever is left. Returns its exit code, or `None` after a signal. Must be
+/// called from the main thread.
 pub fn supervise(options: &mut Options) -> io::Result<Option<i32>> {
     let listeners = (0..options.brokers).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
     let listeners: Vec<TcpListener> = listeners.collect::<io::Result<_>>()?;

@@ -1,4 +1,5 @@
-//! Lets `kraftd chaos inject`, `ready` and `heal` reach a run, through a socket in a folder that only its owner can open.
+//! Lets `kraftd chaos inject`, `ready` and `heal` reach a run, through a socket in a folder that only its owner can
+//! open.
 
 use std::{
     fs::File,

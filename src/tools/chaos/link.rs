@@ -1,5 +1,5 @@
-//! The socket between a run in its sandbox and the [host](super::host), where the user's programs are. The host first passes the
-//! listeners of the relay. Then the run sends orders, and gets a status for each. Both are lines of JSON.
+//! The socket between a run in its sandbox and the [host](super::host), where the user's programs are. The host first
+//! passes the listeners of the relay. Then the run sends orders, and gets a status for each. Both are lines of JSON.
 
 use std::{
     io::{self, BufRead, BufReader, IoSlice, IoSliceMut, Write},

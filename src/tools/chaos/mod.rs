@@ -2,8 +2,8 @@
 //!
 //! [`host::supervise`] is the entry point. It runs the user's programs, and starts [`run::run`] in a [sandbox].
 //! A [plan] or the
-//! [user's program](inject) chooses the faults, and the [nemesis] injects them. Meanwhile two workloads write a [history].
-//! At the end, a checker for each compares it with what the cluster has kept.
+//! [user's program](inject) chooses the faults, and the [nemesis] injects them. Meanwhile two workloads write a
+//! [history]. At the end, a checker for each compares it with what the cluster has kept.
 //!
 //! Each module uses only those that are listed before it.
 

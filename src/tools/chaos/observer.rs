@@ -1,4 +1,5 @@
-//! Follows the committed log, as a broker does. The nemesis finds the leaders here, and the checker the committed records.
+//! Follows the committed log, as a broker does. The nemesis finds the leaders here, and the checker the committed
+//! records.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

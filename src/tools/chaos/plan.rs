@@ -1,7 +1,7 @@
 //! Which faults a seed injects, and when.
 //!
-//! A round has one fault, or two that affect different things. So only one disk is damaged at a time, and only one broker
-//! is faulty. A round may begin before the cluster has recovered from the last one.
+//! A round has one fault, or two that affect different things. So only one disk is damaged at a time, and only one
+//! broker is faulty. A round may begin before the cluster has recovered from the last one.
 
 use std::{ops::Range, time::Duration};
 

@@ -20,8 +20,8 @@ pub const BIN: &str = "run/bin";
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a program has after each warning.
 const GRACE: Duration = Duration::from_secs(5);
-/// Runs the service, and ends when all its processes have: each inherits the pipe of `$(...)` as descriptor 9. Otherwise SIGTERM would
-/// end a start script at once, and its children would be killed before they have stopped.
+/// Runs the service, and ends when all its processes have: each inherits the pipe of `$(...)` as descriptor 9.
+/// Otherwise SIGTERM would end a start script at once, and its children would be killed before they have stopped.
 const SERVICE_SCRIPT: &str = r#"trap : TERM; exit $(sh -c "$1" 9>&1 >&2; echo $?)"#;
 
 /// A command of [`contained`]. It and everything that it has started are killed when this is dropped.

@@ -1,5 +1,6 @@
-//! Carries Kafka's requests from the loopback device of the host to the brokers. Each broker advertises its port of the relay on
-//! a second listener. The relay connects from the host of all clients, so network faults reach it. It also has faults of its own.
+//! Carries Kafka's requests from the loopback device of the host to the brokers. Each broker advertises its port of the
+//! relay on a second listener. The relay connects from the host of all clients, so network faults reach it. It also has
+//! faults of its own.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

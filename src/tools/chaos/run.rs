@@ -65,8 +65,8 @@ struct Run<'a> {
     begun: Instant,
 }
 
-/// Performs a run, writes its files and prints its verdict. An error means that the cluster could not be started, or that the
-/// files could not be written. Must be called from the main thread.
+/// Performs a run, writes its files and prints its verdict. An error means that the cluster could not be started, or
+/// that the files could not be written. Must be called from the main thread.
 pub fn run(mut options: Options) -> Result<Verdict> {
     let (link, listeners) = Link::open()?;
     options.controller_properties.insert(

@@ -17,8 +17,8 @@ use crate::{files, log::snapshot_file};
 
 const MAX_VERDICT_BYTES: u64 = 16 << 20;
 
-/// Runs the checkers of the history again, and prints the verdict. What only the running cluster could show is taken from the old
-/// verdict. It changes no file, unless the run has left no report.
+/// Runs the checkers of the history again, and prints the verdict. What only the running cluster could show is taken
+/// from the old verdict. It changes no file, unless the run has left no report.
 pub fn check(dir: &Path) -> Result<Verdict> {
     let refuse = |reason| {
         Err(ChaosError::Impossible(format!(
@@ -70,7 +70,8 @@ fn read(dir: &Path) -> Result<(Verdict, Vec<Event>)> {
     ))
 }
 
-/// Creates the files that say what a run is, before it begins. Returns a lock that keeps [`check`] away, if the file system has locks.
+/// Creates the files that say what a run is, before it begins. Returns a lock that keeps [`check`] away, if the file
+/// system has locks.
 pub fn create(dir: &Path, verdict: Verdict) -> Result<File> {
     let written = fs::write(
         dir.join(verdict::FILE),

@@ -249,8 +249,8 @@ fn controllers_protocol(nodes: &[Node], _: &Names, findings: &mut Findings) {
     }
 }
 
-/// Returns the listener of a controller to which a broker connects. If `controller.quorum.voters` of the broker does not tell
-/// by its port, this is the first one.
+/// Returns the listener of a controller to which a broker connects. If `controller.quorum.voters` of the broker does
+/// not tell by its port, this is the first one.
 fn listener_for<'a>(broker: &Node, controller: &'a Node) -> Option<&'a Listener> {
     let mut voters = broker.voters.iter();
     let voter = voters.find(|voter| Some(voter.id) == controller.id);

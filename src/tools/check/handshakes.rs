@@ -1,5 +1,5 @@
-//! Tries what the nodes will do when they connect to a controller: the TLS handshake under the controller's name, and the SASL
-//! exchange. It happens in memory, so no node needs to run.
+//! Tries what the nodes will do when they connect to a controller: the TLS handshake under the controller's name, and
+//! the SASL exchange. It happens in memory, so no node needs to run.
 
 use std::{fmt, path::PathBuf, sync::Arc};
 
@@ -131,8 +131,8 @@ pub fn check(
     }
 }
 
-/// Reports names in `controller.quorum.bootstrap.servers` that lead to a controller on this machine, and that its certificate
-/// lacks.
+/// Reports names in `controller.quorum.bootstrap.servers` that lead to a controller on this machine, and that its
+/// certificate lacks.
 fn check_bootstrap_names(
     client: &Client,
     servers: &[Server],
@@ -205,7 +205,8 @@ fn not_tried(node: &Node, why: &str) -> String {
 }
 
 impl<'a> Server<'a> {
-    /// Reads the stores and the keys of all listeners, as a start does. Other rules report what is wrong with the settings.
+    /// Reads the stores and the keys of all listeners, as a start does. Other rules report what is wrong with the
+    /// settings.
     fn of(
         node: &'a Node,
         is_sure: bool,
@@ -237,7 +238,8 @@ impl<'a> Server<'a> {
         None
     }
 
-    /// Returns whether it has signed its own certificate, and does not trust it. Then each node may trust just the others.
+    /// Returns whether it has signed its own certificate, and does not trust it. Then each node may trust just the
+    /// others.
     fn may_trust_only_others(&self) -> bool {
         let of_stores = |tls: &Settings| {
             let own = tls
@@ -264,7 +266,8 @@ impl<'a> Server<'a> {
             .unwrap_or_default()
     }
 
-    /// Returns the principal that a client gets under this name of the host, or under any name. Returns `None` if they differ in their protocol, which another rule reports.
+    /// Returns the principal that a client gets under this name of the host, or under any name. Returns `None` if they
+    /// differ in their protocol, which another rule reports.
     fn try_client(
         &self,
         client: &Client,

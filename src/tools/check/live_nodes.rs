@@ -1,5 +1,5 @@
-//! What `kraftd check --cluster` learns from the controllers of a running quorum instead of their log: their releases, their
-//! roles, and the settings of the leader.
+//! What `kraftd check --cluster` learns from the controllers of a running quorum instead of their log: their releases,
+//! their roles, and the settings of the leader.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -131,7 +131,8 @@ pub fn unsupported_levels(finalized: &[FinalizedFeatureKey]) -> Vec<String> {
     finalized.iter().filter_map(error).collect()
 }
 
-/// Returns the rest of a sentence about this controller, if its release closes the connection when it is asked for its log.
+/// Returns the rest of a sentence about this controller, if its release closes the connection when it is asked for its
+/// log.
 pub fn too_old(address: (&str, u16), connector: &Connector) -> Option<String> {
     old_release(&api_versions(address, connector)?)
 }

@@ -1,5 +1,5 @@
-//! `kraftd check --cluster HOST:PORT`: whether kraftd can replace the controllers of a running quorum. Copies the committed
-//! metadata as an observer does, which changes nothing, and replays all of it.
+//! `kraftd check --cluster HOST:PORT`: whether kraftd can replace the controllers of a running quorum. Copies the
+//! committed metadata as an observer does, which changes nothing, and replays all of it.
 
 use std::{
     collections::BTreeMap,
@@ -32,8 +32,8 @@ const POLL: Duration = Duration::from_secs(1);
 /// How long `--follow` waits for a leader that can be reached.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// For how many batches `--follow` keeps the state. The leader offers a snapshot only when it has written all of it, and the
-/// log has grown by then.
+/// For how many batches `--follow` keeps the state. The leader offers a snapshot only when it has written all of it,
+/// and the log has grown by then.
 const KEPT_STATES: usize = 2_000;
 
 pub struct Examination {

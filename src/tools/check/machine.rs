@@ -252,8 +252,8 @@ fn directories<'a>(
     }
 }
 
-/// Returns the directory with the log of the node's controller. Returns `None` if it has no controller, or if the node must be
-/// adopted first, and reports the latter.
+/// Returns the directory with the log of the node's controller. Returns `None` if it has no controller, or if the node
+/// must be adopted first, and reports the latter.
 fn controller_dir(
     node: &Node,
     metadata_log_dir: &Path,

@@ -1,5 +1,5 @@
-//! Finds contradictions between the files of all nodes, and obstacles on this machine. It finds everything at once, before any
-//! node is started, and changes nothing. [`live_quorum`] examines a running quorum instead.
+//! Finds contradictions between the files of all nodes, and obstacles on this machine. It finds everything at once,
+//! before any node is started, and changes nothing. [`live_quorum`] examines a running quorum instead.
 
 mod cluster_rules;
 mod handshakes;

@@ -5,8 +5,8 @@ use crate::{
     protocol::{BrokerEpoch, NodeId, records::MetadataRecord},
 };
 
-/// Returns the type of the first record in which snapshots of these states would differ. The states themselves always differ
-/// if there is a broker: a snapshot does not have the offset of its registration.
+/// Returns the type of the first record in which snapshots of these states would differ. The states themselves always
+/// differ if there is a broker: a snapshot does not have the offset of its registration.
 pub fn first_difference(one: &State, other: &State) -> Option<&'static str> {
     let [mut ones, mut others] = [one, other].map(|it| it.snapshot_records().map(normalized));
     loop {
@@ -18,7 +18,8 @@ pub fn first_difference(one: &State, other: &State) -> Option<&'static str> {
     }
 }
 
-/// Removes what differs between the log and a snapshot of Java: the order of sets, and the last broker to get producer ids.
+/// Removes what differs between the log and a snapshot of Java: the order of sets, and the last broker to get producer
+/// ids.
 fn normalized(mut record: MetadataRecord) -> MetadataRecord {
     match &mut record {
         MetadataRecord::RegisterBroker(broker) => {

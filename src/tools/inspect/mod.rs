@@ -1,5 +1,5 @@
-//! Answers questions about a running cluster. A command copies the committed metadata from the leader, as a broker does, and
-//! works on that copy. So the controller does little for it, and may be a Java controller.
+//! Answers questions about a running cluster. A command copies the committed metadata from the leader, as a broker
+//! does, and works on that copy. So the controller does little for it, and may be a Java controller.
 
 pub mod backup;
 pub mod brokers;

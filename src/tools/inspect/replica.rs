@@ -74,7 +74,8 @@ pub struct Replica<H> {
     /// Its id is the end of what was replayed.
     pub content: LoadedSnapshot,
     pub hook: H,
-    /// When the snapshot was taken with which the replay began, in milliseconds since 1970. The hook knows nothing older.
+    /// When the snapshot was taken with which the replay began, in milliseconds since 1970. The hook knows nothing
+    /// older.
     pub snapshot_ms: Option<i64>,
 }
 

@@ -303,8 +303,8 @@ impl Server {
         }
     }
 
-    /// Whether it has files open in a node's `metadata.log.dir`. The lock does not tell that: Java gives it up when its broker
-    /// has stopped, while its controller still writes.
+    /// Whether it has files open in a node's `metadata.log.dir`. The lock does not tell that: Java gives it up when its
+    /// broker has stopped, while its controller still writes.
     pub fn uses(&self, dir: &Path) -> bool {
         [dir, &dir.join(directory::NAME)]
             .iter()

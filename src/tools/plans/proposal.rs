@@ -136,7 +136,8 @@ fn drains(state: &State, command: &Command) -> BTreeSet<NodeId> {
     command.emptied().map(all).unwrap_or_default()
 }
 
-/// Returns the waiting moves of the running drains. Those of the `named` brokers are planned again if `--to` excludes them.
+/// Returns the waiting moves of the running drains. Those of the `named` brokers are planned again if `--to` excludes
+/// them.
 fn kept_moves(state: &State, named: &BTreeSet<NodeId>, targets: &BTreeSet<NodeId>) -> Vec<Move> {
     let is_excluded = |it: &Move| {
         it.new_brokers().filter(|id| targets.contains(id)).count()

@@ -1,5 +1,5 @@
-//! Restarts a quorum that has lost most of its logs, or whose directories are copies. [`Situation`] says whether that is allowed,
-//! [`partitions`] what becomes of the partitions, and [`carry_out`] does it.
+//! Restarts a quorum that has lost most of its logs, or whose directories are copies. [`Situation`] says whether that
+//! is allowed, [`partitions`] what becomes of the partitions, and [`carry_out`] does it.
 
 pub mod partitions;
 mod situation;

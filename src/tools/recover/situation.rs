@@ -80,7 +80,8 @@ impl<'a> Situation<'a> {
         needed_logs(self.voters.len(), self.has_voters_in_log())
     }
 
-    /// Returns the voters other than this node, first those that have the recovered log already, then those that lack it.
+    /// Returns the voters other than this node, first those that have the recovered log already, then those that lack
+    /// it.
     pub fn others(&self) -> (Vec<NodeId>, Vec<NodeId>) {
         let ids = self.voters.iter().map(|(key, _)| key.id);
         let has_log = |id: &NodeId| {

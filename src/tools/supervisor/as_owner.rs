@@ -28,8 +28,8 @@ pub fn is_needed(pid: Pid) -> bool {
     geteuid().is_root() && user(pid).is_some_and(|uid| uid != 0)
 }
 
-/// Returns the command that runs `kraftd ARGUMENTS...` as the owner of a process. It does not get the environment of this
-/// process, which the owner could read, but uses that of the other one ([`ENVIRONMENT_OF`]).
+/// Returns the command that runs `kraftd ARGUMENTS...` as the owner of a process. It does not get the environment of
+/// this process, which the owner could read, but uses that of the other one ([`ENVIRONMENT_OF`]).
 fn command(pid: Pid, arguments: &[&str]) -> Command {
     let mut command = Command::new(OWN_EXECUTABLE);
     let pid = pid.as_raw_nonzero().to_string();
@@ -133,8 +133,8 @@ struct Owner {
 
 impl Owner {
     /// Any user can start a setuid program, which runs with root's rights, and give it any name. The effective user of
-    /// such a process is root, so the real user counts first. The program may have changed that one, too, as `sudo` does.
-    /// In that case, this returns the unprivileged user 65534.
+    /// such a process is root, so the real user counts first. The program may have changed that one, too, as `sudo`
+    /// does. In that case, this returns the unprivileged user 65534.
     fn of(pid: Pid) -> Option<Owner> {
         const NOBODY: u32 = 65_534;
         const SETUID: u32 = 0o4000;

@@ -90,16 +90,16 @@ pub fn killed_with_parent(command: &Command) -> Command {
     with_wrapper(command, &["--exec", "--kill"])
 }
 
-/// Like [`tethered`], but the command and everything below it are killed at once: when this process or the command exits, and at
-/// SIGTERM.
+/// Like [`tethered`], but the command and everything below it are killed at once: when this process or the command
+/// exits, and at SIGTERM.
 pub fn contained(command: &Command) -> Command {
     let mut contained = with_wrapper(command, &["--kill"]);
     contained.process_group(0);
     contained
 }
 
-/// Runs a command until it exits or a signal asks this process to stop. Then kills every process below this one. Returns the exit
-/// code, or `None` after a signal. Call this from the main thread ([`tethered`]).
+/// Runs a command until it exits or a signal asks this process to stop. Then kills every process below this one.
+/// Returns the exit code, or `None` after a signal. Call this from the main thread ([`tethered`]).
 fn contain(command: &Command) -> io::Result<Option<u8>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -168,8 +168,8 @@ pub fn run(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
     runtime.block_on(watch(parent, command))
 }
 
-/// Implements `kraftd tethered --exec`: replaces this process with the command, which gets `signal` when `parent` exits.
-/// Returns only if the command cannot be run. `command` must not be empty.
+/// Implements `kraftd tethered --exec`: replaces this process with the command, which gets `signal` when `parent`
+/// exits. Returns only if the command cannot be run. `command` must not be empty.
 pub fn exec(parent: i32, command: &[OsString], signal: Signal) -> io::Result<ExitCode> {
     end_with_parent(parent, signal)?;
     let (program, words) = command.split_first().expect("a program");
@@ -196,8 +196,8 @@ fn end_with_parent(parent: i32, signal: Signal) -> io::Result<()> {
 async fn watch(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
     let mut signals = StopSignals::listen()?;
     let mut child_ended = signal(SignalKind::child())?;
-    // SIGQUIT asks Java for its threads, and must not end this process. A handler would be wrong: the child would have it
-    // until `exec`, so the supervisor would send it the signal. `tethered --exec` unblocks it for the command.
+    // SIGQUIT asks Java for its threads, and must not end this process. A handler would be wrong: the child would have
+    // it until `exec`, so the supervisor would send it the signal. `tethered --exec` unblocks it for the command.
     SigSet::from_iter([SIGQUIT]).thread_block()?;
     end_with_parent(parent, Signal::TERM)?;
     // Orphaned descendants become children of this process.

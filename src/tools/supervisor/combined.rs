@@ -240,8 +240,8 @@ fn run_with_file(
     })
 }
 
-/// Fails if the node has partitions from when it ran on Java's Kafka. Without an adoption, the broker beside kraftd has another
-/// id and its own directories, so these partitions would be offline.
+/// Fails if the node has partitions from when it ran on Java's Kafka. Without an adoption, the broker beside kraftd has
+/// another id and its own directories, so these partitions would be offline.
 fn refuse_partitions_of_java(file: &Path, identity: &Identity) -> Result<(), StartError> {
     match identity
         .all_dirs()
@@ -285,8 +285,8 @@ pub fn without_log(partition: &Path, file: &Path, metadata_log_dir: &Path) -> St
     )
 }
 
-/// Returns a partition that this node has written to one of its log directories as a Java Kafka with both roles, if there is
-/// one.
+/// Returns a partition that this node has written to one of its log directories as a Java Kafka with both roles, if
+/// there is one.
 pub fn partition_of_java(dir: &Path) -> Option<PathBuf> {
     // If the broker beside kraftd is formatted here, an earlier start has passed this check.
     let is_known = meta_properties::path(&dir.join(BROKER_DIR)).exists();

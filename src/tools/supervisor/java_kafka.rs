@@ -85,7 +85,8 @@ impl fmt::Display for JavaKafka {
 }
 
 impl JavaKafka {
-    /// Returns the installation that the launcher's class path, `--with-java-broker` or else `KAFKA_HOME` names, if any does.
+    /// Returns the installation that the launcher's class path, `--with-java-broker` or else `KAFKA_HOME` names, if any
+    /// does.
     pub fn find(named: Option<&Path>) -> Result<Option<JavaKafka>, JavaKafkaError> {
         if let Some(command) = JavaCommand::of(&Environment::of_process()) {
             return JavaKafka::of_command(command).map(Some);
@@ -98,8 +99,8 @@ impl JavaKafka {
         }
     }
 
-    /// Returns the usable installation that `KAFKA_HOME` names, or else the one that `kraftd install-scripts` has put this
-    /// program into.
+    /// Returns the usable installation that `KAFKA_HOME` names, or else the one that `kraftd install-scripts` has put
+    /// this program into.
     pub fn nearby() -> Option<JavaKafka> {
         let own = || {
             let program = env::current_exe().ok()?;

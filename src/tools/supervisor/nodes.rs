@@ -124,7 +124,8 @@ impl Node {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Whether its process has not exited yet. A process that has exited may still have a thread that waits for the disk.
+    /// Whether its process has not exited yet. A process that has exited may still have a thread that waits for the
+    /// disk.
     fn runs(&mut self) -> bool {
         !self.has_ended() && !has_exited(self.group())
     }
@@ -349,8 +350,8 @@ impl Nodes {
         }
     }
 
-    /// Ends all processes that are still running. Brokers are killed. Controllers are interrupted first, because a process
-    /// that is killed while its disk hangs keeps its connections open.
+    /// Ends all processes that are still running. Brokers are killed. Controllers are interrupted first, because a
+    /// process that is killed while its disk hangs keeps its connections open.
     async fn kill(&mut self) {
         for node in &mut self.running {
             match node.role {

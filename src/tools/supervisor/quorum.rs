@@ -165,8 +165,8 @@ mod tests {
         port
     }
 
-    /// A supervisor may run for years, and certificates are replaced every few months. If it could no longer ask for the
-    /// leader, it would kill a broker that takes long to stop.
+    /// A supervisor may run for years, and certificates are replaced every few months. If it could no longer ask for
+    /// the leader, it would kill a broker that takes long to stop.
     #[test]
     fn each_search_uses_the_present_certificates() {
         let dir = tempfile::tempdir().expect("a folder");

@@ -1,4 +1,5 @@
-//! Brokers that die or stop, in a quorum of three. The golden scripts `dead_broker*.txt` have the cases for one controller.
+//! Brokers that die or stop, in a quorum of three. The golden scripts `dead_broker*.txt` have the cases for one
+//! controller.
 
 use kraftd::{
     metadata::brokers::{listeners::ProbeResult, processes::ConnectionEvent},

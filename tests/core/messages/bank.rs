@@ -1,6 +1,6 @@
 //! Rules that lose messages, or leave partitions without a leader. The source has none of them:
-//! each is a patch in `tests/core/simulation/core_bugs`, which `scripts/bug-bank.sh` applies to a copy. A thread that is named
-//! after a rule has it, and random histories must find it. See tests/BUG-BANK.md.
+//! each is a patch in `tests/core/simulation/core_bugs`, which `scripts/bug-bank.sh` applies to a copy. A thread that
+//! is named after a rule has it, and random histories must find it. See tests/BUG-BANK.md.
 
 use std::thread;
 

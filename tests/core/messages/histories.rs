@@ -1,6 +1,6 @@
 //! No leader lacks an acknowledged message, whatever happens to brokers, disks, replicas and settings, unless an
-//! administrator accepts that or no directory is left. And a partition has a leader whenever it would have one with Kafka, unless
-//! waiting can save a message. A failure prints the history as a golden script.
+//! administrator accepts that or no directory is left. And a partition has a leader whenever it would have one with
+//! Kafka, unless waiting can save a message. A failure prints the history as a golden script.
 
 use std::env;
 
@@ -117,7 +117,8 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// How eligible replicas are kept at first: always, not now, and not known yet. And whether replacements wait for the operator.
+/// How eligible replicas are kept at first: always, not now, and not known yet. And whether replacements wait for the
+/// operator.
 fn first_command() -> impl Strategy<Value = &'static str> {
     sample::select(vec![
         "",
@@ -198,7 +199,8 @@ const END_WISHES: [&str; 5] = [
     "alter-config broker/ -kraftd.rebalance",
 ];
 
-/// All brokers are well. Every wish is fulfilled unless it has an obstacle or waits for a maintenance, and a cancellation leaves nothing behind.
+/// All brokers are well. Every wish is fulfilled unless it has an obstacle or waits for a maintenance, and a
+/// cancellation leaves nothing behind.
 fn fulfil_wishes(cluster: &mut Cluster) {
     let is_settled = |cluster: &Cluster| {
         let state = cluster.world.state();
@@ -376,7 +378,8 @@ fn partitions(cluster: &Cluster) -> Vec<(TopicIdPartition, Partition<'_>)> {
     Cluster::partitions(cluster.world.state())
 }
 
-/// All registered brokers run, and the topic allows losses: a partition has a leader unless all of its brokers are gone.
+/// All registered brokers run, and the topic allows losses: a partition has a leader unless all of its brokers are
+/// gone.
 fn check_without_unregistered(cluster: &mut Cluster) {
     cluster.restart_controller();
     cluster.wait(10);
@@ -464,7 +467,8 @@ pub fn play((setup, events): History) {
     }
 }
 
-/// Kafka elects a replica that was reassigned away and back, because it stays eligible. In the second history, it is empty.
+/// Kafka elects a replica that was reassigned away and back, because it stays eligible. In the second history, it is
+/// empty.
 #[test]
 fn a_replica_that_was_reassigned_away_and_back_is_no_reason_to_stop_waiting() {
     use Event::*;
@@ -583,7 +587,8 @@ fn a_failover_renews_the_session_of_a_dead_leader() {
     play((setup, events));
 }
 
-/// The last doubt about the death of broker 3 ends just after its session. No unclean election may wait for that session.
+/// The last doubt about the death of broker 3 ends just after its session. No unclean election may wait for that
+/// session.
 #[test]
 fn a_broker_whose_session_has_ended_is_not_fenced_early() {
     use Event::*;

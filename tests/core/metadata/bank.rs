@@ -1,4 +1,5 @@
-//! Bugs in plans and moves. Each is a patch in `simulation/core_bugs/`, and a rule of the planner or a script must find it.
+//! Bugs in plans and moves. Each is a patch in `simulation/core_bugs/`, and a rule of the planner or a script must find
+//! it.
 
 use std::thread;
 

@@ -619,7 +619,8 @@ fn unchanged_config_values_are_written_only_for_brokers() {
     assert_eq!(records.len(), 1);
 }
 
-/// A request that is too large may also change `min.insync.replicas`. No leader has to read that, since it is not in the log.
+/// A request that is too large may also change `min.insync.replicas`. No leader has to read that, since it is not in
+/// the log.
 #[test]
 fn leaders_do_not_wait_for_a_refused_minimum() {
     let mut world = World::default();

@@ -33,10 +33,10 @@ fn raft_scripts() {
 
 fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
     match command.name.as_str() {
-        // voters 1 2 3 [old=3] [alone=3] [fetch-bytes=1] [kraft-version=1]: the nodes start with blank disks. An old node
-        // speaks the versions of Kafka 3.9, and one that is alone is configured as the only voter. With kraft.version 1,
-        // the disks are formatted with these voters, and the log keeps them. `delay=2` is the time for which a leader may
-        // hold back a new high watermark.
+        // voters 1 2 3 [old=3] [alone=3] [fetch-bytes=1] [kraft-version=1]: the nodes start with blank disks. An old
+        // node speaks the versions of Kafka 3.9, and one that is alone is configured as the only voter. With
+        // kraft.version 1, the disks are formatted with these voters, and the log keeps them. `delay=2` is the time for
+        // which a leader may hold back a new high watermark.
         "voters" => {
             world.is_dynamic = command.value("kraft-version")? == Some(1);
             world.old = nodes(command.list("old")?.unwrap_or_default());
@@ -60,8 +60,8 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
         "elect" => world.elect(node(command)?)?,
         // advance 500: this many milliseconds pass.
         "advance" => world.advance(command.word()?),
-        // await-leader 5000: time passes until a node is elected, but at most this many milliseconds. The links of this node
-        // are held from its election on, so no other node learns of it.
+        // await-leader 5000: time passes until a node is elected, but at most this many milliseconds. The links of this
+        // node are held from its election on, so no other node learns of it.
         "await-leader" => world.await_leader(command.word()?),
         // set-back 60000: all wall clocks are set back by this many milliseconds.
         "set-back" => world.set_back_ms += command.word::<i64>()?,
@@ -124,8 +124,8 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
             };
             world.administer(leader, request.into());
         }
-        // remove 2 leader=1: an administrator asks the leader to remove node 2, with the directory id that it has in the
-        // leader's voters.
+        // remove 2 leader=1: an administrator asks the leader to remove node 2, with the directory id that it has in
+        // the leader's voters.
         "remove" => {
             let (id, leader) = (node(command)?, leader(command)?);
             let raft = world.raft(leader).ok_or("the leader is down")?;
@@ -155,8 +155,8 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
                 return Ok(format!("{why}\n"));
             }
         }
-        // reconfigure 2 via=1: from its next start on, the configuration of node 2 does not list the voters. It asks this other
-        // node for the leader.
+        // reconfigure 2 via=1: from its next start on, the configuration of node 2 does not list the voters. It asks
+        // this other node for the leader.
         "reconfigure" => {
             let id = node(command)?;
             let via = command.value("via")?.map(NodeId).ok_or("via whom?")?;
@@ -244,9 +244,10 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
         // The host dies, and what was not synced is lost. The other nodes are not told.
         "cut-power" => world.cut_power(node(command)?),
         "restart" => world.restart(node(command)?),
-        // replace-disk 2 [new-id=1] [joins=1] [via=1]: a node that is down gets a blank disk, with its old directory id or a new
-        // one. A node that joins always has a new one, and its configuration does not list the voters. `via` is the node that it
-        // asks for the leader. With `standalone=1`, the disk is formatted as that of the only voter.
+        // replace-disk 2 [new-id=1] [joins=1] [via=1]: a node that is down gets a blank disk, with its old directory id
+        // or a new one. A node that joins always has a new one, and its configuration does not list the voters. `via`
+        // is the node that it asks for the leader. With `standalone=1`, the disk is formatted as that of the only
+        // voter.
         "replace-disk" => {
             let id = node(command)?;
             if command.value("new-id")? == Some(1) {
@@ -261,7 +262,8 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
                 world.set_bootstrap_servers(id, vec![via]);
             }
         }
-        // damage 2 tail-lost 7: the disk of a node that is down loses synced data. Another number damages another place.
+        // damage 2 tail-lost 7: the disk of a node that is down loses synced data. Another number damages another
+        // place.
         "damage" => {
             let (id, damage) = (node(command)?, damage(command)?);
             world.damage(id, damage, command.word()?);

@@ -475,8 +475,8 @@ impl Quorum {
         rafts.any(|raft| raft.epoch() > self.setting.last_epoch) || self.has_perfect_double()
     }
 
-    /// Whether a stranger leads the very epoch that its former disk has led, and sends no claim. Nothing in Kafka's Fetch
-    /// tells the two apart (docs/QUORUM.md).
+    /// Whether a stranger leads the very epoch that its former disk has led, and sends no claim. Nothing in Kafka's
+    /// Fetch tells the two apart (docs/QUORUM.md).
     fn has_perfect_double(&self) -> bool {
         let strangers = self.nodes.values().filter(|it| it.stranger.is_some());
         let mut leaders = strangers

@@ -16,7 +16,8 @@ use testing::voters::endpoint;
 use crate::search::{quorum::Quorum, step::Step};
 
 impl Quorum {
-    /// Returns the changes that a leader may be asked for. A voter whose disk is lost is removed before any other change.
+    /// Returns the changes that a leader may be asked for. A voter whose disk is lost is removed before any other
+    /// change.
     pub fn changes(&self, leader: &Raft) -> Vec<Step> {
         let mut voters = leader.voters().keys();
         let lost = voters.find(|key| self.nodes[&key.id].key() != *key);

@@ -322,8 +322,8 @@ fn outcome(response: &Response) -> (ErrorCode, Uuid) {
 }
 
 /// Requests a random level of a random feature, as an upgrade or a safe downgrade. One in eight requests is for
-/// metadata.version. None is for kraft.version: `tests/core/raft/scripts/random.rs` simulates quorums whose voters are in the
-/// log.
+/// metadata.version. None is for kraft.version: `tests/core/raft/scripts/random.rs` simulates quorums whose voters are
+/// in the log.
 fn finalize(rng: &mut ChaCha8Rng) -> (Asked, i16, Request) {
     let upgrades = rng.random_ratio(1, 8);
     let features = features::supported(false).into_iter();

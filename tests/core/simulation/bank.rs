@@ -395,7 +395,8 @@ fn finds_a_broker_fenced_while_its_heartbeat_waits() {
     finds(PlantedBug::WaitingForgotten, "fences broker", |seed| {
         let plan = Plan {
             record_us: 300,
-            // The overloaded controllers answer little. They need a longer calm to give enough responses for the last check.
+            // The overloaded controllers answer little. They need a longer calm to give enough responses for the last
+            // check.
             ends_at_ms: 45_000,
             huge_one_in: 2,
             partitions_per_step: PARTITIONS_PER_STEP,

@@ -383,8 +383,8 @@ fn check_lost_directories(id: NodeId, before: &[Uuid], after: &State) {
 }
 
 /// Checks that the leader is active and that the directory of its replica is online. A large controlled shutdown is cut
-/// into several batches, so its broker still leads when other changes come in between. Returns whether the leader changed
-/// because the directory of the old one failed, although its broker is active.
+/// into several batches, so its broker still leads when other changes come in between. Returns whether the leader
+/// changed because the directory of the old one failed, although its broker is active.
 fn check_directory(before: &State, after: &State, key: TopicIdPartition) -> bool {
     let leader = |state: &State| state.topics.partition(key)?.leader;
     let serves = |id: NodeId| {

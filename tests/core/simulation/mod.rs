@@ -190,7 +190,8 @@ fn controllers_survive_every_seed() {
     let mut coverage = run_seeds("controllers_survive_every_seed", seeds.clone(), |seed| {
         Plan::with_controllers(seed).mixed()
     });
-    // These seeds damage about thirty disks, so they may miss a kind of damage. A long run with only that fault has each kind.
+    // These seeds damage about thirty disks, so they may miss a kind of damage. A long run with only that fault has
+    // each kind.
     if must_reach_rare_cases(&seeds, CONTROLLER_SEEDS) {
         let likely = Plan {
             nodes: 3,
@@ -257,8 +258,8 @@ fn a_broker_of_a_failed_first_leader_is_served() {
     }
 }
 
-/// A heartbeat from before a controlled shutdown arrives after it. This seed has met that by chance. With many shutdowns and delays,
-/// it meets that several times, also after the timing of the controller has changed.
+/// A heartbeat from before a controlled shutdown arrives after it. This seed has met that by chance. With many
+/// shutdowns and delays, it meets that several times, also after the timing of the controller has changed.
 #[test]
 fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
     run(Plan::with_moves(5_754));
@@ -277,8 +278,8 @@ fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
     run_case(likely, Mark::HeartbeatAfterShutdown);
 }
 
-/// A wish for a throttle is in the same batch as the end of the last moves. These seeds have met that by chance. A long,
-/// calm run with many such wishes meets it several times, also after the timing of the controller has changed.
+/// A wish for a throttle is in the same batch as the end of the last moves. These seeds have met that by chance. A
+/// long, calm run with many such wishes meets it several times, also after the timing of the controller has changed.
 #[test]
 fn a_late_wish_for_a_throttle_is_removed() {
     for seed in [2_119, 2_556, 3_021, 3_341] {
@@ -301,8 +302,8 @@ fn a_late_wish_for_a_throttle_is_removed() {
     run_case(likely, Mark::ThrottleAfterMoves);
 }
 
-/// In this seed, both followers take longer to sync and fetch than their fetch timeout, so they rightly replace a healthy leader.
-/// With a quick disk and network, they must not.
+/// In this seed, both followers take longer to sync and fetch than their fetch timeout, so they rightly replace a
+/// healthy leader. With a quick disk and network, they must not.
 #[test]
 fn only_a_slow_quorum_replaces_a_healthy_leader() {
     let slow = Plan::with_processes(19_705);

@@ -1,4 +1,5 @@
-//! Injects faults: processes die, hosts lose power, links break, clocks jump. Disk faults are in [`crate::simulation::disks`].
+//! Injects faults: processes die, hosts lose power, links break, clocks jump. Disk faults are in
+//! [`crate::simulation::disks`].
 
 use std::ops::Range;
 

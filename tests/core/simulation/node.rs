@@ -32,8 +32,8 @@ pub struct Asker {
 
 pub struct Node {
     pub id: NodeId,
-    /// The directory id that the disk was formatted with, and the one with which the node has last started. They matter only
-    /// if the voters are in the log.
+    /// The directory id that the disk was formatted with, and the one with which the node has last started. They matter
+    /// only if the voters are in the log.
     pub directory_id: Uuid,
     pub started_as: Option<Uuid>,
     /// The disk, with the jobs that wait for it, and how it loads a fetched snapshot.

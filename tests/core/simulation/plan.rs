@@ -230,8 +230,8 @@ impl Plan {
         }
     }
 
-    /// The plan of a seed, with whole controllers and the processes of their brokers. The runs are short and the load is
-    /// light, so that there can be many.
+    /// The plan of a seed, with whole controllers and the processes of their brokers. The runs are short and the load
+    /// is light, so that there can be many.
     pub fn with_processes(seed: u64) -> Plan {
         let mut plan = Plan::with_controllers(seed).with(Fault::Rush, None);
         plan.periodic
@@ -281,7 +281,8 @@ impl Plan {
         self.reach = self.reach.or(REACHES.into_iter().choose(&mut rng));
         self.moves |= rng.random_ratio(1, 3);
         if self.moves {
-            // Wishes replace an eighth of the administrator's requests. A short run needs longer to check as many others.
+            // Wishes replace an eighth of the administrator's requests. A short run needs longer to check as many
+            // others.
             self.ends_at_ms = self.ends_at_ms.max(32_000);
         }
         let has_voters_in_log = rng.random_ratio(1, 3);

@@ -30,7 +30,8 @@ use crate::simulation::{
 /// The checks of a larger cluster would take too long.
 const MAX_PARTITIONS: u64 = 2_000;
 
-/// Returns a request with a plan. A running plan is mostly left alone. The targets are not those that the controller would choose.
+/// Returns a request with a plan. A running plan is mostly left alone. The targets are not those that the controller
+/// would choose.
 pub fn request(rng: &mut ChaCha8Rng, state: &State) -> Request {
     if state.topics.counts().partitions > MAX_PARTITIONS || rng.random_ratio(1, 4) {
         return moves::wish(rng, false);

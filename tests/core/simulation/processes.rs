@@ -1,5 +1,5 @@
-//! The processes of brokers, as the sockets of a controller show them: connections that open and close, and listeners that
-//! answer probes or refuse them. Checks that no controller takes a live process for dead.
+//! The processes of brokers, as the sockets of a controller show them: connections that open and close, and listeners
+//! that answer probes or refuse them. Checks that no controller takes a live process for dead.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,8 +35,8 @@ pub enum Reach {
     AlsoByProxy,
     /// Not at all: the addresses refuse from the start.
     Never,
-    /// All names lead to one proxy that restarts. That is no proof once it has answered a controller for two brokers. Before
-    /// that, the controller cannot tell it from the broker.
+    /// All names lead to one proxy that restarts. That is no proof once it has answered a controller for two brokers.
+    /// Before that, the controller cannot tell it from the broker.
     ByOneProxy,
 }
 
@@ -144,8 +144,8 @@ impl World {
         }
     }
 
-    /// May let something happen to a broker that is about to send a request. Returns for how many microseconds it is down
-    /// then, if it has crashed.
+    /// May let something happen to a broker that is about to send a request. Returns for how many microseconds it is
+    /// down then, if it has crashed.
     pub fn disturb_broker(&mut self, id: NodeId) -> Option<u64> {
         let is_broker = self.brokers().any(|(client, _)| client == id);
         if self.plan.reach.is_none() || !is_broker {

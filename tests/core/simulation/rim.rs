@@ -266,8 +266,8 @@ impl World {
         }
     }
 
-    /// Lets the disk go on with its next task, unless it is busy. If the process dies meanwhile, the task may be done or
-    /// not.
+    /// Lets the disk go on with its next task, unless it is busy. If the process dies meanwhile, the task may be done
+    /// or not.
     pub fn work(&mut self, id: NodeId) {
         loop {
             let now = self.now;

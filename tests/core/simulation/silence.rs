@@ -1,5 +1,5 @@
-//! Followers notice a leader that has stopped answering (`server/peers/silence.rs`): its process is paused, or the network
-//! is cut.
+//! Followers notice a leader that has stopped answering (`server/peers/silence.rs`): its process is paused, or the
+//! network is cut.
 
 use kraftd::{
     protocol::{NodeId, api::Request},

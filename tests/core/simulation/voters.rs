@@ -120,8 +120,8 @@ impl World {
         (voters.len(), nodes.filter(is_voter).collect())
     }
 
-    /// Whether every node knows that all nodes are voters with their present disks. Only then may a voter be removed or lose
-    /// its disk, so that a majority of the others always has its disk.
+    /// Whether every node knows that all nodes are voters with their present disks. Only then may a voter be removed or
+    /// lose its disk, so that a majority of the others always has its disk.
     pub fn all_are_voters(&self) -> bool {
         let all: Vec<ReplicaKey> = self.nodes.values().map(present).collect();
         let knows = |node: &Node| {
@@ -141,8 +141,8 @@ impl World {
         }
     }
 
-    /// A node that has lost records ends when it learns that the voters are in the log. Its next start takes a new directory
-    /// id.
+    /// A node that has lost records ends when it learns that the voters are in the log. Its next start takes a new
+    /// directory id.
     pub fn restart_as_another_replica(&mut self, id: NodeId, reason: &str) {
         let is_expected = self.plan.voters_in_log && reason.contains("give it a new directory id");
         assert!(is_expected, "node {id} gave up: {reason}");

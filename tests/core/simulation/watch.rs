@@ -234,8 +234,8 @@ impl World {
     }
 
     /// Checks that a snapshot is written in time, so that the log does not grow for ever (KAFKA-14300). One long
-    /// batch may make it due, and another may arrive while it is written. A new process begins anew with a snapshot that the
-    /// last one was writing when it was killed.
+    /// batch may make it due, and another may arrive while it is written. A new process begins anew with a snapshot
+    /// that the last one was writing when it was killed.
     pub fn check_log_length(&self, id: NodeId) {
         let (node, limit) = (&self.nodes[&id], self.plan.snapshot_bytes as usize);
         let Some(controller) = node.core.as_ref().and_then(Core::controller) else {

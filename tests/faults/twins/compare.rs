@@ -93,7 +93,8 @@ impl Twins {
         self.rows().flat_map(of_row).collect()
     }
 
-    /// Returns each topic with what Java's and kraftd's clients have felt. The commits of the group count as its writes.
+    /// Returns each topic with what Java's and kraftd's clients have felt. The commits of the group count as its
+    /// writes.
     fn rows(&self) -> impl Iterator<Item = (String, TopicFelt, TopicFelt)> {
         let group = |felt: &Felt| TopicFelt {
             write_gap: felt.commit_gap,

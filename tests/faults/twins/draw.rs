@@ -170,7 +170,8 @@ impl Scenario {
     }
 }
 
-/// Returns topics with one, two and three replicas, and that of the group's offsets. Each broker leads a partition of each.
+/// Returns topics with one, two and three replicas, and that of the group's offsets. Each broker leads a partition of
+/// each.
 fn topics(rng: &mut ChaCha8Rng, brokers: &[NodeId], dead: Option<NodeId>) -> Vec<Topic> {
     let kinds = [
         (1, "all"),

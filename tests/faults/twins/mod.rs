@@ -1,4 +1,5 @@
-//! Twin runs: real brokers play the same day under Java's controllers and under kraftd. kraftd must not be worse for clients.
+//! Twin runs: real brokers play the same day under Java's controllers and under kraftd. kraftd must not be worse for
+//! clients.
 //!
 //! The twins run at the same time, so that a busy machine slows both. `scripts/twins.sh` runs other seeds.
 

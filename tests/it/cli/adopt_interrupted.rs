@@ -1,4 +1,5 @@
-//! `kraftd adopt` and `--undo` are killed at one of their syncs, while the other voters run. Either command must then finish.
+//! `kraftd adopt` and `--undo` are killed at one of their syncs, while the other voters run. Either command must then
+//! finish.
 
 use std::{fs, path::PathBuf, process::Output};
 

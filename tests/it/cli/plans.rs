@@ -224,8 +224,8 @@ fn a_second_drain_and_its_cancellation_keep_the_targets_of_the_first() {
     assert_eq!(counts, json!([[0], [0], [0], [0], [4], [4], [0], [0]]));
 }
 
-/// In both archives, five of twelve moves from broker 101 to broker 103 are under way. Format 5 has no stored plan. The plan in
-/// format 6 leaves out the empty broker 104.
+/// In both archives, five of twelve moves from broker 101 to broker 103 are under way. Format 5 has no stored plan. The
+/// plan in format 6 leaves out the empty broker 104.
 #[test]
 fn a_stored_drain_goes_on_without_a_command() {
     let _peace = home::lock_shared();

@@ -60,7 +60,8 @@ fn jq(program: &str, file: &Path) -> Output {
     output.expect("this test needs jq")
 }
 
-/// Returns whether the expression runs, and reads only fields that exist. By itself, `jq` returns `null` for a missing field.
+/// Returns whether the expression runs, and reads only fields that exist. By itself, `jq` returns `null` for a missing
+/// field.
 fn is_valid(expression: &str, file: &Path) -> bool {
     let holds = |condition: String| text(&jq(&condition, file).stdout).trim() == "true";
     if regex(r"^(\.\w+(\[\d*\])?)+$").is_match(expression) {

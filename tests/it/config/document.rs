@@ -37,7 +37,8 @@ fn the_docs_have_the_current_table_of_keys() {
     );
 }
 
-/// Kafka's docs explain its keys. So a key gets an item of its own only if it concerns the quorum, or if kraftd treats it in its own way.
+/// Kafka's docs explain its keys. So a key gets an item of its own only if it concerns the quorum, or if kraftd treats
+/// it in its own way.
 fn table(usage: Usage) -> String {
     const OF_QUORUM: [&str; 4] = [
         "broker.session.",

@@ -1,4 +1,5 @@
-//! No setting that guards is ignored. Each key of TLS, SASL and the authorizer has an effect, is refused, or is harmless.
+//! No setting that guards is ignored. Each key of TLS, SASL and the authorizer has an effect, is refused, or is
+//! harmless.
 
 use std::fs::File;
 
@@ -71,8 +72,8 @@ const HARMLESS: &[&str] = &[
     "ssl.secure.random.implementation",
 ];
 
-/// Starts a controller as far as its files go, with a listener for SSL and one for SASL_SSL. Returns its settings as text, or why
-/// it does not start.
+/// Starts a controller as far as its files go, with a listener for SSL and one for SASL_SSL. Returns its settings as
+/// text, or why it does not start.
 fn start(folder: &Issuer, lines: &str, variables: &[(&str, &str)]) -> Result<String, String> {
     let stores = testing::certificates::stores("node.jks").join("\n");
     let file = format!(

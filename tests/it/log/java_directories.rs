@@ -1,5 +1,5 @@
-//! Directories of Java controllers: what kraftd takes over, refuses and gives back. `tests/java/directories.rs` does the
-//! same with real Java controllers.
+//! Directories of Java controllers: what kraftd takes over, refuses and gives back. `tests/java/directories.rs` does
+//! the same with real Java controllers.
 
 use std::{
     collections::BTreeMap,

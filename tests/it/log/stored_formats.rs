@@ -1,4 +1,5 @@
-//! Starts quorums from directories that earlier builds wrote. docs/STORAGE.md describes the formats, and how to add one.
+//! Starts quorums from directories that earlier builds wrote. docs/STORAGE.md describes the formats, and how to add
+//! one.
 
 use std::{
     env, fs,
@@ -260,8 +261,8 @@ impl Quorum {
         quorum
     }
 
-    /// Starts the quorum, commits a change, kills the voters, and does it all again. `check` examines the leader after each
-    /// start. Returns the running voters.
+    /// Starts the quorum, commits a change, kills the voters, and does it all again. `check` examines the leader after
+    /// each start. Returns the running voters.
     fn start_twice(&self, check: impl Fn(&mut Client)) -> [Process; 3] {
         let stored = self.records(1);
         self.assert_is_complete(&stored);
@@ -337,8 +338,8 @@ impl Quorum {
         Process::start(&format!("voter {id}"), server, &self.path(id, ".log"))
     }
 
-    /// Waits until a leader has committed beyond `offset`, and all three voters have everything that is committed. Returns
-    /// a connection to the leader, and its view of the quorum.
+    /// Waits until a leader has committed beyond `offset`, and all three voters have everything that is committed.
+    /// Returns a connection to the leader, and its view of the quorum.
     fn wait_until_caught_up(&self, offset: usize) -> (Client, ResponsePartitionData) {
         let caught_up = |id: usize| {
             let mut client = Client::connect(self.ports[id - 1]).ok()?;

@@ -24,8 +24,8 @@ pub fn open_log(
     while_locked(|| EngineLog::open(MetadataDirectory::open(dir)?, node_id, directory_id))
 }
 
-/// Tries again while the lock of the engine is held. If another test starts a process at this moment, that process holds
-/// the lock between its fork and its exec. The product itself fails at once.
+/// Tries again while the lock of the engine is held. If another test starts a process at this moment, that process
+/// holds the lock between its fork and its exec. The product itself fails at once.
 pub fn while_locked<T>(open: impl Fn() -> Result<T, LogError>) -> Result<T, LogError> {
     for _ in 1..LOCK_ATTEMPTS {
         match open() {

@@ -105,8 +105,8 @@ fn failed_health_check(port: u16) -> io::Result<String> {
     }
 }
 
-/// An only voter whose disk hangs says so, and ends with all its connections when it is told to stop, although the kernel
-/// cannot end the thread that waits for the disk.
+/// An only voter whose disk hangs says so, and ends with all its connections when it is told to stop, although the
+/// kernel cannot end the thread that waits for the disk.
 #[test]
 fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
     let site = Site::new();
@@ -159,8 +159,8 @@ fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
     }
 }
 
-/// Starts a node on a disk that hangs, and runs a command that stops it. The kernel cannot end a thread that waits for the disk,
-/// and keeps open what its process has open. The node must stop listening all the same.
+/// Starts a node on a disk that hangs, and runs a command that stops it. The kernel cannot end a thread that waits for
+/// the disk, and keeps open what its process has open. The node must stop listening all the same.
 fn check_stops_listening(site: &Site, start: &str, stop: &str) {
     if !can_mount_a_disk(site) {
         return;

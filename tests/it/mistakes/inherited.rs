@@ -1,5 +1,5 @@
-//! Tests what a node inherits from the program that starts it: signals that are blocked or ignored, and a limit of the size
-//! of files.
+//! Tests what a node inherits from the program that starts it: signals that are blocked or ignored, and a limit of the
+//! size of files.
 
 use std::{
     fs::File,

@@ -19,8 +19,8 @@ pub struct Controllers {
 }
 
 impl Controllers {
-    /// Formats and starts them. `lines` returns further settings for each controller, in which `NODE` becomes its id. `options`
-    /// are the value of `KAFKA_OPTS`.
+    /// Formats and starts them. `lines` returns further settings for each controller, in which `NODE` becomes its id.
+    /// `options` are the value of `KAFKA_OPTS`.
     pub fn start(lines: impl Fn(usize) -> String, format: &[&str], options: &str) -> Controllers {
         let settings = Settings {
             host: Some("localhost"),

@@ -123,8 +123,9 @@ fn controllers_and_tools_use_certificates() {
     assert!(!controllers.log().contains("secret"));
 }
 
-/// Clients that log in need a certificate only if the key of the listener itself demands it, as on all but the first of these
-/// controllers. The rules for the names in certificates do not matter, because clients have the name of their log-in.
+/// Clients that log in need a certificate only if the key of the listener itself demands it, as on all but the first of
+/// these controllers. The rules for the names in certificates do not matter, because clients have the name of their
+/// log-in.
 #[test]
 fn controllers_log_in_over_tls() {
     let _peace = home::lock_shared();
@@ -180,8 +181,8 @@ fn a_replaced_keystore_is_reloaded() {
     }
     let client = connector_with(&controllers, "admin.pem");
     let refusal = || controllers.refusal(&client);
-    // If only the owner or the permissions are corrected, the time of the last write stays the same. Root can read every file, so
-    // this test corrects the content instead.
+    // If only the owner or the permissions are corrected, the time of the last write stays the same. Root can read
+    // every file, so this test corrects the content instead.
     let foreign = fs::read(certificate("foreign.pem")).expect("a keystore");
     let written = fs::metadata(&keystore).and_then(|file| file.modified());
     fs::write(&keystore, foreign).expect("writes");

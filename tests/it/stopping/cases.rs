@@ -93,7 +93,8 @@ fn sigquit_ends_no_process_of_a_node() {
     let mut node = cluster.start(BOTH);
     node.wait_for_line(broker::STARTED);
     for (process, words) in cluster.running() {
-        // The child of that process would inherit a handler until `exec`, and the supervisor would then signal it too early.
+        // The child of that process would inherit a handler until `exec`, and the supervisor would then signal it too
+        // early.
         let is_above_broker = words.starts_with("kraftd\0tethered\0");
         let has_handler = signals::handles(process, SignalKind::quit());
         assert_eq!(has_handler, !is_above_broker, "{words}");

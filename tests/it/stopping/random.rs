@@ -19,8 +19,8 @@ use crate::stopping::{
 /// Once in this many rounds, the second broker is Java's Kafka.
 const JAVA_EVERY: u64 = 20;
 
-/// The first rounds create a topic each. Every start and stop of a broker changes all of its partitions, so the work would
-/// grow with the square of the rounds.
+/// The first rounds create a topic each. Every start and stop of a broker changes all of its partitions, so the work
+/// would grow with the square of the rounds.
 const ROUNDS_WITH_TOPIC: u64 = 20;
 
 /// A controller may continue to serve for 10 s, hand over leadership for 0.5 s, and wait 10 s for its disk.

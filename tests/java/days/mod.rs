@@ -1,5 +1,6 @@
-//! Ordinary days of a cluster with real brokers. kraftd must get through each at least as well as Java's controller does.
-//! `KRAFTD_DAYS_ON_JAVA=1` plays them with that controller, and `KAFKA_RELEASE` chooses the release of the brokers.
+//! Ordinary days of a cluster with real brokers. kraftd must get through each at least as well as Java's controller
+//! does. `KRAFTD_DAYS_ON_JAVA=1` plays them with that controller, and `KAFKA_RELEASE` chooses the release of the
+//! brokers.
 
 pub mod disks;
 mod reassignments;
@@ -102,7 +103,8 @@ impl Day {
         self.run(&format!("produce {name} {messages}"));
     }
 
-    /// Waits until a topic has exactly this many messages. A new leader counts them only when its followers have fetched.
+    /// Waits until a topic has exactly this many messages. A new leader counts them only when its followers have
+    /// fetched.
     #[track_caller]
     pub fn expect_messages(&mut self, topic: &str, count: usize) {
         self.wait_for_answer(&format!("count {topic}"), &count.to_string());

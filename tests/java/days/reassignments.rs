@@ -30,8 +30,8 @@ fn is_on(replicas: &[i32], partition: &Partition) -> bool {
     partition.replicas == replicas && partition.isr.len() == replicas.len()
 }
 
-/// Terraform sets the minimum of one topic, five times a second. The brokers send a heartbeat only every two seconds, so they
-/// hardly ever report that they know the newest.
+/// Terraform sets the minimum of one topic, five times a second. The brokers send a heartbeat only every two seconds,
+/// so they hardly ever report that they know the newest.
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn changes_of_another_topic_do_not_delay_a_move() {
@@ -58,8 +58,8 @@ fn changes_of_another_topic_do_not_delay_a_move() {
     assert_eq!(log.matches("OPERATION_NOT_ATTEMPTED").count(), 0);
 }
 
-/// A throttled rebalance between brokers with two disks is begun, cancelled, begun again, and given another target. Monitors
-/// take an offline replica for a failed disk. (Java's controller ends at the wrong replicas.)
+/// A throttled rebalance between brokers with two disks is begun, cancelled, begun again, and given another target.
+/// Monitors take an offline replica for a failed disk. (Java's controller ends at the wrong replicas.)
 #[test]
 fn a_changed_rebalance_ends_at_its_target_and_shows_no_offline_replica() {
     let mut day = begin_with_small_fetches(2, &["data", "second"]);
@@ -84,8 +84,8 @@ fn a_changed_rebalance_ends_at_its_target_and_shows_no_offline_replica() {
     }
 }
 
-/// Cruise Control throttles a move, sends it again if it seems stuck, and cancels it if the new broker goes down. Its next plan
-/// moves the replicas, and then the leaders.
+/// Cruise Control throttles a move, sends it again if it seems stuck, and cancels it if the new broker goes down. Its
+/// next plan moves the replicas, and then the leaders.
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn a_move_is_repeated_cancelled_and_planned_again() {

@@ -10,8 +10,8 @@ use crate::{
     process::{new_command, run_to_end, wait_for},
 };
 
-/// The metadata.version is raised from one that knows no directories, and eligible replicas are turned on. Then all brokers
-/// stop, and their volumes are formatted again.
+/// The metadata.version is raised from one that knows no directories, and eligible replicas are turned on. Then all
+/// brokers stop, and their volumes are formatted again.
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn an_upgraded_cluster_keeps_its_messages() {

@@ -1,5 +1,5 @@
-//! Requests that kraftd answers otherwise on purpose. Each names what tells of it in `docs/DIFFERENCES.md`. They come last,
-//! since the two clusters do not agree after them.
+//! Requests that kraftd answers otherwise on purpose. Each names what tells of it in `docs/DIFFERENCES.md`. They come
+//! last, since the two clusters do not agree after them.
 
 use kraftd::protocol::messages::{broker_registration, envelope};
 

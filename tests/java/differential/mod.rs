@@ -105,8 +105,8 @@ fn lines_apart(expected: &str, answered: &str) -> Vec<String> {
 }
 
 /// The committed records, one a line, without those that come by the clock or describe a process. Those of a batch are
-/// sorted, because Java writes many of them in the order of a hash table. Empty transactions are left out: kraftd writes
-/// them after changes of `min.insync.replicas` (docs/DIFFERENCES.md).
+/// sorted, because Java writes many of them in the order of a hash table. Empty transactions are left out: kraftd
+/// writes them after changes of `min.insync.replicas` (docs/DIFFERENCES.md).
 fn committed(cluster: &Cluster, world: &mut World) -> String {
     let batches = metadata_log::fetch(cluster.controllers[0].port, &cluster.cluster_id);
     let mut acls = 0;

@@ -1,5 +1,5 @@
-//! Random commands of administrators and brokers, the same ones to a Java controller and to ours. Each response is compared,
-//! and at the end all committed metadata. [`commands`] makes the commands up.
+//! Random commands of administrators and brokers, the same ones to a Java controller and to ours. Each response is
+//! compared, and at the end all committed metadata. [`commands`] makes the commands up.
 
 mod commands;
 

@@ -1,6 +1,7 @@
-//! Brokers that stop while others register, are fenced and unfenced, and fall behind: random histories, the same ones for a
-//! Java controller and for ours. A broker may end only when all active brokers know the new leaders of its partitions. The
-//! two may disagree about the moment, by the two rules that `docs/DIFFERENCES.md` has; and about nothing else.
+//! Brokers that stop while others register, are fenced and unfenced, and fall behind: random histories, the same ones
+//! for a Java controller and for ours. A broker may end only when all active brokers know the new leaders of its
+//! partitions. The two may disagree about the moment, by the two rules that `docs/DIFFERENCES.md` has; and about
+//! nothing else.
 
 use std::{env, ops::Range};
 
@@ -219,8 +220,8 @@ impl<'a> History<'a> {
         self.settle(index);
     }
 
-    /// They agree as soon as the others have told once more what they know. Others may be stopping too, and wait for each
-    /// other.
+    /// They agree as soon as the others have told once more what they know. Others may be stopping too, and wait for
+    /// each other.
     fn settle(&mut self, stopping: i32) {
         for _ in 0..BROKERS {
             for other in 0..BROKERS {

@@ -50,7 +50,8 @@ pub struct World {
     broker_epochs: BTreeMap<i32, Vec<BrokerEpoch>>,
     /// A topic that is created again gets another id.
     topic_ids: BTreeMap<String, Vec<Uuid>>,
-    /// Whether error messages and the configurations of created topics are compared. They change from release to release.
+    /// Whether error messages and the configurations of created topics are compared. They change from release to
+    /// release.
     pub compares_texts: bool,
     /// The HMAC of the newest delegation token.
     token: Bytes,

@@ -1,4 +1,5 @@
-//! Three controllers and a broker, with files of the shape that Strimzi writes. Java's nodes run Strimzi's real plugins.
+//! Three controllers and a broker, with files of the shape that Strimzi writes. Java's nodes run Strimzi's real
+//! plugins.
 
 use std::{fs, time::Duration};
 

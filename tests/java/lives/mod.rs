@@ -1,5 +1,6 @@
-//! Random lives of three nodes with both roles. They begin on Java, and are changed, adopted, given back, lost and restored in
-//! any order. Messages are written after each step. An old consumer group must read each exactly once, and so must a new one.
+//! Random lives of three nodes with both roles. They begin on Java, and are changed, adopted, given back, lost and
+//! restored in any order. Messages are written after each step. An old consumer group must read each exactly once, and
+//! so must a new one.
 
 mod operator;
 mod restore;

@@ -1,5 +1,5 @@
-//! Shows the same certificates, stores, tokens and mapping rules to Kafka's own classes and to kraftd. kraftd must never accept
-//! what Java refuses, and both must give a client the same name.
+//! Shows the same certificates, stores, tokens and mapping rules to Kafka's own classes and to kraftd. kraftd must
+//! never accept what Java refuses, and both must give a client the same name.
 
 mod chains;
 mod hosts;

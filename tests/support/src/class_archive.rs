@@ -10,8 +10,8 @@ use crate::{
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Returns the JVM option for the archive of a release. The first call creates it, which takes ten seconds. `None` if this
-/// JVM cannot write archives.
+/// Returns the JVM option for the archive of a release. The first call creates it, which takes ten seconds. `None` if
+/// this JVM cannot write archives.
 pub fn option(release: &str) -> Option<String> {
     let archive = target_dir().join(format!("kafka/{release}.jsa"));
     let _lock = lock("kafka-classes");

@@ -77,7 +77,8 @@ impl Issuer {
         ));
     }
 
-    /// Returns the settings for a keystore of [`Issuer::issue`], and for a truststore with the certificates of these names.
+    /// Returns the settings for a keystore of [`Issuer::issue`], and for a truststore with the certificates of these
+    /// names.
     pub fn stores(&self, own: &str, trusted: &[&str]) -> String {
         let certificates = trusted.iter().map(|name| self.read(&format!("{name}.crt")));
         let file = format!("{}.trusted", trusted.join("+"));

@@ -1,5 +1,5 @@
-//! A log on a simulated disk. In a power failure, data that was not synced may be lost or torn. Bits may flip, files may
-//! vanish, and the disk may be full or fail to sync.
+//! A log on a simulated disk. In a power failure, data that was not synced may be lost or torn. Bits may flip, files
+//! may vanish, and the disk may be full or fail to sync.
 //!
 //! Only the storage is simulated: [`recovery::plan`] decides what a start does, as it does for a real log.
 
@@ -134,8 +134,8 @@ fn io_error(what: &'static str, source: io::Error) -> LogError {
 }
 
 impl MemoryLog {
-    /// Creates a disk of a node whose quorum keeps its voters in the log. It was formatted with the first voters, or with
-    /// none in order to join a quorum.
+    /// Creates a disk of a node whose quorum keeps its voters in the log. It was formatted with the first voters, or
+    /// with none in order to join a quorum.
     pub fn formatted(own: ReplicaKey, first_voters: Vec<ControlRecord>) -> MemoryLog {
         MemoryLog {
             own,
@@ -144,8 +144,9 @@ impl MemoryLog {
         }
     }
 
-    /// Starts node `id` on this disk. `configured_voters` is the number of voters that its configuration lists. Fails if
-    /// the disk belongs to another node or cannot be written, if the recovery refuses it, or if its snapshot is corrupt.
+    /// Starts node `id` on this disk. `configured_voters` is the number of voters that its configuration lists. Fails
+    /// if the disk belongs to another node or cannot be written, if the recovery refuses it, or if its snapshot is
+    /// corrupt.
     pub fn open(&mut self, id: NodeId, configured_voters: usize) -> Result<Recovered, LogError> {
         let owner = *self.owner.get_or_insert(id);
         if owner != id {
@@ -210,8 +211,8 @@ impl MemoryLog {
         }
     }
 
-    /// Recovers the log like [`MemoryLog::open`], for checks that ask what is left on a disk. It never fails: a node whose
-    /// start would be refused counts as amnesiac, with the batches that can be read.
+    /// Recovers the log like [`MemoryLog::open`], for checks that ask what is left on a disk. It never fails: a node
+    /// whose start would be refused counts as amnesiac, with the batches that can be read.
     pub fn recover(&mut self) -> Recovered {
         let recovered = self.try_recover(ConfiguredVoters::Several);
         recovered.unwrap_or_else(|refusal| {

@@ -19,8 +19,8 @@ use crate::{
 };
 
 impl World {
-    /// `plan foo-0=1,2>1,3 [drain=2] [bytes=1000] [unaware]`: sends a plan, as a command does. If it is `unaware`, it was made when
-    /// none was stored.
+    /// `plan foo-0=1,2>1,3 [drain=2] [bytes=1000] [unaware]`: sends a plan, as a command does. If it is `unaware`, it
+    /// was made when none was stored.
     pub fn plan(&mut self, command: &mut Command) -> Result<String, String> {
         let drains = command.list("drain")?.into_iter().flatten().map(NodeId);
         let (bytes, is_unaware, state) = (

@@ -32,8 +32,8 @@ impl World {
         self.report(&command.words()?, event)
     }
 
-    /// `listen 9101 9102 [refuse|mute|close]`: these ports answer probes from now on, refuse them, accept and say nothing, or
-    /// accept and close.
+    /// `listen 9101 9102 [refuse|mute|close]`: these ports answer probes from now on, refuse them, accept and say
+    /// nothing, or accept and close.
     pub(crate) fn listen(&mut self, command: &mut Command) -> Result<String, String> {
         let (refuses, is_mute) = (command.flag("refuse"), command.flag("mute"));
         let closes = command.flag("close");

@@ -15,9 +15,9 @@ use crate::{
 const SKIPPED_EPOCHS: i32 = 1000;
 
 impl World {
-    /// `restore 1=t-0/1a/5/100,... 2=`: the listing of broker 1 has partition t-0 in directory 1a. Its last epoch is 5, and its end
-    /// offset 100. With `5@20`, that epoch began at offset 20.
-    /// `t+` is another topic with the name t. `restore by-log` believes the ISRs.
+    /// `restore 1=t-0/1a/5/100,... 2=`: the listing of broker 1 has partition t-0 in directory 1a. Its last epoch is 5,
+    /// and its end offset 100. With `5@20`, that epoch began at offset 20. `t+` is another topic with the name t.
+    /// `restore by-log` believes the ISRs.
     pub(crate) fn restore(&mut self, command: &mut Command) -> Result<String, String> {
         let mut listings = Vec::new();
         for (id, folders) in command.settings() {

@@ -28,8 +28,8 @@ const TAIL_LINES: usize = 30;
 
 /// Returns a command whose process starts with the default action for the signals that tests send.
 ///
-/// `nohup` and a shell's `&` start the tests with some of them ignored, and a child would inherit that. A child does not
-/// inherit a handler. So this process gets a handler for each of them, which does nothing.
+/// `nohup` and a shell's `&` start the tests with some of them ignored, and a child would inherit that. A child does
+/// not inherit a handler. So this process gets a handler for each of them, which does nothing.
 pub fn new_command(program: impl AsRef<OsStr>) -> Command {
     static HANDLERS: Once = Once::new();
     HANDLERS.call_once(|| {

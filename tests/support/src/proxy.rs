@@ -1,4 +1,5 @@
-//! A TCP proxy on loopback, with faults. It tells the connections of brokers apart by the client id in their first request.
+//! A TCP proxy on loopback, with faults. It tells the connections of brokers apart by the client id in their first
+//! request.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,5 @@
-//! A producer and a consumer group with default settings, which measure how long partitions do not serve them (`helpers/Pulse.java`).
+//! A producer and a consumer group with default settings, which measure how long partitions do not serve them
+//! (`helpers/Pulse.java`).
 
 use std::{fs, io::Write, path::PathBuf, time::Duration};
 
@@ -42,7 +43,8 @@ impl Pulse {
         pulse
     }
 
-    /// Waits until the group has read a new message from every partition. Returns the longest gaps since the previous call.
+    /// Waits until the group has read a new message from every partition. Returns the longest gaps since the previous
+    /// call.
     pub fn gap(&mut self) -> Gaps {
         let answer = self.ask("gap");
         let [producer, group] = [0, 1].map(|index| Duration::from_micros(answer[index]));

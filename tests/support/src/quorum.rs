@@ -392,8 +392,8 @@ impl Quorum {
         while self.step() {}
     }
 
-    /// Lets one timer expire that is due, completes one sync, or delivers one message. Returns whether there was anything
-    /// to do.
+    /// Lets one timer expire that is due, completes one sync, or delivers one message. Returns whether there was
+    /// anything to do.
     fn step(&mut self) -> bool {
         if let Some(id) = self.ids().into_iter().find(|id| self.is_due(*id)) {
             self.give(id, |_, _| {});

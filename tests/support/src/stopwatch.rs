@@ -1,4 +1,5 @@
-//! Limits of wall-clock time. They hold only on an idle machine, so tests print them, and `scripts/bench.sh limits` enforces them.
+//! Limits of wall-clock time. They hold only on an idle machine, so tests print them, and `scripts/bench.sh limits`
+//! enforces them.
 
 use std::{env, time::Duration};
 

@@ -1,5 +1,5 @@
-//! Name constraints for the common name. The library checks all other names, and a common name only if it has a dot. Java also
-//! holds `CN=admin` against the domains of an authority (`NameConstraintsExtension.verify`).
+//! Name constraints for the common name. The library checks all other names, and a common name only if it has a dot.
+//! Java also holds `CN=admin` against the domains of an authority (`NameConstraintsExtension.verify`).
 
 use core::net::IpAddr;
 

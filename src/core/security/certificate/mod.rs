@@ -23,8 +23,8 @@ impl<'a> Certificate<'a> {
         }
     }
 
-    /// Returns the distinguished name of the owner, as Java prints it (`X500Principal.getName`, RFC 2253). This is the name that
-    /// access control has for clients with a certificate.
+    /// Returns the distinguished name of the owner, as Java prints it (`X500Principal.getName`, RFC 2253). This is the
+    /// name that access control has for clients with a certificate.
     pub fn subject(&self) -> String {
         names::print(self.0.subject())
     }

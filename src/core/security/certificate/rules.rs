@@ -1,4 +1,5 @@
-//! Dates, algorithms and uses, by the rules of Java's `PKIXValidator` and `EndEntityChecker` with their default settings.
+//! Dates, algorithms and uses, by the rules of Java's `PKIXValidator` and `EndEntityChecker` with their default
+//! settings.
 
 use x509_parser::{
     asn1_rs::Oid,

@@ -1,4 +1,5 @@
-//! Converts a PKCS12 store from BER to DER. Bouncy Castle and NSS write BER: they leave lengths open, and cut strings into parts.
+//! Converts a PKCS12 store from BER to DER. Bouncy Castle and NSS write BER: they leave lengths open, and cut strings
+//! into parts.
 
 use x509_parser::asn1_rs::{Any, FromBer};
 

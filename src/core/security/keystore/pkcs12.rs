@@ -38,8 +38,8 @@ pub fn key_entries(
     archive.keys.iter().map(entry).collect()
 }
 
-/// The certificates of keys are trusted, too, but no others without Java's mark. A store that is not encrypted can be read
-/// without a password. Then damage is not noticed.
+/// The certificates of keys are trusted, too, but no others without Java's mark. A store that is not encrypted can be
+/// read without a password. Then damage is not noticed.
 pub fn trusted_certificates(bytes: &[u8], password: Option<&str>) -> Result<Certificates, String> {
     let archive = match password {
         Some(password) => read(bytes, password)?,
@@ -76,8 +76,8 @@ pub fn decrypt_key(encrypted: &[u8], password: &str) -> Result<PrivateKeyDer<'st
 
 const DAMAGED: &str = "the file is damaged or is not a keystore";
 
-/// The library reads only DER. It checks the MAC before it parses the content, and the MAC covers the content as it was written.
-/// So a store in BER is converted in two steps.
+/// The library reads only DER. It checks the MAC before it parses the content, and the MAC covers the content as it was
+/// written. So a store in BER is converted in two steps.
 fn read(bytes: &[u8], password: &str) -> Result<Pkcs12Archive, String> {
     let mut read = Pkcs12Archive::from_pkcs12(bytes, password);
     for convert in [ber::to_der, ber::without_mac] {

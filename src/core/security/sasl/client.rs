@@ -66,8 +66,8 @@ impl LogIn {
         (lifetime_ms > 0).then(|| Duration::from_millis(lifetime_ms) * 9 / 10)
     }
 
-    /// Returns the next request with its version, or `None` once the client has authenticated. Fails with the reason if the
-    /// server refuses. With SCRAM, this may take two seconds, because it derives a key.
+    /// Returns the next request with its version, or `None` once the client has authenticated. Fails with the reason if
+    /// the server refuses. With SCRAM, this may take two seconds, because it derives a key.
     pub fn next(&mut self, response: Option<Response>) -> Result<Option<(Request, i16)>, String> {
         let answer = match response {
             None => {

@@ -1,5 +1,5 @@
-//! The keys with which an identity provider signs its tokens (RFC 7517). The key for a token is chosen as in jose4j, the library
-//! that Kafka uses (`VerificationJwkSelector`).
+//! The keys with which an identity provider signs its tokens (RFC 7517). The key for a token is chosen as in jose4j,
+//! the library that Kafka uses (`VerificationJwkSelector`).
 
 use aws_lc_rs::{
     digest::{self, SHA1_FOR_LEGACY_USE_ONLY, SHA256},

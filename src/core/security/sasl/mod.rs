@@ -76,8 +76,8 @@ impl Identity {
 /// Why a client was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// What the client is told. `None` if it only learns that its credentials are invalid: the reason may tell whether a
-    /// user exists.
+    /// What the client is told. `None` if it only learns that its credentials are invalid: the reason may tell whether
+    /// a user exists.
     pub answer: Option<String>,
     /// For the log.
     pub reason: String,

@@ -14,8 +14,8 @@ use crate::security::{
 /// The header of messages without channel binding and authorization id, the only one that Kafka's clients send.
 const HEADER: &str = "n,,";
 
-/// How many iterations a server may ask of this node, which takes up to two seconds. Kafka has no such limit. It accepts
-/// no new credentials with more than 16,384, but old clusters may have some.
+/// How many iterations a server may ask of this node, which takes up to two seconds. Kafka has no such limit. It
+/// accepts no new credentials with more than 16,384, but old clusters may have some.
 const MAX_REQUESTED_ITERATIONS: i32 = 1_000_000;
 
 /// What a server stores instead of a password.

@@ -1,5 +1,5 @@
-//! What the planner evens out: the brokers of each partition, before the plan and with the moves so far. One board has the
-//! replicas, and another one the preferred leaders.
+//! What the planner evens out: the brokers of each partition, before the plan and with the moves so far. One board has
+//! the replicas, and another one the preferred leaders.
 
 use std::{cell::OnceCell, collections::BTreeMap, ops::Range};
 

@@ -100,8 +100,8 @@ fn even_new(cluster: &Cluster, placed: Lists) -> Lists {
     board.results()
 }
 
-/// Reserves space for the copies, the largest first. If a target is full, the partition gets only the changes that it needs, on the
-/// emptiest disks.
+/// Reserves space for the copies, the largest first. If a target is full, the partition gets only the changes that it
+/// needs, on the emptiest disks.
 fn within_space(cluster: &Cluster, wanted: &Lists, hindered: &mut Hindered) -> Lists {
     let (old, mut rooms, mut replaced) =
         (&cluster.replicas, cluster.rooms.clone(), BTreeMap::new());

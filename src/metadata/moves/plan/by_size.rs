@@ -1,7 +1,8 @@
 //! Evens out the use of disks: the bytes of a broker's replicas, divided by the size of its disks.
 //!
-//! Racks, large partitions and full disks decide how even the brokers can get. So a trial first finds that out, whatever it costs.
-//! The plan then reaches the same loads by direct moves, from brokers that must shrink to brokers that must grow.
+//! Racks, large partitions and full disks decide how even the brokers can get. So a trial first finds that out,
+//! whatever it costs. The plan then reaches the same loads by direct moves, from brokers that must shrink to brokers
+//! that must grow.
 
 use std::{
     cmp::{self, Reverse},
@@ -145,7 +146,8 @@ impl<'a> Disks<'a> {
         }
     }
 
-    /// Evens out pairs of brokers. It swaps partitions only when no single move helps. Returns whether it has moved any.
+    /// Evens out pairs of brokers. It swaps partitions only when no single move helps. Returns whether it has moved
+    /// any.
     fn even_out(&mut self, tolerance: f64) -> bool {
         let rounds = (0..MAX_ROUNDS).take_while(|_| {
             self.round(tolerance, Disks::share) || self.round(tolerance, Disks::swap)

@@ -165,7 +165,8 @@ impl<'a> Cluster<'a> {
         !self.replicas.of(partition).contains(&broker)
     }
 
-    /// Returns where a rebalance may move the replica on `from`, so that the partition stays spread as well as `placed`.
+    /// Returns where a rebalance may move the replica on `from`, so that the partition stays spread as well as
+    /// `placed`.
     pub fn destinations(
         &self,
         partition: usize,

@@ -1,7 +1,7 @@
 //! Makes the plan of a small board exact. There, one needless move or one miscount shows, and a full search is cheap.
 //!
-//! A better plan differs from this one by cycles in a graph, whose edges are the changes of one count or one partition. This
-//! finds the cycles of negative cost (Bellman-Ford), and makes their moves.
+//! A better plan differs from this one by cycles in a graph, whose edges are the changes of one count or one partition.
+//! This finds the cycles of negative cost (Bellman-Ford), and makes their moves.
 
 use std::array;
 
@@ -142,7 +142,8 @@ fn find_cycle(board: &Board, of_topics: &[Vec<Edge>], minds_moves: bool) -> Opti
     }
 }
 
-/// Makes the moves of a cycle, and returns their topics. If an earlier move blocks an edge, it makes none and returns that.
+/// Makes the moves of a cycle, and returns their topics. If an earlier move blocks an edge, it makes none and returns
+/// that.
 fn follow(
     board: &mut Board,
     cycle: &[Edge],

@@ -1,8 +1,8 @@
-//! Plans the moves of a drain or a rebalance. The same input gives the same plan. A partition that is being reassigned counts as
-//! if it had arrived.
+//! Plans the moves of a drain or a rebalance. The same input gives the same plan. A partition that is being reassigned
+//! counts as if it had arrived.
 //!
-//! First, each partition gets the changes that it needs (`place`). Then the brokers are evened out, `by_count` or `by_size`, and no
-//! disk gets more than fits (`space`). Last, the preferred leaders are evened out.
+//! First, each partition gets the changes that it needs (`place`). Then the brokers are evened out, `by_count` or
+//! `by_size`, and no disk gets more than fits (`space`). Last, the preferred leaders are evened out.
 
 mod board;
 mod by_count;
@@ -72,8 +72,8 @@ pub struct Plan {
 pub enum Obstacle {
     TooFewBrokers,
     TooFewRacks,
-    /// Brokers require at most as many replicas in sync as a partition has. So a move would raise the minimum, and stop producers
-    /// with `acks=all` until it ends.
+    /// Brokers require at most as many replicas in sync as a partition has. So a move would raise the minimum, and stop
+    /// producers with `acks=all` until it ends.
     MinIsrAboveReplicationFactor,
     NoSpace,
     UnknownSize,

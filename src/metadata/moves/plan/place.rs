@@ -1,4 +1,5 @@
-//! The changes that one partition needs for the goal: to leave brokers, to gain or lose replicas, or to spread over more racks.
+//! The changes that one partition needs for the goal: to leave brokers, to gain or lose replicas, or to spread over
+//! more racks.
 
 use super::{
     Goal, Obstacle,
@@ -8,7 +9,8 @@ use super::{
 };
 
 impl Cluster<'_> {
-    /// Returns the replicas that a partition needs. Where racks leave a choice, the `targets` with the lowest load get new ones.
+    /// Returns the replicas that a partition needs. Where racks leave a choice, the `targets` with the lowest load get
+    /// new ones.
     pub fn place(
         &self,
         partition: usize,
@@ -36,7 +38,8 @@ impl Cluster<'_> {
         }
     }
 
-    /// Racks decide only as far as the old spread requires. Beyond that, a running broker is better than one that is away.
+    /// Racks decide only as far as the old spread requires. Beyond that, a running broker is better than one that is
+    /// away.
     fn replace_leaving(
         &self,
         before: &[usize],

@@ -80,7 +80,8 @@ impl Racks {
         allowed
     }
 
-    /// Returns the `members` to which the replica on `from` may move, so that the partition is spread as well as `before`.
+    /// Returns the `members` to which the replica on `from` may move, so that the partition is spread as well as
+    /// `before`.
     pub fn destinations(&self, before: &[usize], now: &[usize], from: usize, members: &Set) -> Set {
         let mut allowed = members.clone();
         now.iter().for_each(|broker| allowed.remove(*broker));

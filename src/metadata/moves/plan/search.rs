@@ -1,13 +1,15 @@
 //! Moves load from the fullest broker to the emptiest one, until no move helps.
 //!
-//! A rule may forbid every direct move between two brokers. The load then takes a chain: A gives to B, and B gives to C. These are
-//! the augmenting paths of a flow network. Each round first surveys where each broker can give, and corrects that when a move fails.
+//! A rule may forbid every direct move between two brokers. The load then takes a chain: A gives to B, and B gives to
+//! C. These are the augmenting paths of a flow network. Each round first surveys where each broker can give, and
+//! corrects that when a move fails.
 
 use std::ops::Range;
 
 use super::{board::Board, set::Set};
 
-/// Returns the members to which a partition may move from a broker. The same type serves for a rule about a whole topic.
+/// Returns the members to which a partition may move from a broker. The same type serves for a rule about a whole
+/// topic.
 pub(super) trait Rule: Fn(&Board, usize, usize) -> Set {}
 
 impl<T: Fn(&Board, usize, usize) -> Set> Rule for T {}
@@ -61,7 +63,8 @@ impl<'a> Search<'a> {
         has_moved
     }
 
-    /// Finds what each broker can give, and to whom. It reads the partitions in order, which is much quicker than broker by broker.
+    /// Finds what each broker can give, and to whom. It reads the partitions in order, which is much quicker than
+    /// broker by broker.
     fn survey(&mut self, (of_topic, rule): (&impl Rule, &impl Rule)) {
         self.reach = vec![Set::default(); self.loads.len()];
         self.held.iter_mut().for_each(Vec::clear);
@@ -170,7 +173,8 @@ impl<'a> Search<'a> {
 }
 
 impl Set {
-    /// Adds those of the `takers` that a rule allows, and returns them. If it has all already, it skips the rule and returns all.
+    /// Adds those of the `takers` that a rule allows, and returns them. If it has all already, it skips the rule and
+    /// returns all.
     fn widen(&mut self, takers: &Set, rule: impl FnOnce() -> Set) -> Set {
         let mut allowed = takers.clone();
         if !self.includes(takers) {

@@ -1,5 +1,5 @@
-//! How much a broker can copy. The moves may run in any order, and brokers delete old replicas late, so a plan never counts on the
-//! space that a move frees.
+//! How much a broker can copy. The moves may run in any order, and brokers delete old replicas late, so a plan never
+//! counts on the space that a move frees.
 
 use std::collections::BTreeMap;
 
@@ -103,8 +103,8 @@ impl Room {
             .all(|(disk, bytes)| bytes == 0 || disk.percent_with(bytes) <= self.max_percent)
     }
 
-    /// Returns the most that each disk can get. A broker puts a new replica on the disk with the fewest (`LogManager.nextLogDirs`).
-    /// So the number of copies for each disk is known, and they may be the largest ones.
+    /// Returns the most that each disk can get. A broker puts a new replica on the disk with the fewest
+    /// (`LogManager.nextLogDirs`). So the number of copies for each disk is known, and they may be the largest ones.
     fn worst_cases(&self, extra: Option<u64>) -> impl Iterator<Item = (&Disk, u128)> {
         let (count, extra) = (
             self.copies.len() + usize::from(extra.is_some()),

@@ -1,5 +1,5 @@
-//! The brokers and controllers of the cluster. The server reserves connections for these nodes, and tells the controller which
-//! brokers have one.
+//! The brokers and controllers of the cluster. The server reserves connections for these nodes, and tells the
+//! controller which brokers have one.
 
 use std::{collections::BTreeMap, sync::Mutex};
 
@@ -49,8 +49,8 @@ impl Members {
         }
     }
 
-    /// Returns the session of a registered broker, if this is a heartbeat or a Fetch in its name. A Fetch names no broker
-    /// epoch, and counts for the current one.
+    /// Returns the session of a registered broker, if this is a heartbeat or a Fetch in its name. A Fetch names no
+    /// broker epoch, and counts for the current one.
     pub fn session_named(&self, request: &Request) -> Option<Session> {
         let (id, named) = match request {
             Request::BrokerHeartbeat(it) => (it.broker_id, Some(it.broker_epoch)),
@@ -104,7 +104,8 @@ impl Members {
 
 impl Inner {
     /// Whether a Fetch comes from the broker, and not from a tool or a second process with its id. A separate
-    /// `metadata.log.dir` is not among the registered directories. So the first sender counts, until one names a registered directory.
+    /// `metadata.log.dir` is not among the registered directories. So the first sender counts, until one names a
+    /// registered directory.
     fn is_fetcher(&mut self, session: Session, sender: &Sender, fetch: &FetchRequest) -> bool {
         let partition = fetch.topics.iter().flat_map(|it| &it.partitions).next();
         let directory = partition.map_or(Uuid::ZERO, |it| it.replica_directory_id);

@@ -42,8 +42,8 @@ impl SharedState {
         }
     }
 
-    /// Publishes the controller's current state to the connections. `published_end` is the end of the committed metadata at the
-    /// previous call.
+    /// Publishes the controller's current state to the connections. `published_end` is the end of the committed
+    /// metadata at the previous call.
     ///
     /// The order matters. The rules come before the brokers, so a new leader answers no heartbeat under older rules.
     /// The credentials come last, so a client that authenticates with a new one is subject to its quotas at once.

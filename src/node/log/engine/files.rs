@@ -9,9 +9,9 @@
 //! truncating the last file at the first damage. In read-only mode such changes are discarded, so a log can be
 //! examined before it is repaired, or while its node is running.
 //!
-//! Zeros are written ahead of small writes. The engine reserves space in advance, but the first write to each reserved block
-//! changes the file's metadata, so its sync has to wait for the journal of the file system. With the zeros, only one in
-//! many syncs does.
+//! Zeros are written ahead of small writes. The engine reserves space in advance, but the first write to each reserved
+//! block changes the file's metadata, so its sync has to wait for the journal of the file system. With the zeros, only
+//! one in many syncs does.
 
 use std::{
     fs::{self, File},
@@ -44,8 +44,8 @@ pub struct EngineFile {
     ahead: Mutex<ReadAhead>,
 }
 
-/// The part of a file that was read last. An idle cluster writes millions of small batches, and a start reads one after the
-/// other. Without this, each would cost a system call.
+/// The part of a file that was read last. An idle cluster writes millions of small batches, and a start reads one after
+/// the other. Without this, each would cost a system call.
 #[derive(Default)]
 struct ReadAhead {
     at: u64,

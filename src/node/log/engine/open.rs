@@ -237,8 +237,8 @@ impl EngineLog {
         snapshot_file::voters(dir, start)
     }
 
-    /// Gives this node a new directory id, so that it is another replica. The id is in two files. `voter-state` is written
-    /// first, and says how to continue after a crash.
+    /// Gives this node a new directory id, so that it is another replica. The id is in two files. `voter-state` is
+    /// written first, and says how to continue after a crash.
     fn take_new_directory_id(&mut self) -> Result<Uuid, LogError> {
         let new = self.voter_state.next_directory_id();
         let new = new.unwrap_or_else(meta_properties::random_uuid);

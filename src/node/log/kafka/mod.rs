@@ -17,8 +17,8 @@
 //! # Why a crash does no harm
 //!
 //! - Before step 3 has reached the disk, `__cluster_metadata-0` is the old directory, unchanged. No vote has been given
-//!   and nothing was acknowledged with the new one, because step 3 ends with a sync. Either program can continue with the
-//!   old directory. The next start deletes the unfinished copy and begins again.
+//!   and nothing was acknowledged with the new one, because step 3 ends with a sync. Either program can continue with
+//!   the old directory. The next start deletes the unfinished copy and begins again.
 //! - After step 3, `__cluster_metadata-0` is the new directory, and it was complete before. The next start only repeats
 //!   step 4. Until then, the old directory has the name of an unfinished copy. They cannot be confused:
 //!   `.import` holds segments of Java only after the exchange, and `.export` a log of kraftd only after the exchange.

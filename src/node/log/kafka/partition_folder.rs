@@ -25,7 +25,8 @@ const MAGIC: u8 = 2;
 /// An entry of an offset index has a relative offset and a position.
 const INDEX_ENTRY_BYTES: u64 = 8;
 
-/// Returns the topic and the partition in a folder's name. Folders that end with `-delete`, `-future` or `-stray` have none.
+/// Returns the topic and the partition in a folder's name. Folders that end with `-delete`, `-future` or `-stray` have
+/// none.
 pub fn parse_name(name: &str) -> Option<(&str, i32)> {
     let (topic, number) = name.rsplit_once('-')?;
     Some((topic, number.parse().ok()?)).filter(|_| topic != "__cluster_metadata")
@@ -97,7 +98,8 @@ fn last_indexed_position(segment: &Segment) -> io::Result<u64> {
     Ok(found)
 }
 
-/// Returns the end of the next batch, or `None` if it is corrupt. Unlike metadata, it may be compressed, and of any size.
+/// Returns the end of the next batch, or `None` if it is corrupt. Unlike metadata, it may be compressed, and of any
+/// size.
 fn read_batch(file: &mut impl Read) -> io::Result<Option<OffsetAndEpoch>> {
     let mut header = [0; HEADER_BYTES];
     file.read_exact(&mut header)?;

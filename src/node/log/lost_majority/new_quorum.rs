@@ -34,8 +34,8 @@ const CHANGES_PER_BATCH: usize = 100;
 /// Batches that are read before they are written.
 const BATCHES_IN_MEMORY: usize = 64;
 
-/// Brokers may have got this many producer ids of which the survivors know nothing. A new producer with the id of another
-/// one could lose messages: a partition takes them for repeated ones.
+/// Brokers may have got this many producer ids of which the survivors know nothing. A new producer with the id of
+/// another one could lose messages: a partition takes them for repeated ones.
 const SKIPPED_PRODUCER_IDS: i64 = 1_000_000_000;
 /// Further ones for each second of the log's age, so that a second recovery from it also skips those of the first.
 const SKIPPED_PRODUCER_IDS_PER_SECOND: i64 = 1_000_000;
@@ -70,8 +70,8 @@ pub fn next_epoch(logs: &[&Survivor], now_ms: i64) -> Option<Epoch> {
         .map(Epoch)
 }
 
-/// Returns how many epochs a recovery skips. The number grows with the age of the log, so that a second recovery from it
-/// also skips those of the first.
+/// Returns how many epochs a recovery skips. The number grows with the age of the log, so that a second recovery from
+/// it also skips those of the first.
 pub fn skipped_epochs(last_record_ms: Option<i64>, now_ms: i64) -> Option<i32> {
     i32::try_from(age_s(last_record_ms, now_ms))
         .ok()?
@@ -82,8 +82,8 @@ fn age_s(last_record_ms: Option<i64>, now_ms: i64) -> i64 {
     last_record_ms.map_or(0, |last| (now_ms - last).max(0) / 1000)
 }
 
-/// Replaces the log in `metadata_log_dir` by that of the survivor, which may be the same one. The node then votes as if it
-/// had never lost anything. After a crash, the directory is either the old one or the new one.
+/// Replaces the log in `metadata_log_dir` by that of the survivor, which may be the same one. The node then votes as if
+/// it had never lost anything. After a crash, the directory is either the old one or the new one.
 pub fn restart_quorum(
     metadata_log_dir: &Path,
     survivor: &Survivor,
@@ -187,8 +187,8 @@ fn write_voter_state(
     voter_state.save(&state, end)
 }
 
-/// Returns the id of a log's history. A broker's log has none, but the recovered voters need one to refuse the voters of
-/// another history. It is made from the last record, so that all voters which recover from this log agree.
+/// Returns the id of a log's history. A broker's log has none, but the recovered voters need one to refuse the voters
+/// of another history. It is made from the last record, so that all voters which recover from this log agree.
 fn history_id(survivor: &Survivor) -> Uuid {
     let (ms, end) = (survivor.last_record_ms.unwrap_or(-1), survivor.end.offset.0);
     let made = Uuid((i128::from(ms) << 64 | i128::from(end)).to_be_bytes());

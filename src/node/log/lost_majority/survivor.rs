@@ -1,4 +1,5 @@
-//! What is left of a log: the directory of a controller or of a broker, a copy of one, or a backup. Nothing in it is changed.
+//! What is left of a log: the directory of a controller or of a broker, a copy of one, or a backup. Nothing in it is
+//! changed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -84,7 +85,8 @@ pub struct Survivor {
 }
 
 impl Survivor {
-    /// Reads a log. `dir` is `__cluster_metadata-0`, its parent directory, or a backup. Fails if there is no log that can be read.
+    /// Reads a log. `dir` is `__cluster_metadata-0`, its parent directory, or a backup. Fails if there is no log that
+    /// can be read.
     pub fn read(dir: &Path) -> Result<Survivor, LogError> {
         if dir.is_file() {
             return Survivor::read_backup(dir);
@@ -99,7 +101,8 @@ impl Survivor {
         self.end.offset > Offset(0)
     }
 
-    /// Passes all batches that make up the metadata to a function: those of the first snapshot, and then those of the log.
+    /// Passes all batches that make up the metadata to a function: those of the first snapshot, and then those of the
+    /// log.
     pub fn replay(&self, mut each: impl FnMut(RecordBatch) + Send) -> Result<(), LogError> {
         if self.start.offset > Offset(0) {
             let mut snapshot = match self.is_backup {

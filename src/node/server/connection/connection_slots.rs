@@ -1,7 +1,7 @@
 //! Decides which connections are served when there is no room for all. Each connection is accepted first, and
-//! its first request shows whether it comes from a [`Member`] or from a client. Controllers and the operator always get a
-//! slot, and registered brokers get all but a few. Clients share the slots that members leave free. Further clients and
-//! brokers wait for a slot, as long as there are file descriptors for them.
+//! its first request shows whether it comes from a [`Member`] or from a client. Controllers and the operator always get
+//! a slot, and registered brokers get all but a few. Clients share the slots that members leave free. Further clients
+//! and brokers wait for a slot, as long as there are file descriptors for them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -108,7 +108,8 @@ impl ConnectionSlots {
         }
     }
 
-    /// Waits until there is a file descriptor for another socket. One that has lost its slot may wait for the thread of logins to close it.
+    /// Waits until there is a file descriptor for another socket. One that has lost its slot may wait for the thread of
+    /// logins to close it.
     pub async fn wait_for_descriptor(&self) {
         loop {
             let changed = self.changed.notified();

@@ -1,5 +1,5 @@
-//! Decodes and encodes large messages on another thread. If the network thread is silent for a fraction of a second, the
-//! followers elect another leader.
+//! Decodes and encodes large messages on another thread. If the network thread is silent for a fraction of a second,
+//! the followers elect another leader.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,8 @@ use tokio::{sync::Semaphore, task::spawn_blocking};
 use super::end::End;
 
 pub const LARGE_REQUEST_BYTES: usize = 256 << 10;
-/// The size of a response is not known before it is encoded. But the controller needs at least this long for a large one.
+/// The size of a response is not known before it is encoded. But the controller needs at least this long for a large
+/// one.
 pub const SLOW_RESPONSE: Duration = Duration::from_millis(20);
 
 /// Does the work for one message, and adds its time to `busy`.

@@ -1,5 +1,6 @@
-//! The thread for the TLS handshakes and SASL exchanges of new connections. A handshake takes about a millisecond, and thousands
-//! of brokers connect after a failover. On the network thread, they and the open connections would hold each other up.
+//! The thread for the TLS handshakes and SASL exchanges of new connections. A handshake takes about a millisecond, and
+//! thousands of brokers connect after a failover. On the network thread, they and the open connections would hold each
+//! other up.
 
 use std::future;
 
@@ -40,7 +41,8 @@ impl Logins {
         task.join_all().await.remove(0)
     }
 
-    /// Waits until a handshake may begin. Those that have begun go first. Otherwise, none would finish before all have begun.
+    /// Waits until a handshake may begin. Those that have begun go first. Otherwise, none would finish before all have
+    /// begun.
     pub async fn wait_for_turn(&self) {
         let _turn = self.turns.lock().await;
         yield_now().await;

@@ -67,7 +67,8 @@ use crate::{
 /// How long a frame may take to arrive in full. This guards against clients that send very slowly (slow loris).
 pub const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Limit for requests that a client sends before it has the answer to an earlier one. Further ones are read when it has.
+/// Limit for requests that a client sends before it has the answer to an earlier one. Further ones are read when it
+/// has.
 const MAX_EARLY_BYTES: usize = 16 << 10;
 
 /// State shared by all connections to a listener.

@@ -19,8 +19,8 @@ use crate::{
 
 /// The longest disk write of a healthy node. A write usually takes milliseconds.
 const MAX_DISK_WAIT: Duration = Duration::from_secs(3);
-/// The longest that the controller thread of a healthy node works without a pause. A change of very many partitions takes
-/// a second or two.
+/// The longest that the controller thread of a healthy node works without a pause. A change of very many partitions
+/// takes a second or two.
 const MAX_BUSY_TIME: Duration = Duration::from_secs(5);
 /// How long to wait for the controller thread. Kubernetes probes time out after a second.
 const MEASURE_TIMEOUT: Duration = Duration::from_millis(800);

@@ -125,8 +125,8 @@ impl Families {
         self.add_attribute(kind, name, suffix, &[], value);
     }
 
-    /// Adds a counter of the `socket-server-metrics` of a listener. Java has one for each network thread, and kraftd has one
-    /// such thread. Only Strimzi's rules export these, so all dialects have its names.
+    /// Adds a counter of the `socket-server-metrics` of a listener. Java has one for each network thread, and kraftd
+    /// has one such thread. Only Strimzi's rules export these, so all dialects have its names.
     pub fn listener_total(&mut self, listener: &str, name: &str, count: u64) {
         const KIND: &str = "socket_server_metrics";
         let labels = [("listener", listener), ("networkProcessor", "0")];

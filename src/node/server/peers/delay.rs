@@ -25,8 +25,8 @@ impl Delay {
         self.round_trip = Duration::from_millis(took.subsec_millis().into());
     }
 
-    /// Counts a response to a request that the peer might hold for `held`. A late one counts in full only if the last one
-    /// was as late: a peer that was suspended responds when it resumes, and that says nothing about the connection.
+    /// Counts a response to a request that the peer might hold for `held`. A late one counts in full only if the last
+    /// one was as late: a peer that was suspended responds when it resumes, and that says nothing about the connection.
     pub fn on_response(&mut self, took: Duration, held: Duration) {
         self.round_trip = self.round_trip.min(took);
         let late = took.saturating_sub(held);

@@ -60,8 +60,8 @@ pub struct Outgoing {
 
 impl Outgoing {
     /// Whether the core no longer needs a response, because it has sent the peer something newer or has waited for too
-    /// long. Such a request must not be sent. The peer may have a new disk since, and would take an old Vote for one of a
-    /// new quorum (`raft/amnesia.rs`).
+    /// long. Such a request must not be sent. The peer may have a new disk since, and would take an old Vote for one of
+    /// a new quorum (`raft/amnesia.rs`).
     fn is_outdated(&self, queue: &VecDeque<Outgoing>, limit: Duration) -> bool {
         let kind = mem::discriminant(&self.id);
         let mut kinds = queue.iter().map(|newer| mem::discriminant(&newer.id));
@@ -94,7 +94,8 @@ impl KnownPeer {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Saves the result of a lookup. New addresses come first. The others keep their order, whatever order DNS gives them.
+    /// Saves the result of a lookup. New addresses come first. The others keep their order, whatever order DNS gives
+    /// them.
     fn resolved(&self, mut found: Vec<SocketAddr>) {
         let mut addresses = self.addresses();
         found.sort_by_key(|address| addresses.iter().position(|known| known == address));

@@ -7,7 +7,8 @@
 //!
 //! The name of a peer may resolve to another node, either for a moment or as one of several addresses. If an
 //! answer shows that it may come from another node, the connection is closed. The name is then resolved again,
-//! and the next address is tried first. The addresses of a bootstrap server are asked in turn until the node has a leader.
+//! and the next address is tried first. The addresses of a bootstrap server are asked in turn until the node has a
+//! leader.
 
 mod connection;
 mod delay;

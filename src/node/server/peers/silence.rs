@@ -1,8 +1,9 @@
-//! Notices a leader that has stopped answering although its connection is open: its process hangs, or the network is cut.
-//! Otherwise its followers would learn this only after the fetch timeout.
+//! Notices a leader that has stopped answering although its connection is open: its process hangs, or the network is
+//! cut. Otherwise its followers would learn this only after the fetch timeout.
 //!
-//! A leader answers a Fetch in the time that the request allows, even if there is nothing new, and an UpdateRaftVoter at once.
-//! If the response is late, the leader may only be busy. A busy leader still answers ApiVersions on a new connection.
+//! A leader answers a Fetch in the time that the request allows, even if there is nothing new, and an UpdateRaftVoter
+//! at once. If the response is late, the leader may only be busy. A busy leader still answers ApiVersions on a new
+//! connection.
 
 use std::{
     convert::Infallible,

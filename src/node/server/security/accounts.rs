@@ -1,6 +1,6 @@
-//! The accounts with which clients authenticate through SCRAM: credentials and delegation tokens in the metadata, and the
-//! credential with which this node itself authenticates. The other controllers usually have the same one, so they can elect a
-//! leader before any of them serves the metadata.
+//! The accounts with which clients authenticate through SCRAM: credentials and delegation tokens in the metadata, and
+//! the credential with which this node itself authenticates. The other controllers usually have the same one, so they
+//! can elect a leader before any of them serves the metadata.
 
 use std::{
     collections::BTreeMap,

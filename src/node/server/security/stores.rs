@@ -1,5 +1,5 @@
-//! Follows the keystores and truststores while the node runs: files that are replaced, and keys that `kafka-configs.sh` sets for
-//! this node (`DynamicBrokerConfig`, `SslFactory.reconfigure`).
+//! Follows the keystores and truststores while the node runs: files that are replaced, and keys that `kafka-configs.sh`
+//! sets for this node (`DynamicBrokerConfig`, `SslFactory.reconfigure`).
 
 use std::{
     collections::BTreeMap, os::unix::fs::MetadataExt, path::PathBuf, sync::Arc, thread,

@@ -1,5 +1,5 @@
-//! TLS on the listener and on connections to other controllers. The stores can be replaced while the node runs (`stores.rs`).
-//! Open connections keep their certificates.
+//! TLS on the listener and on connections to other controllers. The stores can be replaced while the node runs
+//! (`stores.rs`). Open connections keep their certificates.
 
 use std::{
     io,

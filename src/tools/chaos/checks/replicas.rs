@@ -1,5 +1,5 @@
-//! Compares the segments of the replicas in sync. Clients read only from the leader, so they would notice a difference only after
-//! the next election.
+//! Compares the segments of the replicas in sync. Clients read only from the leader, so they would notice a difference
+//! only after the next election.
 
 use std::{
     collections::BTreeMap,
@@ -61,7 +61,8 @@ pub fn check(state: &State, disks: &BTreeMap<NodeId, PathBuf>, verdict: &mut Ver
     }
 }
 
-/// Each replica deletes and compacts old segments at its own time, so those do not count. The follower may lack what is not committed.
+/// Each replica deletes and compacts old segments at its own time, so those do not count. The follower may lack what is
+/// not committed.
 fn difference(logs: [Vec<Segment>; 2], is_compacted: bool, committed: i64) -> Option<i64> {
     let firsts = logs
         .iter()

@@ -1,5 +1,5 @@
-//! Compares the state of a controller with the committed log. A controller writes its snapshots from its state in memory, so
-//! the newest one must equal a replay of the log up to its offset.
+//! Compares the state of a controller with the committed log. A controller writes its snapshots from its state in
+//! memory, so the newest one must equal a replay of the log up to its offset.
 
 use std::path::Path;
 

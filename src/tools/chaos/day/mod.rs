@@ -1,5 +1,5 @@
-//! Plays a script of faults on an untidy cluster, and measures what its clients feel. The twin runs (`tests/faults/twins`)
-//! play the same day under Java's controllers and under kraftd.
+//! Plays a script of faults on an untidy cluster, and measures what its clients feel. The twin runs
+//! (`tests/faults/twins`) play the same day under Java's controllers and under kraftd.
 
 mod clients;
 

@@ -209,9 +209,9 @@ fn check_offsets(events: &[Event], verdict: &mut Verdict) {
 mod tests {
     use super::*;
 
-    /// Checks the history of one partition. `log` is its content at the end, and `reads` what the group got at each offset.
-    /// `requests` are words: `5@0` is message 5 acknowledged at offset 0, `5?` has an unknown outcome, and `5!` was refused.
-    /// `c3` commits offset 3, and `l3` finds it.
+    /// Checks the history of one partition. `log` is its content at the end, and `reads` what the group got at each
+    /// offset. `requests` are words: `5@0` is message 5 acknowledged at offset 0, `5?` has an unknown outcome, and `5!`
+    /// was refused. `c3` commits offset 3, and `l3` finds it.
     fn violations(requests: &str, reads: &[i64], log: &[i64]) -> Vec<Violation> {
         let request = |word: &str| {
             let numbers: Vec<&str> = word

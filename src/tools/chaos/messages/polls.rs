@@ -1,4 +1,5 @@
-//! Checks each member of the consumer group. While it has a partition, it must read each message once, in order and in time.
+//! Checks each member of the consumer group. While it has a partition, it must read each message once, in order and in
+//! time.
 
 use std::collections::BTreeMap;
 

@@ -146,7 +146,8 @@ fn check_requested(history: &[&Operation], marks: &Marks, verdict: &mut Verdict)
     }
 }
 
-/// Finds reads that return a value that is not in the log, or an older one than a write or a read that had ended before.
+/// Finds reads that return a value that is not in the log, or an older one than a write or a read that had ended
+/// before.
 fn check_reads(history: &[&Operation], placed: &[(&Operation, Offset)], verdict: &mut Verdict) {
     let mut changes: BTreeMap<&str, Vec<(&Operation, Offset)>> = BTreeMap::new();
     for (change, offset) in placed {

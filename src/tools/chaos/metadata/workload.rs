@@ -7,8 +7,8 @@
 //! other leader had committed anything before. Another block is allocated before each read, because an active
 //! controller knows everything that is committed. Observations that were not confirmed are ignored.
 //!
-//! Topics and ids need a phantom broker. Beside a user's program or faults there is none, because it would get replicas of the user's
-//! topics. Then one client writes registers, slowly.
+//! Topics and ids need a phantom broker. Beside a user's program or faults there is none, because it would get replicas
+//! of the user's topics. Then one client writes registers, slowly.
 
 use std::{
     ops::RangeInclusive,
@@ -38,7 +38,8 @@ pub const REGISTERS: &str = "kraftd-chaos-register";
 const CLIENTS: usize = 4;
 /// Number of registers, and of topics, in use at a time.
 const NAMES: u32 = 3;
-/// How long names are in use. Operations of unknown outcome make a check of linearizability slow, and they end with their name.
+/// How long names are in use. Operations of unknown outcome make a check of linearizability slow, and they end with
+/// their name.
 const ERA_US: u64 = 3_000_000;
 
 /// Pause between two requests of a client, with and without a phantom. Without it, two cores could do little else.
@@ -201,7 +202,8 @@ fn outcome(code: ErrorCode) -> Outcome {
         ErrorCode::TOPIC_ALREADY_EXISTS | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Outcome::Refused,
         // The phantom was fenced because its heartbeats did not arrive.
         ErrorCode::INVALID_REPLICA_ASSIGNMENT => Outcome::Failed,
-        // Even NOT_CONTROLLER: a deposed leader gives it to all waiting requests, but the next one may have their records.
+        // Even NOT_CONTROLLER: a deposed leader gives it to all waiting requests, but the next one may have their
+        // records.
         _ => Outcome::Unknown,
     }
 }

@@ -71,8 +71,8 @@ impl Nemesis<'_> {
             .try_for_each(|id| self.cluster.node(id).start())
     }
 
-    /// A broker syncs a segment when it rolls it, stops or starts. So all that this process has appended to the last ones may be
-    /// lost, unless the topic asks for more syncs.
+    /// A broker syncs a segment when it rolls it, stops or starts. So all that this process has appended to the last
+    /// ones may be lost, unless the topic asks for more syncs.
     fn cut_power(&mut self, id: NodeId, target: Target) -> Result<()> {
         for other in self
             .cluster
@@ -114,7 +114,8 @@ impl Nemesis<'_> {
         }
     }
 
-    /// Lets a minority of the voters fall behind. Then all voters are killed, and only these start, beside one with a blank disk.
+    /// Lets a minority of the voters fall behind. Then all voters are killed, and only these start, beside one with a
+    /// blank disk.
     fn outvote(&mut self, active: NodeId) -> Result<()> {
         let all = self.cluster.controllers();
         let followers: Vec<NodeId> = all.iter().copied().filter(|id| *id != active).collect();
@@ -129,7 +130,8 @@ impl Nemesis<'_> {
         self.start_damaged(others[0], true)
     }
 
-    /// Starts a damaged controller. If it refuses its disk, it gets a new one, as an operator would give it. kraftd must name the disk.
+    /// Starts a damaged controller. If it refuses its disk, it gets a new one, as an operator would give it. kraftd
+    /// must name the disk.
     fn start_damaged(&mut self, id: NodeId, is_blank: bool) -> Result<()> {
         let node = self.cluster.node(id);
         node.start()?;

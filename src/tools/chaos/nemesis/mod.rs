@@ -151,8 +151,8 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Returns the active controller, after the observer has read its log: the user's program may just have created a partition.
-    /// During another fault, there may be none.
+    /// Returns the active controller, after the observer has read its log: the user's program may just have created a
+    /// partition. During another fault, there may be none.
     fn find_active(&mut self) -> Result<Option<NodeId>> {
         if self.is_idle() {
             return Ok(Some(self.cluster.wait_for_active()?.id()));
@@ -218,8 +218,8 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Ends the faults whose time is over, and fails if a node has exited by itself. The newest comes first: the end of a drain
-    /// may need a controller that is being switched.
+    /// Ends the faults whose time is over, and fails if a node has exited by itself. The newest comes first: the end of
+    /// a drain may need a controller that is being switched.
     pub fn end_due(&mut self) -> Result<()> {
         while let Some(index) = self.active.iter().rposition(|it| it.due <= Instant::now()) {
             let fault = self.active.remove(index);
@@ -290,7 +290,8 @@ impl<'a> Nemesis<'a> {
         self.cluster.wait_for_brokers()
     }
 
-    /// Waits until the active controller, and then each partition of the workload, has served a request that begins after now.
+    /// Waits until the active controller, and then each partition of the workload, has served a request that begins
+    /// after now.
     pub fn wait_until_served(&mut self) -> Result<()> {
         let shared = self.cluster.shared;
         let (since_us, first) = (shared.history.now_us(), shared.history.events().len());

@@ -86,7 +86,8 @@ impl Nemesis<'_> {
         self.wait_until_served()
     }
 
-    /// Begins to move the replicas of a broker to the others. This uses reassignments, which Java's controllers know, too.
+    /// Begins to move the replicas of a broker to the others. This uses reassignments, which Java's controllers know,
+    /// too.
     pub(super) fn drain(&mut self, id: NodeId) -> Result<()> {
         self.settle()?;
         let (brokers, state) = (

@@ -1,5 +1,5 @@
-//! Writes the history in Jepsen's form: an invocation and a completion for each request, in the order of time. Sends, polls and
-//! transactions have the values of `jepsen.tests.kafka`.
+//! Writes the history in Jepsen's form: an invocation and a completion for each request, in the order of time. Sends,
+//! polls and transactions have the values of `jepsen.tests.kafka`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -7,8 +7,8 @@ use crate::chaos::{
     messages::PARTITIONS,
 };
 
-/// The longest gaps from the beginning of a fault until the first one that begins after its end. Faults that overlap share
-/// their gaps.
+/// The longest gaps from the beginning of a fault until the first one that begins after its end. Faults that overlap
+/// share their gaps.
 pub struct Outage<'a> {
     pub fault: &'a Injected,
     /// The longest time in which one partition acknowledged no message.

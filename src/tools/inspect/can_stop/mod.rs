@@ -182,7 +182,8 @@ impl Inquiry {
         }))
     }
 
-    /// A node counts as running only if it has fetched the metadata after this time: since the first question, and lately.
+    /// A node counts as running only if it has fetched the metadata after this time: since the first question, and
+    /// lately.
     fn since_ms(&mut self, quorum: &ResponsePartitionData) -> i64 {
         // The leader reports its own clock as the time of its own last fetch.
         let replicas = quorum.observers.iter().chain(&quorum.current_voters);

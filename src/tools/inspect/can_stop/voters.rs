@@ -69,7 +69,8 @@ impl Colocations {
         })
     }
 
-    /// Returns the broker of each voter. If any voter has one, a running voter that has not answered may have one of these.
+    /// Returns the broker of each voter. If any voter has one, a running voter that has not answered may have one of
+    /// these.
     fn worst_case(
         &self,
         voters: &BTreeMap<NodeId, bool>,

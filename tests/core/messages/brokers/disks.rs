@@ -23,7 +23,8 @@ impl Cluster {
         }
     }
 
-    /// The last disk of a broker that is down is formatted again with all its files, or only its folders are copied to a new one.
+    /// The last disk of a broker that is down is formatted again with all its files, or only its folders are copied to
+    /// a new one.
     pub fn format_disk(&mut self, id: i32, keeps_marker: bool) {
         if let Some(old) = self.pop_disk(id, true) {
             self.note(&format!(
@@ -62,8 +63,8 @@ impl Cluster {
         to
     }
 
-    /// Checks that a broker which has just registered with the proof of an orderly stop, and with all its disks, keeps its
-    /// replicas. `before` is the state before that.
+    /// Checks that a broker which has just registered with the proof of an orderly stop, and with all its disks, keeps
+    /// its replicas. `before` is the state before that.
     pub(super) fn check_orderly_stop_is_believed(&self, id: i32, before: &State) {
         let (broker, state) = (&self.brokers[&id], self.world.state());
         let registered = before.brokers.get(NodeId(id));

@@ -134,7 +134,8 @@ impl Cluster {
         state.brokers.is_active(id) && is_there && has_messages && is_running
     }
 
-    /// Whether the controller can know that a replica has all acknowledged messages. One on a failed disk may have lost some.
+    /// Whether the controller can know that a replica has all acknowledged messages. One on a failed disk may have lost
+    /// some.
     fn is_complete(&self, id: NodeId, key: TopicIdPartition, previous: &Partition) -> bool {
         let is_there = self.world.state().missing_directory(previous, id).is_none();
         let replica = self.brokers[&id.0].replicas.get(&key);

@@ -1,8 +1,9 @@
-//! Plays Kafka's rules beside the controller (`PartitionChangeBuilder` and `ReplicationControlManager` of 4.4), and checks
-//! that a partition has a leader whenever it would have one with Kafka, unless waiting can save an acknowledged message.
+//! Plays Kafka's rules beside the controller (`PartitionChangeBuilder` and `ReplicationControlManager` of 4.4), and
+//! checks that a partition has a leader whenever it would have one with Kafka, unless waiting can save an acknowledged
+//! message.
 //!
-//! The brokers follow only one controller. So while a partition has a leader, Kafka's copy takes over its ISR, and starts from the
-//! real partition again if their leaders differ. In an outage it elects by itself.
+//! The brokers follow only one controller. So while a partition has a leader, Kafka's copy takes over its ISR, and
+//! starts from the real partition again if their leaders differ. In an outage it elects by itself.
 
 use std::collections::BTreeMap;
 
@@ -27,8 +28,8 @@ pub(super) struct KafkaPartition {
     isr: Vec<NodeId>,
     elr: Vec<NodeId>,
     last_known_leader: Option<NodeId>,
-    /// The eligible replicas or the last known leader may lack messages: the ELR feature was off while the partition had a leader,
-    /// or a replica was reassigned away. Kafka keeps them all the same.
+    /// The eligible replicas or the last known leader may lack messages: the ELR feature was off while the partition
+    /// had a leader, or a replica was reassigned away. Kafka keeps them all the same.
     has_stale_elr: bool,
     /// The last event of a broker has left the partition without a leader, and has had no unclean election.
     has_skipped_election: bool,
@@ -177,8 +178,8 @@ impl KafkaPartition {
         self.has_stale_elr |= self.elr.iter().any(|id| !real.replicas.contains(id));
     }
 
-    /// Whether one of these brokers has a replica. If that is in sync, Kafka holds no unclean election yet. That kraftd also
-    /// waits for one that is not in sync is an accepted difference.
+    /// Whether one of these brokers has a replica. If that is in sync, Kafka holds no unclean election yet. That kraftd
+    /// also waits for one that is not in sync is an accepted difference.
     fn awaits(&self, sessions: &BTreeMap<NodeId, Time>) -> bool {
         self.replicas.iter().any(|id| sessions.contains_key(id))
     }
@@ -274,7 +275,8 @@ impl Cluster {
         }
     }
 
-    /// Whether another replica has acknowledged messages that `leader` lacks, or may have some for all that a controller can know.
+    /// Whether another replica has acknowledged messages that `leader` lacks, or may have some for all that a
+    /// controller can know.
     fn can_waiting_save(&self, key: TopicIdPartition, real: &Partition, leader: NodeId) -> bool {
         let must_wait =
             self.kafka[&key].awaits(&self.awaited_sessions) && !self.earlier_outages.contains(&key);

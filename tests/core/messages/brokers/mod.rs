@@ -1,6 +1,6 @@
-//! Brokers as far as their messages go: which of them holds which acknowledged message, on which disk, while golden-script
-//! commands move a real controller. A broker does what Java's do: it follows the metadata, tells where its replicas are,
-//! and acknowledges a message when all of the ISR have it and they are enough.
+//! Brokers as far as their messages go: which of them holds which acknowledged message, on which disk, while
+//! golden-script commands move a real controller. A broker does what Java's do: it follows the metadata, tells where
+//! its replicas are, and acknowledges a message when all of the ISR have it and they are enough.
 
 mod disks;
 mod elections;
@@ -69,8 +69,8 @@ impl Setup {
 struct Replica {
     disk: char,
     messages: Messages,
-    /// Its broker has not proved an orderly stop, or it is a replacement, and it has neither copied nor led since. The controller
-    /// must take it for one that lacks messages.
+    /// Its broker has not proved an orderly stop, or it is a replacement, and it has neither copied nor led since. The
+    /// controller must take it for one that lacks messages.
     is_uncertain: bool,
     /// It does lack some: they were not on the disk yet.
     has_lost_messages: bool,
@@ -147,8 +147,8 @@ pub struct Cluster {
     /// `kraftd.elect.replaced.replicas`
     pub elects_replacements: bool,
     kafka: BTreeMap<TopicIdPartition, KafkaPartition>,
-    /// The partitions that have had no leader since before the topic allowed unclean elections. As in Kafka, they may wait for
-    /// the next periodic check.
+    /// The partitions that have had no leader since before the topic allowed unclean elections. As in Kafka, they may
+    /// wait for the next periodic check.
     earlier_outages: BTreeSet<TopicIdPartition>,
     /// The replicas that the active controller has added since their partition lost its leader.
     added_in_outage: BTreeSet<(TopicIdPartition, NodeId)>,
@@ -290,8 +290,8 @@ impl Cluster {
         }
     }
 
-    /// Whether the controller must assume that a replica has messages: its broker is registered with its directory, and it has
-    /// had a leader to copy from.
+    /// Whether the controller must assume that a replica has messages: its broker is registered with its directory, and
+    /// it has had a leader to copy from.
     fn may_have_messages(&self, key: TopicIdPartition, partition: &Partition, id: NodeId) -> bool {
         let state = self.world.state();
         state.brokers.contains(id)

@@ -13,9 +13,9 @@ use testing::kept_partition::KeptPartition;
 use crate::messages::metadata_text::Directory;
 
 impl Cluster {
-    /// Brokers delete replicas that they are not to have, and make those that they lack. They tell where they are if the
-    /// partition is new to them, or the log lists its directories; but not if an existing partition gets a replica there
-    /// (`TopicDelta.localChanges`). They register again when the log can hold their directories
+    /// Brokers delete replicas that they are not to have, and make those that they lack. They tell where they are if
+    /// the partition is new to them, or the log lists its directories; but not if an existing partition gets a replica
+    /// there (`TopicDelta.localChanges`). They register again when the log can hold their directories
     /// (`BrokerRegistrationTracker`).
     pub(super) fn read_metadata(&mut self) {
         let state = self.world.state().clone();
@@ -253,8 +253,8 @@ impl Cluster {
         let ids: Vec<String> = isr.iter().map(NodeId::to_string).collect();
         let (partition_id, ids) = (key.partition_id, ids.join(","));
         let line = format!("alter-partition a-{partition_id} isr={ids}");
-        // The answer holds for the leader's next message. Without a clear one, the leader waits for the members that it has
-        // proposed as well (`Partition.handleAlterPartitionError`).
+        // The answer holds for the leader's next message. Without a clear one, the leader waits for the members that it
+        // has proposed as well (`Partition.handleAlterPartitionError`).
         let (key, proposed) = (*key, isr);
         self.play_then(&line, |cluster, answer| {
             let committed = cluster.world.state().topics.partition(key);
@@ -300,8 +300,8 @@ impl Cluster {
         }
     }
 
-    /// Java applies the partitions that have changed first, and the settings last, so a leader uses the new ISR with the old
-    /// minimum for a moment. It ignores partitions that are older than those it knows from answers.
+    /// Java applies the partitions that have changed first, and the settings last, so a leader uses the new ISR with
+    /// the old minimum for a moment. It ignores partitions that are older than those it knows from answers.
     fn read_at_once(
         &mut self,
         id: i32,

@@ -1,5 +1,5 @@
-//! The plans for drains and rebalances, over random clusters. The `rules` hold for every seed. The planner's search is not exact, so
-//! its quality is measured on a fixed corpus.
+//! The plans for drains and rebalances, over random clusters. The `rules` hold for every seed. The planner's search is
+//! not exact, so its quality is measured on a fixed corpus.
 
 mod by_count;
 mod by_size;

@@ -3,7 +3,8 @@
 //! Other histories change the voters all the time while the network is cut ([`partitions`]), or stop all nodes at once
 //! ([`bad_days`]).
 //!
-//! The [`invariants`] are checked after every command. At the end there are no faults any more, and every node must recover.
+//! The [`invariants`] are checked after every command. At the end there are no faults any more, and every node must
+//! recover.
 //!
 //! `KRAFTD_SEEDS` is the number of histories. If one fails, it is printed as a golden script.
 
@@ -219,7 +220,8 @@ impl History {
         for (id, node) in &self.world.nodes {
             let raft = node.raft.as_ref();
             let raft = raft.unwrap_or_else(|| panic!("{id} has stopped again"));
-            // Two nodes with new disks may have each other as their only bootstrap server. Then they never find the leader.
+            // Two nodes with new disks may have each other as their only bootstrap server. Then they never find the
+            // leader.
             let is_cut_off = node.joins && raft.leader().is_none();
             let amnesia = raft.amnesia().filter(|_| !is_cut_off);
             assert_eq!(amnesia, None, "{id} has not recovered");

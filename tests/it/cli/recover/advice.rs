@@ -1,5 +1,5 @@
-//! Brings quorums into random bad states, and does only what `status`, `recover` and the logs say. That must end in a working
-//! quorum with every record that a surviving disk had committed.
+//! Brings quorums into random bad states, and does only what `status`, `recover` and the logs say. That must end in a
+//! working quorum with every record that a surviving disk had committed.
 //!
 //! `KRAFTD_SEEDS` is the number of states. Even seeds have static voters.
 

@@ -1,5 +1,5 @@
-//! `kraftd recover` with three controllers, of which two lose their disks. [`copies`] has restored and cloned directories, and
-//! [`advice`] follows what kraftd advises in random bad states.
+//! `kraftd recover` with three controllers, of which two lose their disks. [`copies`] has restored and cloned
+//! directories, and [`advice`] follows what kraftd advises in random bad states.
 
 mod advice;
 mod copies;

@@ -98,7 +98,8 @@ pub const CASES: &[Case] = &[
     ("preferred election, oldest version", 0, |_| {
         elect(0, Some(&[("a", &[1])]))
     }),
-    // Reassignment. With a minimum of 1 no replica is eligible that leaves: docs/DIFFERENCES.md tells of those that are.
+    // Reassignment. With a minimum of 1 no replica is eligible that leaves: docs/DIFFERENCES.md tells of those that
+    // are.
     ("one replica is enough", 1, |_| {
         let one = [("min.insync.replicas", SET, Some("1"))];
         alter((BROKER, ""), &one, false)

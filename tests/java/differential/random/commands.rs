@@ -145,7 +145,8 @@ pub struct Commands {
     random: ChaCha8Rng,
     /// The release of the Java controller.
     release: &'static str,
-    /// Partitions that may be in a reassignment, and whether the next command cancels it. A cancellation may be refused.
+    /// Partitions that may be in a reassignment, and whether the next command cancels it. A cancellation may be
+    /// refused.
     reassigned: BTreeMap<(&'static str, i32), bool>,
 }
 
@@ -216,8 +217,8 @@ impl Commands {
         brokers
     }
 
-    /// Returns keys with their values, of which at most one is invalid: Java checks them in the order of a hash table, and
-    /// names the first mistake.
+    /// Returns keys with their values, of which at most one is invalid: Java checks them in the order of a hash table,
+    /// and names the first mistake.
     fn configs(&mut self, keys: &[Key], count: usize) -> Vec<(&'static str, Option<&'static str>)> {
         let wrong = self
             .once_in(3)

@@ -306,8 +306,8 @@ impl Cluster {
         );
     }
 
-    /// Waits until exactly these controllers are the voters, with their present directory ids, and have everything that is
-    /// committed.
+    /// Waits until exactly these controllers are the voters, with their present directory ids, and have everything that
+    /// is committed.
     #[track_caller]
     pub fn wait_for_voters(&self, indexes: &[usize]) {
         wait_for(&format!("the voters {indexes:?}"), START_TIMEOUT, || {

@@ -295,8 +295,8 @@ fn within(namespace: &Path, command: &Command) -> Command {
     within
 }
 
-/// Returns a command that runs `main` in a JVM with the jars of the release. If the options make the JVM start quickly, it
-/// also uses an archive of Kafka's classes.
+/// Returns a command that runs `main` in a JVM with the jars of the release. If the options make the JVM start quickly,
+/// it also uses an archive of Kafka's classes.
 pub fn java(release: &str, options: &[&str], main: &str) -> Command {
     let is_quick = options.contains(&QUICK_START);
     let archive = is_quick.then(|| class_archive::option(release)).flatten();

@@ -1,5 +1,5 @@
-//! Days on which all nodes stop at once, and start again with new addresses, slow disks, or empty volumes that a start script
-//! formats. No node may give up a committed record, and a majority with its disks must go on.
+//! Days on which all nodes stop at once, and start again with new addresses, slow disks, or empty volumes that a start
+//! script formats. No node may give up a committed record, and a majority with its disks must go on.
 
 use kraftd::{protocol::NodeId, stored::Standing};
 use rand::{
@@ -70,7 +70,8 @@ impl History {
         self.start_in_any_order(ids.clone(), kept);
     }
 
-    /// Starts all nodes. `kept` still have their disks. A second history may begin, so the invariants of one do not apply.
+    /// Starts all nodes. `kept` still have their disks. A second history may begin, so the invariants of one do not
+    /// apply.
     fn start_in_any_order(&mut self, mut ids: Vec<NodeId>, kept: &[NodeId]) {
         let committed = self.invariants.committed_end();
         self.may_have_two_histories = true;

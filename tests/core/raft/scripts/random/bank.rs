@@ -1,6 +1,6 @@
-//! Known bugs in changes of voters. The source has none of them: each is a patch in `tests/core/simulation/core_bugs`, which
-//! `scripts/bug-bank.sh` applies to a copy. A bug is active only in threads that are named after it, and the random
-//! histories must find it. See tests/BUG-BANK.md.
+//! Known bugs in changes of voters. The source has none of them: each is a patch in `tests/core/simulation/core_bugs`,
+//! which `scripts/bug-bank.sh` applies to a copy. A bug is active only in threads that are named after it, and the
+//! random histories must find it. See tests/BUG-BANK.md.
 
 use std::{env, thread};
 

@@ -142,8 +142,8 @@ impl Invariants {
         }
     }
 
-    /// Returns a voter that could be elected now, with the nodes that would vote for it. These run, and their links to it are
-    /// open. The logs on the disks decide, and not what the nodes have concluded from them.
+    /// Returns a voter that could be elected now, with the nodes that would vote for it. These run, and their links to
+    /// it are open. The logs on the disks decide, and not what the nodes have concluded from them.
     pub fn electable(&self, world: &World) -> Option<(NodeId, Vec<NodeId>)> {
         let mut nodes = self.survivors(world);
         nodes.retain(|node| node.may_vote && world.raft(node.replica.id).is_some());
@@ -222,8 +222,8 @@ impl Invariants {
         world.nodes.iter().map(survivor).collect()
     }
 
-    /// Returns the nodes that run, with the voters that they have in memory. Omits those that install a snapshot, which do not
-    /// stand for election.
+    /// Returns the nodes that run, with the voters that they have in memory. Omits those that install a snapshot, which
+    /// do not stand for election.
     fn running(&self, world: &World) -> Vec<Participant> {
         let participant = |(id, node): (&NodeId, &Node)| {
             let raft = node.raft.as_ref().filter(|_| node.installing.is_none())?;

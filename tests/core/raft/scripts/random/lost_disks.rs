@@ -32,8 +32,8 @@ impl History {
         let may_lose =
             |world: &World, id| is_down(world, id) && must_survive_loss(world, id, first_end);
         let Some(id) = self.any(may_lose) else { return };
-        // A simulated disk counts the new directory ids that its node takes. On another disk, the node would take the same ones
-        // again, and not be another replica.
+        // A simulated disk counts the new directory ids that its node takes. On another disk, the node would take the
+        // same ones again, and not be another replica.
         let node = &self.world.nodes[&id];
         let has_taken_id = self.world.directory_of(id) != node.directory_id;
         let line = match has_taken_id || self.rng.random() {
@@ -76,8 +76,8 @@ impl History {
 /// Returns whether the quorum must survive that this node loses its disk. `first_end` is the end of the first committed
 /// record.
 fn must_survive_loss(world: &World, victim: NodeId, first_end: Offset) -> bool {
-    // A node that has lost records may vote again when it has copied them. Without any record it could found a new quorum
-    // with a blank node.
+    // A node that has lost records may vote again when it has copied them. Without any record it could found a new
+    // quorum with a blank node.
     let has_records = |id: NodeId| {
         let mut log = world.nodes[&id].disk.log.clone();
         log.synced_end() >= first_end && log.recover().quorum_state.standing == Standing::Sound
@@ -87,8 +87,8 @@ fn must_survive_loss(world: &World, victim: NodeId, first_end: Offset) -> bool {
     if has_static_voters && !world.nodes.keys().all(|id| has_records(*id)) {
         return false;
     }
-    // A voter in the log that loses its disk is another replica from then on, and the old one counts as down. So each log
-    // must still name a majority of voters that have their disks, also after a power cut.
+    // A voter in the log that loses its disk is another replica from then on, and the old one counts as down. So each
+    // log must still name a majority of voters that have their disks, also after a power cut.
     let is_there = |key: &&ReplicaKey| {
         key.id != victim && **key == world.replica_of(key.id) && has_records(key.id)
     };

@@ -1,6 +1,6 @@
-//! Random histories in which the voters change all the time while the network is cut. Every node that takes itself for the
-//! leader is asked for changes, also right after its election, and the network is cut again while a change is in flight. So
-//! logs with different voters compete, which the other histories seldom reach.
+//! Random histories in which the voters change all the time while the network is cut. Every node that takes itself for
+//! the leader is asked for changes, also right after its election, and the network is cut again while a change is in
+//! flight. So logs with different voters compete, which the other histories seldom reach.
 //!
 //! From time to time no new fault happens. If a voter could be elected then, something must be committed.
 
@@ -17,7 +17,8 @@ const MOST_HOPS: usize = 8;
 /// A quorum that can elect a leader must commit after this many pauses, each of which is enough for an election.
 const MAX_PAUSES: usize = 5;
 
-/// Each history begins with one of these commands. Competing changes of one voter each are most dangerous with four voters.
+/// Each history begins with one of these commands. Competing changes of one voter each are most dangerous with four
+/// voters.
 const QUORUMS: [&str; 7] = [
     "voters 1 2 3",
     "voters 1 kraft-version=1",
@@ -90,7 +91,8 @@ impl History {
         }
     }
 
-    /// Cuts the leader off, and asks it and its successor for a change each. The successor may have committed nothing yet.
+    /// Cuts the leader off, and asks it and its successor for a change each. The successor may have committed nothing
+    /// yet.
     fn replace_leader(&mut self) {
         let old = self.newest_leader();
         if let Some(old) = old {

@@ -47,8 +47,8 @@ impl History {
 
     /// Restarts a node with a configuration that no longer lists the voters.
     fn replace_configuration(&mut self) {
-        // A node that does not know the voters from its log depends on its only bootstrap server. Two such nodes may have each
-        // other's address.
+        // A node that does not know the voters from its log depends on its only bootstrap server. Two such nodes may
+        // have each other's address.
         let can_do_without = |world: &World, id| {
             let knows_voters = |raft: &Raft| raft.kraft_version() > 0;
             !world.nodes[&id].joins && world.raft(id).is_some_and(knows_voters)
@@ -87,7 +87,8 @@ impl History {
             let voter = voters.iter().find(|voter| voter.id == id);
             voter.is_some_and(|voter| *voter != world.replica_of(id))
         };
-        // The leader refuses a removal that depends on a voter with lost records, but it needs a fetch timeout to notice the loss.
+        // The leader refuses a removal that depends on a voter with lost records, but it needs a fetch timeout to
+        // notice the loss.
         let is_noticed = self.world.time.ms_since(self.last_loss) >= FETCH_TIMEOUT_MS;
         let is_there = |world: &World, voter: ReplicaKey| {
             let found = world.nodes[&voter.id].disk.log.clone().recover();
@@ -111,8 +112,8 @@ impl History {
         }
     }
 
-    /// Returns whether a configuration still lists the voters. Such a node would not follow a new voter, so none is added before
-    /// all have been replaced.
+    /// Returns whether a configuration still lists the voters. Such a node would not follow a new voter, so none is
+    /// added before all have been replaced.
     pub fn are_voters_listed(&self) -> bool {
         self.world.nodes.values().any(|node| !node.joins)
     }
