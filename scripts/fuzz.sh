@@ -3,7 +3,7 @@
 # scripts/fuzz.sh [SECONDS] [TARGET...]
 # SECONDS is the time for each target, 60 by default. The inputs in fuzz/corpus and those of earlier runs (target/fuzz)
 # come first. The first crash, hang or excessive use of memory ends the run and leaves its input in fuzz/artifacts.
-# `scripts/fuzz.sh --check` only checks that the targets compile, and their formatting and lints.
+# `scripts/fuzz.sh --check` only checks that the targets compile and have first inputs, and their formatting and lints.
 set -eu
 cd "$(dirname "$0")/.."
 # The manifest has another name in the repository, because `cargo install --git` accepts only one package with programs.
@@ -11,6 +11,7 @@ cp fuzz/manifest.toml fuzz/Cargo.toml
 # The targets use the same versions as the server. Cargo adds libFuzzer to the copy.
 cp Cargo.lock fuzz/Cargo.lock
 if [ "${1:-}" = --check ]; then
+    sed -n 's/.*{ name = "\([a-z_]*\)".*/\1/p' fuzz/manifest.toml | xargs -I {} ls fuzz/corpus/{}/ >/dev/null
     cargo fmt --manifest-path fuzz/Cargo.toml --check
     exec cargo clippy --manifest-path fuzz/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-target}" \
         --no-default-features -- -D warnings

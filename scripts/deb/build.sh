@@ -24,7 +24,9 @@ cp -R "$files/share/man" "$files/share/bash-completion" "$files/share/fish" "$sh
 cp -R "$files/share/zsh/site-functions" "$share/zsh/vendor-completions"
 cp -R "$files/config" "$docs/examples"
 cp -R "$files/examples/containers" "$docs/examples"
-cp "$files"/docs/*.md "$docs"
+for page in "$files"/*.md "$files"/docs/*.md; do
+    sed -E 's#\]\((\.\.|docs)/#](#g' "$page" >"$docs/${page##*/}"
+done
 install -m 644 scripts/deb/copyright "$docs"
 cat >"$docs/changelog.Debian" <<END
 kraftd ($version) unstable; urgency=medium

@@ -116,7 +116,11 @@
 //! the damaged one, so that node does not start, and leaves its log as it is.
 //!
 //! There is one exception. One of the first voters may start late, when the others have a leader. `format
-//! --initial-controllers` has set its directory id, and it is blank. It follows the rules for static quorums as long as the voters are the same replicas as at the beginning, but acknowledges nothing before it is sound. After any change it takes a new id. If its disk was replaced and formatted in the same way, it looks the same, and one case is not covered: the voters have changed and changed back, and a candidate that was a voter in between still has the forgotten vote. So format a replaced disk with `--no-initial-controllers`.
+//! --initial-controllers` has set its directory id, and it is blank. It follows the rules for static quorums as long as
+//! the voters are the same replicas as at the beginning, but acknowledges nothing before it is sound. After any change
+//! it takes a new id. If its disk was replaced and formatted in the same way, it looks the same, and one case is not
+//! covered: the voters have changed and changed back, and a candidate that was a voter in between still has the
+//! forgotten vote. So format a replaced disk with `--no-initial-controllers`.
 //!
 //! A template may also format each new node as one of the first voters. If such a node has all that is committed, and
 //! the voters do not name it, it is sound without a new id (`is_founder_in_vain`): no candidate that counts it can be

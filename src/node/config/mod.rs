@@ -230,7 +230,7 @@ pub struct Config {
     pub heartbeat_interval_ms: u64,
     pub periodic: PeriodicOptions,
     pub snapshots: SnapshotOptions,
-    /// A start adds the cluster id and the first records from the disk.
+    /// A start adds what is on the disk, and the raw settings, whose secrets `Debug` would show.
     pub metadata: metadata::Options,
     pub max_frame_bytes: usize,
     pub max_connection_idle_ms: u64,
@@ -343,7 +343,7 @@ impl Config {
                 cluster_id: String::new(),
                 voter_ids: identity.voters.iter().map(|voter| voter.id).collect(),
                 kraft_version: 0,
-                static_configs: values.all_set().clone(),
+                static_configs: Arc::default(),
                 bootstrap: Arc::default(),
                 partitions_per_step: PARTITIONS_PER_STEP,
             },

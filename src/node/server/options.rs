@@ -87,6 +87,7 @@ pub fn controller_options(
         voters: raft::VoterSet::new(voters.collect()),
         metadata: metadata::Options {
             cluster_id: properties.cluster_id.clone(),
+            static_configs: identity.values.all_set().clone(),
             bootstrap: Arc::new(bootstrap),
             ..config.metadata.clone()
         },

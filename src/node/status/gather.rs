@@ -576,7 +576,7 @@ mod tests {
         let found = findings(&report, Path::new("data"));
         let found = Vec::from_iter(found.iter().map(|finding| &finding.what));
         let expected = [
-            "voters available",
+            "No leader can be elected",
             "is not running",
             "is unavailable: timed out",
         ];

@@ -52,7 +52,7 @@ impl Examination {
             Ok(LiveNodes::ask(address, &target.connector))
         })?;
         let (mut warnings, mut errors) = (Vec::new(), nodes.errors());
-        let copy = match Replica::read(target, Start::Oldest, &|_| ()) {
+        let copy = match Replica::read(target, Start::Newest, &|_| ()) {
             Ok(replica) => Some(Copy {
                 replica,
                 recent: BTreeMap::new(),
@@ -127,8 +127,12 @@ impl Copy {
                 Ok(Some(found)) => break found,
                 Ok(None) => last_success = Instant::now(),
                 Err(error @ ReadError::Unreadable(_)) => return Err(error.into()),
-                Err(error) if last_success.elapsed() > LEADER_TIMEOUT => return Err(error.into()),
-                Err(_) => self.find_leader(target),
+                Err(error) => {
+                    let found = self.find_leader(target);
+                    if last_success.elapsed() > LEADER_TIMEOUT {
+                        return found.and(Err(error.into()));
+                    }
+                }
             }
             if let Some(error) = self.errors().first() {
                 return fail!("{error}. This changed while kraftd was following the log");
@@ -165,14 +169,12 @@ impl Copy {
             .transpose()
     }
 
-    /// Tries to connect to the next leader, to read on from where the copy ends.
-    fn find_leader(&mut self, target: &Target) {
+    /// Connects to the next leader, to read on from where the copy ends.
+    fn find_leader(&mut self, target: &Target) -> Outcome {
         let open = |address: (&str, u16)| {
             RemoteLog::open_at(address, self.replica.content.id, &target.connector)
         };
-        if let Ok(leader) = first_that_answers(target, open) {
-            self.replica.leader = leader;
-        }
+        first_that_answers(target, open).map(|leader| self.replica.leader = leader)
     }
 
     fn state(&self) -> &State {

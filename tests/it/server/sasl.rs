@@ -91,7 +91,10 @@ fn controllers_and_tools_log_in_with_plain() {
     let dumped = text(&dump(&["--config", &file]).stdout);
     assert!(dumped.contains("FEATURE_LEVEL_RECORD"), "{dumped}");
     let said = text(&dump(&[]).stderr);
-    assert!(said.contains("add --config with the file"), "{said}");
+    assert!(
+        said.contains("add --command-config FILE, or --config with the file"),
+        "{said}"
+    );
 
     let module = "plain.PlainLoginModule";
     let alice = "username=alice password=\"alice-secret\"";
