@@ -32,7 +32,7 @@ pub struct Measurements {
     /// The number of voters.
     pub voters: usize,
     pub is_active: bool,
-    /// How long ago this voter last had everything that was committed. `None` if it never had since its start.
+    /// How long ago this voter last had everything that was committed. `None` if it never had under this leader.
     pub caught_up_ms_ago: Option<u64>,
     /// How long ago a majority last fetched from this leader. `None` for other roles, and for the only voter.
     pub majority_ms_ago: Option<u64>,
@@ -326,6 +326,9 @@ impl Recorder {
         }
         if raft.is_caught_up() {
             self.caught_up = Some(now.time);
+        } else if !raft.hears_leader() {
+            // Without a leader, it cannot know how much it misses.
+            self.caught_up = None;
         }
         let stands = matches!(raft.role(), Role::Candidate(_) | Role::Leader(_));
         let is_new = stands && raft.epoch() > self.last_stood;

@@ -129,3 +129,17 @@ fn the_duration_of_a_disk_stall_is_measured() {
     let busy_ms = measure(&quorum, follower).disk_busy_ms;
     assert!(busy_ms > Some(3_000), "{busy_ms:?}");
 }
+
+/// A voter may lag for a few seconds and stay ready. That must not make one ready that returns with an old log.
+#[test]
+fn a_voter_must_catch_up_again_after_it_has_lost_its_leader() {
+    let mut quorum = Quorum::of(3);
+    let leader = quorum.active();
+    quorum.run_for(1_000);
+    let followers = Vec::from_iter(quorum.ids().into_iter().filter(|id| *id != leader));
+    assert_eq!(measure(&quorum, followers[0]).caught_up_ms_ago, Some(0));
+    quorum.kill(followers[1]);
+    quorum.kill(leader);
+    quorum.run_for(1_000);
+    assert_eq!(measure(&quorum, followers[0]).caught_up_ms_ago, None);
+}
