@@ -123,7 +123,11 @@ impl Copy {
         let mut last_success = Instant::now();
         let (id, snapshot) = loop {
             thread::sleep(POLL);
-            match self.poll() {
+            let polled = self.poll();
+            if let Some(error) = self.errors().first() {
+                return fail!("{error}. This changed while kraftd was following the log");
+            }
+            match polled {
                 Ok(Some(found)) => break found,
                 Ok(None) => last_success = Instant::now(),
                 Err(error @ ReadError::Unreadable(_)) => return Err(error.into()),
@@ -133,9 +137,6 @@ impl Copy {
                         return found.and(Err(error.into()));
                     }
                 }
-            }
-            if let Some(error) = self.errors().first() {
-                return fail!("{error}. This changed while kraftd was following the log");
             }
         };
         if let Some(record) = first_difference(&snapshot, &self.recent[&id.offset]) {
