@@ -11,6 +11,8 @@ const CRATES: [(&str, &[&str]); 3] = [
 
 /// Loggers that have moved, with their former names. A level for a former name still applies to them.
 const FORMER_NAMES: &[(&str, &str)] = &[
+    ("adopt", "cli::adopt"),
+    ("adopt::at_start", "cli::adopt::at_start"),
     ("raft::voters::join", "raft::join"),
     ("raft::voters::upgrade", "raft::upgrade"),
     ("server::connection::accept", "server::accept"),
