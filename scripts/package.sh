@@ -73,13 +73,13 @@ name=kraftd-$version
 stage=$out/package/$name
 rm -rf "$stage"
 mkdir -p "$stage/launcher/bin" "$stage/libexec" "$stage/share/systemd"
-cp -R bin config docs examples CONTRIBUTING.md LICENSE README.md "$stage"
+cp -R --parents bin config docs examples tests/*.md CONTRIBUTING.md LICENSE README.md "$stage"
 ln -s ../../libexec/kraftd "$stage/launcher/bin/java"
 $strip --remove-section=.comment -o "$stage/libexec/kraftd" "$binary"
 $run "$stage/libexec/kraftd" manual "$stage/share"
 sed 's|/usr/bin/kraftd|/opt/kraftd/bin/kraftd|; s|/usr/share/doc/kraftd|/opt/kraftd/docs|; s|man:[^ ]* ||' \
     scripts/deb/kraftd.service >"$stage/share/systemd/kraftd.service"
-# The files of a clone have the rights that its owner's umask gave them.
+# The files of a clone have the permissions that its owner's umask gave them.
 chmod -R u+w,go-w,a+rX "$stage"
 tar --sort=name --owner=0 --group=0 --numeric-owner -C $out/package -czf "$out/$name.tgz" "$name"
 echo "$out/$name.tgz ($(du -h "$out/$name.tgz" | cut -f 1))"

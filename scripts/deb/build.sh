@@ -23,9 +23,10 @@ ln -s ../../../../bin/kraftd "$share/kraftd/launcher/bin/java"
 cp -R "$files/share/man" "$files/share/bash-completion" "$files/share/fish" "$share"
 cp -R "$files/share/zsh/site-functions" "$share/zsh/vendor-completions"
 cp -R "$files/config" "$docs/examples"
-cp -R "$files/examples/containers" "$docs/examples"
-for page in "$files"/*.md "$files"/docs/*.md; do
-    sed -E 's#\]\((\.\.|docs)/#](#g' "$page" >"$docs/${page##*/}"
+cp -R "$files"/examples/* "$docs/examples"
+cp "$files"/docs/*.png "$files"/docs/*.svg "$docs"
+for page in "$files"/*.md "$files"/docs/*.md "$files"/tests/*.md; do
+    sed -E 's#\]\((\.\./|docs/|tests/)+#](#g' "$page" >"$docs/${page##*/}"
 done
 install -m 644 scripts/deb/copyright "$docs"
 cat >"$docs/changelog.Debian" <<END
