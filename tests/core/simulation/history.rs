@@ -166,7 +166,7 @@ impl History {
                     self.messages.on_crash(state, record.broker_id);
                 }
             }
-            EndTransaction(_) => self.messages.on_minimum(state, ""),
+            EndTransaction(_) => self.messages.acknowledge(state),
             RegisterController(record) => {
                 self.controllers.insert(record.controller_id, at);
             }

@@ -21,6 +21,8 @@ type Holders = SmallVec<[NodeId; 3]>;
 #[derive(Default)]
 pub struct Messages {
     held: BTreeMap<TopicIdPartition, BTreeSet<Holders>>,
+    /// The partitions that the open transaction has changed, or whose minimum it has changed.
+    postponed: Vec<TopicIdPartition>,
 }
 
 impl Messages {
@@ -44,41 +46,49 @@ impl Messages {
             let joined = after.isr.iter().filter(|id| !before.isr.contains(id));
             joined.for_each(|joined| add(held, *joined));
         }
-        self.acknowledge(state, id, after);
+        self.postponed.push(id);
+        self.acknowledge(state);
     }
 
-    /// The leader acknowledges a message if enough replicas are in sync. Brokers learn of the records of a
+    /// Each leader acknowledges a message if enough replicas are in sync. Brokers learn of the records of a
     /// transaction only when it ends.
-    fn acknowledge(&mut self, state: &State, id: TopicIdPartition, partition: &Partition) {
+    pub fn acknowledge(&mut self, state: &State) {
         if state.transaction().is_some() {
             return;
         }
-        let topic = state.topics.name(id.topic_id).expect("its topic");
-        let minimum = state
-            .replication_of(&Options::default(), topic)
-            .min_insync_replicas as usize;
-        let is_enough = partition.isr.len() >= minimum.min(partition.replicas.len());
-        if partition.leader.is_some() && is_enough {
-            let mut holders: Holders = partition.isr.iter().copied().collect();
-            holders.sort_unstable();
-            self.held.entry(id).or_default().insert(holders);
+        let mut minimums = BTreeMap::new();
+        for id in self.postponed.drain(..) {
+            let Some(partition) = state.topics.partition(id) else {
+                continue;
+            };
+            let minimum = *minimums.entry(id.topic_id).or_insert_with(|| {
+                let topic = state.topics.name(id.topic_id).expect("its topic");
+                state
+                    .replication_of(&Options::default(), topic)
+                    .min_insync_replicas as usize
+            });
+            let is_enough = partition.isr.len() >= minimum.min(partition.replicas.len());
+            if partition.leader.is_some() && is_enough {
+                let mut holders: Holders = partition.isr.iter().copied().collect();
+                holders.sort_unstable();
+                self.held.entry(id).or_default().insert(holders);
+            }
         }
     }
 
     /// `min.insync.replicas` has changed, for one topic or, if `topic` is empty, for all.
     pub fn on_minimum(&mut self, state: &State, topic: &str) {
         for (name, topic_id) in state.topics.iter() {
-            if !topic.is_empty() && **name != *topic {
-                continue;
-            }
-            for (partition_id, partition) in state.topics.partitions(topic_id) {
-                let id = TopicIdPartition {
-                    topic_id,
-                    partition_id,
-                };
-                self.acknowledge(state, id, &partition);
+            if topic.is_empty() || **name == *topic {
+                let partitions = state.topics.partitions(topic_id);
+                self.postponed
+                    .extend(partitions.map(|(partition_id, _)| TopicIdPartition {
+                        topic_id,
+                        partition_id,
+                    }));
             }
         }
+        self.acknowledge(state);
     }
 
     /// A broker is back after a crash, and may have lost messages that were not on its disk yet. If it is still in
