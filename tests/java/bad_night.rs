@@ -192,7 +192,7 @@ fn each_question_of_a_bad_night_takes_one_command() {
         }
         let (found, said) = run(&cluster, "broker maintain 103 --command-config oncall");
         assert_eq!(
-            (found, said.contains("needs the rights")),
+            (found, said.contains("needs the permissions")),
             (Some(code), code == 1)
         );
     }

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use testing::process::new_command;
+use testing::{class_archive, process::new_command};
 
 use super::{
     cluster::{LOG4J, turn},
@@ -26,12 +26,16 @@ const NEWEST_VERSION: &str = "4.4-IV2";
 /// Timeout. Three JVMs and whatever else runs on the machine share two cores.
 pub const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The user's profile on each host. The hosts share `/tmp`. Without the last option, two JVMs with the same process
-/// id on two hosts would use the same file for performance data, and print warnings about it among the messages.
-pub const PROFILE: &str = "export KAFKA_HOME=/opt/module/kafka
-export KAFKA_HEAP_OPTS=-Xmx256m
-export KAFKA_JVM_PERFORMANCE_OPTS='-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData'
-";
+/// Returns the user's profile on each host. The hosts share `/tmp`. With `UsePerfData`, two JVMs with the same process
+/// id on two hosts would use the same file, and print warnings about it among the messages.
+pub fn profile(release: &str) -> String {
+    let archive = class_archive::option(release).unwrap_or_default();
+    format!(
+        "export KAFKA_HOME=/opt/module/kafka\n\
+         export KAFKA_HEAP_OPTS=-Xmx256m\n\
+         export KAFKA_JVM_PERFORMANCE_OPTS='-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData {archive}'\n"
+    )
+}
 
 /// The tutorial's file, including its space after the comma and its capital L.
 pub fn server_properties(host: &str) -> String {
@@ -178,7 +182,7 @@ fn the_tutorial_works_with_the_tarball() {
 /// host, given the host's `/opt/module` and a function that runs commands there.
 fn follow(release: &str, version: &str, unpack: impl Fn(&Path, &dyn Fn(&str))) {
     kafka::classpath(release);
-    let hosts = Hosts::start(&HOSTS, PROFILE);
+    let hosts = Hosts::start(&HOSTS, &profile(release));
     for host in HOSTS {
         let module = hosts.opt(host).join("module");
         java_kafka(&module.join("kafka"), release);

@@ -6,6 +6,7 @@ use std::{
 };
 
 use testing::{
+    cluster::SMALL_JVM,
     limit::{WaitInTime, in_time},
     process::new_command,
 };
@@ -50,10 +51,9 @@ impl Oracle {
         let source = format!("{oracles}/{name}.java");
         let mut process = new_command("java")
             .args(kafka::QUIET_JVM)
+            .args(SMALL_JVM)
             .args([
                 "-Dfile.encoding=UTF-8",
-                "-Xmx256m",
-                "-XX:+UseSerialGC",
                 "-cp",
                 &kafka::classpath(release),
                 &source,

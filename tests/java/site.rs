@@ -2,12 +2,12 @@
 
 use std::{fs, process::Command};
 
-use testing::{class_archive, repository};
+use testing::repository;
 
 use super::{
     hosts::Hosts,
     kafka,
-    lesson::{PROFILE, TIMEOUT, install_kraftd, java_kafka, server_properties},
+    lesson::{TIMEOUT, install_kraftd, java_kafka, profile, server_properties},
     process::{run_to_end, tail, wait_for},
 };
 
@@ -36,12 +36,8 @@ impl Site {
         format_options: &str,
         lines: &str,
     ) -> Site {
-        let archive = class_archive::option(release).unwrap_or_default();
-        let profile = format!(
-            "{PROFILE}KAFKA_JVM_PERFORMANCE_OPTS=\"$KAFKA_JVM_PERFORMANCE_OPTS {archive}\"\n"
-        );
         let site = Site {
-            hosts: Hosts::start(names, &profile),
+            hosts: Hosts::start(names, &profile(release)),
             names,
         };
         for host in names {

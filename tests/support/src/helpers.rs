@@ -25,7 +25,14 @@ pub fn classpath_with_helpers(release: &str) -> String {
 
 fn compile(sources: &[PathBuf], jars: &str, classes: &Path) {
     let _ = fs::remove_dir_all(classes);
-    let mut arguments = vec!["-nowarn", "-proc:none", "-cp", jars, "-d"];
+    let mut arguments = vec![
+        "-J-XX:TieredStopAtLevel=1",
+        "-nowarn",
+        "-proc:none",
+        "-cp",
+        jars,
+        "-d",
+    ];
     let directory = classes.display().to_string();
     arguments.push(&directory);
     let names: Vec<String> = sources
