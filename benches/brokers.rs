@@ -92,7 +92,7 @@ fn chosen<T: Copy>(all: &[(&'static str, T)], words: &[String]) -> Vec<(&'static
 impl Run {
     fn measure(settings: &Settings, scenarios: &[Scenario], rounds: usize) -> Figures {
         let mut run = Run {
-            busy: BusyCluster::of(Cluster::start(settings), &[]),
+            busy: BusyCluster::of(Cluster::start(settings), &[]).untidy(),
             kind: settings.voters[0],
             figures: Figures::new(),
         };

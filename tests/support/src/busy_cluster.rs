@@ -4,10 +4,11 @@ use std::{thread, time::Duration};
 
 use kraftd::{
     metadata::{State, topics::Mark},
-    protocol::{NodeId, api::Response},
+    protocol::{NodeId, api::Response, messages::create_topics::CreatableTopic},
 };
 
 use crate::{
+    broker::Broker,
     cluster::Cluster,
     pulse::{Gaps, Pulse},
     requests,
@@ -16,6 +17,7 @@ use crate::{
 
 pub const TOPIC: &str = "pulse";
 const PARTITIONS: usize = 30;
+const LONG_DEAD: NodeId = NodeId(999);
 const PREFERRED: i8 = 0;
 
 pub struct BusyCluster {
@@ -49,9 +51,7 @@ impl BusyCluster {
         let forgotten = requests::assigned("forgotten", &[&[a], &[b], &[c]]);
         // Brokers look for a group among `offsets.topic.num.partitions`, whatever the topic has.
         let offsets = requests::assigned("__consumer_offsets", &replicas[..4]);
-        cluster.ask_leader(7, &requests::create(vec![topic, forgotten, offsets], false), |answer| {
-            matches!(answer, Response::CreateTopics(it) if it.topics.iter().all(|it| it.error_code.is_ok()))
-        });
+        create(&cluster, vec![topic, forgotten, offsets]);
         // The brokers create the logs.
         thread::sleep(Duration::from_secs(2));
         let pulse = Pulse::start(&cluster, TOPIC, PARTITIONS, producer);
@@ -60,6 +60,23 @@ impl BusyCluster {
             watcher,
             cluster,
         }
+    }
+
+    /// Adds what older clusters have: a topic with two replicas, and a registered broker that never returns but still
+    /// has replicas.
+    pub fn untidy(self) -> BusyCluster {
+        let mut registration = Broker::new(LONG_DEAD.0).registration();
+        registration.cluster_id = self.cluster.cluster_id.clone();
+        self.cluster.ask_leader(
+            4,
+            &registration.into(),
+            |answer| matches!(answer, Response::BrokerRegistration(it) if it.error_code.is_ok()),
+        );
+        let ([a, b, c], dead) = ([0, 1, 2].map(|index| self.broker_id(index).0), LONG_DEAD.0);
+        let pairs = requests::assigned("pairs", &[&[a, b], &[b, c], &[c, a]]);
+        let old = requests::assigned("old", &[&[a, dead, b], &[b, dead, c], &[c, dead, a]]);
+        create(&self.cluster, vec![pairs, old]);
+        self
     }
 
     pub fn broker_id(&self, index: usize) -> NodeId {
@@ -97,9 +114,15 @@ impl BusyCluster {
     }
 }
 
+fn create(cluster: &Cluster, topics: Vec<CreatableTopic>) {
+    cluster.ask_leader(7, &requests::create(topics, false), |answer| {
+        matches!(answer, Response::CreateTopics(it) if it.topics.iter().all(|it| it.error_code.is_ok()))
+    });
+}
+
 pub fn is_in_sync(state: &State) -> bool {
-    let mut ids = state.brokers.iter().map(|(id, _)| id);
-    ids.all(|id| {
+    let ids = state.brokers.iter().map(|(id, _)| id);
+    ids.filter(|id| *id != LONG_DEAD).all(|id| {
         state.brokers.is_active(id) && state.topics.with(Mark::OutOfSync(id)).next().is_none()
     })
 }
