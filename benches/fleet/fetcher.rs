@@ -71,7 +71,7 @@ impl Fetcher {
         let batches = Vec::from_iter(iter::from_fn(|| {
             RecordBatch::split_off(&mut records).expect("a batch")
         }));
-        self.end = batches.last().map_or(self.end, end_of);
+        self.end = batches.last().map_or(self.end, RecordBatch::end);
         batches
     }
 
@@ -98,12 +98,5 @@ impl Fetcher {
             Ok(Response::Fetch(mut response)) => response.responses.pop()?.partitions.pop(),
             _ => None,
         }
-    }
-}
-
-pub fn end_of(batch: &RecordBatch) -> OffsetAndEpoch {
-    OffsetAndEpoch {
-        offset: batch.end_offset(),
-        epoch: batch.epoch(),
     }
 }

@@ -19,10 +19,7 @@ use kraftd::{
 use rustls::ClientConfig;
 use testing::cluster::Cluster;
 
-use crate::{
-    fetcher::{Fetcher, end_of},
-    link::Link,
-};
+use crate::{fetcher::Fetcher, link::Link};
 
 /// The id with which the shared copy is fetched.
 const OBSERVER: NodeId = NodeId(99);
@@ -80,7 +77,7 @@ impl World {
             {
                 replay_with(&mut self.state.borrow_mut(), &batch, &mut &*self)
                     .expect("valid records");
-                self.end.set(end_of(&batch));
+                self.end.set(batch.end());
             }
         }
     }

@@ -9,7 +9,7 @@ use bytes::{BufMut, Bytes};
 
 use super::{
     control_records::ControlRecord,
-    ids::{Epoch, Offset},
+    ids::{Epoch, Offset, OffsetAndEpoch},
     records::MetadataRecord,
     wire::{Length, Malformed, Reader, Result, Writer},
 };
@@ -198,6 +198,14 @@ impl RecordBatch {
     /// Returns the offset after the last record.
     pub fn end_offset(&self) -> Offset {
         self.last_offset().plus(1)
+    }
+
+    /// Returns where a log ends whose last batch is this one.
+    pub fn end(&self) -> OffsetAndEpoch {
+        OffsetAndEpoch {
+            offset: self.end_offset(),
+            epoch: self.epoch(),
+        }
     }
 
     /// Returns the epoch of the leader that wrote the batch.

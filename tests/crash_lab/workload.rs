@@ -175,10 +175,7 @@ fn next(state: &State, epoch: &mut i32, rng: &mut ChaCha8Rng) -> Option<Step> {
         15..17 => {
             let newest = state.lowest_cut();
             let synced = state.batches[..state.synced].iter();
-            let ids = synced.map(|batch| OffsetAndEpoch {
-                offset: batch.end_offset(),
-                epoch: batch.epoch(),
-            });
+            let ids = synced.map(RecordBatch::end);
             let ids: Vec<_> = ids.filter(|id| id.offset > newest).collect();
             let chosen = rng.random_range(0..ids.len().max(1));
             ids.get(chosen).copied().map(Step::WriteSnapshot)

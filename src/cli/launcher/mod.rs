@@ -51,11 +51,6 @@ pub fn run(words: &[OsString]) -> Outcome {
     }
 }
 
-/// Whether Strimzi's script has started this process.
-pub fn is_under_strimzi() -> bool {
-    env::var_os("STRIMZI_BROKER_ID").is_some()
-}
-
 fn perform(Call { node, format }: Call, words: &[OsString]) -> Outcome<Next> {
     if JavaCommand::of(&Environment::of_process()).as_ref() != Some(&node.java) {
         return Err(exec(again(&node.java, words)?));

@@ -23,7 +23,7 @@ use kraftd::{
 use rustix::process::geteuid;
 use tracing::{info, warn};
 
-use super::{SWITCH, is_under_strimzi};
+use super::SWITCH;
 use crate::cli::{self, server::logging::Logging, storage::export};
 
 /// Older controllers cannot be voters beside kraftd.
@@ -117,7 +117,7 @@ impl Node {
 
     /// Fails if kraftd cannot run a node with this file and in these surroundings.
     pub fn config(&self) -> Outcome<Config> {
-        if self.is_broker && is_under_strimzi() {
+        if self.is_broker && Environment::of_process().is_of_strimzi() {
             return fail!(
                 "it has both roles. Strimzi would see other settings in its broker, and restart the pod again and again. \
                         Give the controllers a node pool of their own"

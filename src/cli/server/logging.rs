@@ -26,7 +26,6 @@ use tracing_subscriber::{
 };
 
 use super::loggers;
-use crate::cli::launcher::is_under_strimzi;
 
 /// Log levels, for example `warn` or `info,kraftd.raft=warn`. Takes precedence over both of Kafka's variables.
 const OUR_LEVELS: &str = "KRAFTD_LOG";
@@ -152,7 +151,9 @@ fn log_dir() -> Option<PathBuf> {
     let is_discarded =
         fs::read_link("/proc/self/fd/1").is_ok_and(|it| it == Path::new("/dev/null"));
     let dir = match java.is_launched {
-        true => java.get("kafka.logs.dir").filter(|_| !is_under_strimzi()),
+        true => java
+            .get("kafka.logs.dir")
+            .filter(|_| !environment.is_of_strimzi()),
         false => environment.get("LOG_DIR").filter(|_| is_discarded),
     };
     dir.filter(|it| !it.is_empty()).map(PathBuf::from)

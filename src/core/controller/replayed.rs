@@ -208,10 +208,7 @@ impl Replayed {
                 Some(state) => self.state = state,
                 None => replay(&mut self.state, batch)?,
             }
-            self.end = OffsetAndEpoch {
-                epoch: batch.epoch(),
-                offset: batch.end_offset(),
-            };
+            self.end = batch.end();
             self.last_timestamp_ms = batch.timestamp_ms();
             bytes += size(batch) as u64;
             self.unreplayed_bytes -= size(batch);

@@ -244,10 +244,7 @@ impl RemoteLog {
             );
             return Err(RequestError::new(PeerError::Other, reason));
         };
-        self.at = OffsetAndEpoch {
-            epoch: batch.epoch(),
-            offset: batch.end_offset(),
-        };
+        self.at = batch.end();
         Ok(Some(batch).filter(|batch| batch.end_offset() <= self.end))
     }
 

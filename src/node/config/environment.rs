@@ -65,6 +65,11 @@ impl Environment {
         self.0.get(name).map(String::as_str)
     }
 
+    /// Whether Strimzi's script has set these variables.
+    pub fn is_of_strimzi(&self) -> bool {
+        self.0.contains_key("STRIMZI_BROKER_ID")
+    }
+
     /// Returns the environment with which a process was started. It is empty if this user may not see it.
     pub fn of(pid: i32) -> Environment {
         let variables = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();

@@ -79,7 +79,11 @@ impl LogCopy {
                 let epoch = answer.diverging_epoch.epoch;
                 self.batches
                     .retain(|it| it.end_offset() <= end && it.epoch() <= epoch);
-                self.end = self.batches.last().map(end_of).unwrap_or_default();
+                self.end = self
+                    .batches
+                    .last()
+                    .map(RecordBatch::end)
+                    .unwrap_or_default();
                 return Err(Interruption::Diverged(self.end.offset));
             }
             if let Some(offset) = answer.snapshot_id.end_offset.known() {
@@ -106,7 +110,7 @@ impl LogCopy {
                         self.end.offset
                     )));
                 }
-                self.end = end_of(&batch);
+                self.end = batch.end();
                 self.batches.push(batch);
             }
             if self.end.offset >= answer.high_watermark {
@@ -133,13 +137,6 @@ impl LogCopy {
             .zip(theirs)
             .find(|(one, two)| one.bytes() != two.bytes());
         differing.map(|(batch, _)| batch.base_offset())
-    }
-}
-
-fn end_of(batch: &RecordBatch) -> OffsetAndEpoch {
-    OffsetAndEpoch {
-        offset: batch.end_offset(),
-        epoch: batch.epoch(),
     }
 }
 

@@ -179,10 +179,7 @@ impl<H: ReplayHook + Default> Replica<H> {
             voters.sort_by_key(|it| !is_version(it));
         }
         content.last_contained_log_timestamp = batch.timestamp_ms();
-        content.id = OffsetAndEpoch {
-            offset: batch.end_offset(),
-            epoch: batch.epoch(),
-        };
+        content.id = batch.end();
         Ok(())
     }
 }

@@ -204,10 +204,7 @@ fn snapshots_have_a_header_a_footer_and_no_gaps() {
     let batch_ends: Vec<_> = logs(&quorum)
         .into_iter()
         .flat_map(|(_, log)| log)
-        .map(|batch| OffsetAndEpoch {
-            offset: batch.end_offset(),
-            epoch: batch.epoch(),
-        })
+        .map(|batch| batch.end())
         .collect();
     for (id, batches) in snapshots(&mut quorum) {
         assert!(batch_ends.contains(&id), "{id} is the end of a batch");

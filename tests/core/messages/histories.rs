@@ -580,11 +580,7 @@ fn a_failover_renews_the_session_of_a_dead_leader() {
         Command("restart-controller"),
         Wait(12),
     ];
-    let setup = Setup {
-        has_probes: true,
-        ..Setup::default()
-    };
-    play((setup, events));
+    play((Setup::with_probes(), events));
 }
 
 /// The last doubt about the death of broker 3 ends just after its session. No unclean election may wait for that
@@ -611,21 +607,13 @@ fn a_broker_whose_session_has_ended_is_not_fenced_early() {
         Start(1),
         Start(3),
     ];
-    let setup = Setup {
-        has_probes: true,
-        ..Setup::default()
-    };
-    play((setup, events));
+    play((Setup::with_probes(), events));
 }
 
 /// The dead broker is the last replica in sync of one partition, and a follower of another.
 #[test]
 fn no_high_watermark_waits_for_a_dead_follower() {
-    let setup = Setup {
-        has_probes: true,
-        ..Setup::default()
-    };
-    let mut cluster = Cluster::new(BROKERS, setup);
+    let mut cluster = Cluster::new(BROKERS, Setup::with_probes());
     cluster.play("create-topic a replicas=1,2,3;2,3,1");
     cluster.propose_isr(0, |_| false);
     cluster.kill(1);

@@ -5,7 +5,7 @@
 use kraftd::{
     controller::LogEvent,
     log::{Log, LogError},
-    protocol::{NodeId, Offset, OffsetAndEpoch},
+    protocol::{NodeId, Offset},
     raft::DiskJob,
     stored::Standing,
 };
@@ -223,10 +223,7 @@ impl World {
         let Some(last) = last else {
             return false;
         };
-        let mut snapshot = OffsetAndEpoch {
-            offset: last.end_offset(),
-            epoch: last.epoch(),
-        };
+        let mut snapshot = last.end();
         let content = snapshot_content(self.checker.digest(snapshot.offset));
         if self.plan.has(PlantedBug::SnapshotOffByOne) && last.count() > 1 {
             snapshot.offset = last.last_offset();

@@ -56,12 +56,7 @@ impl Observer {
     }
 
     fn end(&self) -> OffsetAndEpoch {
-        self.batches
-            .last()
-            .map_or(self.start, |batch| OffsetAndEpoch {
-                offset: batch.end_offset(),
-                epoch: batch.epoch(),
-            })
+        self.batches.last().map_or(self.start, RecordBatch::end)
     }
 
     pub fn high_watermark(&self) -> Option<Offset> {

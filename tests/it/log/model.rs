@@ -134,10 +134,7 @@ impl Model {
     /// Returns the id of a snapshot that ends with the first `count` batches.
     fn id_after(&self, count: usize) -> OffsetAndEpoch {
         let last = count.checked_sub(1).map(|index| &self.batches[index]);
-        last.map_or(self.start, |last| OffsetAndEpoch {
-            offset: last.end_offset(),
-            epoch: last.epoch(),
-        })
+        last.map_or(self.start, RecordBatch::end)
     }
 
     fn begin_after(&mut self, id: OffsetAndEpoch) {

@@ -110,7 +110,7 @@ impl Follower {
         let mut client = Client::connect_to(address, Duration::from_secs(2))?;
         let (mut uncommitted, mut high_watermark) = (VecDeque::<RecordBatch>::new(), Offset::NONE);
         while let Some(shared) = shared.upgrade() {
-            let end = uncommitted.back().map_or(self.committed, end_of);
+            let end = uncommitted.back().map_or(self.committed, RecordBatch::end);
             let mut request = fetch_request(cluster_id, self.leader_epoch, end.offset, end.epoch);
             request.max_wait_ms = POLL_MS;
             request.topics[0].partitions[0].high_watermark = high_watermark;
@@ -131,19 +131,12 @@ impl Follower {
     }
 
     fn commit(&mut self, batch: &RecordBatch, shared: &Shared) {
-        self.committed = end_of(batch);
+        self.committed = batch.end();
         replay(&mut self.state, batch).expect("a committed batch");
         let mut states = shared.states.lock().expect("the test runs");
         if states.last().is_none_or(|(_, it)| *it != self.state) {
             states.push((Instant::now(), self.state.clone()));
             shared.changed.notify_all();
         }
-    }
-}
-
-fn end_of(batch: &RecordBatch) -> OffsetAndEpoch {
-    OffsetAndEpoch {
-        offset: batch.end_offset(),
-        epoch: batch.epoch(),
     }
 }

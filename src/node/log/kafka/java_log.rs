@@ -304,10 +304,7 @@ impl<'a> Scan<'a> {
                 self.end.epoch
             )));
         }
-        self.end = OffsetAndEpoch {
-            offset: batch.end_offset(),
-            epoch: batch.epoch(),
-        };
+        self.end = batch.end();
         if self.whole_snapshots.contains(&self.end) {
             self.snapshots.push(self.end);
         }

@@ -235,10 +235,7 @@ impl Survivor {
             self.take_metadata(&batch);
             self.take_epoch(&batch);
             self.last_record_ms = Some(batch.timestamp_ms());
-            self.end = OffsetAndEpoch {
-                offset: batch.end_offset(),
-                epoch: batch.epoch(),
-            };
+            self.end = batch.end();
         }
         Ok(None)
     }

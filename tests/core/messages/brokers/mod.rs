@@ -23,7 +23,6 @@ use kraftd::{
     protocol::{Epoch, NodeId, Offset, records::MetadataRecord},
     time::Time,
 };
-
 use testing::kept_partition::KeptPartition;
 
 pub use self::sockets::Connection;
@@ -51,6 +50,13 @@ impl Setup {
     pub fn plain(command: &'static str) -> Setup {
         Setup {
             command,
+            ..Setup::default()
+        }
+    }
+
+    pub fn with_probes() -> Setup {
+        Setup {
+            has_probes: true,
             ..Setup::default()
         }
     }

@@ -524,10 +524,7 @@ impl World {
         let mut batches = node.disk.log.batches().iter();
         let last = batches.rfind(|batch| Some(batch.end_offset()) <= committed);
         let last = last.ok_or("nothing is committed")?;
-        let snapshot = OffsetAndEpoch {
-            offset: last.end_offset(),
-            epoch: last.epoch(),
-        };
+        let snapshot = last.end();
         let voters = node
             .raft
             .as_ref()
