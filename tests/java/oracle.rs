@@ -8,7 +8,6 @@ use std::{
 use testing::{
     cluster::SMALL_JVM,
     limit::{WaitInTime, in_time},
-    process::new_command,
 };
 
 use crate::kafka;
@@ -49,15 +48,8 @@ impl Oracle {
     fn running(name: &str, release: &str) -> Oracle {
         let oracles = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/java/oracles");
         let source = format!("{oracles}/{name}.java");
-        let mut process = new_command("java")
-            .args(kafka::QUIET_JVM)
-            .args(SMALL_JVM)
-            .args([
-                "-Dfile.encoding=UTF-8",
-                "-cp",
-                &kafka::classpath(release),
-                &source,
-            ])
+        let options = [SMALL_JVM, &["-Dfile.encoding=UTF-8"]].concat();
+        let mut process = kafka::jvm(release, &options, &source)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())

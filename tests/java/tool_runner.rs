@@ -7,6 +7,7 @@ use std::{
 };
 
 use testing::{
+    cluster::SMALL_JVM,
     limit::{WaitInTime, in_time},
     process::new_command,
 };
@@ -34,10 +35,8 @@ impl ToolRunner {
     pub fn start(release: &str) -> ToolRunner {
         let mut child = new_command("java")
             .args(QUIET_JVM)
+            .args(SMALL_JVM)
             .args([
-                "-Xmx256m",
-                "-XX:+UseSerialGC",
-                "-XX:TieredStopAtLevel=1",
                 "-Dorg.slf4j.simpleLogger.defaultLogLevel=off",
                 "-cp",
                 &classpath_with_helpers(release),

@@ -12,7 +12,7 @@ use std::{
 };
 
 use crate::{
-    cluster::Cluster,
+    cluster::{Cluster, SMALL_JVM},
     helpers,
     kafka::{self, RELEASE},
     process::{Process, new_command, wait_for},
@@ -145,12 +145,7 @@ fn positions(path: &Path) -> BTreeMap<String, BTreeSet<String>> {
 /// Returns a command that runs one of our Java programs.
 pub fn helper(main: &str, arguments: &[&str]) -> Command {
     let mut command = new_command("java");
-    command.args(kafka::QUIET_JVM).args([
-        "-Xmx256m",
-        "-XX:+UseSerialGC",
-        "-XX:TieredStopAtLevel=1",
-        "-cp",
-    ]);
+    command.args(kafka::QUIET_JVM).args(SMALL_JVM).arg("-cp");
     command
         .arg(helpers::classpath_with_helpers(RELEASE))
         .arg(main)
