@@ -63,8 +63,8 @@ impl<'a> Search<'a> {
         has_moved
     }
 
-    /// Finds what each broker can give, and to whom. It reads the partitions in order, which is much quicker than
-    /// broker by broker.
+    /// Finds what can move from each broker to each other one. It reads the partitions in order, which is much quicker
+    /// than broker by broker.
     fn survey(&mut self, (of_topic, rule): (&impl Rule, &impl Rule)) {
         self.reach = vec![Set::default(); self.loads.len()];
         self.held.iter_mut().for_each(Vec::clear);
