@@ -115,6 +115,9 @@ impl Driver {
                 let answered = effects::answered(&effect);
                 if let Some(session) = answered.and_then(|token| self.heartbeats.remove(&token)) {
                     self.shared.heartbeats.on_answered(session);
+                    // The broker could send no other heartbeat until now.
+                    let (broker, epoch) = session;
+                    self.controller.on_contact(broker, epoch, now.time, None);
                 }
                 self.saves_since = effects::saves_state(&effect).then_some(now.time);
                 return Some(effect);

@@ -250,6 +250,13 @@ fn run_case(plan: Plan, case: Mark) {
     );
 }
 
+/// In these seeds, the last heartbeat of a broker waits some milliseconds for its answer.
+#[test]
+fn a_session_lasts_from_the_answer_to_a_heartbeat() {
+    run(Plan::with_moves(2_227_122_420).mixed());
+    run(Plan::with_controllers(2_227_122_567).mixed());
+}
+
 /// In these seeds, a broker has records of a first leader that has never committed any.
 #[test]
 fn a_broker_of_a_failed_first_leader_is_served() {
