@@ -61,8 +61,8 @@ fn a_quorum_grows_from_kafkas_file_with_both_roles() {
     let first = &mut cluster.controllers[0];
     first.arguments = vec!["--with-java-broker".into(), home.into()];
     first.start();
-    // The controller logs the same line as the broker.
-    first.wait_until_started(2);
+    // With both roles, only the broker logs this line.
+    first.wait_until_started(1);
     change_voters_under_load(&mut cluster, "server.properties");
     assert!(cluster.controllers[0].stop(STOP_TIMEOUT).success());
 }
