@@ -13,8 +13,9 @@ use kraftd::{
         partitions::{Filter, PartitionRow},
     },
     machine::now_ms,
-    metadata::overview::Condition,
+    metadata::{configs::minimum::Source, overview::Condition},
     protocol::NodeId,
+    status::text::UNKNOWN_MINIMUM,
     words::{escaped, joined},
 };
 use serde_json::json;
@@ -93,6 +94,9 @@ pub fn run(Command::List(arguments): &Command) -> Outcome {
         return output::print_json(head, "partitions", filter.rows(state, &replica.hook));
     }
     output::print(|out| write_table(out, &filter, &replica))?;
+    if arguments.under_min_isr && filter.minimum.source == Source::Unknown {
+        complain!("{UNKNOWN_MINIMUM}");
+    }
     if filter.select(state).next().is_none() {
         complain!("No partition matches.");
     } else if filter.select(state).any(|(_, _, it)| it.leader.is_none()) {

@@ -13,6 +13,7 @@ use kraftd::{
     inspect::{ReadError, Start},
     log::meta_properties,
     machine::read_with_timeout,
+    metadata::health::Health,
     status::{Report, Reporter, text},
     supervisor::layout::Layout,
 };
@@ -43,8 +44,10 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     arguments.target.config = arguments.file.or(arguments.target.config);
     let cluster = arguments.target.cluster_with("status", timeout)?;
     let report = match &cluster.node {
-        Some((file, identity)) => of_node(file, identity, timeout),
-        None => remote(&cluster)?,
+        Some((file, identity)) => of_node(&cluster, file, identity, timeout),
+        None => {
+            Report::remote(&cluster.target, || copy_health(&cluster)).map_err(ReadError::from)?
+        }
     };
     let output = if arguments.json {
         serde_json::to_string_pretty(&report)?
@@ -55,7 +58,7 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     report.is_working().then_some(()).ok_or(Failure::REPORTED)
 }
 
-fn of_node(file: &Path, identity: &Identity, timeout: Duration) -> Report {
+fn of_node(cluster: &Cluster, file: &Path, identity: &Identity, timeout: Duration) -> Report {
     let node = identity.clone();
     let on_disk = read_with_timeout(move || {
         let controller = Layout::read(&node).ok()?.controller(&node);
@@ -65,21 +68,18 @@ fn of_node(file: &Path, identity: &Identity, timeout: Duration) -> Report {
         Some((controller, properties.map(|it| it.cluster_id)))
     });
     let (identity, cluster_id) = on_disk.flatten().unwrap_or((identity.clone(), None));
-    Reporter::new(file, identity, cluster_id).report(timeout)
+    let dir = identity.metadata_log_dir.clone();
+    let report = Reporter::new(file, identity, cluster_id).report(timeout);
+    report.with_metadata(&dir, || copy_health(cluster))
 }
 
-fn remote(cluster: &Cluster) -> Outcome<Report> {
-    let metadata = || {
-        let replica = cluster
-            .read::<()>(Start::Newest)
-            .inspect_err(|it| complain!("{it}"))
-            .ok()?;
-        let mut health = replica.state().health(&cluster.options());
-        // Only a controller knows whether these elections were recent.
-        health.replaced_leaders.clear();
-        Some(health)
-    };
-    Report::remote(&cluster.target, metadata).map_err(|error| ReadError::from(error).into())
+fn copy_health(cluster: &Cluster) -> Option<Health> {
+    let replica = cluster.read::<()>(Start::Newest);
+    let replica = replica.inspect_err(|it| complain!("{it}")).ok()?;
+    let mut health = replica.state().health(&cluster.options());
+    // Only a controller knows whether these elections were recent.
+    health.replaced_leaders.clear();
+    Some(health)
 }
 
 /// Formats the report for the width of the terminal. Output to a file or a pipe is not wrapped, so that scripts can

@@ -491,7 +491,10 @@ fn rejected_vote(voter: &VoterReport, report: &Report) -> Option<Finding> {
 fn lagging(voter: &VoterReport, report: &Report) -> Option<Finding> {
     let lag = voter.replica.lag.filter(|lag| *lag > 0)?;
     let caught_up = voter.replica.last_caught_up_ms;
-    if voter.error.is_some() || caught_up.is_some_and(|at| report.now_ms - at < MAX_LAG_MS) {
+    if voter.error.is_some()
+        || voter.has_new_directory
+        || caught_up.is_some_and(|at| report.now_ms - at < MAX_LAG_MS)
+    {
         return None;
     }
     let since = match caught_up {

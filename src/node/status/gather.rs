@@ -151,9 +151,17 @@ impl Report {
         let mut report = Report::merge(&voters, &asked, probes, None, cluster_id);
         let mut keys = report.leader.iter().flat_map(|leader| &leader.voters);
         report.has_voters_in_log = keys.any(|(_, directory_id)| directory_id.is_some());
-        report.metadata = report.is_committing().then(metadata).flatten();
-        report.findings = findings(&report, Path::new(""));
-        Ok(report)
+        Ok(report.with_metadata(Path::new(""), metadata))
+    }
+
+    /// Calls `copy` if there is a leader, and no local node has described the brokers and partitions. `dir` is the
+    /// metadata directory of the local node.
+    pub fn with_metadata(mut self, dir: &Path, copy: impl FnOnce() -> Option<Health>) -> Report {
+        if self.node.is_none() && self.is_committing() {
+            self.metadata = copy();
+        }
+        self.findings = findings(&self, dir);
+        self
     }
 
     /// Merges the responses of the voters and of the local node. `probes` are those of the `asked` nodes.

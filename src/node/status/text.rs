@@ -1,7 +1,7 @@
 //! Formats the text of `kraftd status`: the leader, a line for each voter and observer, what the local node
 //! reports about itself, and the problems found.
 
-use std::{collections::BTreeMap, fmt::Write};
+use std::{cmp::Reverse, collections::BTreeMap, fmt::Write};
 
 use super::{
     node::{NodeStatus, PeerAnswer, PeerStatus},
@@ -144,7 +144,9 @@ fn table(report: &Report) -> String {
         ..Default::default()
     });
     let mut others: Vec<ReplicaReport> = report.observers.iter().cloned().chain(silent).collect();
-    others.sort_by_key(|it| it.id);
+    // The leader keeps a former directory of a broker for some minutes.
+    others.sort_by_key(|it| (it.id, Reverse(it.last_fetch_ms)));
+    others.dedup_by(|older, newer| older.id == newer.id && brokers.contains_key(&older.id));
     let row = |it: &ReplicaReport| observer_row(it, brokers.get(&it.id).copied(), report.now_ms);
     rows.extend(others.iter().map(row));
     columns(&rows)
@@ -164,11 +166,13 @@ fn totals(overview: &Overview) -> String {
     )
 }
 
-fn assumed_minimum(overview: &Overview) -> Option<&'static str> {
+pub const UNKNOWN_MINIMUM: &str = "The metadata has no default for min.insync.replicas. If the brokers' files set one above 1, \
+                                   more partitions may refuse writes.";
+
+fn assumed_minimum(overview: &Overview) -> Option<String> {
     let matters = overview.counts.under_replicated > overview.counts.under_min_isr;
-    (overview.default_min_isr?.source == Source::Unknown && matters).then_some(
-        "The metadata has no default for min.insync.replicas. If the brokers' files set one above 1, more partitions may refuse writes.\n",
-    )
+    (overview.default_min_isr?.source == Source::Unknown && matters)
+        .then(|| format!("{UNKNOWN_MINIMUM}\n"))
 }
 
 /// Returns a line for each reason why the active controller would not fence a crashed broker at once.

@@ -129,7 +129,12 @@ fn status_names_fenced_brokers_and_partitions_without_a_leader() {
     let mut other = Client::connect(site.port).expect("a connection");
     other.exchange(7, &topic).expect("an answer");
     beat(true);
-    let said = status();
+    let of_controller = status();
+    // On the host of a broker, no local controller describes the partitions.
+    site.set("process.roles", "broker");
+    site.set("node.id", "101");
+    site.set("listeners", "PLAINTEXT://127.0.0.1:9092");
+    let of_broker = status();
     for told in [
         "! 1 partition has no leader until broker 101 is back: orders-0.\n  No other broker has a replica.\n",
         "! Broker 101 is fenced and serves no clients.\n  A fenced broker is down, has just started, or cannot reach the \
@@ -137,6 +142,8 @@ fn status_names_fenced_brokers_and_partitions_without_a_leader() {
          When no replica is left on it, run: kafka-cluster.sh unregister \
          --bootstrap-server HOST:PORT --id ID",
     ] {
-        assert!(said.contains(told), "{told}\n{said}");
+        for said in [&of_controller, &of_broker] {
+            assert!(said.contains(told), "{told}\n{said}");
+        }
     }
 }
