@@ -187,9 +187,19 @@ pub struct CheckedFile {
 }
 
 impl CheckedFile {
+    /// Loads a file for a command that does not start the node. Often only the service has `KAFKA_OPTS`, so a missing
+    /// option is only a warning.
     pub fn load(path: &Path) -> Result<CheckedFile, ConfigError> {
         let values = Values::load(path, &[], &Environment::of_process());
-        let checked = values.and_then(CheckedFile::of);
+        let checked = values.and_then(|values| {
+            CheckedFile::of(values.clone()).or_else(|error| {
+                let warnings = error.problems.iter().map(Problem::as_missing_option);
+                let mut warnings: Vec<Warning> = warnings.collect::<Option<_>>().ok_or(error)?;
+                let identity = Identity::of(values)?;
+                warnings.extend_from_slice(&identity.values.warnings);
+                Ok(CheckedFile { identity, warnings })
+            })
+        });
         checked.map_err(|error| error.in_file(path))
     }
 
@@ -372,8 +382,8 @@ impl Config {
 
 fn only_a_broker() -> Problem {
     Problem::new(
-        "process.roles asks for a broker, and kraftd is a controller. Set process.roles=controller here, and start a \
-         Kafka broker with a file of its own (process.roles=broker, another node.id, the same \
-         controller.quorum.voters).",
+        "process.roles asks for a broker, and kraftd is a controller. Start this file with the \
+         kafka-server-start.sh of a Java Kafka. A controller needs a file of its own, with process.roles=controller and \
+         another node.id.",
     )
 }

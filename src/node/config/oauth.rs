@@ -212,7 +212,9 @@ fn url(values: &Values) -> Result<String, Problem> {
             "add {} to KAFKA_OPTS",
             shell_word(format!("-D{ALLOWED_URLS}={shown}"))
         );
-        return Err(values.shown(URL, problem.hint(hint)));
+        return Err(values
+            .shown(URL, problem.hint(hint))
+            .for_lack_of(ALLOWED_URLS));
     }
     Ok(url.to_owned())
 }

@@ -19,6 +19,8 @@ pub struct Problem {
     pub hint: Option<String>,
     /// The file that cannot be read, if that is the problem. The message names it.
     unreadable_file: Option<PathBuf>,
+    /// The system property of Java that would solve the problem.
+    missing_option: Option<&'static str>,
 }
 
 impl Problem {
@@ -27,6 +29,7 @@ impl Problem {
             message: message.into(),
             hint: None,
             unreadable_file: None,
+            missing_option: None,
         }
     }
 
@@ -36,6 +39,23 @@ impl Problem {
             unreadable_file: Some(path.to_owned()),
             ..Problem::new(format!("cannot read {}: {reason}", path.display()))
         }
+    }
+
+    /// Notes that this system property would solve the problem.
+    pub fn for_lack_of(self, option: &'static str) -> Problem {
+        Problem {
+            missing_option: Some(option),
+            ..self
+        }
+    }
+
+    /// Returns a warning if a system property would solve the problem.
+    pub fn as_missing_option(&self) -> Option<Warning> {
+        let text = format!(
+            "the node would not start from this shell: {}",
+            self.on_one_line()
+        );
+        Some(Warning::new(self.missing_option?, text))
     }
 
     /// Puts `context` and a colon in front of the message.

@@ -411,9 +411,10 @@ impl<'a> Source<'a> {
             format!("{}{JAAS}", self.prefix_of(mechanism)),
             class_of(mechanism),
         );
-        Problem::new(message).hint(match self.misplaced(&key) {
+        Problem::new(message).for_lack_of(JAAS_FILE).hint(match self.misplaced(&key) {
             Some(other) => format!("{other} has no effect here: its name must be {key}"),
-            None => format!("set {key}={class} required username=\"NAME\" password=\"PASSWORD\";"),
+            None => format!("name a JAAS file with -D{JAAS_FILE}=FILE in KAFKA_OPTS, or set {key}={class} required \
+                 username=\"NAME\" password=\"PASSWORD\";"),
         })
     }
 

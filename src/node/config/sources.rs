@@ -149,7 +149,7 @@ fn check_encoding(path: &Path, bytes: &[u8]) -> Result<(), Problem> {
     }
     if zeros > 0 {
         return Err(Problem::unreadable(path, "the file contains NUL bytes")
-            .hint("it is corrupt or is not a configuration file: restore it from a backup"));
+            .hint("specify a configuration file here. If this is one, it is corrupt: restore it from a backup"));
     }
     Ok(())
 }

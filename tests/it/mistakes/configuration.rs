@@ -3,7 +3,7 @@
 
 use std::{fs, process::Command};
 
-use super::site::{CLUSTER_ID, Site, kraftd};
+use super::site::{CLUSTER_ID, Site, exit_code_and_output, kraftd};
 use testing::process::free_port;
 
 /// A line of the file, and the error message for it.
@@ -97,4 +97,23 @@ fn a_missing_configuration_file_is_named() {
     };
     let message = "cannot read {file}: No such file or directory (os error 2)";
     site.assert_command_refused("no file to format by", format(&site), message);
+}
+
+#[test]
+fn only_the_start_needs_the_jaas_file_of_the_service() {
+    let site = Site::new();
+    site.set(
+        "listener.security.protocol.map",
+        "CONTROLLER:SASL_PLAINTEXT",
+    );
+    site.set("sasl.enabled.mechanisms", "PLAIN");
+    site.set("sasl.mechanism.controller.protocol", "PLAIN");
+    site.format(CLUSTER_ID);
+    assert!(site.meta_properties().exists());
+    let (code, said) = exit_code_and_output(site.server());
+    assert_eq!(code, Some(1), "{said}");
+    assert!(
+        said.contains("-Djava.security.auth.login.config=FILE in KAFKA_OPTS"),
+        "{said}"
+    );
 }
