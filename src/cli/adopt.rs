@@ -75,6 +75,9 @@ fn intention(node: &Node) -> String {
     let (id, controller_id, file) = (node.id(), node.adoption.controller_id, node.file());
     let turns = match node.adoption.has_voters_in_log {
         true => "The quorum is dynamic, so the cluster changes one node at a time.",
+        false if !node.task.undo && !node.log.has_records() => {
+            "It has no metadata log. The adopted voters can keep running."
+        }
         false => "The voters are static. Stop all of them, and then run this command on each.",
     };
     match (node.task.undo, node.is_done()) {

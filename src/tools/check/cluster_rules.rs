@@ -58,7 +58,7 @@ fn reference<'a>(nodes: &'a [Node<'a>]) -> Option<&'a Node<'a>> {
 }
 
 /// Returns the voters in one order. Host names have no case.
-fn sorted(voters: &[Voter]) -> Vec<String> {
+pub(super) fn sorted(voters: &[Voter]) -> Vec<String> {
     let shown = voters.iter().map(|voter| voter.to_string().to_lowercase());
     let mut shown: Vec<String> = shown.collect();
     shown.sort();

@@ -1,6 +1,7 @@
 //! Finds contradictions between the files of all nodes, and obstacles on this machine. It finds everything at once,
 //! before any node is started, and changes nothing. [`live_quorum`] examines a running quorum instead.
 
+mod adopted_voters;
 mod cluster_rules;
 mod handshakes;
 mod live_nodes;
@@ -28,10 +29,11 @@ use crate::{
 
 pub fn files(files: &[&Path]) -> Findings {
     let mut findings = Findings::default();
-    let nodes: Vec<Node> = files
+    let mut nodes: Vec<Node> = files
         .iter()
         .filter_map(|file| Node::read(file, &mut findings))
         .collect();
+    adopted_voters::check(&mut nodes, &mut findings);
     let names = Names::of(&nodes);
     cluster_rules::check(&nodes, &names, &mut findings);
     machine::check(&nodes, &names, &mut findings);
@@ -134,6 +136,8 @@ pub struct Node<'a> {
     /// The id of the broker that runs beside the controller of the same file, if it is not `id`.
     pub broker_id: Option<NodeId>,
     pub voters: Vec<Voter>,
+    /// By how much an adoption has raised the ids of the static voters, if a directory on this machine shows one.
+    pub id_offset: Option<i32>,
     pub protocols: Option<Protocols>,
     pub listeners: Vec<Listener>,
     pub advertised: Vec<Listener>,
@@ -163,6 +167,7 @@ impl<'a> Node<'a> {
             is_controller: is("controller"),
             id: None,
             broker_id: None,
+            id_offset: None,
             voters: voters::parse(&values).unwrap_or_default(),
             protocols: Protocols::of(&values).ok(),
             listeners: Vec::new(),
@@ -201,6 +206,11 @@ impl<'a> Node<'a> {
             let environment = Environment::of_process();
             // The check of the directories reports a note that cannot be read.
             let layout = Layout::read(&identity).unwrap_or(Layout::of(None));
+            if let Layout::Adopted(adoption) = layout
+                && !adoption.has_voters_in_log
+            {
+                self.id_offset = Some(adoption.controller_id.0 - identity.node_id.0);
+            }
             let role_files = has_both_roles
                 .then(|| RoleFiles::of(file, &[], &environment, &identity, layout, ""));
             role_files.transpose()

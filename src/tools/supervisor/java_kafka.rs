@@ -31,6 +31,10 @@ pub enum JavaKafkaError {
         "{origin}: {home} is not a Kafka installation: it has no libs/kafka_*.jar. Unpack Kafka and specify its folder."
     )]
     NotKafka { origin: &'static str, home: PathBuf },
+    #[error(
+        "{0} does not exist, so the broker cannot start. Specify the folder of a complete Kafka."
+    )]
+    NoScript(PathBuf),
     #[error("{0}, whose brokers kraftd does not support. Use Kafka {major}.{minor} or later.", major = OLDEST.0, minor = OLDEST.1)]
     TooOld(Box<JavaKafka>),
     #[error(
@@ -183,8 +187,13 @@ impl JavaKafka {
         MetadataVersion::parse(&format!("{major}.{minor}"), false)
     }
 
-    /// Fails if the broker could not register in the cluster of the controller that has this directory.
+    /// Fails if the broker could not start, or register in the cluster of the controller that has this directory.
     pub fn check_cluster(&self, metadata_log_dir: &Path) -> Result<(), JavaKafkaError> {
+        if let Start::Script(script) = &self.start
+            && !script.exists()
+        {
+            return Err(JavaKafkaError::NoScript(script.clone()));
+        }
         let supported = self.metadata_version();
         let Some(supported) = supported.filter(|it| *it < MetadataVersion::LATEST_PRODUCTION)
         else {

@@ -222,6 +222,42 @@ fn a_deleted_link_costs_no_log() {
 }
 
 #[test]
+fn check_demands_the_new_ids_of_other_brokers() {
+    let site = Site::new(730, &[]);
+    let (id, port) = (site.node.id, site.node.port);
+    let voters = |id| format!("controller.quorum.voters={id}@localhost:{port}");
+    let check = |voter, code, part: &str| {
+        let file = format!(
+            "process.roles=broker\nnode.id=1\ncontroller.listener.names=CONTROLLER\nlog.dirs=other\n\
+             listeners=PLAINTEXT://localhost:0\n{}\n",
+            voters(voter)
+        );
+        fs::write(site.node.home().join("broker"), file).expect("writes");
+        site.says(&[KRAFTD, "check", "broker"], code, part);
+    };
+    check(id + 100, 1, "right only if that node is adopted");
+    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    check(id, 1, &format!("Set {}", voters(id + 100)));
+    check(id + 100, 0, "");
+}
+
+#[test]
+fn a_copy_of_an_adopted_log_is_read_without_the_note() {
+    let site = Site::new(731, &[]);
+    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    fs::remove_file(site.path("kraftd-adopted.properties")).expect("deletes");
+    let log = Survivor::read(&site.path("")).expect("reads");
+    assert_eq!(log.end.offset, Offset(2));
+}
+
+#[test]
+fn a_kafka_without_its_start_script_is_refused() {
+    let site = Site::new(732, &[]);
+    fs::remove_file(site.kafka.join("bin/kafka-server-start.sh")).expect("deletes");
+    site.refuses(&[], "so the broker cannot start");
+}
+
+#[test]
 fn a_keystore_that_cannot_be_loaded_is_refused() {
     let site = Site::new(708, &[]);
     site.node.write("listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.keystore.location=missing\nssl.keystore.password=x\n\
