@@ -6,7 +6,7 @@ use kraftd::{
     config::listeners::host_port,
     metadata::moves::{command::Command, plan::Goal, wishes::UNLIMITED},
     protocol::NodeId,
-    words::shell_word,
+    words::{joined, shell_word},
 };
 
 use super::session;
@@ -106,21 +106,37 @@ impl Arguments {
         }
     }
 
-    /// Returns the options that check the space, as they are typed.
-    pub fn space_options(&self) -> String {
-        let Some((host, port)) = self.bootstrap_server.first() else {
-            return String::new();
+    /// Returns the options that a saved plan does not contain, as they are typed.
+    pub fn options_beside_plan(&self) -> String {
+        let throttle = self
+            .throttle
+            .map(|Rate(bytes)| bytes.map_or(UNLIMITED.to_owned(), |it| it.to_string()));
+        let has_sizes = !self.bootstrap_server.is_empty();
+        let target = &self.session.target;
+        let path = |file: &Option<PathBuf>| file.as_ref().map(|it| it.display().to_string());
+        let addresses = |all: &[(String, u16)]| {
+            (!all.is_empty()).then(|| joined(all.iter().map(|(host, port)| host_port(host, *port))))
         };
-        let file = self
-            .broker_config
-            .as_ref()
-            .map(|it| format!(" --broker-config {}", shell_word(it.display())));
-        format!(
-            " --bootstrap-server {}{} --max-disk-use {}",
-            shell_word(host_port(host, *port)),
-            file.unwrap_or_default(),
-            self.max_disk_use
-        )
+        // An --override is left out, because it may hold a password.
+        let options = [
+            (
+                "bootstrap-controller",
+                addresses(&target.remote.bootstrap_controller),
+            ),
+            ("command-config", path(&target.remote.command_config)),
+            ("config", path(&target.config)),
+            ("bootstrap-server", addresses(&self.bootstrap_server)),
+            ("broker-config", path(&self.broker_config)),
+            (
+                "max-disk-use",
+                has_sizes.then(|| self.max_disk_use.to_string()),
+            ),
+            ("throttle", throttle),
+        ];
+        let typed = |(name, value): (&str, Option<String>)| {
+            Some(format!(" --{name} {}", shell_word(value?)))
+        };
+        options.into_iter().filter_map(typed).collect()
     }
 }
 

@@ -88,7 +88,7 @@ fn run(
     show(session, arguments, &proposal)?;
     if let Some(path) = &arguments.save {
         let file = PlanFile::of(session.state(), cluster_id, &proposal);
-        session.tell(file.write(path, &arguments.space_options())?);
+        session.tell(file.write(path, &arguments.options_beside_plan())?);
     }
     match (arguments.execute, proposal.is_stored) {
         (_, false) if !proposal.changes_anything(session.state()) => {

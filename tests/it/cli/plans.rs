@@ -42,6 +42,12 @@ fn a_saved_plan_runs_exactly_or_is_refused_with_the_reason() {
         0,
         "was not checked",
     );
+    let address = cluster.controllers[0].address();
+    says(
+        &remote(&cluster, "broker drain 101 --throttle 1MB --save slow"),
+        0,
+        &format!("--plan slow --bootstrap-controller {address} --throttle 1000000 --execute"),
+    );
     let path = cluster.folder().join("plan");
     let saved = fs::read_to_string(&path).expect("a plan");
     let refuses = |reason| {
