@@ -18,7 +18,7 @@ use super::target::Remote;
 
 #[derive(clap::Args)]
 #[command(
-    mut_arg("bootstrap_controller", |it| it.visible_alias("cluster").help(OF_QUORUM)),
+    mut_arg("bootstrap_controller", |it| it.help(OF_QUORUM)),
     mut_arg("command_config", |it| it.requires("bootstrap_controller"))
 )]
 pub struct Arguments {

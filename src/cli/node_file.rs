@@ -142,6 +142,8 @@ fn find() -> Outcome<NodeFile> {
     choose(running.collect(), Path::new(DEFAULT_FILE))
 }
 
+const HOW_TO_NAME: &str = "hint: add -c FILE. To ask a running cluster, you can instead add --bootstrap-controller HOST:PORT";
+
 fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
     let canonical = |path: &Path| fs::canonicalize(path).ok();
     let is_default = |it: &NodeFile| canonical(&it.path) == canonical(default);
@@ -152,7 +154,7 @@ fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
         (0, None) if default.is_file() => Ok(NodeFile::at(default)),
         (0, None) => fail!(
             "specify the node's configuration file: no running kraftd server was found on this machine, and {} does \
-             not exist",
+             not exist\n{HOW_TO_NAME}",
             default.display()
         ),
         // They form one quorum, so any of them will do.
@@ -164,7 +166,7 @@ fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
             let files = running.iter().map(|it| it.path.display().to_string());
             let files: Vec<String> = files.collect();
             fail!(
-                "several kraftd servers are running on this machine; specify the file of one: {}",
+                "several kraftd servers are running on this machine; specify the file of one with -c: {}",
                 files.join(", ")
             )
         }

@@ -25,7 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 #[group(skip)]
 pub struct Remote {
     /// The addresses of one or more controllers, separated by commas.
-    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', value_parser = address)]
+    #[arg(long, visible_alias = "cluster", value_name = "HOST:PORT", value_delimiter = ',', value_parser = address)]
     pub bootstrap_controller: Vec<(String, u16)>,
     /// A file with the security settings of Kafka's admin client: security.protocol, ssl.* and sasl.*.
     #[arg(long, value_name = "FILE")]

@@ -64,6 +64,9 @@ fn hint(error: &RequestError) -> &'static str {
         (_, PeerError::NotKafka | PeerError::Closed) => {
             "\nUse the address of a controller listener. If it has TLS or SASL, add --command-config FILE."
         }
+        (_, PeerError::Refused) => {
+            "\nStart the controllers, or name running ones with --bootstrap-controller HOST:PORT."
+        }
         _ => "",
     }
 }

@@ -341,7 +341,11 @@ fn every_command_takes_the_same_address_and_client_file() {
         controllers.cluster.folder().join("client.properties"),
         format!("localhost:1,{}", node.voters[0].address()),
     );
-    for (key, succeeds) in [("security.protocol", true), ("security.protocal", false)] {
+    for (flag, key, succeeds) in [
+        ("--bootstrap-controller", "security.protocol", true),
+        ("--cluster", "security.protocol", true),
+        ("--bootstrap-controller", "security.protocal", false),
+    ] {
         let settings =
             format!("{key}=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={login}");
         std::fs::write(&file, settings).expect("writes");
@@ -354,7 +358,7 @@ fn every_command_takes_the_same_address_and_client_file() {
             "dump",
         ] {
             let mut command = kraftd(&Vec::from_iter(words.split(' ')));
-            command.args(["--bootstrap-controller", &address, "--command-config"]);
+            command.args([flag, &address, "--command-config"]);
             let output = command.arg(&file).output_in_time().expect("runs");
             let warns = text(&output.stderr).contains("security.protocol is not set");
             assert_eq!(
