@@ -13,9 +13,9 @@ use kraftd::{
         partitions::{Filter, PartitionRow},
     },
     machine::now_ms,
-    metadata::{configs::minimum::Source, overview::Condition},
+    metadata::overview::Condition,
     protocol::NodeId,
-    status::text::UNKNOWN_MINIMUM,
+    status::text::assumed_minimum,
     words::{escaped, joined},
 };
 use serde_json::json;
@@ -94,8 +94,10 @@ pub fn run(Command::List(arguments): &Command) -> Outcome {
         return output::print_json(head, "partitions", filter.rows(state, &replica.hook));
     }
     output::print(|out| write_table(out, &filter, &replica))?;
-    if arguments.under_min_isr && filter.minimum.source == Source::Unknown {
-        complain!("{UNKNOWN_MINIMUM}");
+    if arguments.under_min_isr
+        && let Some(note) = assumed_minimum(&state.overview(&cluster.options()))
+    {
+        complain!("{note}");
     }
     if filter.select(state).next().is_none() {
         complain!("No partition matches.");

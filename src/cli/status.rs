@@ -14,7 +14,7 @@ use kraftd::{
     log::meta_properties,
     machine::read_with_timeout,
     metadata::health::Health,
-    status::{Report, Reporter, text},
+    status::{Report, Reporter, VoterReport, text},
     supervisor::layout::Layout,
 };
 use terminal_size::{Width, terminal_size_of};
@@ -43,11 +43,11 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     let timeout = arguments.timeout;
     arguments.target.config = arguments.file.or(arguments.target.config);
     let cluster = arguments.target.cluster_with("status", timeout)?;
+    let copy = |leader: &VoterReport| copy_health(cluster.clone(), leader);
     let report = match &cluster.node {
-        Some((file, identity)) => of_node(&cluster, file, identity, timeout),
-        None => {
-            Report::remote(&cluster.target, || copy_health(&cluster)).map_err(ReadError::from)?
-        }
+        Some((file, node)) if node.is_controller => of_node(file, node, timeout),
+        Some((file, broker)) => of_node(file, broker, timeout).with_metadata(copy),
+        None => Report::remote(&cluster.target, copy).map_err(ReadError::from)?,
     };
     let output = if arguments.json {
         serde_json::to_string_pretty(&report)?
@@ -58,7 +58,7 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     report.is_working().then_some(()).ok_or(Failure::REPORTED)
 }
 
-fn of_node(cluster: &Cluster, file: &Path, identity: &Identity, timeout: Duration) -> Report {
+fn of_node(file: &Path, identity: &Identity, timeout: Duration) -> Report {
     let node = identity.clone();
     let on_disk = read_with_timeout(move || {
         let controller = Layout::read(&node).ok()?.controller(&node);
@@ -68,12 +68,12 @@ fn of_node(cluster: &Cluster, file: &Path, identity: &Identity, timeout: Duratio
         Some((controller, properties.map(|it| it.cluster_id)))
     });
     let (identity, cluster_id) = on_disk.flatten().unwrap_or((identity.clone(), None));
-    let dir = identity.metadata_log_dir.clone();
-    let report = Reporter::new(file, identity, cluster_id).report(timeout);
-    report.with_metadata(&dir, || copy_health(cluster))
+    Reporter::new(file, identity, cluster_id).report(timeout)
 }
 
-fn copy_health(cluster: &Cluster) -> Option<Health> {
+fn copy_health(mut cluster: Cluster, leader: &VoterReport) -> Option<Health> {
+    // Another address may lead to a quorum of its own.
+    cluster.target.servers = vec![(leader.host.clone(), leader.port)];
     let replica = cluster.read::<()>(Start::Newest);
     let replica = replica.inspect_err(|it| complain!("{it}")).ok()?;
     let mut health = replica.state().health(&cluster.options());

@@ -52,6 +52,7 @@ pub struct Arguments {
 }
 
 /// The cluster that a command is about.
+#[derive(Clone)]
 pub struct Cluster {
     pub target: Target,
     /// The file that names it, and the node of that file.

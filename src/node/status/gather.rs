@@ -135,7 +135,7 @@ impl Report {
     /// metadata.
     pub fn remote(
         target: &Target,
-        metadata: impl FnOnce() -> Option<Health>,
+        metadata: impl FnOnce(&VoterReport) -> Option<Health>,
     ) -> Result<Report, RequestError> {
         let voters = target.voters()?;
         let asked = with_servers(&voters, &target.servers);
@@ -151,16 +151,15 @@ impl Report {
         let mut report = Report::merge(&voters, &asked, probes, None, cluster_id);
         let mut keys = report.leader.iter().flat_map(|leader| &leader.voters);
         report.has_voters_in_log = keys.any(|(_, directory_id)| directory_id.is_some());
-        Ok(report.with_metadata(Path::new(""), metadata))
+        Ok(report.with_metadata(metadata))
     }
 
-    /// Calls `copy` if there is a leader, and no local node has described the brokers and partitions. `dir` is the
-    /// metadata directory of the local node.
-    pub fn with_metadata(mut self, dir: &Path, copy: impl FnOnce() -> Option<Health>) -> Report {
-        if self.node.is_none() && self.is_committing() {
-            self.metadata = copy();
-        }
-        self.findings = findings(&self, dir);
+    /// Completes a report without a local controller. If there is a leader, `copy` gets it, and may copy its metadata.
+    pub fn with_metadata(mut self, copy: impl FnOnce(&VoterReport) -> Option<Health>) -> Report {
+        let leader = self.leader.as_ref().filter(|_| self.is_committing());
+        let leader = leader.and_then(|leader| self.voters.iter().find(|it| it.id == leader.id));
+        self.metadata = leader.and_then(copy);
+        self.findings = findings(&self, Path::new(""));
         self
     }
 

@@ -30,7 +30,7 @@ pub fn format(report: &Report) -> String {
     };
     if let Some(health) = &report.metadata {
         let _ = writeln!(text, "\n{}", totals(&health.overview));
-        text.extend(assumed_minimum(&health.overview));
+        text.extend(assumed_minimum(&health.overview).map(|it| format!("{it}\n")));
         text.extend(health.overview.moves.as_ref().map(|it| format!("{it}\n")));
     }
     text.extend(
@@ -166,13 +166,12 @@ fn totals(overview: &Overview) -> String {
     )
 }
 
-pub const UNKNOWN_MINIMUM: &str = "The metadata has no default for min.insync.replicas. If the brokers' files set one above 1, \
-                                   more partitions may refuse writes.";
-
-fn assumed_minimum(overview: &Overview) -> Option<String> {
+/// Returns a warning if partitions may be below a minimum that the controllers do not know.
+pub fn assumed_minimum(overview: &Overview) -> Option<&'static str> {
     let matters = overview.counts.under_replicated > overview.counts.under_min_isr;
-    (overview.default_min_isr?.source == Source::Unknown && matters)
-        .then(|| format!("{UNKNOWN_MINIMUM}\n"))
+    (overview.default_min_isr?.source == Source::Unknown && matters).then_some(
+        "The metadata has no default for min.insync.replicas. If the brokers' files set one above 1, more partitions may refuse writes.",
+    )
 }
 
 /// Returns a line for each reason why the active controller would not fence a crashed broker at once.
