@@ -76,7 +76,7 @@ fn intention(node: &Node) -> String {
     let turns = match node.adoption.has_voters_in_log {
         true => "The quorum is dynamic, so the cluster changes one node at a time.",
         false if !node.task.undo && !node.log.has_records() => {
-            "It has no metadata log. The adopted voters can keep running."
+            "This node has no metadata log. The adopted voters can keep running."
         }
         false => "The voters are static. Stop all of them, and then run this command on each.",
     };

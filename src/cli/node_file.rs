@@ -142,7 +142,7 @@ fn find() -> Outcome<NodeFile> {
     choose(running.collect(), Path::new(DEFAULT_FILE))
 }
 
-const HOW_TO_NAME: &str = "hint: add -c FILE. To ask a running cluster, you can instead add --bootstrap-controller HOST:PORT";
+const HOW_TO_NAME: &str = "hint: add -c FILE. Commands that ask a running cluster also take --bootstrap-controller HOST:PORT";
 
 fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
     let canonical = |path: &Path| fs::canonicalize(path).ok();

@@ -96,11 +96,11 @@ pub fn run(arguments: &Arguments) -> Outcome {
     );
     say!(
         "\nFormat both with the cluster id that all nodes share, and start them:\n\
-         \x20 kraftd storage format -g -t CLUSTER_ID -c {controller}\n\
-         \x20 kraftd storage format -g -t CLUSTER_ID -c {broker}\n\
+         \x20 kraftd storage format -g -t CLUSTER_ID -r RELEASE -c {controller}\n\
+         \x20 kraftd storage format -g -t CLUSTER_ID -r RELEASE -c {broker}\n\
          \x20 kraftd server {controller}\n\
          \x20 KAFKA/bin/kafka-server-start.sh {broker}\n\
-         KAFKA is the folder of Java's Kafka, 3.3 or later."
+         KAFKA is the folder of Java's Kafka, 3.3 or later. RELEASE is that of your oldest broker, such as 3.9."
     );
     Ok(())
 }

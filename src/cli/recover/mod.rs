@@ -75,7 +75,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let histories: Vec<Situation> = histories.collect();
     let Some(recommended) = histories.last() else {
         return fail!(
-            "None of these directories has a readable log. Copy __cluster_metadata-0 from other nodes, including \
+            "None of these directories has a readable log. Copy __cluster_metadata-* from other nodes, including \
              brokers, to this host, and add the copies to the command"
         );
     };

@@ -16,7 +16,7 @@ const WITHOUT_EVIDENCE: &str = "\
 If a replica was moved after the end of this log, its old
 broker may lead with an empty folder. The partition then loses ALL messages, including older ones. If a replica fell out of
 sync, the partition may lose the newer ones. Brokers set aside the folders of later topics. To prevent that, do one of these:
-- If brokers still have __cluster_metadata-0, copy it and meta.properties from each, and add the copies after FILE.
+- If brokers still have __cluster_metadata-*, copy it and meta.properties from each, and add the copies after FILE.
 - If some have lost it, stop all brokers, run `kraftd storage list-partitions -c FILE > LISTING` on each, and add --partitions LISTING...
 ";
 

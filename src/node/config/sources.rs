@@ -148,8 +148,11 @@ fn check_encoding(path: &Path, bytes: &[u8]) -> Result<(), Problem> {
         ));
     }
     if zeros > 0 {
-        return Err(Problem::unreadable(path, "the file contains NUL bytes")
-            .hint("specify a configuration file here. If this is one, it is corrupt: restore it from a backup"));
+        return Err(
+            Problem::unreadable(path, "the file contains NUL bytes").hint(
+                "check the path. If it is right, the file is corrupt: restore it from a backup",
+            ),
+        );
     }
     Ok(())
 }

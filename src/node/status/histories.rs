@@ -97,7 +97,7 @@ fn choose_a_log(report: &Report, nodes: &str, has_topics: bool) -> String {
         .node_id
         .map_or("FILE".to_owned(), |_| shell_word(&report.file));
     let recover = format!(
-        "stop all controllers, copy __cluster_metadata-0 and meta.properties of {nodes} to this host, and run `kraftd recover \
+        "stop all controllers, copy __cluster_metadata-* and meta.properties of {nodes} to this host, and run `kraftd recover \
          {file} DIR...` with the copies."
     );
     let discard = format!(

@@ -64,9 +64,7 @@ fn hint(error: &RequestError) -> &'static str {
         (_, PeerError::NotKafka | PeerError::Closed) => {
             "\nUse the address of a controller listener. If it has TLS or SASL, add --command-config FILE."
         }
-        (_, PeerError::Refused) => {
-            "\nStart the controllers, or name running ones with --bootstrap-controller HOST:PORT."
-        }
+        (_, PeerError::Refused) => "\nCheck the addresses and ports, or start the controllers.",
         _ => "",
     }
 }

@@ -218,7 +218,7 @@ impl<'a> Situation<'a> {
         (!running.is_empty()).then(|| {
             format!(
                 "Other controllers are running: {}. Their logs may be more complete. Stop them, copy \
-                 __cluster_metadata-0 from each to this host, and add the copies to the command",
+                 __cluster_metadata-* from each to this host, and add the copies to the command",
                 listed(&running)
             )
         })

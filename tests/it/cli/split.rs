@@ -124,11 +124,11 @@ fn the_file_of_the_tutorial_is_split() {
          log.dirs=/opt/module/kafka2/data/broker\n\
          \n\
          Format both with the cluster id that all nodes share, and start them:\n\
-         \x20 kraftd storage format -g -t CLUSTER_ID -c controller.properties\n\
-         \x20 kraftd storage format -g -t CLUSTER_ID -c broker.properties\n\
+         \x20 kraftd storage format -g -t CLUSTER_ID -r RELEASE -c controller.properties\n\
+         \x20 kraftd storage format -g -t CLUSTER_ID -r RELEASE -c broker.properties\n\
          \x20 kraftd server controller.properties\n\
          \x20 KAFKA/bin/kafka-server-start.sh broker.properties\n\
-         KAFKA is the folder of Java's Kafka, 3.3 or later.\n"
+         KAFKA is the folder of Java's Kafka, 3.3 or later. RELEASE is that of your oldest broker, such as 3.9.\n"
     );
     assert_eq!(output.status.code(), Some(0));
     assert_eq!(site.read("controller.properties"), CONTROLLER);

@@ -24,8 +24,8 @@ fn utf_16_and_binary_files_are_rejected() {
     // A file system may leave such a file after a power failure.
     let torn = [CONTROLLER.as_bytes(), &[0; 64]].concat();
     Site::new(&torn).assert_refused(
-        "cannot read FILE: the file contains NUL bytes\nhint: specify a configuration file here. If this is one, \
-         it is corrupt: restore it from a backup",
+        "cannot read FILE: the file contains NUL bytes\nhint: check the path. If it is right, \
+         the file is corrupt: restore it from a backup",
     );
     let long = format!("{CONTROLLER}{}", "# no end\n".repeat(120_000));
     Site::new(long.as_bytes()).assert_refused(
