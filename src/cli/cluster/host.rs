@@ -198,7 +198,7 @@ impl<'a> Host<'a> {
 
     /// Returns how much the id of its controller is above that of the node, if it is adopted.
     pub fn id_offset(&self) -> Option<i32> {
-        Some(self.adoption?.controller_id.0 - self.node_id().0)
+        Some(self.adoption?.id_offset(self.node_id()))
     }
 
     fn adopt_command(&self) -> String {

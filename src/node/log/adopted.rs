@@ -46,6 +46,8 @@ use crate::{
 
 /// The name of the note.
 pub const NOTE: &str = "kraftd-adopted.properties";
+/// The name of the controller's directory, without its id.
+const DIR_PREFIX: &str = "__cluster_metadata-";
 /// The target of the link. It never exists, and tells the reader of `ls -l` what has happened.
 const NOWHERE: &str = "adopted by kraftd; to run Java again: kraftd adopt --undo FILE";
 
@@ -121,12 +123,25 @@ impl Adoption {
 
     /// Returns the directory of the controller, given the node's `metadata.log.dir`.
     pub fn controller_dir(&self, dir: &Path) -> PathBuf {
-        dir.join(format!("__cluster_metadata-{}", self.controller_id))
+        dir.join(format!("{DIR_PREFIX}{}", self.controller_id))
+    }
+
+    /// Finds the controller's log in a copy of an adopted node that lacks the note.
+    pub(super) fn log_without_note(dir: &Path) -> Option<PathBuf> {
+        files::list(dir).into_iter().find_map(|folder| {
+            let id = folder.file_name()?.to_str()?.strip_prefix(DIR_PREFIX)?;
+            Some(folder.join(NAME)).filter(|log| id.parse::<u32>().is_ok() && log.is_dir())
+        })
+    }
+
+    /// Returns by how much the id of the controller is above its old one.
+    pub fn id_offset(&self, own: NodeId) -> i32 {
+        self.controller_id.0 - own.0
     }
 
     /// Returns the new id of a static voter, given the old id of this one.
     pub fn renamed(&self, voter: NodeId, own: NodeId) -> NodeId {
-        NodeId(voter.0.saturating_add(self.controller_id.0 - own.0))
+        NodeId(voter.0.saturating_add(self.id_offset(own)))
     }
 
     /// Returns whether the node has lost the directory of its controller, given its `metadata.log.dir`.

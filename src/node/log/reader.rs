@@ -18,10 +18,7 @@ use super::{
         entry::{self, Entries},
     },
 };
-use crate::{
-    files,
-    protocol::{Offset, OffsetAndEpoch, record_batch::RecordBatch},
-};
+use crate::protocol::{Offset, OffsetAndEpoch, record_batch::RecordBatch};
 
 /// Maximum number of attempts to open a log. A running node may delete a file after it was listed and
 /// before it is opened; then all files are listed again.
@@ -44,19 +41,8 @@ pub fn metadata_directory(dir: &Path) -> PathBuf {
     let mut places = [of_controller, Some(dir.join(NAME))].into_iter().flatten();
     places
         .find(|place| place.is_dir())
-        .or_else(|| log_without_note(dir))
+        .or_else(|| Adoption::log_without_note(dir))
         .unwrap_or_else(|| dir.to_owned())
-}
-
-/// Finds the controller's log in a copy of an adopted node that lacks the note.
-fn log_without_note(dir: &Path) -> Option<PathBuf> {
-    files::list(dir).into_iter().find_map(|folder| {
-        let id = folder
-            .file_name()?
-            .to_str()?
-            .strip_prefix("__cluster_metadata-")?;
-        Some(folder.join(NAME)).filter(|log| id.parse::<u32>().is_ok() && log.is_dir())
-    })
 }
 
 /// Opens the log in `__cluster_metadata-0`, or returns `None` if there is no log of kraftd.

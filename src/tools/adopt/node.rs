@@ -113,7 +113,7 @@ impl<'a> Node<'a> {
                 Err(_) => node.log.voters = node.standalone_voters()?,
             }
         }
-        let offset = node.adoption.controller_id.0 - node.id().0;
+        let offset = node.adoption.id_offset(node.id());
         if task.id_offset.is_some_and(|typed| typed != offset) {
             return fail!(
                 "The controller of this node has the id {}, so --id-offset can only be {offset}. Nothing was changed.",

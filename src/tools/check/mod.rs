@@ -209,7 +209,7 @@ impl<'a> Node<'a> {
             if let Layout::Adopted(adoption) = layout
                 && !adoption.has_voters_in_log
             {
-                self.id_offset = Some(adoption.controller_id.0 - identity.node_id.0);
+                self.id_offset = Some(adoption.id_offset(identity.node_id));
             }
             let role_files = has_both_roles
                 .then(|| RoleFiles::of(file, &[], &environment, &identity, layout, ""));
