@@ -47,7 +47,9 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     let report = match &cluster.node {
         Some((file, node)) if node.is_controller => of_node(file, node, timeout),
         Some((file, broker)) => of_node(file, broker, timeout).with_metadata(copy),
-        None => Report::remote(&cluster.target, copy).map_err(ReadError::from)?,
+        None => Report::remote(&cluster.target, || None)
+            .map_err(ReadError::from)?
+            .with_metadata(copy),
     };
     let output = if arguments.json {
         serde_json::to_string_pretty(&report)?

@@ -135,7 +135,7 @@ impl Report {
     /// metadata.
     pub fn remote(
         target: &Target,
-        metadata: impl FnOnce(&VoterReport) -> Option<Health>,
+        metadata: impl FnOnce() -> Option<Health>,
     ) -> Result<Report, RequestError> {
         let voters = target.voters()?;
         let asked = with_servers(&voters, &target.servers);
@@ -151,7 +151,7 @@ impl Report {
         let mut report = Report::merge(&voters, &asked, probes, None, cluster_id);
         let mut keys = report.leader.iter().flat_map(|leader| &leader.voters);
         report.has_voters_in_log = keys.any(|(_, directory_id)| directory_id.is_some());
-        Ok(report.with_metadata(metadata))
+        Ok(report.with_metadata(|_| metadata()))
     }
 
     /// Completes a report without a local controller. If there is a leader, `copy` gets it, and may copy its metadata.
