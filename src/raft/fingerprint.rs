@@ -55,7 +55,7 @@ impl Raft {
         self.fingerprint_role(now, hasher);
         let is_dynamic = !self.has_static_voters();
         if is_dynamic {
-            (leader_address, failures.rounds > 0).hash(hasher);
+            (leader_address, failures.any()).hash(hasher);
             moved.fingerprint(hasher);
         }
         let others = self.others().into_iter().map(Peer::Node);

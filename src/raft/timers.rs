@@ -40,6 +40,12 @@ pub(super) struct Failures {
     pub elections: u32,
 }
 
+impl Failures {
+    pub fn any(self) -> bool {
+        self.rounds > 0 || self.elections > 0
+    }
+}
+
 impl Raft {
     /// Takes note that the disk needed `took_ms` to save the quorum state. A timeout that began before is extended by
     /// that time, and by as much again for the disk of the voter that acts next.

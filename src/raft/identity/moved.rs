@@ -1,9 +1,9 @@
 //! Voters in the log that start at another address than the log has for them.
 //!
 //! Only a leader changes an address in the log. So if most voters have moved, they must find each other without it.
-//! After a failed round of pre-votes, a voter asks each bootstrap server for the pre-vote of a voter that has not
-//! answered. The request names the directory of that voter, so only it can accept the request. It is then addressed
-//! there.
+//! After a failed election or round of pre-votes, a voter asks each bootstrap server for the pre-vote of a voter that
+//! has not answered. The request names the directory of that voter, so only it can accept the request. It is then
+//! addressed there. A candidate keeps asking: the majority that granted its pre-votes may include a rival.
 //!
 //! A voter at a new address may also be a copy of a volume, whose acknowledgements would count as those of the
 //! original. So it first sends such a request for itself to the address in the log, and stops if it is accepted.
@@ -78,15 +78,19 @@ impl Raft {
 
     /// Returns each bootstrap server that may be a missing voter, with the next voter to ask it for.
     fn questions_for_moved_voters(&self) -> Vec<(Peer, NodeId)> {
-        let Role::Prospective(prospective) = &self.role else {
-            return Vec::new();
+        let ballots = match &self.role {
+            Role::Prospective(prospective) => &prospective.ballots,
+            Role::Candidate(candidate) => &candidate.ballots,
+            Role::Unattached(_) | Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => {
+                return Vec::new();
+            }
         };
-        if self.failures.rounds == 0 || self.kraft_version() == 0 {
+        if !self.failures.any() || self.kraft_version() == 0 {
             return Vec::new();
         }
         let others = self.others().into_iter();
         let (answered, missing): (Vec<_>, Vec<_>) =
-            others.partition(|voter| prospective.ballots.answered(*voter));
+            others.partition(|voter| ballots.answered(*voter));
         let question = |server: Peer| {
             let address = self.peer_endpoint(server)?;
             let is_there = |voter: &NodeId| self.peer_endpoint(Peer::Node(*voter)) == Some(address);
