@@ -55,6 +55,10 @@ impl Load {
     }
 
     /// Waits until the group has consumed this many more messages than it has now.
+    ///
+    /// A rare race in Kafka can fail this under any controller. A broker that is applying a fencing can answer Metadata
+    /// with the old leaders and the new list of brokers. If the consumer then rejoins its group, it logs
+    /// `leader=Optional.empty` with the old leader epochs, and reads nothing for `metadata.max.age.ms`.
     pub fn wait_until_consumed_more(&mut self, more: usize) {
         let before = lines(&self.consumed).len();
         wait_for("messages to flow", TIMEOUT, || {
