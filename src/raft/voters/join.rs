@@ -168,11 +168,10 @@ impl Raft {
                 self.tell_leader_again(from);
             }
         } else if error != ErrorCode::NONE {
-            let (error, message) = (error.name(), message.unwrap_or_default());
             tracing::info!(
                 leader = from.0,
-                error,
-                message,
+                error = error.name(),
+                why = message,
                 "the leader rejected the voter change; the request will be retried"
             );
         }
