@@ -16,6 +16,7 @@ from kafka.admin import (
     UserScramCredentialDeletion,
     UserScramCredentialUpsertion,
 )
+from kafka.cluster import ClusterMetadata
 
 from calls import ADDRESS, USER, call
 
@@ -26,8 +27,9 @@ LOGIN = {
     "sasl_plain_username": USER,
     "sasl_plain_password": f"{USER}-secret",
 }
-# By default, a late metadata request of a producer or consumer creates a deleted topic again.
-EXISTING_TOPICS = {**LOGIN, "allow_auto_create_topics": False}
+# By default, a late metadata request of a producer or consumer creates a deleted topic again. Both accept this setting
+# as an argument, but ignore it.
+ClusterMetadata.DEFAULT_CONFIG["allow_auto_create_topics"] = False
 OWN = f"data-python-{USER}"
 FOREIGN = f"other-python-{USER}"
 GROUP = f"data-python-{USER}"
@@ -195,7 +197,7 @@ for feature, level in [("group.version", 1), ("group.version", 9), ("no.such", 1
 
 def produce(topic):
     def produced():
-        producer = KafkaProducer(**EXISTING_TOPICS, max_block_ms=20000)
+        producer = KafkaProducer(**LOGIN, max_block_ms=20000)
         try:
             return [producer.send(topic, b"message", partition=0).get(30).offset for _ in range(3)]
         finally:
@@ -205,9 +207,7 @@ def produce(topic):
 
 
 def consume():
-    consumer = KafkaConsumer(
-        OWN, **EXISTING_TOPICS, group_id=GROUP, auto_offset_reset="earliest", consumer_timeout_ms=20000
-    )
+    consumer = KafkaConsumer(OWN, **LOGIN, group_id=GROUP, auto_offset_reset="earliest", consumer_timeout_ms=20000)
     try:
         messages = [next(consumer).offset for _ in range(3)]
         consumer.commit()
