@@ -91,6 +91,12 @@
 //! wait as long for an earlier one to the same voter. So do not replace a disk within twice this time after the first
 //! election either.
 //!
+//! A blank node that neither its file nor its format names as a voter is a *newcomer*. That proves nothing about its
+//! past: it may replace a static voter, which leaders count by its node id alone. So it stays blank on disk, does not
+//! vote, and fetches without an id. It is sound once its log shows committed voters (`welcome_newcomer`). It follows no
+//! earlier leader from then on, and the later ones tell it from its predecessor by its new directory id. If it restarts
+//! with a list of voters before that, it is a blank voter like any other.
+//!
 //! # Quorums whose voters change
 //!
 //! In a dynamic quorum ([`super::voters`]), nodes that are no voters now may hold promises of F: a candidate that was
@@ -203,7 +209,7 @@ pub struct Recovery {
 /// quorum onto a new disk. Its epoch alone proves nothing, since it may come from a failed election. If that
 /// election did have a winner, the majority that founded the quorum is sound.
 ///
-/// A node that is not a founder was formatted to join a quorum. Its directory id is new, so it has promised nothing.
+/// A newcomer stays blank while it copies the log.
 pub(super) fn restored_standing(
     state: &QuorumState,
     log: &LogStatus,
@@ -211,8 +217,7 @@ pub(super) fn restored_standing(
 ) -> Standing {
     let led = log.end > Offset(0) || state.leader.is_some();
     match &state.standing {
-        Standing::Blank if !is_founder => Standing::Sound,
-        Standing::Blank if led => joined_late(),
+        Standing::Blank if led && is_founder => joined_late(),
         standing @ (Standing::Sound
         | Standing::Blank
         | Standing::Amnesiac(_)
@@ -230,8 +235,34 @@ impl Raft {
         self.state.standing.loss()
     }
 
+    /// Returns whether this node has a blank disk, and may take part in the founding of a quorum.
     pub(super) fn is_blank(&self) -> bool {
-        self.state.standing == Standing::Blank
+        self.state.standing == Standing::Blank && !self.is_newcomer()
+    }
+
+    /// Returns whether this node began with a blank disk, and is not one of the first voters.
+    fn is_newcomer(&self) -> bool {
+        self.state.standing == Standing::Blank && !self.history.base().voters.has(self.own_key())
+    }
+
+    /// Makes a newcomer sound once its log shows that leaders count voters by their directory ids.
+    pub(super) fn welcome_newcomer(&mut self) {
+        let has_voters_in_log = self.history.newest_offset().known().is_some();
+        if self.is_newcomer() && has_voters_in_log && self.are_voters_committed() {
+            self.set_standing(Standing::Sound);
+        }
+    }
+
+    /// Stops a newcomer that `leader` has addressed as a static voter. Without the list of voters, it could never ask
+    /// them what it has promised, so it would never count.
+    pub(super) fn stop_if_voters_are_missing(&mut self, leader: NodeId) {
+        if self.is_newcomer() && self.voters().size() == 0 {
+            self.fail(format!(
+                "leader {leader} counts this node as a static voter (kraft.version 0), but this node does not know the \
+                 voters. Copy controller.quorum.voters from the file of node {leader} into this node's file, and start \
+                 it again"
+            ));
+        }
     }
 
     /// Returns until when a prospective voter waits for the pre-votes of all voters, and not only of a
@@ -253,7 +284,7 @@ impl Raft {
     }
 
     pub(super) fn may_vote(&self) -> bool {
-        self.amnesia().is_none()
+        self.amnesia().is_none() && !self.is_newcomer()
     }
 
     /// Returns whether a leader may count this voter's fetches as acknowledgements.
@@ -283,7 +314,7 @@ impl Raft {
     pub(super) fn may_vote_for(&self, end: OffsetAndEpoch) -> bool {
         match &self.state.standing {
             Standing::Sound => self.awaits_original_until().is_none(),
-            Standing::Blank => end.offset == Offset(0),
+            Standing::Blank => self.is_blank() && end.offset == Offset(0),
             Standing::FoundedAgain => false,
             // The other of two voters has every committed record: see "Quorums of two" above.
             Standing::Amnesiac(_) => {
@@ -395,6 +426,7 @@ impl Raft {
     pub(super) fn standing_after_finding_leader(&self, epoch: Epoch) -> Standing {
         let stood = matches!(self.role, Role::Candidate(_)) && epoch == self.state.epoch;
         match &self.state.standing {
+            Standing::Blank if self.is_newcomer() => Standing::Blank,
             Standing::Blank if stood => Standing::Sound,
             Standing::Blank => joined_late(),
             standing @ (Standing::Sound | Standing::Amnesiac(_) | Standing::FoundedAgain) => {

@@ -26,12 +26,18 @@ impl Raft {
         outcome: Result<Response, SendError>,
     ) {
         let (purpose, awaited) = (id.purpose, self.requests.finished(from, id));
+        if let (true, Some(voter), Some(ballots)) = (awaited, from.node(), self.role.ballots_mut())
+        {
+            ballots.on_request_ended(voter);
+        }
         let response = outcome.as_ref().ok();
         let verdict = match outcome {
             Ok(_) | Err(SendError::UnsupportedVersion) => {
                 self.screen(now, &Message::of_answer(from, purpose, response))
             }
-            Err(SendError::Disconnected | SendError::TimedOut) => Verdict::Accept,
+            Err(SendError::Disconnected | SendError::Refused | SendError::TimedOut) => {
+                Verdict::Accept
+            }
         };
         let result = response
             .and_then(QuorumResponse::of)
@@ -143,7 +149,9 @@ impl Raft {
             (Purpose::Replicate, Response::FetchSnapshot(it)) => {
                 self.on_fetch_snapshot_response(now, from, it)
             }
-            (Purpose::Ballot, Response::Vote(it)) => self.on_vote_response(now, from, &it),
+            (Purpose::Ballot | Purpose::CheckLeader, Response::Vote(it)) => {
+                self.on_vote_response(now, from, &it)
+            }
             (Purpose::AskEpoch, _) => self.note_epoch(from),
             (Purpose::Resign, _) => self.on_end_quorum_epoch_response(from),
             (Purpose::Membership, response) => self.on_membership_response(from, &response),
@@ -179,27 +187,30 @@ impl Raft {
     }
 
     fn on_no_answer(&mut self, now: Now, from: Peer, purpose: Purpose, error: SendError) {
-        self.requests.back_off(from, now);
+        match (purpose, error) {
+            // A dying process may still accept a connection, a moment before its port refuses.
+            (Purpose::CheckLeader, SendError::Disconnected) => {
+                self.requests.back_off_from(1, from, now)
+            }
+            _ => self.requests.back_off(from, now),
+        }
         let Some(from) = from.node() else {
             // A bootstrap server has no part in elections.
             return;
         };
         self.forget_found_endpoint(from);
         self.on_joining_voter_silent(from);
-        if error != SendError::UnsupportedVersion {
-            self.on_voter_silent(from);
-            self.tell_leader_again(from);
-        }
-        match error {
-            SendError::Disconnected if self.state.leader == Some(from) => {
-                self.on_leader_lost(now, LeaderLoss::Disconnected);
-            }
-            SendError::UnsupportedVersion => match purpose {
-                Purpose::Ballot | Purpose::AskEpoch => self.on_pre_vote_unsupported(now, from),
+        if error == SendError::UnsupportedVersion {
+            match purpose {
+                Purpose::Ballot | Purpose::CheckLeader | Purpose::AskEpoch => {
+                    self.on_pre_vote_unsupported(now, from)
+                }
                 Purpose::Membership if !self.is_voter() => self.on_joining_unsupported(now),
                 _ => {}
-            },
-            SendError::Disconnected | SendError::TimedOut => {}
+            }
+        } else if self.state.leader == Some(from) {
+            self.tell_leader_again(from);
+            self.on_leader_unreachable(now, error);
         }
     }
 

@@ -62,7 +62,7 @@ impl Raft {
 
     fn not_leader(&self) -> ResponsePartitionData {
         let code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
-        let reason = match (self.may_vote(), self.is_voter()) {
+        let reason = match (self.amnesia().is_none(), self.is_voter()) {
             (false, _) => LOST_RECORDS.to_owned(),
             (true, false) => format!("{NO_VOTER}{}", self.options.directory_id),
             (true, true) => String::new(),

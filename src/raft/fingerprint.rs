@@ -35,6 +35,7 @@ impl Raft {
             told_leader,
             requests,
             parked,
+            leader_heard_at: _,
             next_early_election,
             early_elections: _,
             failures,
@@ -50,6 +51,7 @@ impl Raft {
         (snapshots, installing, writing_chunk).hash(hasher);
         (told_leader, shutting_down, failed, may_have_topics).hash(hasher);
         (*next_early_election > now.time).hash(hasher);
+        (matches!(self.role, Role::Follower(_)) && self.leader_silent_at() > now.time).hash(hasher);
         peer_epochs.fingerprint(hasher);
         (history, options.directory_id).hash(hasher);
         self.fingerprint_role(now, hasher);
@@ -75,7 +77,8 @@ impl Raft {
             Role::Unattached(_) => {}
             Role::Prospective(prospective) => {
                 let yields = prospective.yield_until > now.time;
-                (yields, prospective.lost, prospective.awaits_leader).hash(hasher);
+                let checks_leader = prospective.checks_leader_until.is_some();
+                (yields, &prospective.rivals, prospective.lost, checks_leader).hash(hasher);
                 (&prospective.ballots, &prospective.strangers).hash(hasher);
             }
             Role::Candidate(candidate) => candidate.ballots.hash(hasher),

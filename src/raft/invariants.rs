@@ -2,10 +2,7 @@
 //! stops before it can do further damage. The simulator checks the invariants between nodes.
 
 use super::{Raft, role::Role};
-use crate::{
-    protocol::Offset,
-    stored::{QuorumState, Standing},
-};
+use crate::{protocol::Offset, stored::QuorumState};
 
 /// The state after the previous input.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +46,7 @@ impl Raft {
             "committed records are in the log"
         );
 
-        if self.state.standing == Standing::Blank {
+        if self.is_blank() {
             assert_eq!(self.log.end, Offset(0), "a voter with records is not blank");
         }
 

@@ -18,7 +18,7 @@
 //!  Candidate    Leader       a majority votes for it
 //!               Prospective  the election times out
 //!               Follower     another voter is elected
-//!  Follower     Prospective  the leader resigns, is silent, or closes the connection
+//!  Follower     Prospective  the leader resigns, times out, or closes the connection
 //!  Leader       Resigned     a majority of the voters or its own disk times out, or it is asked to resign
 //!  Resigned     Unattached   no other leader is elected in time; it opens a new epoch without a leader
 //!               Prospective  it is the only voter
@@ -28,6 +28,7 @@
 //! - [`role`]: the data of each role
 //! - [`transition`]: the only code that changes the epoch, the vote or the role
 //! - [`timers`]: deadlines, and what happens when they expire
+//! - [`leader_loss`]: when a follower gives up its leader
 //! - [`effect`]: the effects
 //! - [`epochs`]: start, end and epochs of the log
 //! - One file for each message: [`vote`], [`quorum_epoch`], [`fetch`] (leader), [`replicate`] (Fetch as a
@@ -69,6 +70,7 @@ mod fingerprint;
 mod identity;
 mod inbound;
 mod invariants;
+mod leader_loss;
 mod parked;
 mod progress;
 mod quorum_epoch;
@@ -96,7 +98,6 @@ use invariants::PreviousState;
 use parked::Parked;
 use requests::Requests;
 pub use requests::{Peer, Purpose, RequestId};
-use role::LeaderLoss;
 pub use role::{Candidate, Follower, Leader, Prospective, Resigned, Role, Unattached};
 pub use status::{
     ForeignNode, LeaderLossCause, MAX_FETCH_SILENCE_MS, ReplicaProgress, StandingStatus, Status,
@@ -167,6 +168,8 @@ pub enum SendError {
     TimedOut,
     /// The peer supports no version of the API that can express the request.
     UnsupportedVersion,
+    /// The port of the peer refused a new connection, so no process listens there.
+    Refused,
 }
 
 /// The consensus state of one voter.
@@ -175,7 +178,7 @@ pub struct Raft {
     options: Options,
     history: History,
     rng: ChaCha8Rng,
-    /// The quorum state as saved, or as a [`DiskJob::SaveQuorumState`] that is not yet performed will save it.
+    /// The quorum state as saved, or as a [`DiskJob`] that is not yet complete will save it.
     state: QuorumState,
     role: Role,
     peer_epochs: PeerEpochs,
@@ -199,6 +202,8 @@ pub struct Raft {
     told_leader: (Option<NodeId>, Epoch),
     requests: Requests,
     parked: Parked,
+    /// When this node has last heard from its leader, or has first learned of it.
+    leader_heard_at: Time,
     /// The earliest start of the next election that does not wait for the fetch timeout. See
     /// [`Raft::on_leader_lost`].
     next_early_election: Time,
@@ -308,6 +313,7 @@ impl Raft {
             leader_address: None,
             told_leader: (None, state.epoch),
             parked: Parked::default(),
+            leader_heard_at: now.time,
             next_early_election: now.time,
             early_elections: 0,
             failures: Failures::default(),
@@ -362,25 +368,6 @@ impl Raft {
                 self.on_describe_quorum(now, token, version, request)
             }
             other => panic!("{} is not raft's", other.api_key().name()),
-        }
-        self.after_input(now);
-    }
-
-    /// Handles a connection to `peer` that the peer closed. If the peer is the leader, an election starts at
-    /// once: the connections of a killed process close with it.
-    pub fn on_disconnect(&mut self, now: Now, peer: NodeId) {
-        if self.state.leader == Some(peer) {
-            self.on_leader_lost(now, LeaderLoss::Disconnected);
-        }
-        self.after_input(now);
-    }
-
-    /// Handles a `peer` that does not answer a Fetch in time, nor a new connection: its process hangs, or the network
-    /// is cut. If the peer is the leader, an election starts soon. It succeeds if a majority of the voters misses the
-    /// leader.
-    pub fn on_silence(&mut self, now: Now, peer: NodeId) {
-        if self.state.leader == Some(peer) {
-            self.on_leader_lost(now, LeaderLoss::Silent);
         }
         self.after_input(now);
     }

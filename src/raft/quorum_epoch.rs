@@ -4,7 +4,6 @@
 use super::{
     Effect, Endpoint, Inbound, LeaderAddress, Purpose, Raft, TOPIC, Token,
     identity::{Doubt, Verdict},
-    requests::pause_ms,
     role::{Leader, LeaderLoss, Role},
 };
 use crate::{
@@ -22,10 +21,6 @@ const MAX_PLAUSIBLE_EPOCH: Epoch = Epoch(i32::MAX - 1_000_000);
 /// If a quorum did get past [`MAX_PLAUSIBLE_EPOCH`], its voters accept epochs up to this far above their own, so that
 /// they can still elect leaders.
 const MAX_EPOCH_JUMP: i32 = 1_000;
-
-/// A silent leader is replaced at the earliest after the fetch timeout divided by this, counted from its last response.
-/// By default, this is 400 ms: when a virtual machine moves to another host, for example, it usually pauses for less.
-const SILENCE_DIVISOR: u64 = 5;
 
 impl Raft {
     pub(super) fn on_begin_quorum_epoch(
@@ -71,6 +66,9 @@ impl Raft {
         if self.state.leader == Some(leader) && self.state.epoch == epoch {
             self.remember_leader_address(leader, epoch, &told);
             self.forget_found_endpoint(leader);
+            if receiver == self.options.node_id && directory_id == Uuid::ZERO {
+                self.stop_if_voters_are_missing(leader);
+            }
         }
         // A leader adds a node that accepts this request. One that has lost records will take a new directory id
         // instead.
@@ -472,37 +470,6 @@ impl Raft {
                 true
             }
             None => true,
-        }
-    }
-
-    /// Schedules an election because the leader seems to be gone or says that it no longer leads. The
-    /// first such election starts at once. Further ones are delayed more and more until a leader answers again.
-    pub(super) fn on_leader_lost(&mut self, now: Now, lost: LeaderLoss) {
-        let Role::Follower(follower) = &mut self.role else {
-            return;
-        };
-        if !matches!(follower.lost, Some(LeaderLoss::Resigned { .. })) {
-            follower.lost = Some(lost);
-        }
-        let first_ms = self.options.retry_backoff_ms;
-        let max_ms = self.options.election_timeout_ms;
-        // A resigning leader names its successors in its next message. If all voters stood for election before
-        // that arrives, they could split the vote.
-        let wait_ms = match lost {
-            LeaderLoss::Disconnected => 0,
-            LeaderLoss::Silent => {
-                let fetch_timeout_ms = self.options.fetch_timeout_ms;
-                let left_ms = follower.leader_times_out_at.ms_since(now.time);
-                left_ms.saturating_sub(fetch_timeout_ms - fetch_timeout_ms / SILENCE_DIVISOR)
-            }
-            LeaderLoss::Resigned { .. } => first_ms,
-        };
-        if follower.early_election_at.is_none() {
-            follower.early_election_at =
-                Some(now.time.plus_ms(wait_ms).max(self.next_early_election));
-            let pause = pause_ms(self.early_elections, first_ms, max_ms);
-            self.next_early_election = now.time.max(self.next_early_election).plus_ms(pause);
-            self.early_elections += 1;
         }
     }
 }

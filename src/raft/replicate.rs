@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// How long a leader may hold a Fetch. Java's followers let it hold one twice as long
-/// (`KafkaRaftClient.MAX_FETCH_WAIT_MS`), and so notice a silent leader later.
+/// (`KafkaRaftClient.MAX_FETCH_WAIT_MS`). That leaves less of the fetch timeout for a pause of the leader.
 const MAX_FETCH_WAIT_MS: u64 = 250;
 
 impl Raft {
@@ -178,10 +178,10 @@ impl Raft {
             {
                 return;
             }
-            follower.leader_times_out_at = now.time.plus_ms(self.options.fetch_timeout_ms);
             follower.early_election_at = None;
             follower.leader_has_answered = true;
             follower.lost = None;
+            self.on_leader_heard(now);
             self.early_elections = 0;
             self.failures = Default::default();
         }

@@ -62,6 +62,8 @@ pub enum Purpose {
     AskVersions,
     /// To change what the voters say of this node.
     Membership,
+    /// To get the pre-vote of the leader after its connection has broken. The request needs a new connection.
+    CheckLeader,
 }
 
 impl Purpose {
@@ -69,7 +71,7 @@ impl Purpose {
     pub(super) fn names_receiver(self) -> bool {
         use Purpose::*;
         match self {
-            Ballot | AskEpoch | FindVoter(_) | FindOriginal | Announce(_) => true,
+            Ballot | CheckLeader | AskEpoch | FindVoter(_) | FindOriginal | Announce(_) => true,
             FindLeader | Replicate | Resign | AskVersions | Membership => false,
         }
     }
@@ -158,8 +160,13 @@ impl Requests {
     /// Delays the next request to the peer because it did not answer, or not usefully. The delay grows with
     /// each failure.
     pub fn back_off(&mut self, peer: impl Into<Peer>, now: Now) {
+        self.back_off_from(self.retry_backoff_ms, peer, now);
+    }
+
+    /// Like [`Requests::back_off`], with another delay after the first failure.
+    pub fn back_off_from(&mut self, first_ms: u64, peer: impl Into<Peer>, now: Now) {
         let peer = self.peers.entry(peer.into()).or_default();
-        let pause_ms = pause_ms(peer.failures, self.retry_backoff_ms, self.max_backoff_ms);
+        let pause_ms = pause_ms(peer.failures, first_ms, self.max_backoff_ms);
         peer.failures += 1;
         peer.retry_at = now.time.plus_ms(pause_ms);
     }

@@ -40,21 +40,16 @@ pub struct Prospective {
     /// The earliest time for the election. Until then, this voter gives way to another prospective voter whose
     /// log is at least as complete. A blank voter waits this long for the pre-votes of all voters.
     pub(super) yield_until: Time,
+    /// The voters to which it gives way. It asks them again before it stands for election. A rival that is saving a new
+    /// epoch answers only afterwards, so the two do not split the vote, however slow its disk is.
+    pub(super) rivals: BTreeSet<NodeId>,
     /// Why the previous leader is considered lost. `None` if it timed out or there was none.
     pub(super) lost: Option<LeaderLoss>,
-    /// The previous leader seems to be gone but may be alive. Until it has answered or failed to answer, voters
-    /// that do not support pre-votes do not count.
-    pub(super) awaits_leader: bool,
+    /// The fetch timeout of a leader whose connection has broken, while that leader has neither answered nor refused a
+    /// new connection. No election begins meanwhile.
+    pub(super) checks_leader_until: Option<Time>,
     /// The voters that have shown another history in this round.
     pub(super) strangers: BTreeSet<NodeId>,
-}
-
-impl Prospective {
-    /// Returns whether to hold an election: a majority would vote for this node, as far as that can be known.
-    /// When the round `is_over`, the previous leader's answer is no longer awaited.
-    pub(super) fn wins(&self, is_over: bool) -> bool {
-        self.ballots.won() || (self.ballots.may_win() && (is_over || !self.awaits_leader))
-    }
 }
 
 /// Asks for votes in a new epoch that it opened.
@@ -104,8 +99,6 @@ pub(super) enum LeaderLoss {
     /// The leader closed its connection and has not answered since. It may be alive, and then refuses
     /// pre-votes.
     Disconnected,
-    /// The leader does not answer, although its connection is open. It may be alive, as above.
-    Silent,
     /// The leader said that it resigned, or the node at its address says that it does not lead. A valid
     /// response to a Fetch sent afterwards disproves this. A response to a Fetch that was already in flight
     /// (`fetch_in_flight`) does not.
@@ -116,18 +109,10 @@ impl LeaderLoss {
     /// The value to keep after a change of role, since responses to earlier requests are then ignored.
     pub(super) fn after_role_change(self) -> LeaderLoss {
         match self {
-            LeaderLoss::Disconnected | LeaderLoss::Silent => self,
+            LeaderLoss::Disconnected => self,
             LeaderLoss::Resigned { .. } => LeaderLoss::Resigned {
                 fetch_in_flight: false,
             },
-        }
-    }
-
-    /// Returns whether the leader may still lead.
-    pub(super) fn is_uncertain(self) -> bool {
-        match self {
-            LeaderLoss::Disconnected | LeaderLoss::Silent => true,
-            LeaderLoss::Resigned { .. } => false,
         }
     }
 }
@@ -178,6 +163,15 @@ impl Role {
         }
     }
 
+    /// Returns the answers so far, if the role asks for votes or pre-votes.
+    pub(super) fn ballots_mut(&mut self) -> Option<&mut Ballots> {
+        match self {
+            Role::Prospective(Prospective { ballots, .. })
+            | Role::Candidate(Candidate { ballots, .. }) => Some(ballots),
+            Role::Unattached(_) | Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => None,
+        }
+    }
+
     /// Returns Kafka's name for the role, as in the metric `current-state`.
     pub fn name(&self) -> &'static str {
         match self {
@@ -209,6 +203,8 @@ pub(super) struct Ballots {
     answers: BTreeMap<NodeId, bool>,
     /// Voters that do not support pre-votes (Kafka 3.9). Only a real election shows how they vote.
     without_pre_vote: BTreeSet<NodeId>,
+    /// Voters that are asked again, whatever they have answered before.
+    awaited: BTreeSet<NodeId>,
     voters: usize,
 }
 
@@ -218,6 +214,7 @@ impl Ballots {
         Ballots {
             answers: own.into_iter().map(|own| (own, true)).collect(),
             without_pre_vote: BTreeSet::new(),
+            awaited: BTreeSet::new(),
             voters,
         }
     }
@@ -238,8 +235,23 @@ impl Ballots {
         self.answers.retain(|id, granted| *id != voter || *granted);
     }
 
+    /// Makes the round wait until one more request to each of these voters has ended.
+    pub fn await_again(&mut self, voters: BTreeSet<NodeId>) {
+        self.awaited.extend(voters);
+    }
+
+    pub fn on_request_ended(&mut self, voter: NodeId) {
+        self.awaited.remove(&voter);
+    }
+
+    pub fn awaits_any(&self) -> bool {
+        !self.awaited.is_empty()
+    }
+
     pub fn answered(&self, voter: NodeId) -> bool {
-        self.answers.contains_key(&voter) || self.without_pre_vote.contains(&voter)
+        let has_answered =
+            self.answers.contains_key(&voter) || self.without_pre_vote.contains(&voter);
+        has_answered && !self.awaited.contains(&voter)
     }
 
     pub fn all_granted(&self) -> bool {

@@ -116,7 +116,6 @@ impl Raft {
     pub fn leader_loss(&self) -> Option<LeaderLossCause> {
         let cause = |lost: LeaderLoss| match lost {
             LeaderLoss::Disconnected => LeaderLossCause::Disconnected,
-            LeaderLoss::Silent => LeaderLossCause::Silent,
             LeaderLoss::Resigned { .. } => LeaderLossCause::Resigned,
         };
         match &self.role {

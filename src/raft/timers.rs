@@ -5,7 +5,7 @@ use rand::Rng;
 
 use super::{
     Raft,
-    role::{Candidate, Leader, LeaderLoss, Prospective, Role},
+    role::{Candidate, Leader, Prospective, Role},
 };
 use crate::{
     protocol::NodeId,
@@ -23,6 +23,7 @@ const AT_ONCE: Time = Time(0);
 enum Step {
     AskForPreVotes(&'static str),
     StandForElection(&'static str),
+    AskRivalsAgain,
     GiveUpPreVote,
     /// The voters that granted their votes.
     Lead(Vec<NodeId>),
@@ -112,6 +113,7 @@ impl Raft {
         }
         self.give_up_founding_if_late();
         self.name_history_if_due();
+        self.welcome_newcomer();
         while !self.failed && self.act_when_due(now) {}
         self.expire_parked_fetches(now);
         self.expire_change(now);
@@ -150,6 +152,7 @@ impl Raft {
                 self.become_prospective(now, why);
             }
             Step::StandForElection(why) => self.become_candidate(now, why),
+            Step::AskRivalsAgain => self.ask_rivals_again(),
             Step::GiveUpPreVote => {
                 self.failures.rounds = self.failures.rounds.saturating_add(1);
                 self.give_up_pre_vote(now);
@@ -200,7 +203,7 @@ impl Raft {
                 let times_out_at = follower.leader_times_out_at;
                 let early_at = follower.early_election_at.unwrap_or(times_out_at);
                 let why = match follower.lost {
-                    None | Some(LeaderLoss::Silent) => "the leader is not responding",
+                    None => "the leader is not responding",
                     Some(_) if early_at > times_out_at => "the leader is not responding",
                     Some(_) => "the leader disconnected or resigned",
                 };
@@ -222,33 +225,28 @@ impl Raft {
         let Prospective {
             ballots,
             election_at: over_at,
+            yield_until,
             ..
         } = prospective;
-        let founds = self.is_blank() && ballots.all_granted();
-        let yields_until = match founds {
-            true => AT_ONCE,
-            false => prospective.yield_until,
-        };
-        let stands_at = match (prospective.wins(false), prospective.wins(true)) {
-            (true, _) => Some(yields_until),
-            (false, true) => Some(yields_until.max(*over_at)),
-            (false, false) => None,
-        };
-        let gives_up_at = match ballots.lost() {
-            true => AT_ONCE,
-            false => *over_at,
-        };
-        match stands_at.filter(|stands_at| *stands_at <= gives_up_at) {
-            Some(stands_at) => {
-                let why = match ballots.won() {
-                    true => "it won a majority of pre-votes",
-                    false => {
-                        "it may have a majority, counting voters that do not support pre-votes"
-                    }
-                };
-                (stands_at, Step::StandForElection(why))
-            }
-            None => (gives_up_at, Step::GiveUpPreVote),
+        if ballots.lost() {
+            return (AT_ONCE, Step::GiveUpPreVote);
+        }
+        if let Some(until) = prospective.checks_leader_until {
+            // The voters that have granted their pre-votes may have reached the leader again since.
+            return (until, Step::AskForPreVotes("the leader is not responding"));
+        }
+        let stand = Step::StandForElection(match ballots.won() {
+            true => "it won a majority of pre-votes",
+            false => "it may have a majority, counting voters that do not support pre-votes",
+        });
+        if self.is_blank() && ballots.all_granted() {
+            (AT_ONCE, stand)
+        } else if !ballots.may_win() || ballots.awaits_any() || yield_until > over_at {
+            (*over_at, Step::GiveUpPreVote)
+        } else if prospective.rivals.is_empty() {
+            (*yield_until, stand)
+        } else {
+            (*yield_until, Step::AskRivalsAgain)
         }
     }
 

@@ -60,8 +60,12 @@ impl Raft {
         }
         // The transition above may have queued a save of the restored state. Save it only if it differs from
         // the disk.
-        self.effects
-            .retain(|effect| !matches!(effect, Effect::Disk(DiskJob::SaveQuorumState(_))));
+        self.effects.retain(|effect| {
+            !matches!(
+                effect,
+                Effect::Disk(DiskJob::SaveQuorumState(_) | DiskJob::NoteLeader(_))
+            )
+        });
         if self.state != saved {
             let save = DiskJob::SaveQuorumState(self.state.clone());
             self.effects.push_front(Effect::Disk(save));
@@ -145,21 +149,15 @@ impl Raft {
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => None,
             Role::Leader(_) | Role::Resigned(_) => None,
         };
-        let awaits_leader = match &self.role {
-            Role::Follower(follower) => {
-                follower.lost.is_some_and(LeaderLoss::is_uncertain)
-                    && follower.early_election_at.is_some()
-                    && now.time < follower.leader_times_out_at
-            }
-            Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => false,
-            Role::Leader(_) | Role::Resigned(_) => false,
-        };
+        let silent_at = self.leader_silent_at();
+        let must_check = lost == Some(LeaderLoss::Disconnected) && now.time < silent_at;
         let role = Role::Prospective(Prospective {
             ballots: self.new_ballots(),
             election_at: self.election_deadline(now),
             yield_until: self.await_all_pre_votes_until(now),
             lost,
-            awaits_leader,
+            checks_leader_until: must_check.then_some(silent_at),
+            rivals: Default::default(),
             strangers: Default::default(),
         });
         self.transition(self.state.clone(), role, why);
@@ -198,6 +196,9 @@ impl Raft {
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => None,
             Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => None,
         };
+        if self.leader() != Some((leader, epoch)) {
+            self.leader_heard_at = now.time;
+        }
         let state = QuorumState {
             leader: Some(leader),
             standing: self.standing_after_finding_leader(epoch),
@@ -338,16 +339,32 @@ impl Raft {
             self.role.state_name()
         );
         self.tell_standing(&state.standing);
-        if state != self.state {
-            self.state = state;
-            self.save_state();
-        }
+        self.change_state(state);
         self.role = role;
         self.requests.forget();
         let leader = self.state.leader.filter(|id| *id != self.options.node_id);
         self.tell_leader(leader);
         if was_leader {
             self.refuse_parked_fetches();
+        }
+    }
+
+    /// Replaces the quorum state, and saves it.
+    ///
+    /// A voter that has saved its vote need not wait until the winner's id is durable, too. If a crash takes that id
+    /// away, the saved vote still keeps the voter from electing another node in this epoch. And the winner cannot lead
+    /// the epoch a second time, because each candidacy opens a new one.
+    fn change_state(&mut self, state: QuorumState) {
+        if state == self.state {
+            return;
+        }
+        self.state.leader = state.leader;
+        if state == self.state && state.voted.is_some() {
+            self.effects
+                .push_back(Effect::Disk(DiskJob::NoteLeader(state)));
+        } else {
+            self.state = state;
+            self.save_state();
         }
     }
 

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Of two prospective voters with equal logs, the one with the higher id waits for the election timeout divided
-/// by this, so that they do not split the vote. The other one's disk may need that long to save the new epoch.
+/// by this, so that they do not split the vote.
 const YIELD_DIVISOR: u64 = 4;
 /// An amnesiac voter can depose a leader without standing for election itself. The leader then stands for
 /// election again after the election timeout divided by this.
@@ -187,6 +187,7 @@ impl Raft {
                 if end > own_end || candidate.id < own {
                     let until = now.time.plus_ms(yield_ms);
                     prospective.yield_until = prospective.yield_until.max(until);
+                    prospective.rivals.insert(candidate.id);
                 }
                 true
             }
@@ -256,8 +257,27 @@ impl Raft {
             };
             if !ballots.answered(peer) && self.requests.ready(peer, now.time) {
                 let request = self.vote_request(peer, pre_vote, self.log.end_id());
-                self.send(peer, Purpose::Ballot, request);
+                let purpose = match self.checks(peer) {
+                    true => Purpose::CheckLeader,
+                    false => Purpose::Ballot,
+                };
+                self.send(peer, purpose, request);
             }
+        }
+    }
+
+    /// Returns whether `peer` is the leader, and this voter waits to learn whether it is alive.
+    fn checks(&self, peer: NodeId) -> bool {
+        self.state.leader == Some(peer)
+            && matches!(&self.role, Role::Prospective(it) if it.checks_leader_until.is_some())
+    }
+
+    pub(super) fn ask_rivals_again(&mut self) {
+        let others = self.others();
+        if let Role::Prospective(prospective) = &mut self.role {
+            let mut rivals = std::mem::take(&mut prospective.rivals);
+            rivals.retain(|rival| others.contains(rival));
+            prospective.ballots.await_again(rivals);
         }
     }
 
@@ -306,13 +326,11 @@ impl Raft {
     /// refusal: it may have forgotten a vote in the very epoch that its election would open.
     pub(super) fn on_pre_vote_unsupported(&mut self, now: Now, peer: NodeId) {
         self.peer_epochs.note_no_pre_vote_support(peer);
-        let (is_blank, is_leader) = (self.is_blank(), self.state.leader == Some(peer));
+        let (is_blank, is_checked) = (self.is_blank(), self.checks(peer));
         match &mut self.role {
             Role::Prospective(prospective) if is_blank => prospective.ballots.record(peer, false),
             // The next Fetch will show whether it still leads.
-            Role::Prospective(prospective) if is_leader && prospective.awaits_leader => {
-                self.give_up_pre_vote(now);
-            }
+            Role::Prospective(_) if is_checked => self.give_up_pre_vote(now),
             Role::Prospective(prospective) => prospective.ballots.record_no_pre_vote_support(peer),
             Role::Unattached(_) | Role::Follower(_) | Role::Candidate(_) => {}
             Role::Leader(_) | Role::Resigned(_) => {}
@@ -321,22 +339,10 @@ impl Raft {
 
     /// Handles the answer of a voter that this node is not in its voter set. That voter will not vote for this node.
     pub(super) fn on_other_voter_set(&mut self, voter: NodeId) {
-        match &mut self.role {
-            Role::Prospective(prospective) => prospective.ballots.record(voter, false),
-            Role::Candidate(candidate) => candidate.ballots.record(voter, false),
-            Role::Unattached(_) | Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => {}
+        if let Some(ballots) = self.role.ballots_mut() {
+            ballots.record(voter, false);
         }
         self.log_once(Some(voter), Problem::NotListed);
-    }
-
-    /// Handles a voter that did not answer. If it is the leader that closed its connection, the pre-votes no
-    /// longer wait for its answer.
-    pub(super) fn on_voter_silent(&mut self, peer: NodeId) {
-        if let Role::Prospective(prospective) = &mut self.role
-            && self.state.leader == Some(peer)
-        {
-            prospective.awaits_leader = false;
-        }
     }
 
     pub(super) fn on_vote_response(&mut self, now: Now, from: NodeId, response: &VoteResponse) {
@@ -355,6 +361,7 @@ impl Raft {
             {
                 // The leader itself has answered, so it is alive.
                 self.become_follower(now, epoch, from, "the leader refused a pre-vote");
+                self.on_leader_heard(now);
             }
             // An existing quorum has left epoch 0, and its voters refuse a blank one. So this voter has lost its disk,
             // and must recover first. In epoch 0, only a voter refuses whose configuration lacks this one by mistake.
@@ -363,7 +370,9 @@ impl Raft {
                 self.give_up_pre_vote(now);
             }
             Role::Prospective(prospective) => {
-                prospective.awaits_leader &= self.state.leader != Some(from);
+                if self.state.leader == Some(from) {
+                    prospective.checks_leader_until = None;
+                }
                 prospective.ballots.record(from, partition.vote_granted);
             }
             Role::Candidate(candidate) => candidate.ballots.record(from, partition.vote_granted),

@@ -188,6 +188,11 @@ impl Controller {
         request: Request,
         write: Write,
     ) {
+        if self.is_activating() && self.early_writes.has_room() {
+            return self
+                .early_writes
+                .hold(now, caller.clone(), reply_to, request);
+        }
         let refusal = match &self.active {
             None => Some((ErrorCode::NOT_CONTROLLER, wrong_controller(self.leader))),
             Some(active) if active.is_overloaded() => {
@@ -338,7 +343,6 @@ impl Controller {
                 end_offset,
             ),
         }
-        self.append_due_batches(now);
         Ok((response, end_offset))
     }
 

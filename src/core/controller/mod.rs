@@ -18,6 +18,7 @@ mod caller;
 mod dead_brokers;
 mod decisions;
 mod deferred;
+mod early_writes;
 mod effect;
 mod envelope;
 mod error_response;
@@ -56,6 +57,7 @@ use self::{
     apis::{Api, Handler, Timeout},
     caller::ReplyTo,
     decisions::log_voter_change,
+    early_writes::EarlyWrites,
     envelope::{Forwarded, Forwarding},
     measurements::Recorder,
     postponed::PostponedReplay,
@@ -125,6 +127,7 @@ pub struct Controller {
     processes: Processes,
     /// What only the active controller has. It is dropped at the end of the epoch.
     active: Option<Active>,
+    early_writes: EarlyWrites,
     leader: Option<NodeId>,
     /// Requests that came in an envelope, and that raft will answer.
     forwardings: BTreeMap<Token, Forwarding>,
@@ -167,6 +170,7 @@ impl Controller {
             rules,
             processes: Processes::default(),
             active: None,
+            early_writes: EarlyWrites::default(),
             leader: None,
             forwardings: BTreeMap::new(),
             recorder,
@@ -235,9 +239,15 @@ impl Controller {
         self.settle(now);
     }
 
-    /// Must be called when a peer has stopped answering on that connection, and does not answer on a new one either.
+    /// Checks a silent leader, like [`Controller::on_disconnect`].
+    #[deprecated(note = "the fetch timeout decides when a leader is silent")]
     pub fn on_silence(&mut self, now: Now, peer: NodeId) {
-        self.raft.on_silence(now, peer);
+        self.on_disconnect(now, peer);
+    }
+
+    /// See [`Raft::on_partial_response`].
+    pub fn on_partial_response(&mut self, now: Now, peer: NodeId) {
+        self.raft.on_partial_response(now, peer);
         self.settle(now);
     }
 
@@ -328,6 +338,7 @@ impl Controller {
             registration,
             active,
             self.processes.deadline(),
+            self.early_writes.deadline(),
             self.postponed.deadline(),
             self.snapshots.deadline(&self.replayed),
             self.snapshots.drop_deadline(),
@@ -392,9 +403,8 @@ impl Controller {
     /// [`MAX_QUICK_REPLAY_BYTES`] of records, or a completed sync. Otherwise the step may make it replay much, or
     /// activate it.
     pub fn next_step_is_quick(&self) -> bool {
-        let is_activating = self.raft.is_leader() && !self.is_active();
         let replayed_end = self.replayed.end().offset;
-        !is_activating
+        !self.is_activating()
             && !self.postponed.has_slow_record_from(replayed_end)
             && self.replayed.unreplayed_bytes() <= MAX_QUICK_REPLAY_BYTES
     }
@@ -527,6 +537,7 @@ impl Controller {
         self.follow_voters();
         let is_empty = self.is_active() && self.replayed.state().topics.count() == 0;
         self.raft.set_may_have_topics(!is_empty);
+        self.release_early_writes(now);
         self.register(now);
         self.probe_brokers(now);
         self.release_leaving(now);

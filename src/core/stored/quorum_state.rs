@@ -28,7 +28,8 @@ pub enum Standing {
     #[default]
     Sound,
     /// The voter has never had any records. Either the quorum is new, or only this disk is. The voter cannot tell
-    /// which. So it votes only for candidates whose log is empty, too.
+    /// which. So it votes only for candidates whose log is empty, too. A node that does not know the voters votes for
+    /// none, and stays blank until the log that it copies names them.
     Blank,
     /// The log has lost records, for the given reason. The voter does not vote or stand for election until it has
     /// copied everything that was committed by a leader which was elected without it.

@@ -13,6 +13,7 @@ use crate::{
     log::{Log, LogError},
     protocol::{Offset, OffsetAndEpoch, api::Response},
     raft::{DiskJob, Token},
+    stored::QuorumState,
     time::Time,
 };
 
@@ -56,6 +57,8 @@ pub struct Disk<L> {
     idle_since: Option<Time>,
     /// When the acknowledged end was last saved.
     acknowledged_at: Time,
+    /// The state of a [`DiskJob::NoteLeader`], until it is saved.
+    noted: Option<QuorumState>,
 }
 
 /// What the disk does next.
@@ -64,7 +67,7 @@ pub enum Task {
     Job(DiskJob),
     /// Makes all appended batches durable (group commit).
     Sync,
-    /// Saves how much of the log this voter has acknowledged.
+    /// Saves how much of the log this voter has acknowledged, and a leader that it has noted.
     SaveAcknowledged,
 }
 
@@ -93,6 +96,7 @@ impl<L: Log> Disk<L> {
             just_acknowledged: None,
             idle_since: Some(now),
             acknowledged_at: now,
+            noted: None,
         }
     }
 
@@ -165,6 +169,10 @@ impl<L: Log> Disk<L> {
                 Ok(Some(Done::Event(LogEvent::Durable { end })))
             }
             Task::SaveAcknowledged => {
+                if let Some(state) = self.noted.take() {
+                    // This includes the acknowledged end, so the next call needs no further sync.
+                    self.log.save_quorum_state(&state)?;
+                }
                 self.log.save_acknowledged()?;
                 Ok(None)
             }
@@ -179,7 +187,12 @@ impl<L: Log> Disk<L> {
                 self.unsynced_bytes += batch.bytes().len();
                 return Ok(None);
             }
+            DiskJob::NoteLeader(state) => {
+                self.noted = Some(state);
+                return Ok(None);
+            }
             DiskJob::SaveQuorumState(state) => {
+                self.noted = None;
                 self.log.save_quorum_state(&state)?;
                 return Ok(Some(Done::Saved));
             }

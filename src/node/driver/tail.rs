@@ -57,6 +57,7 @@ impl Tail {
                 return Some((*token, with_records(response.clone(), records)));
             }
             DiskJob::SaveQuorumState(_)
+            | DiskJob::NoteLeader(_)
             | DiskJob::WriteSnapshotChunk { .. }
             | DiskJob::DropPrefix { .. } => {}
         }

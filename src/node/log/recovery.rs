@@ -102,7 +102,7 @@ pub enum Step {
     /// Makes the files accessible to their owner only.
     RestrictPermissions,
     /// Takes a new directory id because the node joins with an empty log. Its `meta.properties` may come from a backup,
-    /// with the id of a voter that had records.
+    /// with the id of a voter that had records. The node stays blank.
     NewDirectoryIdToJoin,
 }
 

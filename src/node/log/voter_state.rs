@@ -267,7 +267,8 @@ impl VoterState {
         self.write()
     }
 
-    /// Makes this the state of a new replica, which has promised nothing, and whose log reaches `end`.
+    /// Makes this the state of a new replica, whose log reaches `end`. It is sound if it replaces one with a loss,
+    /// because it then knows that its quorum is dynamic. Otherwise it is blank.
     pub(super) fn take_directory_id(
         &mut self,
         id: Uuid,
@@ -277,7 +278,7 @@ impl VoterState {
             sequence: self.slot.sequence,
             node_id: self.slot.node_id,
             directory_id: id.0.to_vec(),
-            was_sound: true,
+            was_sound: matches!(self.standing(), Standing::Amnesiac(_)),
             voters: mem::take(&mut self.slot.voters),
             history_id: mem::take(&mut self.slot.history_id),
             ..Default::default()

@@ -38,8 +38,8 @@ pub enum Input {
     Disconnected {
         peer: NodeId,
     },
-    /// A peer has stopped answering, although its connection is open.
-    Silent {
+    /// A response of a peer is arriving slowly.
+    PartialResponse {
         peer: NodeId,
     },
     /// A connection of a broker has begun or ended.
@@ -95,7 +95,9 @@ impl Input {
             Input::Request { reply, .. } => !reply.is_closed(),
             Input::Status(reply) => !reply.is_closed(),
             Input::Measure(reply) => !reply.is_closed(),
-            Input::Response { .. } | Input::Disconnected { .. } | Input::Silent { .. } => true,
+            Input::Response { .. } | Input::Disconnected { .. } | Input::PartialResponse { .. } => {
+                true
+            }
             Input::BrokerConnection(..) | Input::Probed(..) | Input::Planned(_) => true,
             Input::Log(_) | Input::Resume | Input::Journal | Input::Shutdown => true,
         }

@@ -192,7 +192,7 @@ impl Node {
                 controller.on_response(now, from, id, outcome);
             }
             Input::Disconnected { peer } => controller.on_disconnect(now, peer),
-            Input::Silent { peer } => controller.on_silence(now, peer),
+            Input::PartialResponse { peer } => controller.on_partial_response(now, peer),
             Input::BrokerConnection(session, event) => {
                 controller.on_broker_connection(now, session, event)
             }

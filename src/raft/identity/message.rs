@@ -114,7 +114,7 @@ impl Message<'_> {
         let is_ballot = matches!(
             self.kind,
             Kind::Answer {
-                purpose: Purpose::Ballot,
+                purpose: Purpose::Ballot | Purpose::CheckLeader,
                 ..
             }
         );

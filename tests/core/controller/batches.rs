@@ -1,6 +1,6 @@
 //! The records of several requests may share a batch.
 
-use kraftd::protocol::{ErrorCode, records::MetadataRecord};
+use kraftd::protocol::{ErrorCode, NodeId, records::MetadataRecord};
 
 use crate::{
     broker::{Broker, topic, topic_errors},
@@ -49,4 +49,45 @@ fn requests_that_arrive_during_a_commit_share_the_next_batch() {
             .map(|it| it.count());
         assert_eq!(Vec::from_iter(counts), expected);
     }
+}
+
+/// Returns a quorum whose new leader cannot commit, because its disk stalls, and that leader.
+fn elected_but_not_active() -> (Quorum, NodeId) {
+    let mut quorum = Quorum::of(3);
+    let old = quorum.active();
+    Broker::start(11, &mut quorum);
+    quorum.settle();
+    quorum
+        .nodes
+        .values_mut()
+        .for_each(|it| it.disk_stalls = true);
+    quorum.kill(old);
+    let leader = quorum.run_until("an election", |quorum| {
+        let mut others = quorum.ids().into_iter().filter(|id| *id != old);
+        others.find(|id| quorum.node(*id).raft().is_leader())
+    });
+    (quorum, leader)
+}
+
+#[test]
+fn a_write_before_the_activation_shares_its_batch() {
+    let (mut quorum, leader) = elected_but_not_active();
+    let batches = quorum.nodes[&leader].appended.len();
+    let token = quorum.send(leader, 7, topic("a", 1, 1));
+    quorum.settle();
+    quorum
+        .nodes
+        .values_mut()
+        .for_each(|it| it.disk_stalls = false);
+    assert_eq!(topic_errors(&quorum.answer(token)), [ErrorCode::NONE]);
+    assert_eq!(quorum.nodes[&leader].appended.len(), batches + 1);
+}
+
+#[test]
+fn a_write_is_refused_if_the_activation_takes_long() {
+    let (mut quorum, leader) = elected_but_not_active();
+    let token = quorum.send(leader, 7, topic("a", 1, 1));
+    quorum.run_for(600);
+    let response = quorum.answered(token).expect("a refusal");
+    assert_eq!(topic_errors(&response), [ErrorCode::NOT_CONTROLLER]);
 }

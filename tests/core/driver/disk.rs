@@ -79,6 +79,27 @@ fn pending_batches_share_a_sync() {
 }
 
 #[test]
+fn a_noted_leader_is_saved_later_unless_a_newer_state_is() {
+    let state = |epoch| QuorumState {
+        epoch: Epoch(epoch),
+        leader: Some(NodeId(1)),
+        ..Default::default()
+    };
+    let mut disk = disk();
+    disk.push(DiskJob::NoteLeader(state(1)));
+    steps(&mut disk, NOW);
+    assert_eq!(disk.log.saved_quorum_state().leader, None);
+    steps(&mut disk, NOW.plus_ms(50));
+    assert_eq!(*disk.log.saved_quorum_state(), state(1));
+
+    disk.push(DiskJob::NoteLeader(state(2)));
+    disk.push(DiskJob::SaveQuorumState(state(3)));
+    steps(&mut disk, NOW.plus_ms(50));
+    assert_eq!(steps(&mut disk, NOW.plus_ms(100)), ["acknowledges"]);
+    assert_eq!(*disk.log.saved_quorum_state(), state(3));
+}
+
+#[test]
 fn a_sync_starts_when_enough_bytes_are_unsynced() {
     let mut disk = disk();
     (0..3).for_each(|offset| disk.push(append(offset, MAX_UNSYNCED_BYTES / 2)));

@@ -232,11 +232,15 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
             let (peer, id) = (node(command)?, node(command)?);
             world.disconnect(peer, id);
         }
-
-        // silent 1 2: node 1 stops answering node 2, which notices it. The connection stays open.
-        "silent" => {
+        // reject 1 2: the same, and the next connection is refused, although node 1 may run.
+        "reject" => {
             let (peer, id) = (node(command)?, node(command)?);
-            world.silence(peer, id);
+            world.reject(peer, id);
+        }
+        // trickle 1 2: a part of a response of node 1 arrives at node 2.
+        "trickle" => {
+            let (peer, id) = (node(command)?, node(command)?);
+            world.with(id, |raft, now| raft.on_partial_response(now, peer));
         }
 
         // The process dies, and its connections break.

@@ -70,11 +70,7 @@ impl Node {
         Node {
             id,
             raft: None,
-            disk: Disk::new(
-                MemoryLog::default(),
-                |_, _| unreachable!("{NO_SNAPSHOTS}"),
-                Time(0),
-            ),
+            disk: idle_disk(MemoryLog::default()),
             life: 0,
             old_disks: 0,
             stranger: None,
@@ -134,6 +130,10 @@ impl Node {
     }
 }
 
+fn idle_disk(log: MemoryLog) -> Disk<MemoryLog> {
+    Disk::new(log, |_, _| unreachable!("{NO_SNAPSHOTS}"), Time(0))
+}
+
 impl Quorum {
     pub fn start(&mut self, id: NodeId) -> Result<usize, String> {
         let (all, is_dynamic) = (self.nodes.keys(), self.setting.is_dynamic);
@@ -171,6 +171,7 @@ impl Quorum {
     pub fn stop(&mut self, id: NodeId) {
         let node = self.node(id);
         node.raft = None;
+        node.disk = idle_disk(std::mem::take(&mut node.disk.log));
         node.stalls = false;
         let askers = std::mem::take(&mut node.askers);
         self.forget_answers_to(id);
@@ -276,7 +277,7 @@ impl Quorum {
         } = message.asker;
         match &message.content {
             Content::Request(_) if self.nodes[&to].raft.is_none() => {
-                let failed = Content::Answer(Err(SendError::Disconnected));
+                let failed = Content::Answer(Err(SendError::Refused));
                 self.answer(message.asker, failed);
                 Ok(0)
             }
@@ -394,7 +395,7 @@ impl Quorum {
         };
         let error = match self.nodes[&to].raft {
             Some(_) => SendError::UnsupportedVersion,
-            None => SendError::Disconnected,
+            None => SendError::Refused,
         };
         match is_pre_vote {
             true => self.carry(Message::new(from, asker, Content::Answer(Err(error)))),

@@ -95,6 +95,7 @@ const HARMS: &[Harm] = &[
     harm(28, "requests from foreign nodes: other clusters, wrong ids, past and future epochs", &[Stranger], Nowhere, &[]),
     harm(29, "voters kept in the log change: the administrator removes one, or a new disk makes it another replica", &[], In("voters.rs", "fn remove_voter"), &[Mark::VoterRemoved, Mark::VoterReplaced]),
     harm(30, "brokers are killed, also with the active controller or their host; their connections close; proxies restart", &[], In("processes.rs", "fn disturb_broker"), &[Mark::DeathProven, Mark::FencedEarly, Mark::ReplacedEarly, Mark::DiedWithController, Mark::LiveBrokerRefused]),
+    harm(31, "a node restarts with another file: with or without the list of voters, and with or without bootstrap servers", &[], In("files.rs", "fn draw_file"), &[Mark::LostDataAndVoterList]),
 ];
 
 #[rustfmt::skip]
@@ -131,6 +132,7 @@ const RULES: &[Rule] = &[
     rule(30, "a session ends early only with a proof of death and without a doubt; unclean elections still wait for its timeout", &[In("witness.rs", "early, and a majority was silent"), Elsewhere("tests/core/messages/brokers/fencing.rs")]),
     rule(31, "a broker that has stopped is not unfenced in the same epoch", &[In("images.rs", "unfenced after its controlled shutdown"), Elsewhere("tests/core/messages/brokers/fencing.rs")]),
     rule(32, "a dead follower is fenced when the controller takes it out of an ISR, so that no high watermark waits for it", &[Elsewhere("tests/core/messages/brokers/replicas.rs")]),
+    rule(33, "faults below the timeouts cause no election and no fencing", &[In("hiccups.rs", "fn hiccups_cause_no_election_and_no_fencing"), In("watch.rs", "fn watch_candidate")]),
 ];
 
 const INTRODUCTION: &str = "# Faults and invariants

@@ -122,13 +122,6 @@ impl Core {
         }
     }
 
-    pub fn on_silence(&mut self, now: Now, peer: NodeId) {
-        match self {
-            Core::Raft(raft) => raft.on_silence(now, peer),
-            Core::Controller(driver) => driver.controller.on_silence(now, peer),
-        }
-    }
-
     pub fn on_log(&mut self, now: Now, event: LogEvent) {
         match (self, event) {
             (Core::Controller(driver), event) => driver.controller.on_log(now, event),

@@ -30,8 +30,10 @@ pub enum Mark {
     PreVoteUnsupported,
     VoteRefused,
     Resigned,
-    /// A follower noticed before its fetch timeout that the leader had stopped answering.
+    /// A follower asked for pre-votes because its fetch timeout had passed.
     LeaderSilent,
+    /// A static voter with a blank or damaged disk started with a file that does not list the voters.
+    LostDataAndVoterList,
     SucceededByCall,
     Committed,
     Diverged,
@@ -153,6 +155,7 @@ impl Mark {
         Mark::VoteRefused,
         Mark::Resigned,
         Mark::LeaderSilent,
+        Mark::LostDataAndVoterList,
         Mark::SucceededByCall,
         Mark::Committed,
         Mark::Diverged,

@@ -42,7 +42,13 @@ impl World {
         let leaders = rafts().filter(|(_, raft)| raft.is_leader()).count();
         assert_eq!(leaders, 1, "one leader after healing:{roles}");
         let written = self.rested_at.expect("a time without changes");
-        for (_node, raft) in rafts() {
+        for (node, raft) in rafts() {
+            let saved = node.disk.log.saved_quorum_state();
+            assert_eq!(
+                saved.leader,
+                raft.quorum_state().leader,
+                "all have saved their leader:{roles}"
+            );
             let hears_leader = raft.status().hears_leader;
             assert!(hears_leader, "all hear their leader after healing:{roles}");
             let reached = raft.high_watermark();

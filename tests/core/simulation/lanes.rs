@@ -19,7 +19,6 @@ impl World {
         match event {
             Event::Request { to, .. } => Some(*to),
             Event::Answer { to, .. } => Some(to.node),
-            Event::Late { of, .. } => Some(of.node),
             Event::Disconnect { node, .. }
             | Event::BrokerConnection { node, .. }
             | Event::Probed { node, .. }
@@ -36,7 +35,7 @@ impl World {
             Event::Start(_) | Event::Client(_) | Event::Propose | Event::SpaceFreed(_) => None,
             Event::Link { .. } | Event::Clog { .. } | Event::RemoveVoter => None,
             Event::DiskRepaired(_) | Event::DisksBack | Event::NameRight(_) => None,
-            Event::LoseDisk { .. } => None,
+            Event::LoseDisk { .. } | Event::Restart { .. } => None,
             Event::Fault(_) | Event::Heal | Event::Rest => None,
         }
     }

@@ -434,7 +434,7 @@ impl World {
                 .max(Some(node.busy_until));
             node.hung_until = None;
             let goes_on = stands_still <= Some(now) && !syncs_slowly && !node.waits_for_disk;
-            let is_well = node.core.is_some() && !node.stops && goes_on;
+            let is_well = node.core.is_some() && !node.stops && !node.lacks_voters && goes_on;
             if !(gently && is_well) {
                 self.kill(id);
                 self.node(id).begun_at_heal = true;

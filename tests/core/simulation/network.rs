@@ -34,6 +34,8 @@ pub struct Network {
     clients_cut: BTreeSet<Link>,
     /// Links that hold back messages until this time, and then deliver them in a burst.
     clogged: BTreeMap<Link, Time>,
+    /// Links on which a firewall refuses connections until this time.
+    rejecting: BTreeMap<Link, Time>,
     /// Where the name of a peer leads at some node. `None` means that the name is unknown there.
     names: BTreeMap<Link, Option<NodeId>>,
     healed: bool,
@@ -107,9 +109,13 @@ impl Network {
         named.unwrap_or(Some(bootstrap_server(to).unwrap_or(to)))
     }
 
-    /// Whether one of them gets no messages from the other.
-    pub fn are_apart(&self, a: NodeId, b: NodeId) -> bool {
-        self.cut.contains_key(&(a, b)) || self.cut.contains_key(&(b, a))
+    pub fn reject(&mut self, link: Link, until: Time) {
+        self.rejecting.insert(link, until);
+    }
+
+    /// Whether the link is cut by a firewall that refuses connections.
+    pub fn rejects(&self, link: Link, now: Time) -> bool {
+        self.cut.contains_key(&link) && self.rejecting.get(&link) > Some(&now)
     }
 
     pub fn clog(&mut self, link: Link, until: Time) {

@@ -99,6 +99,8 @@ pub struct Node {
     pub has_resigned: bool,
     /// Whether the process was asked to stop.
     pub stops: bool,
+    /// Whether the process is a static voter whose file does not list the voters.
+    pub lacks_voters: bool,
     /// Whether the process was restarted when all faults ended.
     pub begun_at_heal: bool,
     /// The snapshot that the node is fetching.
@@ -159,6 +161,7 @@ impl Node {
             stale_deadline: None,
             has_resigned: false,
             stops: false,
+            lacks_voters: false,
             begun_at_heal: false,
             download: None,
             clock_percent,
@@ -230,7 +233,7 @@ impl Node {
         self.core = None;
         self.life += 1;
         self.busy_until = Time(0);
-        self.stops = false;
+        (self.stops, self.lacks_voters) = (false, false);
         let log = mem::take(&mut self.disk.log);
         self.disk = Disk::new(log, self.load, Time(0));
         (self.task, self.disk_rests_until) = (None, None);

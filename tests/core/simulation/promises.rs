@@ -40,6 +40,8 @@ impl World {
             if other != follower || !hears_follower {
                 if is_noticed {
                     self.drop_connection(other, leader);
+                    self.network
+                        .reject((other, leader), Time(self.now.0 + alone_us));
                 }
                 self.set_link(0, (leader, other), true);
             }

@@ -27,6 +27,7 @@ use crate::simulation::{
     bugs::{PlantedBug, READ_LATE_US},
     core::{CLUSTER_ID, Core},
     coverage::Mark,
+    files::File,
     world::{Event, OLD_NODE, World},
 };
 
@@ -42,14 +43,15 @@ const SLOW_SYNC_US: std::ops::Range<u64> = 50_000..2_000_000;
 impl World {
     pub fn start(&mut self, id: NodeId) {
         let (time, seed) = (self.now, self.rng.random());
-        let options = self.options(id);
         let controllers = self.plan.controllers;
         let accepts_any = self.plan.has(PlantedBug::WrongDiskAccepted);
         self.change_release(id);
-        let node = self.node(id);
-        if node.core.is_some() {
+        if self.node(id).core.is_some() {
             return;
         }
+        let file = self.draw_file(id);
+        let options = self.options(id, file);
+        let node = self.node(id);
         node.dark = false;
         let synced_end = node.disk.log.synced_end();
         let found = if accepts_any {
@@ -96,9 +98,8 @@ impl World {
         }
     }
 
-    fn options(&self, id: NodeId) -> controller::Options {
+    fn options(&self, id: NodeId, file: File) -> controller::Options {
         let plan = &self.plan;
-        let dynamic = plan.voters_in_log;
         let voters = self.node_ids().into_iter().map(|id| (id, endpoint(id)));
         let mut bootstrap = metadata::activation::default_bootstrap(plan.metadata_version);
         let setting = |number| ConfigRecord {
@@ -126,12 +127,12 @@ impl World {
                 high_watermark_delay_ms: raft::HIGH_WATERMARK_DELAY_MS,
                 bootstrap_servers: voters
                     .clone()
-                    .filter(|_| dynamic)
+                    .filter(|_| file != File::Voters)
                     .map(|(_, it)| it)
                     .collect(),
-                auto_join: dynamic,
+                auto_join: plan.voters_in_log,
             },
-            voters: VoterSet::new(voters.filter(|_| !dynamic).collect()),
+            voters: VoterSet::new(voters.filter(|_| file != File::BootstrapServers).collect()),
             metadata: metadata::Options {
                 node_id: id,
                 voter_ids: self.node_ids().into_iter().collect(),
@@ -249,6 +250,7 @@ impl World {
             }
             DiskJob::InstallSnapshot { .. } => self.node(id).download = None,
             DiskJob::SaveQuorumState(_)
+            | DiskJob::NoteLeader(_)
             | DiskJob::ReplyFetch { .. }
             | DiskJob::DropPrefix { .. } => {}
         }
@@ -306,7 +308,7 @@ impl World {
             .hung_until
             .map_or(0, |until| until.0.saturating_sub(now.0));
         let us = match task {
-            Task::Job(DiskJob::Append(_)) => return 0,
+            Task::Job(DiskJob::Append(_) | DiskJob::NoteLeader(_)) => return 0,
             Task::Job(DiskJob::SaveQuorumState(_)) if is_slow => {
                 self.rng.random_range(SLOW_SYNC_US)
             }
@@ -619,6 +621,6 @@ impl Io for NodeIo<'_> {
     }
 
     fn fail(&mut self, reason: String) {
-        self.world.restart_as_another_replica(self.id, &reason);
+        self.world.restart_after_failure(self.id, &reason);
     }
 }

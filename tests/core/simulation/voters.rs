@@ -142,9 +142,12 @@ impl World {
     }
 
     /// A node that has lost records ends when it learns that the voters are in the log. Its next start takes a new
-    /// directory id.
-    pub fn restart_as_another_replica(&mut self, id: NodeId, reason: &str) {
-        let is_expected = self.plan.voters_in_log && reason.contains("give it a new directory id");
+    /// directory id. A static voter with a blank disk ends if its file does not list the voters.
+    pub fn restart_after_failure(&mut self, id: NodeId, reason: &str) {
+        let is_expected = match self.nodes[&id].lacks_voters {
+            true => reason.contains("Copy controller.quorum.voters"),
+            false => self.plan.voters_in_log && reason.contains("give it a new directory id"),
+        };
         assert!(is_expected, "node {id} gave up: {reason}");
         self.kill(id);
         self.after(REPAIR_US, Event::Start(id));

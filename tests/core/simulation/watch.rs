@@ -9,7 +9,7 @@ use kraftd::{
     protocol::{
         BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
     },
-    raft::{Raft, Role},
+    raft::{LeaderLossCause, Raft, Role},
     time::Time,
 };
 
@@ -161,6 +161,9 @@ impl World {
     fn watch_candidate(&mut self, id: NodeId) {
         let node = &self.nodes[&id];
         let Some(raft) = node.raft() else { return };
+        if raft.leader_loss() == Some(LeaderLossCause::Silent) {
+            self.coverage.reach(Mark::LeaderSilent);
+        }
         let followed = node.watch.followed;
         let (epoch, leader) = (raft.epoch(), raft.quorum_state().leader);
         if let (Role::Candidate(_), Some((before, leader))) = (raft.role(), followed)

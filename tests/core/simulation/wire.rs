@@ -45,10 +45,7 @@ impl World {
             self.coverage.reach(Mark::SentToWrongName);
         }
         match reached {
-            Some(reached) => {
-                self.watch_for_silence(asker, reached, &request);
-                self.transmit(asker, reached, request, timeout_ms);
-            }
+            Some(reached) => self.transmit(asker, reached, request, timeout_ms),
             None => {
                 let outcome = Err(SendError::Disconnected);
                 let to_us = Event::Answer {
@@ -66,8 +63,9 @@ impl World {
         let encoded = request.encode(&mut writer, asker.version);
         let runs = self.nodes.get(&to).is_some_and(|node| node.core.is_some());
         let (error, us) = match encoded {
+            _ if self.network.rejects((asker.node, to), self.now) => (SendError::Refused, 0),
             // Only a running process can say which versions it serves.
-            Err(_) if !runs => (SendError::Disconnected, 0),
+            Err(_) if !runs => (SendError::Refused, 0),
             Err(_) => (SendError::UnsupportedVersion, 0),
             Ok(()) => (SendError::TimedOut, timeout_ms * 1000),
         };
@@ -126,7 +124,7 @@ impl World {
         if node.core.is_none() {
             // The host is up but the process is not, so the connection is refused.
             if !node.dark {
-                let outcome = Err(SendError::Disconnected);
+                let outcome = Err(SendError::Refused);
                 self.deliver_answer(to, from, outcome);
             }
             return;

@@ -56,11 +56,6 @@ pub enum Event {
         from: NodeId,
         outcome: Result<Response, SendError>,
     },
-    /// The response to a Fetch would be late now.
-    Late {
-        of: Asker,
-        reached: NodeId,
-    },
     Disconnect {
         node: NodeId,
         life: u64,
@@ -149,6 +144,11 @@ pub enum Event {
     /// A busy process is free for its next input.
     Free(NodeId),
     Start(NodeId),
+    /// The operator has noticed a wrong file.
+    Restart {
+        node: NodeId,
+        life: u64,
+    },
     Client(NodeId),
     Propose,
     RemoveVoter,
@@ -370,7 +370,6 @@ impl World {
                 true => self.on_answer(to, outcome),
                 false => self.on_client_answer(to, from, outcome),
             },
-            Event::Late { of, reached } => self.on_late(of, reached),
             Event::Disconnect { node, life, peer } => {
                 self.with(node, life, |core, now| core.on_disconnect(now, peer));
             }
@@ -425,6 +424,7 @@ impl World {
             }
             Event::Free(node) => self.on_free(node),
             Event::Start(node) => self.start(node),
+            Event::Restart { node, life } => self.restart(node, life),
             Event::Client(client) => {
                 let is_admin = matches!(self.clients[&client].client, Client::Admin(_));
                 if !(is_admin && self.rested_at.is_some()) {

@@ -24,11 +24,11 @@ use testing::{
     requests,
 };
 
-/// A silent leader is replaced after a fifth of this.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
+/// Twice the default, and twice the request timeout.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[test]
-fn a_hanging_leader_is_replaced_long_before_the_fetch_timeout() {
+fn a_hanging_leader_is_replaced_after_the_fetch_timeout() {
     let sites = quorum();
     for site in &sites {
         let timeout_ms = FETCH_TIMEOUT.as_millis().to_string();
@@ -44,7 +44,7 @@ fn a_hanging_leader_is_replaced_long_before_the_fetch_timeout() {
 
     // A pause that is shorter costs no election.
     nodes[leader].signal(Signal::STOP);
-    thread::sleep(FETCH_TIMEOUT / 10);
+    thread::sleep(FETCH_TIMEOUT / 2);
     nodes[leader].signal(Signal::CONT);
     thread::sleep(Duration::from_secs(1));
     assert_eq!(times_leader(&sites), before, "the leader remains");
@@ -52,7 +52,8 @@ fn a_hanging_leader_is_replaced_long_before_the_fetch_timeout() {
     nodes[leader].signal(Signal::STOP);
     let start = Instant::now();
     wait_for_leader(&sites, &others, &before);
-    assert!(start.elapsed() < FETCH_TIMEOUT / 2, "{:?}", start.elapsed());
+    let (took, expected) = (start.elapsed(), FETCH_TIMEOUT * 3 / 4..FETCH_TIMEOUT * 2);
+    assert!(expected.contains(&took), "{took:?}");
 }
 
 /// Mounts the node's disk, and formats it.

@@ -22,3 +22,4 @@ mod sockets;
 mod threads;
 mod unread;
 mod voter_addresses;
+mod voter_list;

@@ -314,11 +314,15 @@ impl MemoryLog {
         self.rotten.clear();
     }
 
-    /// Makes the node a new replica, which has promised nothing, and whose log reaches `end`.
+    /// Makes the node a new replica, whose log reaches `end`, as `VoterState::take_directory_id` does.
     fn become_new_replica(&mut self, end: OffsetAndEpoch) {
         self.saved = QuorumState {
             voters: mem::take(&mut self.saved.voters),
             origin: self.saved.origin,
+            standing: match self.saved.standing {
+                Standing::Amnesiac(_) => Standing::Sound,
+                Standing::Sound | Standing::Blank | Standing::FoundedAgain => Standing::Blank,
+            },
             ..Default::default()
         };
         self.acknowledged = end;

@@ -436,7 +436,7 @@ impl Quorum {
                     let versions = &apis::find(request.api_key()).expect("served").versions;
                     self.deliver(to, *versions.end(), request, Some((from, id)));
                 } else {
-                    let outcome = Err(SendError::Disconnected);
+                    let outcome = Err(SendError::Refused);
                     self.in_transit.push_back(Transit::Answer {
                         from: to,
                         to: from,

@@ -1,16 +1,11 @@
 //! An open connection to a peer.
 
-use std::{
-    io,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::{io, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
+    sync::Notify,
     task::spawn_blocking,
     time::Instant,
 };
@@ -45,8 +40,8 @@ const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 pub struct Connection {
     stream: Stream,
     received: BytesMut,
-    /// Whether a part of the response to the last request has arrived.
-    is_answering: Arc<AtomicBool>,
+    /// Notified when a part of a response has arrived, and more must follow.
+    parts: Arc<Notify>,
     next_correlation_id: i32,
     served: Vec<ApiVersion>,
     traffic: Arc<Traffic>,
@@ -64,6 +59,7 @@ impl Connection {
     /// Finds out what the peer serves, and authenticates if the controllers use SASL.
     pub async fn open(
         stream: Stream,
+        parts: Arc<Notify>,
         context: &LinkContext,
         client_id: &str,
     ) -> Result<Connection, Failure> {
@@ -71,7 +67,7 @@ impl Connection {
         let mut connection = Connection {
             stream,
             received: BytesMut::new(),
-            is_answering: Arc::default(),
+            parts,
             next_correlation_id: 0,
             served: Vec::new(),
             traffic: context.traffic.clone(),
@@ -129,11 +125,6 @@ impl Connection {
         self.call(request, version, client_id).await
     }
 
-    /// See [`Watched::is_answering`](super::silence::Watched::is_answering).
-    pub fn is_answering(&self) -> Arc<AtomicBool> {
-        self.is_answering.clone()
-    }
-
     /// Waits until the peer closes the connection or sends data without a request.
     pub async fn closed(&mut self) {
         let _read = self.stream.read_buf(&mut self.received).await;
@@ -185,7 +176,6 @@ impl Connection {
             encoded => encoded?,
         };
         let message = frame::frame(&message);
-        self.is_answering.store(false, Ordering::Relaxed);
         self.stream.write_all(&message).await?;
         self.stream.flush().await?;
         self.traffic.sent(message.len());
@@ -209,11 +199,13 @@ impl Connection {
             if let Some(frame) = frame::split(&mut self.received, MAX_RESPONSE_BYTES)? {
                 return Ok(frame);
             }
+            if !self.received.is_empty() {
+                self.parts.notify_one();
+            }
             frame::make_room(&mut self.received);
             if self.stream.read_buf(&mut self.received).await? == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
-            self.is_answering.store(true, Ordering::Relaxed);
         }
     }
 }

@@ -74,6 +74,9 @@ impl Failure {
     /// Returns the error that the core gets.
     pub fn send_error(&self) -> SendError {
         match self {
+            Failure::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                SendError::Refused
+            }
             Failure::UnknownName(_)
             | Failure::Io(_)
             | Failure::Unanswered(_)

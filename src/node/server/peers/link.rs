@@ -2,7 +2,7 @@
 
 use std::{
     collections::VecDeque,
-    future, io, mem,
+    io, mem,
     net::SocketAddr,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -13,15 +13,14 @@ use std::{
 
 use tokio::{
     net::{TcpStream, lookup_host},
-    sync::mpsc,
+    sync::{Notify, mpsc},
     task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
 use tracing::info;
 
 use super::{
-    LinkContext, PeerAddress, connection::Connection, delay::Delay, failure::Failure,
-    silence::Watched,
+    LinkContext, PeerAddress, connection::Connection, failure::Failure, patience::unless_silent,
 };
 use crate::{
     controller::RequestId,
@@ -44,7 +43,7 @@ const NEXT_BOOTSTRAP_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 /// What a link is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
-    /// Fetch, FetchSnapshot and UpdateRaftVoter. If the peer closes this connection, the leader may have failed.
+    /// What a follower asks of its leader. If the peer closes this connection, the leader may have failed.
     Replication,
     /// Everything else.
     Election,
@@ -117,9 +116,12 @@ pub struct Link {
     known: Arc<KnownPeer>,
     /// The address of the last connection.
     connected_to: Option<SocketAddr>,
+    /// The address at which the peer has last answered a request.
+    answered_at: Option<SocketAddr>,
     /// When the last connection was opened.
     connected_at: Instant,
-    delay: Delay,
+    /// Notified when a part of a response has arrived.
+    parts: Arc<Notify>,
     /// The running lookup of the name, which saves its result in `known`. It may take longer than a request.
     lookup: Option<JoinHandle<io::Result<()>>>,
 }
@@ -170,8 +172,9 @@ impl Link {
             context,
             known,
             connected_to: None,
+            answered_at: None,
             connected_at: Instant::now(),
-            delay: Delay::default(),
+            parts: Arc::default(),
             lookup: None,
         }
     }
@@ -255,37 +258,19 @@ impl Link {
             peer_responses,
             ..
         } = &*context;
-        let held = held(request);
-        let limit = context.request_timeout + held;
-        // A follower sends no Fetch while it waits for the response to an UpdateRaftVoter.
-        let is_watched = !held.is_zero() || matches!(request, Request::UpdateRaftVoter(_));
-        let watched = connection.as_ref().filter(|_| is_watched);
-        let watched = watched
-            .zip(self.connected_to)
-            .map(|(open, address)| Watched {
-                peer: self.address.clone(),
-                address,
-                client_id: self.client_id.clone(),
-                held,
-                delay: self.delay.usual(),
-                is_answering: open.is_answering(),
-            });
-        let silence = async {
-            match watched {
-                Some(watched) => watched.watch(&context).await,
-                None => future::pending().await,
+        let limit = context.request_timeout + held(request);
+        let (peer, parts) = (self.address.id, self.parts.clone());
+        let report = || {
+            if let Some(peer) = peer.node() {
+                context.inbox.push(Input::PartialResponse { peer });
             }
         };
-        let begun = Instant::now();
-        let attempt = tokio::select! {
-            biased;
-            attempt = timeout(limit, self.attempt(connection, request, limit)) => attempt,
-            never = silence => match never {},
-        };
-        let (peer, now_ms) = (self.address.id, clock.now().wall_clock_ms);
+        let attempt = self.attempt(connection, request, limit);
+        let attempt = unless_silent(attempt, &parts, limit, report).await;
+        let now_ms = clock.now().wall_clock_ms;
         let failure = match attempt.unwrap_or(Err(Failure::TimedOut(limit))) {
             Ok(response) => {
-                self.delay.on_response(begun.elapsed(), held);
+                self.answered_at = self.connected_to;
                 peer_responses.answered(peer, now_ms, request, &response);
                 self.reached();
                 let has_not_helped = matches!(peer, Peer::Bootstrap(_))
@@ -393,7 +378,8 @@ impl Link {
             Some(tls) => tls.connect(socket, &self.address.host).await?,
             None => Stream::Plain(socket),
         };
-        let connection = Connection::open(stream, &self.context, &self.client_id).await?;
+        let connection =
+            Connection::open(stream, self.parts.clone(), &self.context, &self.client_id).await?;
         self.connected_at = Instant::now();
         // Without SASL, a new connection does not show that the peer serves this node.
         if self.context.login.is_some() || !self.known.refuses_requests.load(Ordering::Relaxed) {
@@ -408,14 +394,15 @@ impl Link {
         let share = self.context.request_timeout / (addresses.len().max(1) as u32);
         let mut failure = Failure::TimedOut(share);
         for address in addresses {
-            let begun = Instant::now();
-            match timeout(share, TcpStream::connect(address)).await {
-                Ok(Ok(stream)) => {
-                    self.delay.on_connected(begun.elapsed());
-                    return Ok(stream);
-                }
-                Ok(Err(error)) => failure = error.into(),
-                Err(_elapsed) => {}
+            let newest = match timeout(share, TcpStream::connect(address)).await {
+                Ok(Ok(stream)) => return Ok(stream),
+                Ok(Err(error)) => error.into(),
+                Err(_elapsed) => Failure::TimedOut(share),
+            };
+            // The peer may never have listened at its other addresses, so a refusal there proves nothing.
+            let answered_at = self.answered_at.filter(|it| addresses.contains(it));
+            if answered_at.map_or(!matches!(newest, Failure::TimedOut(_)), |it| it == *address) {
+                failure = newest;
             }
             self.known.try_last(*address);
         }

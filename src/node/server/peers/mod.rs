@@ -11,10 +11,9 @@
 //! leader.
 
 mod connection;
-mod delay;
 mod failure;
 mod link;
-mod silence;
+mod patience;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
@@ -31,7 +30,7 @@ use crate::{
         NodeId,
         api::{ApiKey, Request},
     },
-    raft::{Peer, SendError},
+    raft::{self, Peer, SendError},
     security::sasl::Login,
 };
 
@@ -143,7 +142,11 @@ impl Peers {
                 outcome: Err(SendError::Disconnected),
             });
         };
+        let checks_leader =
+            matches!(id, RequestId::Raft(id) if id.purpose == raft::Purpose::CheckLeader);
         let link = match request.api_key() {
+            // This link has just lost its connection. That of the other one may be broken, too, without a sign.
+            _ if checks_leader => &links.replication,
             // UpdateRaftVoter blocks the next Fetch, so it must not queue on the election link.
             ApiKey::FETCH | ApiKey::FETCH_SNAPSHOT | ApiKey::UPDATE_RAFT_VOTER => {
                 &links.replication

@@ -24,6 +24,9 @@ const BUGS: &[(&str, &str)] = &[
     ),
     ("SilenceDenies", "static_voter_at_new_address"),
     ("NamesakeCounts", "broker_with_a_voters_id"),
+    ("NewcomerTrusted", "blank_without_voter_list"),
+    ("ResetIsProof", "leader_reset"),
+    ("RivalNotAsked", "slow_saves"),
 ];
 
 #[test]

@@ -155,7 +155,7 @@ impl History {
             22 => "repeat".to_owned(),
             23 => format!("disconnect {from} {to}"),
             24 => return self.confuse_names(from, to),
-            25..27 => format!("silent {from} {to}"),
+            25..27 => format!("reject {from} {to}"),
             _ => "free".to_owned(),
         };
         Some(line)

@@ -47,6 +47,7 @@ impl Io for NodeIo<'_> {
                 world.add_line(id, format!("installs snapshot {}", text::place(*snapshot)));
                 syncs = true;
             }
+            DiskJob::NoteLeader(_) => world.add_line(id, "notes the leader".to_owned()),
             DiskJob::ReplyFetch { .. }
             | DiskJob::WriteSnapshotChunk { .. }
             | DiskJob::DropPrefix { .. } => {}
@@ -319,7 +320,7 @@ impl World {
                         raft.on_request(now, token, version, "CONTROLLER", request)
                     });
                 } else if !node.dark {
-                    self.fail(from, id, to, SendError::Disconnected);
+                    self.fail(from, id, to, SendError::Refused);
                 }
             }
             Content::Answer(outcome) if !is_late && self.nodes.contains_key(&to) => {

@@ -107,6 +107,7 @@ pub fn request(request: &Request) -> String {
 pub fn answer(outcome: &Result<Response, SendError>) -> String {
     let response = match outcome {
         Err(SendError::Disconnected) => return "connection closed".to_owned(),
+        Err(SendError::Refused) => return "connection refused".to_owned(),
         Err(SendError::TimedOut) => return "no answer in time".to_owned(),
         Err(SendError::UnsupportedVersion) => return "a version it does not serve".to_owned(),
         Ok(response) => response,

@@ -365,7 +365,7 @@ impl World {
             .retain(|(_, name), _| *name <= FIRST_BOOTSTRAP_SERVER);
     }
 
-    pub fn disconnect(&mut self, peer: NodeId, id: NodeId) {
+    fn fail_requests(&mut self, peer: NodeId, id: NodeId, error: SendError) {
         let pending = self.node(id).pending.iter();
         let broken: Vec<RequestId> = pending
             .filter(|(_, (to, _))| *to == peer)
@@ -373,16 +373,22 @@ impl World {
             .collect();
         for request in broken {
             self.node(id).pending.remove(&request);
-            let outcome = Err(SendError::Disconnected);
+            let outcome = Err(error);
             self.with(id, |raft, now| {
                 raft.on_response(now, peer.into(), request, outcome)
             });
         }
+    }
+
+    pub fn disconnect(&mut self, peer: NodeId, id: NodeId) {
+        self.fail_requests(peer, id, SendError::Disconnected);
         self.with(id, |raft, now| raft.on_disconnect(now, peer));
     }
 
-    pub fn silence(&mut self, peer: NodeId, id: NodeId) {
-        self.with(id, |raft, now| raft.on_silence(now, peer));
+    /// Closes the connection of a node to a peer, and refuses its next one, as a firewall does.
+    pub fn reject(&mut self, peer: NodeId, id: NodeId) {
+        self.disconnect(peer, id);
+        self.fail_requests(peer, id, SendError::Refused);
     }
 
     fn stop(&mut self, id: NodeId) {
@@ -397,6 +403,7 @@ impl World {
         });
         let node = self.node(id);
         node.raft = None;
+        node.disk = Disk::new(std::mem::take(&mut node.disk.log), load, Time(0));
         node.askers.clear();
         node.pending.clear();
         node.ahead_us = 0;
