@@ -21,7 +21,7 @@ use support::{
     quantile, requests,
 };
 use testing::{
-    busy_cluster::{BusyCluster, TOPIC, is_balanced, is_fenced, is_in_sync},
+    busy_cluster::{BusyCluster, TOPIC, is_fenced, is_in_sync},
     pulse::Gaps,
 };
 
@@ -212,13 +212,6 @@ impl Run {
         self.note("rolling restart: whole time", ended - begun);
         let gap = self.busy.gap();
         self.note_gaps("rolling restart", gap);
-        // Java's controller would take up to five minutes.
-        if self.kind == Kind::Kraftd {
-            self.busy.watcher.until("preferred leaders", is_balanced);
-            self.note("after a rolling restart: leaders balanced", ended.elapsed());
-            let gap = self.busy.gap();
-            self.note_gaps("after a rolling restart", gap);
-        }
     }
 
     /// Starts a broker, and waits until it is in all ISRs. Returns for how long its registration was refused.

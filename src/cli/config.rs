@@ -84,7 +84,7 @@ fn default_line(key: &str, kafkas_default: &str) -> String {
         "controller.quorum.append.linger.ms" => "0",
         "leader.imbalance.check.interval.seconds" => {
             return format!(
-                "# {key} is not set: leaders return every 300 seconds, and soon after a graceful restart"
+                "# {key} is not set: leaders return every 300 seconds, and soon after a maintenance, drain or rebalance"
             );
         }
         _ => kafkas_default,

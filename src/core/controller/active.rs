@@ -418,12 +418,7 @@ impl Controller {
             Task::ElectMissingLeaders => periodic::elect_missing_leaders,
             Task::RemoveExpiredTokens => delegation_tokens::remove_expired,
             Task::HandOverLeaders => maintenance::hand_over,
-            Task::ReturnLeadersEarly => {
-                let restarted = self.processes.restarted(now.time);
-                let run =
-                    |state: &State, cx: &mut Cx| Ok(balance::return_early(state, cx, &restarted));
-                return Ok(self.operate(now, 0, None, run)?.0);
-            }
+            Task::ReturnLeadersEarly => balance::return_after_wishes,
             Task::MoveReplicas => {
                 let (job, _) =
                     self.operate(now, 0, None, |state, cx| Ok(mover::step(state, cx)))?;

@@ -51,7 +51,7 @@ pub(super) enum Task {
     WriteNoOp,
     /// Returns all partitions to their preferred leaders.
     BalanceLeaders,
-    /// Returns their partitions to brokers that were restarted gracefully.
+    /// Returns their partitions to brokers whose maintenance, drain or rebalance has ended.
     ReturnLeadersEarly,
     /// Holds the clean elections that the previous controller has left. It runs once.
     FinishElections,

@@ -239,7 +239,7 @@ broker_keys! {
     "kafka.metrics.polling.interval.secs" Int Some("10"), AtLeast(1), ReadOnly, JavaController;
     "kafka.metrics.reporters" List Some(""), Parts, ReadOnly, JavaController;
     "leader.imbalance.check.interval.seconds" Long Some("300"), AtLeast(1), ReadOnly, Controller,
-        "How often all preferred replicas become leaders again. If it is not set, a broker also gets its partitions soon after a graceful restart.";
+        "How often all preferred replicas become leaders again. If it is not set, a broker also gets its partitions soon after a maintenance, drain or rebalance.";
     "listener.security.protocol.map" String Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), Anything, PerBroker, Controller,
         "The security protocol of each listener. kraftd serves all four.";
     "listeners" List Some("PLAINTEXT://:9092"), NonEmptyParts, PerBroker, Controller,

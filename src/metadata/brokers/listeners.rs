@@ -87,11 +87,6 @@ impl Listener {
         self.last_address.filter(|_| self.is_current)
     }
 
-    /// Whether it has answered the last greeting or visit.
-    pub fn answers(&self) -> bool {
-        self.is_current && self.retry_ms == RETRY_MS.0
-    }
-
     /// Whether it has answered, or has failed a probe that began at `since` or later.
     pub fn is_known_since(&self, since: Time) -> bool {
         self.is_current || self.concluded_at >= Some(since)
@@ -147,8 +142,7 @@ impl Listener {
         if is_long && !was_long {
             tracing::info!(
                 "Listener {name:?} of broker {id} does not answer this controller at {:?}, port {}. If none of its listeners \
-                 does, this controller notices a crash of the broker only after broker.session.timeout.ms. Unless all do, \
-                 the restarted broker gets its partitions back only at the periodic check.",
+                 does, this controller notices a crash of the broker only after broker.session.timeout.ms.",
                 probe.host,
                 probe.port
             );

@@ -24,7 +24,7 @@ use super::{
     detection::{Detection, Detections},
     listeners::{Listener, Probe, ProbeKind, ProbeResult},
 };
-use crate::{metadata::partitions::balance::DEFAULT_INTERVAL_MS, time::Time};
+use crate::time::Time;
 
 /// Further listeners of a broker are not probed.
 const MAX_LISTENERS: usize = 8;
@@ -82,8 +82,6 @@ struct Process {
     is_fenced: bool,
     connections: usize,
     was_closed_here: bool,
-    /// Whether its predecessor ended with a controlled shutdown, and it has not been fenced since its start.
-    is_graceful_restart: bool,
     /// No check begins before this time.
     checks_from: Time,
     listeners: Vec<Listener>,
@@ -125,9 +123,8 @@ impl Processes {
                 Some(it) if it.epoch != broker.epoch => self.forget((id, it.epoch)),
                 Some(_) | None => {}
             }
-            let new = || Process::new(broker, previous.is_some_and(|it| it.in_controlled_shutdown));
+            let new = || Process::new(broker);
             let process = self.processes.entry((id, broker.epoch)).or_insert_with(new);
-            process.is_graceful_restart &= process.is_fenced || !broker.fenced;
             process.is_fenced = broker.fenced;
             process.was_closed_here &= !has_new_role;
             self.plan(now, (id, broker.epoch));
@@ -223,20 +220,9 @@ impl Processes {
             .is_some_and(|it| it.connections > 0)
     }
 
-    /// Returns the processes that have lately begun after a controlled shutdown, and that answer at all their
-    /// listeners.
-    pub fn restarted(&self, now: Time) -> Vec<Session> {
-        let is_recent = |since| now.ms_since(since) < DEFAULT_INTERVAL_MS;
-        let restarted = self.unfenced().filter(|((id, _), it)| {
-            let answering = it.listeners.iter().filter(|it| it.answers()).count();
-            it.is_graceful_restart
-                && it.listens_since.is_some_and(is_recent)
-                && self
-                    .brokers
-                    .get(*id)
-                    .is_some_and(|it| it.endpoints.len() == answering)
-        });
-        restarted.map(|(session, _)| session).collect()
+    #[deprecated = "a restart brings no leaders back early, so this list is empty"]
+    pub fn restarted(&self, _now: Time) -> Vec<Session> {
+        Vec::new()
     }
 
     /// Returns for each unfenced broker whether a check could prove its death now.
@@ -294,13 +280,12 @@ impl Processes {
 }
 
 impl Process {
-    fn new(broker: &Broker, is_graceful_restart: bool) -> Process {
+    fn new(broker: &Broker) -> Process {
         let endpoints = broker.endpoints.iter().take(MAX_LISTENERS);
         Process {
             is_fenced: broker.fenced,
             connections: 0,
             was_closed_here: false,
-            is_graceful_restart,
             checks_from: Time(0),
             listeners: endpoints.map(Listener::new).collect(),
             listens_since: None,

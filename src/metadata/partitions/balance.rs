@@ -1,13 +1,9 @@
 //! Returns partitions to their preferred leaders by itself (`auto.leader.rebalance.enable`).
 //!
-//! As in Kafka, all of them return every five minutes. A broker that stays in sync gets its own earlier if it was
-//! [restarted gracefully](crate::metadata::brokers::processes::Processes::restarted), or if an operator's maintenance,
-//! drain or rebalance has ended.
+//! As in Kafka, all of them return every five minutes. A broker that stays in sync gets its own earlier only if an
+//! operator's maintenance, drain or rebalance has ended. The controller cannot know whether clients reach a broker.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    mem,
-};
+use std::{collections::BTreeMap, mem};
 
 use super::{
     election::Election,
@@ -23,7 +19,7 @@ use crate::{
 
 /// Kafka's default for `leader.imbalance.check.interval.seconds`.
 pub const DEFAULT_INTERVAL_MS: u64 = 300_000;
-/// How often [`return_early`] must run.
+/// How often the controller looks for brokers that may get their partitions early.
 pub const EARLY_INTERVAL_MS: u64 = 1_000;
 /// How long a broker must have been in all its ISRs.
 const SETTLE_MS: u64 = 9_000;
@@ -34,8 +30,6 @@ pub(crate) struct Returning {
     /// The processes whose partitions return when the operator's wish has ended, unless they are fenced after that.
     after_wish: BTreeMap<NodeId, BrokerEpoch>,
     in_sync_since: BTreeMap<Session, Time>,
-    /// The restarted brokers that have got their partitions.
-    served: BTreeSet<Session>,
 }
 
 /// Returns all partitions that can return. The response is true if there may be more.
@@ -47,10 +41,15 @@ pub fn return_all(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     return_to(state, cx, state.brokers.iter().map(|(id, _)| id))
 }
 
-/// Returns their partitions to the brokers that have settled, once for each restart or wish. They return together,
+#[deprecated = "a restart brings no leaders back early, so the last argument has no effect"]
+pub fn return_early(state: &State, cx: &mut Cx<'_>, _restarted: &[Session]) -> Outcome<bool> {
+    return_after_wishes(state, cx)
+}
+
+/// Returns their partitions to the brokers that have settled, once for each wish. They return together,
 /// because each change of leaders can stall a producer for a second. The response is true if there may be more.
-pub fn return_early(state: &State, cx: &mut Cx<'_>, restarted: &[Session]) -> Outcome<bool> {
-    let settled = cx.leader.returning.settled(state, cx.now.time, restarted);
+pub(crate) fn return_after_wishes(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
+    let settled = cx.leader.returning.settled(state, cx.now.time);
     let outcome = return_to(state, cx, settled.iter().map(|(id, _)| *id));
     if !outcome.records.is_empty() {
         let partitions = counted(outcome.records.len(), "partition");
@@ -59,7 +58,6 @@ pub fn return_early(state: &State, cx: &mut Cx<'_>, restarted: &[Session]) -> Ou
     if !outcome.response {
         for session in settled {
             cx.leader.returning.after_wish.remove(&session.0);
-            cx.leader.returning.served.insert(session);
         }
     }
     outcome
@@ -73,17 +71,12 @@ impl Returning {
     }
 
     /// Notes which of the waiting brokers are in sync, and returns those that have been for long enough.
-    fn settled(&mut self, state: &State, now: Time, restarted: &[Session]) -> Vec<Session> {
-        self.served.retain(|it| restarted.contains(it));
-        let unserved = restarted
-            .iter()
-            .copied()
-            .filter(|it| !self.served.contains(it));
+    fn settled(&mut self, state: &State, now: Time) -> Vec<Session> {
         self.after_wish
             .retain(|id, epoch| has_wish(state, *id) || is_active(state, (*id, *epoch)));
         let wished = self.after_wish.iter().map(|(id, epoch)| (*id, *epoch));
         let released = wished.filter(|(id, _)| !has_wish(state, *id));
-        let in_sync = unserved.chain(released).filter(|it| is_in_sync(state, *it));
+        let in_sync = released.filter(|it| is_in_sync(state, *it));
         let before = mem::take(&mut self.in_sync_since);
         self.in_sync_since = in_sync
             .map(|it| (it, *before.get(&it).unwrap_or(&now)))
