@@ -8,6 +8,7 @@ mod controller {
     mod empty_brokers;
     pub mod envelope;
     mod fencing;
+    mod first_sessions;
     mod limits;
     mod many_brokers;
     mod measurements;

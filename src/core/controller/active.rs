@@ -172,6 +172,7 @@ impl Controller {
             leaving: HeldHeartbeats::default(),
             periodic: Periodic::new(self.options.periodic, session_timeout_ms, now),
         });
+        self.begin_first_sessions(now);
         if let Err(error) = self.operate(now, 0, None, |_, _| Ok(activation)) {
             self.fail(format!("cannot become the active controller: {error}"));
         }

@@ -1,7 +1,7 @@
 //! Connects the evidence about the [processes](crate::metadata::brokers::processes) of brokers to the caller's sockets,
-//! and to the fencing.
+//! and to the fencing. Also tells the first sessions of brokers about fetches and elections.
 
-use std::mem::discriminant;
+use std::mem::{discriminant, take};
 
 use super::{Controller, Effect};
 use crate::{
@@ -11,10 +11,11 @@ use crate::{
         deaths::{Death, Doubt},
         detection::{self, Detection, Detections},
         fencing::{self, BROKERS_PER_EARLY_FENCING},
+        first_sessions::FirstSessions,
         listeners::{Probe, ProbeResult},
         processes::{ConnectionEvent, Verdict},
     },
-    protocol::api::Response,
+    protocol::{NodeId, api::Response},
     raft::{self, MAX_FETCH_SILENCE_MS, Token},
     time::Now,
 };
@@ -76,6 +77,40 @@ impl Controller {
                     detection::write(partition, &detections);
                 }
             }
+        }
+    }
+
+    /// Must be called when this controller has become active.
+    pub(super) fn begin_first_sessions(&mut self, now: Now) {
+        let length_ms = FirstSessions::length_ms(
+            self.options.metadata.session_timeout_ms,
+            self.options.raft.request_timeout_ms,
+        );
+        if let Some(active) = &mut self.active {
+            let brokers = &self.replayed.state().brokers;
+            active.leader.sessions.first = self.missed_brokers.next(brokers, now.time, length_ms);
+        }
+    }
+
+    /// Must be called at each change of the leader, before this controller drops its active state.
+    pub(super) fn remember_missed_brokers(&mut self, now: Now) {
+        if let Some(active) = &mut self.active {
+            self.missed_brokers = take(&mut active.leader.sessions.first);
+        }
+        let brokers = &self.replayed.state().brokers;
+        self.missed_brokers.on_leader_change(brokers, now.time);
+    }
+
+    /// Must be called for each Fetch of an authorized sender.
+    pub(super) fn note_fetch(&mut self, now: Now, id: NodeId) {
+        if let Some(active) = &mut self.active
+            && let Some(broker) = self.replayed.state().brokers.get(id)
+        {
+            active
+                .leader
+                .sessions
+                .first
+                .on_fetch((id, broker.epoch), now.time);
         }
     }
 

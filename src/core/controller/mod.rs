@@ -70,7 +70,10 @@ use crate::{
     metadata::{
         self, ApiError, State,
         access::Rules,
-        brokers::{detection, heartbeats::KnownBrokers, processes::Processes},
+        brokers::{
+            detection, first_sessions::FirstSessions, heartbeats::KnownBrokers,
+            processes::Processes,
+        },
         health::Health,
     },
     protocol::{
@@ -125,6 +128,8 @@ pub struct Controller {
     registration: Registration,
     rules: Rules,
     processes: Processes,
+    /// The first sessions as they were when this controller was last active.
+    missed_brokers: FirstSessions,
     /// What only the active controller has. It is dropped at the end of the epoch.
     active: Option<Active>,
     early_writes: EarlyWrites,
@@ -169,6 +174,7 @@ impl Controller {
             registration,
             rules,
             processes: Processes::default(),
+            missed_brokers: FirstSessions::default(),
             active: None,
             early_writes: EarlyWrites::default(),
             leader: None,
@@ -452,6 +458,7 @@ impl Controller {
                     self.append_waiting(now);
                 }
                 if let Request::Fetch(fetch) = &request {
+                    self.note_fetch(now, fetch.replica());
                     let topics = &self.replayed.state().topics;
                     self.raft
                         .before_fetch(fetch, |id| topics.has_replica_on(id));
@@ -665,6 +672,7 @@ impl Controller {
     }
 
     fn on_leader_change(&mut self, now: Now, leader: Option<NodeId>, epoch: Epoch) {
+        self.remember_missed_brokers(now);
         let was_active = self.active.take();
         if let Some(active) = was_active {
             let message = wrong_controller(leader);

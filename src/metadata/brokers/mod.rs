@@ -5,6 +5,7 @@ pub mod colocated;
 pub(crate) mod deaths;
 pub mod detection;
 pub mod fencing;
+pub(crate) mod first_sessions;
 pub mod heartbeats;
 pub mod listeners;
 pub mod processes;

@@ -29,11 +29,14 @@ pub fn register_broker(
     request: &BrokerRegistrationRequest,
 ) -> Result<Outcome<BrokerRegistrationResponse>, ApiError> {
     let id = request.broker_id;
+    let existing = state.brokers.get(id);
+    if let Some(known) = existing.filter(|it| it.incarnation_id != request.incarnation_id) {
+        cx.leader.sessions.first.on_successor((id, known.epoch));
+    }
     // The response has no field for the message.
     check(state, cx, request)
         .inspect_err(|error| tracing::info!("registration of broker {id} refused: {error}"))?;
     let version = state.metadata_version().unwrap_or(MetadataVersion::MINIMUM);
-    let existing = state.brokers.get(id);
     let same_life = existing.filter(|known| known.incarnation_id == request.incarnation_id);
     let log_dirs = match version.is_directory_assignment_supported() {
         true => request.log_dirs.clone(),

@@ -1,8 +1,8 @@
 //! Broker sessions: when the active controller has last had a heartbeat from each broker (`BrokerHeartbeatTracker`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::{Brokers, Session};
+use super::{Brokers, Session, first_sessions::FirstSessions};
 use crate::time::Time;
 
 /// The controller checks the sessions this many times in each timeout, as Kafka does.
@@ -15,7 +15,7 @@ pub(crate) struct Sessions {
     /// The time of the last heartbeat of each session.
     contacts: BTreeMap<Session, Time>,
     /// The sessions that began with the activation of this leader, and have had no heartbeat since.
-    awaited: BTreeSet<Session>,
+    pub first: FirstSessions,
     /// When the last of those brokers has sent its first heartbeat.
     last_arrival: Option<Time>,
     /// When this process last noted that it runs. If that was long ago, this process was paused, not the brokers.
@@ -28,10 +28,9 @@ impl Sessions {
     /// Returns the sessions of a new leader. Every unfenced broker starts with a full session timeout.
     pub fn activate(brokers: &Brokers, now: Time) -> Sessions {
         let unfenced = brokers.iter().filter(|(_, broker)| !broker.fenced);
-        let awaited = BTreeSet::from_iter(unfenced.map(|(id, it)| (id, it.epoch)));
         Sessions {
-            contacts: awaited.iter().map(|session| (*session, now)).collect(),
-            awaited,
+            contacts: unfenced.map(|(id, it)| ((id, it.epoch), now)).collect(),
+            first: FirstSessions::default(),
             last_arrival: None,
             last_check: Some(now),
             paused_at: None,
@@ -42,7 +41,8 @@ impl Sessions {
     pub fn on_contact(&mut self, session: Session, at: Time) {
         let last = self.contacts.entry(session).or_insert(at);
         *last = (*last).max(at);
-        if self.awaited.remove(&session) {
+        self.first.on_request(at);
+        if self.first.end(session) {
             self.last_arrival = self.last_arrival.max(Some(at));
         }
     }
@@ -76,22 +76,23 @@ impl Sessions {
         }
     }
 
-    /// Returns the session with the oldest heartbeat, if that is at least `timeout_ms` ago. While brokers still arrive
+    /// Returns the expired session with the oldest heartbeat. While brokers still arrive
     /// at this new leader, the others may wait for their TLS handshakes, so their sessions do not expire.
     pub(super) fn expired(&self, now: Time, timeout_ms: u64) -> Option<Session> {
         let are_arriving = self
             .last_arrival
             .is_some_and(|at| now.ms_since(at) < timeout_ms / CHECKS_PER_SESSION);
-        let contacts = self
-            .contacts
-            .iter()
-            .filter(|(it, _)| !(are_arriving && self.awaited.contains(it)));
-        let (session, last) = contacts.min_by_key(|(_, last)| **last)?;
-        (now.ms_since(*last) >= timeout_ms).then_some(*session)
+        let expired = self.contacts.iter().filter(|(session, last)| {
+            let has_timed_out = now.ms_since(**last) >= timeout_ms;
+            self.first
+                .is_over(**session, (now, timeout_ms), has_timed_out && !are_arriving)
+                .unwrap_or(has_timed_out)
+        });
+        expired.min_by_key(|(_, last)| **last).map(|(it, _)| *it)
     }
 
     pub fn end(&mut self, session: Session) {
         self.contacts.remove(&session);
-        self.awaited.remove(&session);
+        self.first.end(session);
     }
 }

@@ -614,6 +614,8 @@ impl Io for NodeIo<'_> {
         let (time, world) = (self.world.now, &mut *self.world);
         let node = world.node(self.id);
         let is_active = leader == Some(self.id);
+        let ended = node.watch.active_since.zip(Some(node.now(time).time));
+        node.watch.earlier_epochs.extend(ended);
         node.watch.active_since = is_active.then(|| node.now(time).time);
         node.watch.leaving = Default::default();
         node.watch.ended.clear();

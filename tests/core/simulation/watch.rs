@@ -51,6 +51,8 @@ pub struct Watch {
     pub was_asked_to_resign: bool,
     /// Since when it is the active controller.
     pub active_since: Option<Time>,
+    /// When each earlier time as the active controller began and ended.
+    pub earlier_epochs: Vec<(Time, Time)>,
     /// Since when it has had inputs without a long pause.
     awake_since: Time,
     last_input: Time,
@@ -295,11 +297,15 @@ impl World {
             return;
         };
         let begun = active_since.max(node.watch.awake_since);
-        let limit_ms = 2 * self.plan.session_timeout_ms + SLACK_MS;
+        let session_ms = self.plan.session_timeout_ms;
         let brokers = controller.stable_state().brokers.iter();
         for (broker, known) in brokers.filter(|(_, known)| !known.fenced) {
             let heard = node.heard.get(&(broker, known.epoch)).copied();
             let silent_ms = now.ms_since(heard.unwrap_or_default().max(begun));
+            let limit_ms = match heard > Some(active_since) {
+                true => 2 * session_ms + SLACK_MS,
+                false => self.first_session_ms() + session_ms + SLACK_MS,
+            };
             let is_excused = node.watch.ended.contains(&known.epoch)
                 || node.has_unanswered_heartbeat((broker, known.epoch));
             assert!(

@@ -1,0 +1,135 @@
+//! The brokers that have not sent a heartbeat to a new active controller yet.
+//!
+//! If the host of the previous controller has vanished, brokers wait there until their requests time out. A broker
+//! finds the new controller with a Fetch, and its heartbeats follow up to two of their timeouts later
+//! (`NodeToControllerRequestThread`). So its *first session* is long enough for the search, and a Fetch in that time
+//! puts off the fencing as a heartbeat does. Neither delays the registration of its next process.
+//!
+//! A controller that is elected again soon continues the first sessions of the brokers that it has missed. Otherwise
+//! repeated elections would keep a silent broker unfenced. Only the time in which it heard other brokers counts for
+//! that, because a controller that hears none may be out of reach.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use super::{Brokers, Session};
+use crate::time::Time;
+
+/// A broker may lose this many request timeouts in its search. It asks voters at random, also the one that is gone.
+const TIMEOUTS_PER_SEARCH: u64 = 4;
+/// Brokers fetch twice a second. In a longer gap between their requests, this controller may have been out of reach.
+const MAX_GAP: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(crate) struct FirstSessions {
+    length_ms: u64,
+    /// The last change of the leader. While this controller is active, that is its activation.
+    leader_changed_at: Time,
+    awaited: BTreeMap<Session, Sign>,
+    /// For how long this controller has heard brokers, in all its epochs together.
+    reachable_for: Duration,
+    last_request: Option<Time>,
+}
+
+/// What this controller has had from a broker in place of a heartbeat.
+#[derive(Clone, Copy)]
+struct Sign {
+    /// The value of `reachable_for` when the wait for this broker began.
+    missed_since: Duration,
+    last_fetch: Option<Time>,
+    /// Whether another process has asked to register. A Fetch does not say which process has sent it.
+    has_successor: bool,
+}
+
+impl FirstSessions {
+    /// Returns the length of a first session. `request_timeout_ms` is `controller.quorum.request.timeout.ms`.
+    pub fn length_ms(session_timeout_ms: u64, request_timeout_ms: u64) -> u64 {
+        session_timeout_ms.max(TIMEOUTS_PER_SEARCH * request_timeout_ms)
+    }
+
+    /// Returns the first sessions of the next epoch in which this controller is active.
+    pub fn next(&self, brokers: &Brokers, now: Time, length_ms: u64) -> FirstSessions {
+        let new = Sign {
+            missed_since: self.reachable_for,
+            last_fetch: None,
+            has_successor: false,
+        };
+        let sign = |session| {
+            let earlier = self.awaited.get(&session).copied();
+            (
+                session,
+                earlier.filter(|it| it.last_fetch.is_none()).unwrap_or(new),
+            )
+        };
+        let unfenced = brokers.iter().filter(|(_, it)| !it.fenced);
+        FirstSessions {
+            length_ms,
+            leader_changed_at: now,
+            awaited: unfenced.map(|(id, it)| sign((id, it.epoch))).collect(),
+            reachable_for: self.reachable_for,
+            last_request: None,
+        }
+    }
+
+    /// Forgets the brokers that the outgoing leader has fenced, or has had enough time to fence.
+    pub fn on_leader_change(&mut self, brokers: &Brokers, now: Time) {
+        let was_brief = now.ms_since(self.leader_changed_at) < 2 * self.length_ms;
+        self.awaited
+            .retain(|(id, _), _| was_brief && brokers.get(*id).is_some_and(|it| !it.fenced));
+        self.leader_changed_at = now;
+    }
+
+    /// Records that a request of any broker has arrived.
+    pub(super) fn on_request(&mut self, at: Time) {
+        let gap = self.last_request.map(|last| at - last);
+        self.reachable_for += gap.filter(|it| *it <= MAX_GAP).unwrap_or_default();
+        self.last_request = self.last_request.max(Some(at));
+    }
+
+    pub fn on_fetch(&mut self, session: Session, now: Time) {
+        self.on_request(now);
+        if self.lasts(now)
+            && let Some(sign) = self
+                .awaited
+                .get_mut(&session)
+                .filter(|it| !it.has_successor)
+        {
+            sign.last_fetch = Some(now);
+        }
+    }
+
+    /// Records that another process has asked to register. The session then ends no later than in Kafka.
+    pub(super) fn on_successor(&mut self, session: Session) {
+        if let Some(sign) = self.awaited.get_mut(&session) {
+            (sign.has_successor, sign.last_fetch) = (true, None);
+        }
+    }
+
+    /// Returns whether the broker was awaited.
+    pub(super) fn end(&mut self, session: Session) -> bool {
+        self.awaited.remove(&session).is_some()
+    }
+
+    /// Returns whether an awaited broker must be fenced, or `None` if it is not awaited. `has_timed_out` says whether
+    /// an ordinary session would have ended.
+    pub(super) fn is_over(
+        &self,
+        session: Session,
+        (now, timeout_ms): (Time, u64),
+        has_timed_out: bool,
+    ) -> Option<bool> {
+        let sign = self.awaited.get(&session)?;
+        let missed_for = self.reachable_for - sign.missed_since;
+        Some(match sign.last_fetch {
+            Some(at) => has_timed_out && now.ms_since(at) >= timeout_ms,
+            None if !self.lasts(now) => has_timed_out,
+            None => {
+                missed_for >= Duration::from_millis(self.length_ms)
+                    || has_timed_out && sign.has_successor
+            }
+        })
+    }
+
+    fn lasts(&self, now: Time) -> bool {
+        now.ms_since(self.leader_changed_at) < self.length_ms
+    }
+}

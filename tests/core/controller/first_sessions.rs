@@ -1,0 +1,115 @@
+//! When a new active controller fences brokers that have not sent it a heartbeat yet.
+
+use kraftd::protocol::ErrorCode;
+
+use crate::{broker::Broker, quorum::Quorum};
+
+/// Returns a quorum with this session timeout, just after an election.
+fn after_an_election(session_timeout_ms: u64) -> (Quorum, [Broker; 2]) {
+    let mut quorum = Quorum::with(3, |it| it.metadata.session_timeout_ms = session_timeout_ms);
+    let brokers = [11, 12].map(|id| Broker::start(id, &mut quorum));
+    elect_another(&mut quorum);
+    (quorum, brokers)
+}
+
+/// No process restarts, so each controller keeps its memory.
+fn elect_another(quorum: &mut Quorum) {
+    let old = quorum.active();
+    quorum.node_mut(old).is_cut_off = true;
+    quorum.active();
+    quorum.node_mut(old).is_cut_off = false;
+    quorum.run_until("the old leader follows", |it| {
+        (!it.node(old).is_active()).then_some(())
+    });
+}
+
+/// Lets time pass, in which these brokers fetch.
+fn run(quorum: &mut Quorum, ms: u64, fetching: &[&Broker]) {
+    let end = quorum.now.time.plus_ms(ms);
+    while quorum.now.time < end {
+        fetching.iter().for_each(|it| it.fetch(quorum));
+        quorum.run_for(100);
+    }
+}
+
+fn is_fenced(quorum: &mut Quorum, broker: &Broker) -> bool {
+    let active = quorum.active();
+    !quorum
+        .node(active)
+        .stable_state()
+        .brokers
+        .is_active(broker.id)
+}
+
+#[test]
+fn a_short_session_leaves_time_to_find_the_new_controller() {
+    let (mut quorum, [late, silent]) = after_an_election(3_000);
+    quorum.run_for(6_500);
+    assert!(!is_fenced(&mut quorum, &silent));
+    run(&mut quorum, 2_500, &[&late]);
+    assert!(is_fenced(&mut quorum, &silent) && !is_fenced(&mut quorum, &late));
+    late.unfence(&mut quorum);
+    run(&mut quorum, 3_500, &[&late]);
+    assert!(is_fenced(&mut quorum, &late), "only heartbeats count now");
+}
+
+#[test]
+fn fetches_count_only_during_the_first_session() {
+    let (mut quorum, [fetching, silent]) = after_an_election(9_000);
+    run(&mut quorum, 10_200, &[&fetching]);
+    assert!(is_fenced(&mut quorum, &silent));
+    run(&mut quorum, 5_000, &[&fetching]);
+    assert!(!is_fenced(&mut quorum, &fetching));
+    run(&mut quorum, 4_000, &[&fetching]);
+    assert!(is_fenced(&mut quorum, &fetching));
+}
+
+#[test]
+fn the_fetches_of_the_next_process_delay_nothing() {
+    let (mut quorum, [mut early, mut late]) = after_an_election(3_000);
+    early.incarnation_id.0[1] += 1;
+    late.incarnation_id.0[1] += 1;
+    run(&mut quorum, 500, &[&early, &late]);
+    let refused = early.register(&mut quorum).error_code;
+    assert_eq!(refused, ErrorCode::DUPLICATE_BROKER_REGISTRATION);
+    run(&mut quorum, 3_000, &[&early, &late]);
+    assert!(is_fenced(&mut quorum, &early));
+    assert_eq!(late.register(&mut quorum).error_code, ErrorCode::NONE);
+}
+
+#[test]
+fn repeated_elections_do_not_keep_a_silent_broker_unfenced() {
+    let (mut quorum, [live, silent]) = after_an_election(9_000);
+    // One of the three controllers is active four times.
+    for _ in 0..10 {
+        run(&mut quorum, 3_500, &[&live]);
+        elect_another(&mut quorum);
+    }
+    assert!(is_fenced(&mut quorum, &silent) && !is_fenced(&mut quorum, &live));
+}
+
+#[test]
+fn epochs_in_which_no_broker_arrives_do_not_add_up() {
+    let (mut quorum, [broker, _]) = after_an_election(9_000);
+    for _ in 0..10 {
+        quorum.run_for(3_500);
+        elect_another(&mut quorum);
+    }
+    assert!(!is_fenced(&mut quorum, &broker));
+}
+
+#[test]
+fn a_long_epoch_clears_what_the_other_controllers_have_missed() {
+    let (mut quorum, [quick, slow]) = after_an_election(9_000);
+    for _ in 0..10 {
+        run(&mut quorum, 3_500, &[&quick]);
+        assert!(!is_fenced(&mut quorum, &slow));
+        elect_another(&mut quorum);
+        for _ in 0..10 {
+            quick.unfence(&mut quorum);
+            slow.unfence(&mut quorum);
+            quorum.run_for(2_000);
+        }
+        elect_another(&mut quorum);
+    }
+}
