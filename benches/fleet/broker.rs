@@ -23,6 +23,7 @@ use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
     sync::Notify,
+    task::JoinSet,
     time::{sleep, timeout},
 };
 
@@ -221,15 +222,16 @@ impl Broker {
     }
 }
 
+/// Controllers leave some connections idle. All close when this future is dropped.
 async fn answer_probes(listener: TcpListener) {
+    let mut connections = JoinSet::new();
     loop {
         let (mut socket, _) = listener.accept().await.expect("a connection");
-        if socket
-            .read(&mut [0; 4096])
-            .await
-            .is_ok_and(|count| count > 0)
-        {
-            let _may_have_left = socket.write_all(&[0]).await;
-        }
+        while connections.try_join_next().is_some() {}
+        connections.spawn(async move {
+            if let Ok(1..) = socket.read(&mut [0; 4096]).await {
+                let _may_have_left = socket.write_all(&[0]).await;
+            }
+        });
     }
 }

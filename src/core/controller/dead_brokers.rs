@@ -213,7 +213,7 @@ impl Controller {
         };
         tracing::warn!(
             "Broker {} is alive, although it had no connection and a listener refused connections.{removed} For ten minutes, \
-             it is fenced only if its session times out. If a proxy or firewall causes this regularly, set \
+             it is fenced only if its session times out. If a proxy causes this regularly, set \
              {FENCE_DEAD_BROKERS}=false.",
             session.0
         );

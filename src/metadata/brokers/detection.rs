@@ -29,6 +29,7 @@ pub enum Detection {
     SharedAddress,
     Distrusted,
     TooFewBrokers,
+    BehindProxy,
 }
 
 impl Detection {
@@ -40,6 +41,7 @@ impl Detection {
             Detection::SharedAddress => "shared-address",
             Detection::Distrusted => "distrusted",
             Detection::TooFewBrokers => "too-few-brokers",
+            Detection::BehindProxy => "behind-proxy",
         }
     }
 
@@ -58,6 +60,9 @@ impl Detection {
                 "the active controller mistook a live process for dead within the last ten minutes"
             }
             Detection::TooFewBrokers => "fewer than three brokers are running",
+            Detection::BehindProxy => {
+                "heartbeats arrive through a proxy on the host of the active controller"
+            }
         })
     }
 }

@@ -46,11 +46,13 @@ pub enum ProbeKind {
 pub enum ProbeResult {
     /// This address has sent at least one byte.
     Answered(SocketAddr),
+    /// The address refuses connections. A check has this result only if the address has also closed an idle connection
+    /// with a FIN, which no firewall does.
     Refused,
     /// The other side has accepted the connection, and has closed it without an answer. A proxy does that for a dead
     /// broker.
     Closed,
-    /// Anything else, such as a timeout. The broker may be paused, or out of reach.
+    /// Anything else, such as a timeout. The broker may be paused, out of reach, or behind a firewall.
     Nothing,
 }
 

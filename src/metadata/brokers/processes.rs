@@ -3,8 +3,10 @@
 //! A process is dead if all of this is true:
 //!
 //! 1. It has no connection to the active controller, and that controller did not close the last one.
-//! 2. An address that has answered a probe under this broker epoch now refuses connections.
-//! 3. Every other such address refuses, too, or closes the connection without an answer.
+//! 2. An address that has answered a probe under this broker epoch has closed an idle connection, and now
+//!    [refuses](ProbeResult::Refused) new ones.
+//! 3. Every other such address does the same, or closes new connections without an answer.
+//! 4. No proxy is visible between the process and this node.
 //!
 //! Closed connections alone prove nothing, because proxies restart. A refusal alone also proves nothing, because an
 //! advertised address may lead elsewhere from here. So every controller keeps track of the
@@ -56,7 +58,8 @@ pub struct Processes {
     shared: OnceCell<BTreeSet<SocketAddr>>,
 }
 
-/// What has happened to a connection on which a broker sends heartbeats or fetches the metadata.
+/// What has happened to a connection on which a broker sends heartbeats or fetches the metadata, or what the addresses
+/// of a connection show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionEvent {
     /// Its first request has arrived, and is a heartbeat.
@@ -67,6 +70,10 @@ pub enum ConnectionEvent {
     ClosedByPeer,
     /// This node has closed it, or has given up on it.
     ClosedHere,
+    /// The heartbeats come from an address of this node's host.
+    ComesFromThisHost,
+    /// A listener of the broker has answered at an address of this node's host.
+    ListensOnThisHost,
 }
 
 /// What an input has shown about a process.
@@ -82,6 +89,8 @@ struct Process {
     is_fenced: bool,
     connections: usize,
     was_closed_here: bool,
+    comes_from_this_host: bool,
+    listens_on_this_host: bool,
     /// No check begins before this time.
     checks_from: Time,
     listeners: Vec<Listener>,
@@ -153,6 +162,8 @@ impl Processes {
                 process.connections = process.connections.saturating_sub(1);
                 process.was_closed_here = event == ConnectionEvent::ClosedHere;
             }
+            ConnectionEvent::ComesFromThisHost => process.comes_from_this_host = true,
+            ConnectionEvent::ListensOnThisHost => process.listens_on_this_host = true,
         }
         self.plan(now, session);
         (event == ConnectionEvent::Heartbeats).then_some(Verdict::Alive)
@@ -230,6 +241,7 @@ impl Processes {
         let shared = self.shared_addresses();
         let detection = |session, it: &Process| match () {
             () if !it.can_be_checked() => Detection::Unreachable,
+            () if it.is_behind_proxy() => Detection::BehindProxy,
             () if it.check_probes(session, 0, shared).is_empty() => Detection::SharedAddress,
             () if now < it.checks_from => Detection::Distrusted,
             () => Detection::Immediate,
@@ -263,8 +275,11 @@ impl Processes {
     fn plan(&mut self, now: Time, session: Session) {
         let process = self.processes.get_mut(&session).expect("it has changed");
         let is_missing = process.connections == 0 && !process.was_closed_here;
-        let is_suspect =
-            self.is_active && !process.is_fenced && is_missing && process.can_be_checked();
+        let is_suspect = self.is_active
+            && !process.is_fenced
+            && is_missing
+            && process.can_be_checked()
+            && !process.is_behind_proxy();
         let first = || Check::after(now.max(process.checks_from), CHECK_PAUSE_MS.0);
         process.check = is_suspect.then(|| process.check.take().unwrap_or_else(first));
         match is_suspect {
@@ -286,6 +301,8 @@ impl Process {
             is_fenced: broker.fenced,
             connections: 0,
             was_closed_here: false,
+            comes_from_this_host: false,
+            listens_on_this_host: false,
             checks_from: Time(0),
             listeners: endpoints.map(Listener::new).collect(),
             listens_since: None,
@@ -319,6 +336,11 @@ impl Process {
         let are_known = |since| self.listeners.iter().all(|it| it.is_known_since(since));
         self.listens_since.is_some_and(are_known)
             && self.listeners.iter().any(|it| it.address().is_some())
+    }
+
+    /// Whether a proxy on this host forwards the heartbeats of a broker of another host, as in a service mesh.
+    fn is_behind_proxy(&self) -> bool {
+        self.comes_from_this_host && !self.listens_on_this_host
     }
 
     fn is_check_due(&self, now: Time) -> bool {

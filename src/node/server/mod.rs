@@ -30,6 +30,7 @@ pub mod signals;
 mod snapshots;
 mod start;
 pub mod status;
+mod watches;
 
 use std::io;
 

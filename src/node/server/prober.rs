@@ -2,7 +2,7 @@
 //!
 //! A probe that asks for an answer sends what a broker answers before it authenticates a client: ApiVersions, or the
 //! first message of TLS. It then waits for one byte, and closes. A broker takes that for a client that has gone away,
-//! and logs nothing.
+//! and logs nothing. A visit sends nothing, and its connection stays open as a [watch](super::watches).
 
 use std::{
     io::{self, ErrorKind},
@@ -22,12 +22,17 @@ use tokio::{
 };
 
 use super::{
+    connection::{is_within_host, open_files::room_for_watches},
     inbox::Inbox,
     input::Input,
     runtime::{SpawnError, spawn_thread},
+    watches::Watches,
 };
 use crate::{
-    metadata::brokers::listeners::{Probe, ProbeKind, ProbeResult},
+    metadata::brokers::{
+        listeners::{Probe, ProbeKind, ProbeResult},
+        processes::ConnectionEvent,
+    },
     protocol::frame,
     transport::tls::server_name,
 };
@@ -54,6 +59,7 @@ pub struct Prober {
     own: Vec<SocketAddr>,
     greetings: Semaphore,
     checks: Semaphore,
+    watches: Arc<Watches>,
     /// Makes the first message of TLS. It trusts no certificate, because no handshake gets that far.
     tls: Arc<ClientConfig>,
 }
@@ -83,6 +89,7 @@ impl Prober {
             own,
             greetings: Semaphore::new(MAX_OPEN_PROBES / 4),
             checks: Semaphore::new(MAX_OPEN_PROBES - MAX_OPEN_PROBES / 4),
+            watches: Watches::new(room_for_watches()),
             tls: Arc::new(tls),
         }))
     }
@@ -135,27 +142,57 @@ impl Prober {
             ProbeKind::Greeting | ProbeKind::Visit(_) => self.greetings.acquire().await,
             ProbeKind::Check(_) => self.checks.acquire().await,
         };
+        let target = (probe.session, address);
         let exchange = async {
-            let mut socket = TcpStream::connect(address).await?;
-            if let ProbeKind::Visit(_) = probe.kind {
-                return Ok(());
+            match probe.kind {
+                ProbeKind::Greeting => {
+                    self.ask(probe, address).await?;
+                    self.visit(probe, address).await
+                }
+                ProbeKind::Visit(_) => self.visit(probe, address).await,
+                ProbeKind::Check(_) => self.ask(probe, address).await,
             }
-            socket
-                .write_all(&self.request_bytes(probe, address)?)
-                .await?;
-            socket.read_u8().await.map(drop)
         };
         match timeout(TIMEOUT, exchange)
             .await
             .map(|it| it.map_err(|error| error.kind()))
         {
-            Ok(Ok(())) => ProbeResult::Answered(address),
+            Ok(Ok(())) => {
+                self.watches.forget(target);
+                ProbeResult::Answered(address)
+            }
+            // The refusal may come from a firewall.
+            Ok(Err(ErrorKind::ConnectionRefused))
+                if matches!(probe.kind, ProbeKind::Check(_))
+                    && !self.watches.has_closed(target) =>
+            {
+                ProbeResult::Nothing
+            }
             Ok(Err(ErrorKind::ConnectionRefused)) => ProbeResult::Refused,
             Ok(Err(
                 ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe,
             )) => ProbeResult::Closed,
             Ok(Err(_)) | Err(_) => ProbeResult::Nothing,
         }
+    }
+
+    async fn ask(&self, probe: &Probe, address: SocketAddr) -> io::Result<()> {
+        let mut socket = TcpStream::connect(address).await?;
+        socket
+            .write_all(&self.request_bytes(probe, address)?)
+            .await?;
+        socket.read_u8().await.map(drop)
+    }
+
+    async fn visit(&self, probe: &Probe, address: SocketAddr) -> io::Result<()> {
+        let socket = TcpStream::connect(address).await?;
+        if probe.kind == ProbeKind::Greeting && is_within_host(&socket) {
+            let event = ConnectionEvent::ListensOnThisHost;
+            self.inbox
+                .push(Input::BrokerConnection(probe.session, event));
+        }
+        tokio::spawn(self.watches.clone().hold((probe.session, address), socket));
+        Ok(())
     }
 
     fn request_bytes(&self, probe: &Probe, address: SocketAddr) -> io::Result<Bytes> {

@@ -14,13 +14,23 @@ use crate::{
 const FIRST_PORT: u16 = 9100;
 
 impl World {
-    /// `connect 1 2 [fetch]`: each broker opens a connection for heartbeats, or for fetches.
+    /// `connect 1 2 [fetch] [from-here] [listens-here]`: each broker opens a connection for heartbeats, or for fetches.
+    /// The other flags say that the connection, or a listener, has an address of the controller's host.
     pub(crate) fn connect(&mut self, command: &mut Command) -> Result<String, String> {
         let event = match command.flag("fetch") {
             true => ConnectionEvent::Fetches,
             false => ConnectionEvent::Heartbeats,
         };
-        self.report(&command.words()?, event)
+        let addresses = [
+            ("from-here", ConnectionEvent::ComesFromThisHost),
+            ("listens-here", ConnectionEvent::ListensOnThisHost),
+        ];
+        let addresses = addresses.map(|(flag, it)| command.flag(flag).then_some(it));
+        let ids = command.words()?;
+        for shown in addresses.into_iter().flatten() {
+            self.report(&ids, shown)?;
+        }
+        self.report(&ids, event)
     }
 
     /// `disconnect 1 2 [here]`: each broker closes one connection. With `here`, the controller does.

@@ -2,11 +2,10 @@
 
 use std::{io::ErrorKind, sync::Arc};
 
-use super::{Acceptor, end::End};
+use super::{Acceptor, Connection, end::End};
 use crate::{
     metadata::brokers::{Session, processes::ConnectionEvent},
     protocol::api::Request,
-    security::Sender,
     server::{inbox::Inbox, input::Input},
 };
 
@@ -21,19 +20,19 @@ pub struct BrokerLink {
 impl BrokerLink {
     /// Must be called for each request of a connection, before it is handled. The sender must have the right to send
     /// heartbeats. Otherwise any client could vouch for a broker.
-    pub fn follow(
-        link: &mut Option<BrokerLink>,
-        acceptor: &Acceptor,
-        sender: &Sender,
-        request: &Request,
-    ) {
-        let Acceptor { shared, inbox, .. } = acceptor;
+    pub(super) fn follow(connection: &mut Connection, request: &Request) {
+        let (link, sender) = (&mut connection.broker, &connection.sender);
+        let Acceptor { shared, inbox, .. } = &*connection.acceptor;
         if let Some(session) = shared.members.session_named(request)
             && link.as_ref().is_none_or(|link| link.session != session)
             && shared.rules.refuse_heartbeat(sender).is_none()
             && let Some(event) = shared.members.opening(session, sender, request)
         {
             inbox.push(Input::BrokerConnection(session, event));
+            if connection.is_within_host && event == ConnectionEvent::Heartbeats {
+                let event = ConnectionEvent::ComesFromThisHost;
+                inbox.push(Input::BrokerConnection(session, event));
+            }
             *link = Some(BrokerLink {
                 inbox: inbox.clone(),
                 session,

@@ -11,7 +11,7 @@ pub mod in_flight;
 mod large_messages;
 pub mod listener;
 pub mod logins;
-mod open_files;
+pub(super) mod open_files;
 
 use std::{
     future,
@@ -171,6 +171,7 @@ struct Connection {
     first: Option<Bytes>,
     /// Set once a broker has sent a heartbeat or a Fetch.
     broker: Option<BrokerLink>,
+    is_within_host: bool,
 }
 
 impl Connection {
@@ -183,6 +184,7 @@ impl Connection {
         // Only a connection that has already ended has no address.
         let peer = socket.peer_addr().map(|peer| peer.ip());
         let mut sender = Sender::anonymous(peer.unwrap_or(Ipv4Addr::UNSPECIFIED.into()));
+        let is_within_host = is_within_host(&socket);
         let stream = match &acceptor.tls {
             None => Stream::Plain(socket),
             Some(tls) => {
@@ -203,6 +205,7 @@ impl Connection {
             received: BytesMut::new(),
             first: None,
             broker: None,
+            is_within_host,
         })
     }
 
@@ -321,7 +324,7 @@ impl Connection {
     /// sender has no right to send them, are answered here.
     async fn ask(&mut self, api_version: i16, request: Request) -> Result<Answer, End> {
         let received = self.acceptor.clock.time();
-        BrokerLink::follow(&mut self.broker, &self.acceptor, &self.sender, &request);
+        BrokerLink::follow(self, &request);
         if let Request::BrokerHeartbeat(heartbeat) = &request {
             let shared = &self.acceptor.shared;
             let refusal = shared.rules.refuse_heartbeat(&self.sender);
@@ -397,6 +400,12 @@ impl Connection {
             }
         }
     }
+}
+
+/// Whether both ends of a connection are on this host.
+pub(super) fn is_within_host(socket: &TcpStream) -> bool {
+    let ends = socket.local_addr().ok().zip(socket.peer_addr().ok());
+    ends.is_some_and(|(own, peer)| own.ip() == peer.ip() || peer.ip().to_canonical().is_loopback())
 }
 
 /// Returns for how long a response tells its client to pause.

@@ -18,6 +18,14 @@ const MOST: u64 = 1 << 20;
 /// Connections may use at least one in this many files, however large the log may grow.
 const LEAST_PART: u64 = 4;
 
+/// Watches of brokers' listeners may use one in this many files.
+const PART_OF_WATCHES: u64 = 8;
+
+/// Returns how many watches can be open.
+pub fn room_for_watches() -> usize {
+    (raise_limit() / PART_OF_WATCHES) as usize
+}
+
 /// Raises the limit as far as permitted, as the JVM does. Returns how many connections can be open in addition
 /// to a log that retains up to `log_bytes` (`None` if that has no limit).
 pub fn room_for_connections(log_bytes: Option<u64>) -> usize {
@@ -25,7 +33,7 @@ pub fn room_for_connections(log_bytes: Option<u64>) -> usize {
     let log_files = log_bytes
         .map(|bytes| bytes.div_ceil(FILE_BYTES))
         .map_or(MOST, |files| files.saturating_mul(LOG_OVERHEAD));
-    let room = limit.saturating_sub(log_files.saturating_add(RESERVED));
+    let room = limit.saturating_sub(log_files.saturating_add(RESERVED + limit / PART_OF_WATCHES));
     let room = room.max(limit / LEAST_PART);
     if limit < ENOUGH {
         warn!(
