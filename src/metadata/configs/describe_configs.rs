@@ -92,6 +92,9 @@ fn applied(values: &Values, of_one_node: bool) -> Values {
                     UpdateMode::ClusterWide => true,
                 },
                 (None, Some(base)) => of_one_node || LIMITS_OF_LISTENERS.contains(&base),
+                (None, None) if REPLICATION_QUOTAS.contains(&name.as_str()) => {
+                    value.trim().parse::<i64>().is_ok_and(|rate| rate >= 0)
+                }
                 (None, None) => true,
             },
         )
@@ -382,7 +385,12 @@ impl Describer<'_> {
         let entry = |name: &&str| {
             let key = find(table, name);
             let (below, mut synonyms) = key.map(&inherited).unwrap_or_default();
-            let own = own.get(*name);
+            // In some lists, a repeated item counts once.
+            let parsed = |value: &String| Some(key?.parse(value).ok()?.to_string());
+            let own = own
+                .get(*name)
+                .map(|it| parsed(it).unwrap_or_else(|| it.clone()));
+            let own = own.as_ref();
             let value = own.or(below.as_ref());
             let config_type = key.map(|key| key.config_type);
             let sensitive = key.is_none() && source != ConfigSource::ClientMetrics;

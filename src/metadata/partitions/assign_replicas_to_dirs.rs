@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, convert::Infallible};
 
 use super::{
     edits::{Edit, log_changed},
+    election::Election,
     partition_change::Changes,
 };
 use crate::{
@@ -132,7 +133,13 @@ fn assigned(
             .notes
             .replacements
             .insert((broker, key), directory);
-        return Ok(Changes::new(state, cx).of(key, partition).build());
+        let changes = Changes::new(state, cx);
+        let mut change = changes.of(key, partition);
+        // An unclean election waits until the replacement can take part.
+        if !state.brokers.is_active(broker) {
+            change.rules.election = Election::Online;
+        }
+        return Ok(change.build());
     }
     cx.leader.notes.replacements.remove(&(broker, key));
     if !is_online {
@@ -142,6 +149,7 @@ fn assigned(
     }
     let changes = Changes::new(state, cx);
     let mut change = changes.of(key, partition);
+    change.rules.election = Election::Online;
     change.set_directory(broker, directory);
     Ok(change.build())
 }

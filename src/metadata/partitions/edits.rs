@@ -26,7 +26,8 @@ pub(super) enum Edit {
     Lose,
     /// The replica belongs to a new process.
     Restart(Restart),
-    /// Only partitions in which the replica is neither in the ISR nor in the ELR get this edit.
+    /// Only partitions in which the replica is neither in the ISR nor in the ELR get this edit. Kafka does not
+    /// examine them, so they get no unclean election.
     IfIncomplete(Box<Edit>),
     /// The partition gets a leader if its topic allows that.
     Elect,
@@ -44,6 +45,9 @@ pub(super) struct Restart {
     pub renamed: Vec<Uuid>,
     /// Whether a directory is lost. The replicas whose directory was never reported may have been there.
     pub has_lost: bool,
+    /// Whether the old directories are unknown. An orderly stop then says nothing about a replica whose directory was
+    /// never reported, so that replica counts as crashed, as in Kafka.
+    pub is_unknown: bool,
 }
 
 impl Edit {
@@ -101,7 +105,10 @@ impl Edit {
                 change.set_directory(id, LOST);
             }
             Edit::Restart(restart) => restart.edit(id, &mut change),
-            Edit::IfIncomplete(edit) => return edit.record(id, change),
+            Edit::IfIncomplete(edit) => {
+                change.rules.election = Election::Online;
+                return edit.record(id, change);
+            }
             Edit::Elect => return change.build_if_elected().map(MetadataRecord::from),
             Edit::ElectReplacement => change.rules.election = Election::Online,
             Edit::AskForDirectory => {
@@ -115,6 +122,11 @@ impl Edit {
 
 impl Restart {
     fn edit(&self, id: NodeId, change: &mut PartitionChange) {
+        // The broker cannot lead yet, and may have the best replica. So only the partitions that Kafka examines, too,
+        // get an unclean election.
+        if self.was_orderly && !change.before.isr.contains(&id) {
+            change.rules.election = Election::Online;
+        }
         change.leave(id);
         if !self.was_orderly {
             change.start_over(id);
@@ -122,6 +134,7 @@ impl Restart {
         match change.before.directory(id) {
             Some(it) if self.renamed.contains(&it) => change.set_directory(id, UNASSIGNED),
             Some(it) if self.has_lost && is_unreported(it) => change.set_directory(id, LOST),
+            Some(it) if self.is_unknown && is_unreported(it) => change.start_over(id),
             _ => {}
         }
     }

@@ -6,7 +6,10 @@ use std::{sync::Arc, time::Instant};
 use kraftd::{
     metadata::{
         State,
-        access::{Rules, alter_quotas::alter_client_quotas, create_acls::create_acls},
+        access::{
+            Rules, alter_quotas::alter_client_quotas, create_acls::create_acls,
+            delete_acls::delete_acls,
+        },
     },
     protocol::{
         ErrorCode, NodeId, Offset, Uuid,
@@ -513,4 +516,15 @@ fn delegation_tokens_expire_unless_they_are_renewed() {
     let expired: ExpireDelegationTokenResponse = inner(response, key, 2);
     assert_eq!(expired.error_code, ErrorCode::NONE);
     assert_eq!(renew(&mut quorum, "alice", &kept).0, not_found);
+}
+
+#[test]
+fn an_acl_filter_with_zero_gets_an_error() {
+    let request = DeleteAclsRequest {
+        filters: vec![DeleteAclsFilter::default()],
+        ..Default::default()
+    };
+    let outcome = Cluster::at(30).call(3, |state, cx| delete_acls(state, cx, &request));
+    let results = outcome.expect("a response").response.filter_results;
+    assert_eq!(results[0].error_code, ErrorCode::INVALID_REQUEST);
 }

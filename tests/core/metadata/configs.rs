@@ -638,3 +638,29 @@ fn leaders_do_not_wait_for_a_refused_minimum() {
     let accepted = play("alter-partition t-0 isr=1");
     assert!(accepted.starts_with("leader=1"), "{accepted}");
 }
+
+#[test]
+fn values_are_described_as_a_node_applies_them() {
+    let described = |resource_type, name: &str, key: &str, value| {
+        let mut cluster = Cluster::at(30);
+        cluster.replay([topic("t", 1), config(resource_type, name, key, Some(value))]);
+        let request = DescribeConfigsRequest {
+            resources: vec![DescribeConfigsResource {
+                resource_type,
+                resource_name: name.to_owned(),
+                configuration_keys: Some(vec![key.to_owned()]),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let response = describe_configs(&cluster.state, &Options::default(), &request);
+        response.expect("a response").results[0]
+            .configs
+            .pop()?
+            .value
+    };
+    let policy = described(TOPIC, "t", "cleanup.policy", "delete,delete");
+    assert_eq!(policy.as_deref(), Some("delete"));
+    let rate = |value| described(BROKER, "", "leader.replication.throttled.rate", value);
+    assert_eq!((rate("-1"), rate("0").as_deref()), (None, Some("0")));
+}
