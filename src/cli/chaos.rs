@@ -64,7 +64,8 @@ pub struct Arguments {
     #[arg(long)]
     rounds: Option<usize>,
     /// Names of faults or of actions, separated by commas. `default` is what Kafka promises to survive. `all` adds
-    /// damaged disks of controllers. With `none`, faults come only from `kraftd chaos inject`.
+    /// damaged disks of controllers. `flaky` has reset, reject, delay-packets, vanish and late-clients, which are in
+    /// neither. With `none`, faults come only from `kraftd chaos inject`.
     #[arg(long, value_delimiter = ',', default_value = "default", value_parser = |word: &str| Kind::named(word.trim()))]
     faults: Vec<Vec<Kind>>,
     /// What the controllers run. With `mixed`, they begin on Java, and switch to kraftd and back, one in every second

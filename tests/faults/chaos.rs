@@ -454,3 +454,17 @@ fn documented_rehearsal_passes_with_drains_and_changes_of_voters() {
     );
     assert_eq!(run.verdict().faults_left_out, [].into());
 }
+
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn documented_flaky_network_loses_nothing() {
+    let kinds = BTreeSet::from_iter(Kind::named("flaky").expect("a known word"));
+    let arguments = format!("--faults flaky --rounds {}", kinds.len());
+    let mut run = Run::new(variable("KRAFTD_SEED", 1), &arguments);
+    run.perform(0);
+    let injected = run.events().into_iter().filter_map(|event| match event {
+        Event::Fault(it) => Some(it.fault),
+        _ => None,
+    });
+    assert_eq!(BTreeSet::from_iter(injected), kinds);
+}

@@ -5,6 +5,7 @@
 
 mod chaos;
 mod hand_over;
+mod network;
 mod porcupine;
 mod readiness;
 mod sandbox;

@@ -92,13 +92,22 @@ fn aim(
             });
         }
         (
-            Target::Controllers | Target::Brokers | Target::ActiveController | Target::Service,
+            Target::Controllers
+            | Target::Brokers
+            | Target::ActiveController
+            | Target::Standby
+            | Target::Service,
             Some(_),
         ) => {
             return Err("this target takes no argument".to_owned());
         }
         (Target::ActiveController, None) => {
             (active.ok_or("no controller is active")?, String::new())
+        }
+        (Target::Standby, None) => {
+            let standbys = Vec::from_iter(free.into_iter().filter(|id| Some(*id) != active));
+            let id = pick(&standbys, dice).ok_or("there is no standby without another fault")?;
+            (*id, ", a standby".to_owned())
         }
         (Target::Controller | Target::Broker, Some(id)) => {
             let named = all.iter().find(|it| it.to_string() == id);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use self::Target::{
     ActiveController, Broker, Brokers, Controller, Controllers, Coordinator, Groups, LastReplica,
-    Leader, Service,
+    Leader, Service, Standby,
 };
 use crate::words::listed;
 
@@ -36,6 +36,11 @@ pub enum Action {
     Drain,
     Remove,
     Switch,
+    Reset,
+    Reject,
+    DelayPackets,
+    Vanish,
+    LateClients,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,6 +55,7 @@ pub enum Target {
     LastReplica,
     Groups,
     Service,
+    Standby,
 }
 
 /// How a fault is injected.
@@ -107,7 +113,7 @@ struct Row {
     lasts_ms: &'static [(u64, u64)],
 }
 
-const TARGETS: [(Target, &str, &str); 10] = [
+const TARGETS: [(Target, &str, &str); 11] = [
     (
         ActiveController,
         "active-controller",
@@ -118,6 +124,7 @@ const TARGETS: [(Target, &str, &str); 10] = [
         "controller",
         "any controller, or the one with this ID",
     ),
+    (Standby, "standby", "a controller that is not active"),
     (Controllers, "controllers", "all controllers"),
     (
         Leader,
@@ -142,6 +149,7 @@ const TARGETS: [(Target, &str, &str); 10] = [
 
 const ANY: &[Target] = &[
     ActiveController,
+    Standby,
     Controller,
     Controllers,
     Leader,
@@ -149,9 +157,17 @@ const ANY: &[Target] = &[
     Broker,
     Brokers,
 ];
-const ONE_NODE: &[Target] = &[ActiveController, Controller, Leader, Coordinator, Broker];
+const ONE_NODE: &[Target] = &[
+    ActiveController,
+    Standby,
+    Controller,
+    Leader,
+    Coordinator,
+    Broker,
+];
 const ANY_PROCESS: &[Target] = &[
     ActiveController,
+    Standby,
     Controller,
     Controllers,
     Leader,
@@ -172,8 +188,22 @@ const ANY_BROKERS: &[Target] = &[Leader, Coordinator, Broker, Brokers];
 const ONE_CONTROLLER: &[Target] = &[ActiveController, Controller];
 const EITHER: &[Target] = &[Controller, Broker];
 
+/// The faults of `--faults flaky`.
+const FLAKY: [&str; 9] = [
+    "reset-active-controller",
+    "reset-broker",
+    "reject-active-controller",
+    "reject-leader",
+    "delay-packets-active-controller",
+    "delay-packets-leader",
+    "vanish-active-controller",
+    "vanish-leader",
+    "late-clients-leader",
+];
+
+/// If one name begins with another, the longer one comes first.
 #[rustfmt::skip]
-const ACTIONS: [Row; 24] = [
+const ACTIONS: [Row; 29] = [
     Row { action: Action::Kill, means: Means::Process, name: "kill", help: "kill -9, and a start later",
           targets: ANY_PROCESS, planned: &[ActiveController, Controller, Controllers, Leader, Coordinator, Broker, Service], lasts_ms: &[(0, 2_500), (100, 4_000)] },
     Row { action: Action::Stop, means: Means::Process, name: "stop", help: "SIGTERM, and a start later",
@@ -198,6 +228,16 @@ const ACTIONS: [Row; 24] = [
           targets: ANY_BROKERS, planned: &[Leader, Coordinator], lasts_ms: &[(500, 4_500)] },
     Row { action: Action::BlockListener, means: Means::Network, name: "block-listener", help: "no packets to the port for clients, from any host; not a part of `all`",
           targets: &[Leader, Coordinator, Broker], planned: &[], lasts_ms: &[(500, 4_500)] },
+    Row { action: Action::Reset, means: Means::Network, name: "reset", help: "all connections with other nodes are reset once",
+          targets: ANY, planned: &[], lasts_ms: &[(0, 1)] },
+    Row { action: Action::Reject, means: Means::Network, name: "reject", help: "a firewall answers the packets of controllers with resets",
+          targets: ANY, planned: &[], lasts_ms: &[(500, 4_500)] },
+    Row { action: Action::DelayPackets, means: Means::Network, name: "delay-packets", help: "packets to other nodes take 50 to 200 ms longer",
+          targets: ANY, planned: &[], lasts_ms: &[(2_000, 4_000)] },
+    Row { action: Action::Vanish, means: Means::Network, name: "vanish", help: "no packets to or from any node or client",
+          targets: ONE_NODE, planned: &[], lasts_ms: &[(15_000, 18_000)] },
+    Row { action: Action::LateClients, means: Means::Network, name: "late-clients", help: "a restart, after which nodes reach it before clients do",
+          targets: &[Leader, Coordinator, Broker], planned: &[], lasts_ms: &[(25_000, 30_000)] },
     Row { action: Action::FillDisk, means: Means::Disk, name: "fill-disk", help: "the disk is full until the node exits",
           targets: ONE_CONTROLLER, planned: &[Controller], lasts_ms: &[(100, 1_000)] },
     Row { action: Action::CorruptDisk, means: Means::Disk, name: "corrupt-disk", help: "a restart with one bit flipped",
@@ -255,7 +295,7 @@ impl Target {
     }
 
     pub fn is_controller(self) -> bool {
-        matches!(self, ActiveController | Controller | Controllers)
+        matches!(self, ActiveController | Standby | Controller | Controllers)
     }
 }
 
@@ -267,6 +307,7 @@ impl Kind {
             ("none", _) => Ok(Vec::new()),
             ("all", _) => Ok(all.collect()),
             ("default", _) => Ok(all.filter(|kind| kind.is_survived_by_kafka()).collect()),
+            ("flaky", _) => FLAKY.into_iter().map(str::parse).collect(),
             (_, Some(row)) if row.planned.is_empty() => Ok(row.kinds(row.targets).collect()),
             (_, Some(row)) => Ok(row.kinds(row.planned).collect()),
             (_, None) => Ok(vec![word.parse()?]),
@@ -314,7 +355,7 @@ impl Kind {
     /// Returns `None` if a plan has no other fault meanwhile, because this one waits for the cluster, or is long.
     pub fn group(self) -> Option<Group> {
         match (self.action, self.means(), self.target.is_broker()) {
-            (Action::Restart | Action::Outvote | Action::Blackout, ..)
+            (Action::Restart | Action::Outvote | Action::Blackout | Action::LateClients, ..)
             | (Action::Stop, _, true)
             | (_, Means::Disk, true)
             | (_, Means::Operation | Means::Service | Means::Groups, _) => None,
@@ -397,8 +438,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_planned_fault_can_be_named() {
-        for kind in Kind::named("all").expect("a known word") {
+    fn every_fault_can_be_named() {
+        assert_eq!(Kind::named("flaky").map(|it| it.len()), Ok(FLAKY.len()));
+        for kind in ACTIONS.iter().flat_map(|row| row.kinds(row.targets)) {
             assert_eq!(Kind::named(&kind.to_string()), Ok(vec![kind]));
         }
     }

@@ -13,6 +13,8 @@ pub mod fault;
 
 pub mod sandbox;
 
+mod slow_router;
+
 pub mod network;
 
 pub mod options;

@@ -1,16 +1,20 @@
 //! Every node has its own host: a network namespace with a link to the bridge where the clients are. Network faults
-//! are rules or queues in the node's namespace. Nothing is ever removed, so this may only run in the sandbox.
+//! are rules, routes or queues in the node's namespace. Nothing is ever removed, so this may only run in the sandbox.
 
 use std::{
     fs::{self, File},
+    io,
     net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Command,
+    sync::OnceLock,
+    time::Duration,
 };
 
 use super::{
-    error::{Result, cannot},
-    sandbox::{RANDOMLY, SLOW_QUEUES, tool},
+    error::{ChaosError, Result, cannot},
+    sandbox::{RANDOMLY, REJECT, SLOW_QUEUES, tool},
+    slow_router::SlowRouter,
 };
 use crate::protocol::NodeId;
 
@@ -20,6 +24,8 @@ pub const CLIENTS: NodeId = NodeId(254);
 pub const CLIENT_PORT: u16 = 9092;
 /// Its port for the relay is this much higher.
 pub const RELAY_PORT_DISTANCE: u16 = 300;
+/// The addresses of all nodes, but not that of the clients.
+const NODES: &str = "10.0.0.0/25";
 
 /// A fault in a host's network. A host has at most one at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,11 +41,19 @@ pub enum Trouble {
     Slow,
     /// No packet gets to [`CLIENT_PORT`], from any host.
     ListenerBlocked,
+    /// All connections with other nodes are reset once.
+    Reset,
+    /// Each packet from these hosts is answered with a reset.
+    Rejecting(Vec<NodeId>),
+    /// Packets to other nodes take this much longer.
+    Delayed(Duration),
 }
 
 pub struct Network {
     /// Has a file for each namespace.
     folder: PathBuf,
+    /// Starts with the first delay.
+    router: OnceLock<SlowRouter>,
 }
 
 impl Network {
@@ -48,6 +62,7 @@ impl Network {
         fs::create_dir_all(folder).map_err(cannot("create", folder))?;
         let network = Network {
             folder: folder.to_owned(),
+            router: OnceLock::new(),
         };
         let ip = |words: &str| tool(Command::new("ip").args(words.split(' ')));
         ip("link set lo up")?;
@@ -80,10 +95,11 @@ impl Network {
     }
 
     pub fn begin(&self, id: NodeId, trouble: &Trouble) -> Result<()> {
-        let rule = |side: &str, peers: &[NodeId]| {
+        let hosts = |side: &str, peers: &[NodeId]| {
             let peers: Vec<String> = peers.iter().map(|id| address(*id).to_string()).collect();
-            format!("ip {side} {{ {} }} drop;", peers.join(", "))
+            format!("ip {side} {{ {} }}", peers.join(", "))
         };
+        let rule = |side, peers| format!("{} drop;", hosts(side, peers));
         let (input, output) = match trouble {
             Trouble::CutOff(peers) => (rule("saddr", peers), rule("daddr", peers)),
             Trouble::Deaf(peers) => (rule("saddr", peers), String::new()),
@@ -99,6 +115,14 @@ impl Network {
                 let rule = format!("{RANDOMLY} {percent} drop;");
                 (rule.clone(), rule)
             }
+            Trouble::Rejecting(peers) => (
+                format!("{} {REJECT};", hosts("saddr", peers)),
+                String::new(),
+            ),
+            Trouble::Reset => {
+                return self.run(id, &format!("ss -Ktn state established dst {NODES}"));
+            }
+            Trouble::Delayed(delay) => return self.delay(id, *delay),
             Trouble::Slow => {
                 let add = |queue| self.run(id, &format!("tc qdisc add dev eth0 root {queue}"));
                 return add(SLOW_QUEUES[0]).or_else(|_| add(SLOW_QUEUES[1]));
@@ -114,8 +138,35 @@ impl Network {
     pub fn end(&self, id: NodeId, trouble: &Trouble) -> Result<()> {
         match trouble {
             Trouble::Slow => self.run(id, "tc qdisc del dev eth0 root"),
+            Trouble::Reset => Ok(()),
+            Trouble::Delayed(_) => self.run(id, &format!("ip route del {NODES}")),
             _ => self.run(id, "nft delete table ip faults"),
         }
+    }
+
+    /// Routes a host's packets through this process.
+    fn delay(&self, id: NodeId, delay: Duration) -> Result<()> {
+        let set = self
+            .router()
+            .and_then(|it| it.set_delay(address(id), delay));
+        let action = "delay packets".to_owned();
+        set.map_err(|source| ChaosError::Io { action, source })?;
+        // Otherwise a virtual link carries packets that are larger than its MTU.
+        self.run(id, "ip link set eth0 gso_max_segs 1")?;
+        self.run(
+            id,
+            &format!("ip route add {NODES} via {}", address(CLIENTS)),
+        )
+    }
+
+    fn router(&self) -> io::Result<&SlowRouter> {
+        if let Some(router) = self.router.get() {
+            return Ok(router);
+        }
+        // A namespace inherits this setting. With it, the kernel would forward each packet at once.
+        fs::write("/proc/sys/net/ipv4/conf/hub/forwarding", "0")?;
+        let router = SlowRouter::start(address(CLIENTS))?;
+        Ok(self.router.get_or_init(|| router))
     }
 
     fn run(&self, id: NodeId, line: &str) -> Result<()> {

@@ -120,6 +120,10 @@ impl Options {
     fn missing_for(&self, kind: Kind) -> Option<&'static str> {
         match (kind.action, kind.target) {
             (_, Target::Service) if self.service.is_none() => Some("--service"),
+            (_, Target::Standby) if self.voters < 2 => Some("two controllers"),
+            (Action::Reject, target) if target.is_controller() && self.voters < 2 => {
+                Some("two controllers")
+            }
             (Action::Drain, _) if self.brokers < 4 => Some("four brokers"),
             (Action::Remove, _) if !self.has_dynamic_quorum => Some("--dynamic-quorum"),
             (Action::Switch, _) if self.controllers != Controllers::Mixed => {

@@ -18,6 +18,7 @@ pub(super) const SLOW_QUEUES: [&str; 2] = [
     "tbf rate 400kbit burst 4kb latency 400ms",
 ];
 pub(super) const RANDOMLY: &str = "numgen random mod 100 lt";
+pub(super) const REJECT: &str = "meta l4proto tcp reject with tcp reset";
 
 /// What this machine allows. Each field says why something does not work, or is `None` if it does.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -25,6 +26,8 @@ pub struct Sandbox {
     no_namespaces: Option<String>,
     no_filter: Option<String>,
     no_queue: Option<String>,
+    no_reject: Option<String>,
+    no_reset: Option<String>,
     pub has_netem: bool,
 }
 
@@ -43,10 +46,17 @@ impl Sandbox {
             format!("ip link add hub type bridge; {link}; mount -t tmpfs none /tmp; nsenter -V");
         sandbox.no_namespaces = failure(&script)
             .map(|why| format!("they need user namespaces, util-linux 2.35 and iproute2 ({why})"));
-        let script = format!(
-            "nft 'add table ip t; add chain ip t c {{ type filter hook input priority 0; }}; add rule ip t c {RANDOMLY} 5 drop'"
-        );
-        sandbox.no_filter = failure(&script).map(|why| format!("they need nftables ({why})"));
+        let filter = |rule: &str| {
+            failure(&format!(
+            "nft 'add table ip t; add chain ip t c {{ type filter hook input priority 0; }}; add rule ip t c {rule}'"
+        )).map(|why| format!("they need nftables ({why})"))
+        };
+        sandbox.no_filter = filter(&format!("{RANDOMLY} 5 drop"));
+        sandbox.no_reject = filter(REJECT);
+        // `ss` lists the sockets that it has closed, and succeeds even if the kernel cannot close any.
+        let script = "ip link set lo up; bash -c 'ss -KHu 3<>/dev/udp/127.0.0.1/9' | grep -q .";
+        sandbox.no_reset = failure(script)
+            .map(|_| "they need bash, and a kernel that supports `ss --kill`".to_owned());
         let queues = SLOW_QUEUES.map(|queue| format!("tc qdisc add dev one root {queue}"));
         sandbox.no_queue = failure(&format!("{link}; {}", queues.join(" || ")))
             .map(|why| format!("they need tc and the kernel's netem or tbf ({why})"));
@@ -60,6 +70,8 @@ impl Sandbox {
             no_namespaces: Some(reason.to_owned()),
             no_filter: None,
             no_queue: None,
+            no_reject: None,
+            no_reset: None,
             has_netem: false,
         }
     }
@@ -71,7 +83,9 @@ impl Sandbox {
     /// Returns why this machine cannot inject a fault, or `None` if it can.
     pub fn obstacle(&self, kind: Kind) -> Option<&String> {
         let further = match kind.action {
-            Action::FillDisk => &None,
+            Action::FillDisk | Action::DelayPackets => &None,
+            Action::Reject => &self.no_reject,
+            Action::Reset => &self.no_reset,
             Action::Slow => &self.no_queue,
             _ if kind.means() == Means::Network => &self.no_filter,
             _ => return None,

@@ -2,9 +2,10 @@
 //! (`tests/faults/twins`) play the same day under Java's controllers and under kraftd.
 
 mod clients;
+mod counter;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::atomic::AtomicBool,
     thread,
     time::{Duration, Instant},
@@ -12,7 +13,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use self::clients::Clients;
+use self::{clients::Clients, counter::Counter};
 use super::{
     cluster::{Cluster, Shared, TIMEOUT},
     error::{Result, wait_for},
@@ -58,6 +59,8 @@ pub enum Step {
     EndAll,
     /// Waits until this broker runs and has logged its start.
     AwaitStart(NodeId),
+    /// Begins the next part of the day, which has its own [`Counts`].
+    NextPart,
 }
 
 /// What the clients have felt.
@@ -66,6 +69,17 @@ pub struct Felt {
     pub topics: BTreeMap<String, TopicFelt>,
     /// The longest time in which the consumer group committed no offsets.
     pub commit_gap: Gap,
+    /// What the controllers have done in each part of the day.
+    #[serde(default)]
+    pub parts: Vec<Counts>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Counts {
+    /// The elections that have produced a leader of the quorum.
+    pub elections: u64,
+    /// How often a broker was fenced although its process was neither killed nor stopped.
+    pub fenced_live_brokers: u64,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -104,40 +118,83 @@ impl Day {
             cluster.nodes.iter_mut().try_for_each(|node| node.start())?;
             cluster.wait_for_brokers()?;
             let mut clients = Clients::create_topics(&cluster, &self.topics)?;
+            let mut counter = Counter::new(&shared.observer);
             if let Some(id) = self.long_dead {
+                counter.note_death(id);
                 cluster.nodes.retain(|node| node.id != id);
                 thread::sleep(LONG_AGO);
             }
             clients.begin()?;
             let mut nemesis = Nemesis::new(cluster);
             nemesis.spares_only_copies = false;
-            for step in &self.steps {
-                step.perform(&mut nemesis)?;
+            let _before_the_day = counter.take();
+            let mut player = Player {
+                nemesis,
+                counter,
+                parts: Vec::new(),
+            };
+            self.steps.iter().try_for_each(|it| player.perform(it))?;
+            serve_until(&mut player.nemesis, "the last fault to end", |it| {
+                it.is_idle()
+            })?;
+            for id in player.nemesis.cluster.brokers() {
+                player.perform(&Step::AwaitStart(id))?;
             }
-            serve_until(&mut nemesis, "the last fault to end", |it| it.is_idle())?;
-            for id in nemesis.cluster.brokers() {
-                Step::AwaitStart(id).perform(&mut nemesis)?;
-            }
-            let felt = clients.finish()?;
+            let mut felt = clients.finish()?;
+            player.end_part()?;
+            felt.parts = player.parts;
             shared.history.tell("the day is over");
-            nemesis.cluster.check()?;
-            nemesis.cluster.close(false).map(|()| felt)
+            player.nemesis.cluster.close(false).map(|()| felt)
         })
     }
 }
 
-impl Step {
-    fn perform(&self, nemesis: &mut Nemesis) -> Result<()> {
-        let begun = Instant::now();
-        match self {
-            Step::Begin(fault) => nemesis.end_due().and(nemesis.begin(fault).map(drop)),
+struct Player<'a> {
+    nemesis: Nemesis<'a>,
+    counter: Counter<'a>,
+    parts: Vec<Counts>,
+}
+
+impl Player<'_> {
+    fn perform(&mut self, step: &Step) -> Result<()> {
+        let (begun, nemesis) = (Instant::now(), &mut self.nemesis);
+        match step {
+            Step::Begin(fault) => self.begin(fault),
             Step::Wait(time) => serve_until(nemesis, "a pause", |_| begun.elapsed() >= *time),
             Step::EndAll => nemesis.end_all(),
             Step::AwaitStart(id) => serve_until(nemesis, &format!("broker {id} to start"), |it| {
                 let node = it.cluster.node(*id);
                 node.child.is_some() && node.has_started()
             }),
+            Step::NextPart => self.end_part(),
         }
+    }
+
+    fn begin(&mut self, fault: &Fault) -> Result<()> {
+        self.nemesis.end_due()?;
+        // A fencing before this fault counts, even if the fault kills the broker.
+        self.counter.read();
+        let before = self.processes();
+        self.nemesis.begin(fault)?;
+        for (id, _) in before.difference(&self.processes()) {
+            self.counter.note_death(*id);
+        }
+        Ok(())
+    }
+
+    /// Returns the nodes that run, with their process ids.
+    fn processes(&self) -> BTreeSet<(NodeId, u32)> {
+        let nodes = self.nemesis.cluster.nodes.iter();
+        nodes
+            .filter_map(|it| Some((it.id, it.child.as_ref()?.id())))
+            .collect()
+    }
+
+    /// Fails if a node has exited by itself.
+    fn end_part(&mut self) -> Result<()> {
+        self.nemesis.cluster.wait_for_active()?;
+        self.parts.push(self.counter.take());
+        Ok(())
     }
 }
 

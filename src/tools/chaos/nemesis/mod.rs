@@ -176,7 +176,7 @@ impl<'a> Nemesis<'a> {
                 Action::Switch => false,
                 _ if needs_cluster_to_end(fault.kind) || needs_cluster_to_end(other) => true,
                 _ if fault.kind.target == Target::Service => other.target == Target::Service,
-                Action::Restart | Action::Outvote => true,
+                Action::Restart | Action::Outvote | Action::LateClients => true,
                 _ if action.damages() && fault.kind.target.is_broker() => true,
                 // Too little would arrive through a bad network to fill the rest of the disk.
                 Action::FillDisk => other.means() == Means::Network && other.target.is_controller(),
@@ -205,6 +205,7 @@ impl<'a> Nemesis<'a> {
     fn hit(&mut self, nodes: &[NodeId], fault: &Fault) -> Result<()> {
         match (fault.kind.means(), fault.kind.action) {
             (Means::Process, action) => self.hit_processes(nodes, action),
+            (Means::Network, Action::LateClients) => self.restart_with_trouble(nodes[0], fault),
             (Means::Network, _) => nodes
                 .iter()
                 .try_for_each(|id| self.set_trouble(*id, fault, true)),

@@ -1,5 +1,7 @@
 //! Faults of the network between the hosts.
 
+use std::time::Duration;
+
 use super::Nemesis;
 use crate::{
     chaos::{
@@ -22,7 +24,10 @@ impl Nemesis<'_> {
             others(self.cluster.brokers()),
         );
         let all = [&controllers[..], &brokers].concat();
-        let mut choices = vec![controllers.iter().take(1).copied().collect(), controllers];
+        let mut choices = vec![
+            controllers.iter().take(1).copied().collect(),
+            controllers.clone(),
+        ];
         choices.extend(fault.kind.target.is_broker().then_some(brokers));
         choices.retain(|it| !it.is_empty());
         let some = aim::pick(&choices, fault.dice >> 8).unwrap_or(&all).clone();
@@ -34,7 +39,13 @@ impl Nemesis<'_> {
             Action::LosePackets => Some(Trouble::Lossy(5 + fault.dice % 30)),
             Action::Slow => Some(Trouble::Slow),
             Action::BlockListener => Some(Trouble::ListenerBlocked),
-            Action::CutClients => Some(Trouble::CutOff(vec![CLIENTS])),
+            Action::CutClients | Action::LateClients => Some(Trouble::CutOff(vec![CLIENTS])),
+            Action::Reset => Some(Trouble::Reset),
+            Action::Reject => Some(Trouble::Rejecting(controllers)),
+            Action::DelayPackets => Some(Trouble::Delayed(Duration::from_millis(
+                50 + fault.dice % 151,
+            ))),
+            Action::Vanish => Some(Trouble::CutOff([all, vec![CLIENTS]].concat())),
             _ => None,
         }
     }
@@ -48,10 +59,18 @@ impl Nemesis<'_> {
         }
     }
 
+    /// Restarts a broker gracefully. Only its new process has the fault.
+    pub(super) fn restart_with_trouble(&mut self, id: NodeId, fault: &Fault) -> Result<()> {
+        self.cluster.node(id).stop()?;
+        self.set_trouble(id, fault, true)?;
+        self.cluster.node(id).start()
+    }
+
     /// Returns what the dice and this machine have decided.
     pub(super) fn trouble_detail(&self, id: NodeId, fault: &Fault) -> Option<String> {
         match (self.trouble(fault, id)?, fault.kind.action) {
             (Trouble::Lossy(percent), _) => Some(format!("{percent} %")),
+            (Trouble::Delayed(delay), _) => Some(format!("{} ms", delay.as_millis())),
             (Trouble::Slow, _) if !self.cluster.shared.options.sandbox.has_netem => {
                 Some("only less bandwidth, because the kernel lacks netem".to_owned())
             }
