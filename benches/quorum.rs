@@ -5,29 +5,46 @@
 //! three voters, with their logs in the system's folder for temporary files. The rounds of the contenders alternate,
 //! so that a slow minute of the machine affects all of them.
 //!
+//! Failovers are also measured with a delay between the voters, but not to the client. That needs the namespaces of
+//! `kraftd chaos`. `scripts/bench.sh quorum failover` measures only the failovers.
+//!
 //! `KRAFTD_OTHER_BUILD=PROGRAM` compares with another build of kraftd instead of Java.
 
 use std::{
-    env, thread,
+    env,
+    net::SocketAddr,
+    os::unix::process::CommandExt,
+    thread,
     time::{Duration, Instant},
 };
 
-use kraftd::protocol::api::Response;
+use kraftd::{
+    chaos::{
+        network::{Network, Trouble},
+        sandbox::Sandbox,
+    },
+    protocol::{NodeId, api::Response},
+};
 use rustix::process::Signal;
 use support::{
     DEFAULT_JVM, Kind, Settings,
     client::Client,
     cluster::{Cluster, ELECTION_TIMEOUT, Node},
-    first_commit, is_committed, kafka, machine, quantile, requests, resident_kib, write_many,
+    first_commit_at, is_committed, kafka, machine, quantile, requests, resident_kib, write_many,
 };
+use testing::sandbox;
 
 mod support;
 
+const IDS: [i32; 3] = [1, 2, 3];
 const COMMIT_ROUNDS: usize = 6;
 const COMMITS: usize = 100;
 const FAILOVERS: usize = 5;
 const HANGS: usize = 10;
 const STARTS: usize = 3;
+
+/// Round trips between voters: in the zones of one region, and in neighbouring regions.
+const ROUND_TRIPS: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(30)];
 
 /// Number of records in one write.
 const SIZES: [usize; 4] = [1, 10, 100, 1_000];
@@ -47,6 +64,7 @@ const WARM_UP: usize = 600;
 
 struct Contender {
     name: &'static str,
+    settings: Settings,
     cluster: Cluster,
     /// One list for each of [`SIZES`].
     commits: [Vec<Duration>; SIZES.len()],
@@ -55,13 +73,53 @@ struct Contender {
     /// How long all of [`WRITES_OF_A_CROWD`] took, one list for each of [`CROWDS`].
     crowds: [Vec<Duration>; CROWDS.len()],
     failovers: Vec<Duration>,
+    /// One list for each of [`ROUND_TRIPS`].
+    distant_failovers: [Vec<Duration>; ROUND_TRIPS.len()],
     hangs: Vec<Duration>,
     starts: Vec<Duration>,
     resident_mib: u64,
 }
 
 fn main() {
-    let mut contenders = match env::var("KRAFTD_OTHER_BUILD") {
+    let network = enter_sandbox();
+    let mut contenders = contenders();
+    let only_failovers = env::args().any(|it| it == "failover");
+    if only_failovers {
+        contenders.iter_mut().for_each(Contender::start_warm);
+        measure_failovers(&mut contenders);
+    } else {
+        measure_on_loopback(&mut contenders);
+    }
+    match network {
+        Some(network) => measure_distant_failovers(&mut contenders, &network),
+        None => {
+            eprintln!("Failovers with delays are left out: they need user namespaces and iproute2.")
+        }
+    }
+    report(
+        &mut contenders,
+        if only_failovers {
+            failover_figures
+        } else {
+            figures
+        },
+    );
+}
+
+/// Starts this program again in the sandbox, unless it is there. Returns `None` if this machine has no namespaces.
+fn enter_sandbox() -> Option<Network> {
+    let network = sandbox::enter(&IDS);
+    if network.is_none() && Sandbox::probe().has_namespaces() {
+        // The sandbox cannot download the jars.
+        kafka::classpath(kafka::RELEASE);
+        let error = sandbox::this_program().args(env::args().skip(1)).exec();
+        panic!("cannot enter the sandbox: {error}");
+    }
+    network
+}
+
+fn contenders() -> Vec<Contender> {
+    match env::var("KRAFTD_OTHER_BUILD") {
         Ok(program) => {
             let of = |kind| {
                 let mut settings = Settings::new(kind, 3, 0);
@@ -84,7 +142,10 @@ fn main() {
                 Contender::new("kraftd", &Settings::new(Kind::Kraftd, 3, 0)),
             ]
         }
-    };
+    }
+}
+
+fn measure_on_loopback(contenders: &mut [Contender]) {
     eprintln!("starts");
     for _ in 0..STARTS {
         contenders.iter_mut().for_each(Contender::start);
@@ -95,26 +156,52 @@ fn main() {
     for _ in 0..COMMIT_ROUNDS {
         contenders.iter_mut().for_each(Contender::commit_all);
     }
-    eprintln!("failovers");
-    for _ in 0..FAILOVERS {
-        contenders.iter_mut().for_each(Contender::fail_over);
-    }
+    measure_failovers(contenders);
     eprintln!("leaders that hang");
     for _ in 0..HANGS {
         contenders.iter_mut().for_each(Contender::hang);
     }
-    report(&mut contenders);
+}
+
+fn measure_failovers(contenders: &mut [Contender]) {
+    eprintln!("failovers");
+    for _ in 0..FAILOVERS {
+        contenders.iter_mut().for_each(Contender::fail_over);
+    }
+}
+
+fn measure_distant_failovers(contenders: &mut [Contender], network: &Network) {
+    contenders.iter_mut().for_each(Contender::move_to_hosts);
+    for (index, round_trip) in ROUND_TRIPS.into_iter().enumerate() {
+        eprintln!("failovers with round trips of {round_trip:?}");
+        let delay = Trouble::Delayed(round_trip / 2);
+        for id in IDS {
+            network.begin(NodeId(id), &delay).expect("a route");
+        }
+        for _ in 0..FAILOVERS {
+            for contender in &mut *contenders {
+                let outage = contender.without_leader(Node::kill, Node::start);
+                contender.distant_failovers[index].push(outage);
+            }
+        }
+        for id in IDS {
+            network.end(NodeId(id), &delay).expect("a route");
+        }
+    }
 }
 
 impl Contender {
     fn new(name: &'static str, settings: &Settings) -> Contender {
+        let settings = settings.clone().with("broker.session.timeout.ms=3600000");
         Contender {
             name,
-            cluster: Cluster::format(&settings.clone().with("broker.session.timeout.ms=3600000")),
+            cluster: Cluster::format(&settings),
+            settings,
             commits: Default::default(),
             other_writes: Default::default(),
             crowds: Default::default(),
             failovers: Vec::new(),
+            distant_failovers: Default::default(),
             hangs: Vec::new(),
             starts: Vec::new(),
             resident_mib: 0,
@@ -130,8 +217,20 @@ impl Contender {
         for node in &mut self.cluster.controllers {
             node.start();
         }
-        first_commit(&self.ports());
+        first_commit_at(&self.addresses());
         self.starts.push(start.elapsed());
+    }
+
+    /// Replaces the cluster by one in which each voter has its own host.
+    fn move_to_hosts(&mut self) {
+        self.settings.place = sandbox::place;
+        self.cluster = Cluster::format(&self.settings);
+        self.start_warm();
+    }
+
+    fn start_warm(&mut self) {
+        self.cluster.start_nodes();
+        self.warm_up();
     }
 
     fn warm_up(&self) {
@@ -172,8 +271,8 @@ impl Contender {
     /// Connects to the active controller.
     fn client(&self) -> Client {
         let leader = self.cluster.wait_for_leader(ELECTION_TIMEOUT);
-        let port = self.cluster.controllers[leader.index].port;
-        Client::connect(port).expect("a connection to the leader")
+        let client = self.cluster.controllers[leader.index].connect();
+        client.expect("a connection to the leader")
     }
 
     /// Measures the time from `kill -9` of the leader until the others have committed a write.
@@ -194,11 +293,11 @@ impl Contender {
     /// Stops the leader, returns the time until the others have committed a write, and resumes it.
     fn without_leader(&mut self, stop: impl Fn(&mut Node), resume: impl Fn(&mut Node)) -> Duration {
         let leader = self.cluster.wait_for_leader(ELECTION_TIMEOUT);
-        let mut ports = self.ports();
-        ports.remove(leader.index);
+        let mut others = self.addresses();
+        others.remove(leader.index);
         let start = Instant::now();
         stop(&mut self.cluster.controllers[leader.index]);
-        first_commit(&ports);
+        first_commit_at(&others);
         let outage = start.elapsed();
         resume(&mut self.cluster.controllers[leader.index]);
         self.cluster.wait_until_caught_up(leader.index);
@@ -216,12 +315,8 @@ impl Contender {
         self.resident_mib = kib / 3 / 1024;
     }
 
-    fn ports(&self) -> Vec<u16> {
-        self.cluster
-            .controllers
-            .iter()
-            .map(|node| node.port)
-            .collect()
+    fn addresses(&self) -> Vec<SocketAddr> {
+        self.cluster.controllers.iter().map(Node::address).collect()
     }
 }
 
@@ -253,7 +348,10 @@ fn forward(client: &mut Client, number: usize) {
     assert!(is_handled, "{answer:?}");
 }
 
-fn report(contenders: &mut [Contender]) {
+/// A name, whether a higher value is better, and a value.
+type Figure = (String, bool, f64);
+
+fn report(contenders: &mut [Contender], figures: fn(&mut Contender) -> Vec<Figure>) {
     println!("{}\n", machine());
     let rows: Vec<_> = contenders.iter_mut().map(figures).collect();
     print!("{:<34}", "three voters");
@@ -274,8 +372,7 @@ fn report(contenders: &mut [Contender]) {
     }
 }
 
-/// Returns the results of a contender: names, whether higher values are better, and values.
-fn figures(contender: &mut Contender) -> Vec<(String, bool, f64)> {
+fn figures(contender: &mut Contender) -> Vec<Figure> {
     let mut figures = Vec::new();
     let writes = SIZES
         .map(|records| format!("write of {records}"))
@@ -297,25 +394,28 @@ fn figures(contender: &mut Contender) -> Vec<(String, bool, f64)> {
         let rate = WRITES_OF_A_CROWD as f64 * 1e3 / quantile(times, 0.5);
         figures.push((format!("writes of {clients} at once (1/s)"), true, rate));
     }
-    for times in [
-        &mut contender.failovers,
-        &mut contender.hangs,
-        &mut contender.starts,
-    ] {
-        times.sort();
-    }
-    let Contender {
-        failovers,
-        hangs,
-        starts,
-        ..
-    } = contender;
+    figures.extend(failover_figures(contender));
+    let Contender { hangs, starts, .. } = contender;
+    hangs.sort();
+    starts.sort();
     let mut time = |name: &str, value| figures.push((name.to_owned(), false, value));
-    time("failover, p50 (ms)", quantile(failovers, 0.5));
-    time("failover, slowest (ms)", quantile(failovers, 1.0));
     time("hanging leader, p50 (ms)", quantile(hangs, 0.5));
     time("hanging leader, slowest (ms)", quantile(hangs, 1.0));
     time("start, p50 (ms)", quantile(starts, 0.5));
     time("memory (MiB)", contender.resident_mib as f64);
+    figures
+}
+
+fn failover_figures(contender: &mut Contender) -> Vec<Figure> {
+    let mut rows = vec![("failover".to_owned(), &mut contender.failovers)];
+    let names = ROUND_TRIPS.map(|it| format!("failover, RTT {} ms", it.as_millis()));
+    rows.extend(names.into_iter().zip(&mut contender.distant_failovers));
+    let mut figures = Vec::new();
+    for (row, times) in rows.into_iter().filter(|(_, times)| !times.is_empty()) {
+        times.sort();
+        for (name, share) in [("p50", 0.5), ("slowest", 1.0)] {
+            figures.push((format!("{row}, {name} (ms)"), false, quantile(times, share)));
+        }
+    }
     figures
 }

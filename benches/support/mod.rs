@@ -4,6 +4,7 @@
 
 use std::{
     env, fs,
+    net::SocketAddr,
     ops::Range,
     thread,
     time::{Duration, Instant},
@@ -63,11 +64,17 @@ pub fn is_committed(answer: &Response) -> bool {
 
 /// Tries each controller in turn until a write is committed.
 pub fn first_commit(ports: &[u16]) {
+    let addresses = ports.iter().map(|port| ([127, 0, 0, 1], *port).into());
+    first_commit_at(&Vec::from_iter(addresses));
+}
+
+/// Does the same with controllers on any hosts.
+pub fn first_commit_at(addresses: &[SocketAddr]) {
     let start = Instant::now();
     for attempt in 0.. {
-        let port = ports[attempt % ports.len()];
-        let answer =
-            Client::connect(port).and_then(|mut client| client.exchange(1, &write(attempt)));
+        let address = addresses[attempt % addresses.len()];
+        let answer = Client::connect_to(address, client::TIMEOUT)
+            .and_then(|mut client| client.exchange(1, &write(attempt)));
         if answer.is_ok_and(|answer| is_committed(&answer)) {
             return;
         }

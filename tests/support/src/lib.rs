@@ -40,6 +40,7 @@ pub mod pulse;
 pub mod quorum;
 pub mod quorum_of_one;
 pub mod requests;
+pub mod sandbox;
 pub mod script;
 pub mod secrets_api;
 pub mod seeds;
