@@ -1,9 +1,9 @@
-//! Compares what the clients of two twins have felt.
+//! Compares what the clients of two twins have felt, and what their controllers have done.
 
 use std::fmt;
 
 use kraftd::{
-    chaos::day::{Felt, TopicFelt},
+    chaos::day::{Counts, Felt, TopicFelt},
     status::text::columns,
 };
 
@@ -27,9 +27,11 @@ pub enum Measure {
 
 /// A figure in which kraftd is worse than Java.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Deficit {
-    pub topic: String,
-    pub measure: Measure,
+pub enum Deficit {
+    Topic(String, Measure),
+    /// In the part of the day with this number.
+    Elections(usize),
+    Fencings(usize),
 }
 
 pub struct Twins {
@@ -84,13 +86,35 @@ impl Twins {
         let of_row = |(topic, java, kraftd): (String, TopicFelt, TopicFelt)| {
             Measure::ALL.into_iter().filter_map(move |measure| {
                 let is_worse = measure.of(&kraftd) > measure.limit(&topic, measure.of(&java));
-                is_worse.then(|| Deficit {
-                    topic: topic.clone(),
-                    measure,
-                })
+                is_worse.then(|| Deficit::Topic(topic.clone(), measure))
             })
         };
-        self.rows().flat_map(of_row).collect()
+        let mut deficits = Vec::from_iter(self.rows().flat_map(of_row));
+        for (part, (java, kraftd)) in (1..).zip(self.java.parts.iter().zip(&self.kraftd.parts)) {
+            if kraftd.elections > java.elections {
+                deficits.push(Deficit::Elections(part));
+            }
+            if kraftd.fenced_live_brokers > java.fenced_live_brokers {
+                deficits.push(Deficit::Fencings(part));
+            }
+        }
+        deficits
+    }
+
+    /// Returns the elections, the fenced live brokers and the lost messages, each as `Java / kraftd`.
+    pub fn summary(&self) -> [String; 3] {
+        let [java, kraftd] = [&self.java, &self.kraftd].map(|felt| {
+            let by_part = |count: fn(&Counts) -> u64| {
+                Vec::from_iter(felt.parts.iter().map(|it| count(it).to_string())).join("+")
+            };
+            let lost: u64 = felt.topics.values().map(|it| it.lost).sum();
+            [
+                by_part(|it| it.elections),
+                by_part(|it| it.fenced_live_brokers),
+                lost.to_string(),
+            ]
+        });
+        [0, 1, 2].map(|it| format!("{} / {}", java[it], kraftd[it]))
     }
 
     /// Returns each topic with what Java's and kraftd's clients have felt. The commits of the group count as its
@@ -126,20 +150,27 @@ impl fmt::Display for Twins {
                 });
             table.push([format!("  {topic}"), write, stalled, read, lost, offline]);
         }
-        f.write_str(&columns(&table))
+        f.write_str(&columns(&table))?;
+        let [elections, fenced, _] = self.summary();
+        writeln!(f, "  elections {elections}, fenced live brokers {fenced}")
     }
 }
 
 impl fmt::Display for Deficit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match self.measure {
+        let (topic, measure) = match self {
+            Deficit::Topic(topic, measure) => (topic, measure),
+            Deficit::Elections(part) => return write!(f, "the elections of part {part}"),
+            Deficit::Fencings(part) => return write!(f, "the fenced live brokers of part {part}"),
+        };
+        let what = match measure {
             Measure::WriteGap => "the write gap",
             Measure::Stalled => "the stalled time",
             Measure::ReadGap => "the read gap",
             Measure::Lost => "lost messages",
             Measure::Offline => "offline partitions",
         };
-        write!(f, "{what} of {}", self.topic)
+        write!(f, "{what} of {topic}")
     }
 }
 
@@ -157,16 +188,36 @@ fn only_figures_beyond_the_tolerance_are_deficits() {
             ..Felt::default()
         }
     };
-    let worse = |java, kraftd| -> Vec<Measure> {
+    let worse = |java, kraftd| {
         let twins = Twins {
             java: felt(java),
             kraftd: felt(kraftd),
         };
-        twins.deficits().iter().map(|it| it.measure).collect()
+        twins.deficits()
     };
     assert_eq!(worse((8_000, 8, 1), (14_000, 10, 1)), []);
     assert_eq!(
         worse((8_000, 0, 0), (14_001, 1, 1)),
         [Measure::WriteGap, Measure::Lost, Measure::Offline]
+            .map(|it| Deficit::Topic("acks-all".to_owned(), it))
     );
+}
+
+#[test]
+fn one_more_election_or_fencing_in_any_part_is_a_deficit() {
+    let [java, kraftd] = [[(0, 1), (3, 0)], [(1, 1), (1, 1)]].map(|parts| Felt {
+        parts: parts
+            .map(|(elections, fenced_live_brokers)| Counts {
+                elections,
+                fenced_live_brokers,
+            })
+            .into(),
+        ..Felt::default()
+    });
+    let twins = Twins { java, kraftd };
+    assert_eq!(
+        twins.deficits(),
+        [Deficit::Elections(1), Deficit::Fencings(2)]
+    );
+    assert_eq!(twins.summary(), ["0+3 / 1+1", "1+0 / 1+1", "0 / 0"]);
 }

@@ -1,4 +1,5 @@
-//! Draws an untidy cluster and a day from a seed. Faults name their broker, so that both twins get the same.
+//! Draws an untidy cluster and a day from a seed. Faults name a broker by its id and a controller by its role, so
+//! that both twins get the same.
 
 use std::{fmt, time::Duration};
 
@@ -6,7 +7,7 @@ use kraftd::{
     chaos::{
         FIRST_BROKER,
         day::{Day, Step, Topic},
-        fault::Fault,
+        fault::{Fault, Kind},
     },
     protocol::NodeId,
     words::{counted, listed},
@@ -24,6 +25,50 @@ use super::compare::GROUP;
 const RELEASES: [(&str, &str); 2] = [("3.9.2", "3.9"), (kafka::RELEASE, kafka::NEWEST_VERSION)];
 /// The duration of a fault that [`Step::EndAll`] ends.
 const OPEN_END_S: u64 = 3_600;
+
+/// Hiccups end well before the fetch timeout of 2 s, even after a Fetch has waited for 0.5 s and TCP has backed off.
+const QUORUM_HICCUPS: [Timed; 7] = [
+    Timed("reset-active-controller", 0),
+    Timed("reset-standby", 0),
+    Timed("pause-active-controller", 800),
+    Timed("isolate-active-controller", 400),
+    Timed("reject-standby", 400),
+    // These two last longer, but packets keep arriving.
+    Timed("lose-packets-active-controller", 2_000),
+    Timed("delay-packets-active-controller", 2_000),
+];
+/// A day has only one of these, because two in a row could add up to a session of 9 s.
+const BROKER_HICCUPS: [Timed; 4] = [
+    Timed("reset-broker", 0),
+    Timed("pause-broker", 2_000),
+    Timed("reject-broker", 3_000),
+    Timed("isolate-broker", 2_000),
+];
+/// Outages last well beyond the timeouts. Those of the active controller also outlast its successor's first sessions.
+const OUTAGES: [Timed; 7] = [
+    Timed("vanish-active-controller", 18_000),
+    Timed("pause-active-controller", 18_000),
+    Timed("isolate-active-controller", 18_000),
+    Timed("reject-active-controller", 18_000),
+    Timed("vanish-standby", 8_000),
+    Timed("vanish-broker", 15_000),
+    Timed("late-clients-broker", 28_000),
+];
+/// The probability that an outage follows the hiccups, and not an episode of brokers.
+const OUTAGE: f64 = 0.7;
+
+/// What a day consists of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Theme {
+    /// Two episodes of brokers.
+    Brokers,
+    /// Four hiccups, and then an outage or an episode of brokers.
+    Network,
+}
+
+/// The name of a fault, and its duration in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timed(pub &'static str, pub u64);
 
 #[derive(Debug, PartialEq)]
 pub struct Scenario {
@@ -49,10 +94,11 @@ pub enum Episode {
     RollingRestart,
     FullStop,
     BlankDisk,
+    Single(Timed),
 }
 
 impl Episode {
-    pub const ALL: [Episode; 10] = [
+    const OF_BROKERS: [Episode; 10] = [
         Episode::Crash,
         Episode::CrashWithController,
         Episode::CrashLoop,
@@ -125,35 +171,46 @@ impl Episode {
                 Step::EndAll,
             ],
             Episode::BlankDisk => restart("blank-disk", victim, 1),
+            Episode::Single(fault) => fault.steps(victim),
         }
     }
 }
 
+impl Timed {
+    /// Returns the fault, and a wait until it has ended and a fetch timeout has passed.
+    pub fn steps(self, victim: NodeId) -> Vec<Step> {
+        let kind: Kind = self.0.parse().expect("a fault");
+        let subject = kind.target.is_broker().then(|| victim.to_string());
+        let lasts = Duration::from_millis(self.1);
+        let fault = Fault {
+            kind,
+            subject,
+            dice: 0,
+            lasts,
+        };
+        vec![Step::Begin(fault), Step::Wait(lasts), wait(2)]
+    }
+}
+
 impl Scenario {
-    pub fn of(seed: u64) -> Scenario {
+    pub fn of(seed: u64, theme: Theme) -> Scenario {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let count = pick(rng, &[2, 3, 3, 3, 4, 4, 5]);
+        let count = match theme {
+            Theme::Brokers => pick(rng, &[2, 3, 3, 3, 4, 4, 5]),
+            // These days need three controllers, and starting JVMs takes much of a day's time.
+            Theme::Network => pick(rng, &[2, 3, 3]),
+        };
         let brokers: Vec<NodeId> = (FIRST_BROKER..).take(count).map(NodeId).collect();
         let mut live = brokers.clone();
         live.shuffle(rng);
         let long_dead = live.pop_if(|_| count > 3 && rng.random_bool(0.6));
-        let mut episodes = Episode::ALL.to_vec();
-        episodes.shuffle(rng);
-        episodes.truncate(2);
-        let mut steps = Vec::new();
-        for episode in &episodes {
-            // The brokers need not have caught up when the next episode begins.
-            steps.extend(live.iter().copied().map(Step::AwaitStart));
-            steps.push(wait(if steps.len() == live.len() {
-                1
-            } else {
-                pick(rng, &[0, 3, 13])
-            }));
-            steps.extend(episode.steps(rng, &live));
-        }
+        let (episodes, steps) = match theme {
+            Theme::Brokers => day_of_brokers(rng, &live),
+            Theme::Network => day_of_network(rng, &live),
+        };
         Scenario {
             release: pick(rng, &RELEASES),
-            voters: if episodes.contains(&Episode::CrashWithController) {
+            voters: if theme == Theme::Network || episodes.contains(&Episode::CrashWithController) {
                 3
             } else {
                 1
@@ -168,6 +225,41 @@ impl Scenario {
             episodes,
         }
     }
+}
+
+fn day_of_brokers(rng: &mut ChaCha8Rng, live: &[NodeId]) -> (Vec<Episode>, Vec<Step>) {
+    let mut episodes = Episode::OF_BROKERS.to_vec();
+    episodes.shuffle(rng);
+    episodes.truncate(2);
+    let mut steps = Vec::new();
+    for episode in &episodes {
+        // The brokers need not have caught up when the next episode begins.
+        steps.extend(live.iter().copied().map(Step::AwaitStart));
+        steps.push(wait(if steps.len() == live.len() {
+            1
+        } else {
+            pick(rng, &[0, 3, 13])
+        }));
+        steps.extend(episode.steps(rng, live));
+    }
+    (episodes, steps)
+}
+
+/// The hiccups are a part of their own, so that Java's elections in an outage cannot hide a needless one of kraftd.
+fn day_of_network(rng: &mut ChaCha8Rng, live: &[NodeId]) -> (Vec<Episode>, Vec<Step>) {
+    let mut of_quorum = QUORUM_HICCUPS;
+    of_quorum.shuffle(rng);
+    let hiccups = [&[pick(rng, &BROKER_HICCUPS)], &of_quorum[..3]].concat();
+    let last = match rng.random_bool(OUTAGE) {
+        true => Episode::Single(pick(rng, &OUTAGES)),
+        false => pick(rng, &Episode::OF_BROKERS),
+    };
+    let mut steps = vec![wait(1)];
+    steps.extend(hiccups.iter().flat_map(|it| it.steps(live[0])));
+    steps.push(Step::NextPart);
+    steps.extend(last.steps(rng, live));
+    let episodes = hiccups.into_iter().map(Episode::Single).chain([last]);
+    (episodes.collect(), steps)
 }
 
 /// Returns topics with one, two and three replicas, and that of the group's offsets. Each broker leads a partition of
@@ -253,10 +345,29 @@ impl fmt::Display for Scenario {
         let (release, brokers) = (self.release.0, self.brokers.len());
         let dead = self.day.long_dead.map_or("", |_| " (one long dead)");
         let (racks, voters) = (counted(self.racks, "rack"), counted(self.voters, "voter"));
-        let episodes = listed(self.episodes.iter().map(|it| format!("{it:?}")));
+        let episodes = listed(&self.episodes);
         write!(
             f,
             "Kafka {release}, {brokers} brokers{dead}, {racks}, {voters}: {episodes}"
         )
+    }
+}
+
+impl fmt::Display for Episode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Episode::Single(Timed(name, 0)) => f.write_str(name),
+            Episode::Single(Timed(name, ms)) => write!(f, "{name} {}s", *ms as f64 / 1e3),
+            other => write!(f, "{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn seeds_draw_every_hiccup_and_outage() {
+    let drawn =
+        Vec::from_iter((0..100).flat_map(|seed| Scenario::of(seed, Theme::Network).episodes));
+    for fault in [&QUORUM_HICCUPS[..], &BROKER_HICCUPS, &OUTAGES].concat() {
+        assert!(drawn.contains(&Episode::Single(fault)), "{fault:?}");
     }
 }

@@ -1,10 +1,11 @@
 //! Twin runs: real brokers play the same day under Java's controllers and under kraftd. kraftd must not be worse for
-//! clients.
+//! clients, hold more elections, or fence more live brokers.
 //!
 //! The twins run at the same time, so that a busy machine slows both. `scripts/twins.sh` runs other seeds.
 
 mod compare;
 mod draw;
+mod effects;
 mod prices;
 
 use std::{
@@ -22,41 +23,100 @@ use kraftd::{
         sandbox::Sandbox,
     },
     protocol::NodeId,
+    status::text::columns,
     words::listed,
 };
 use testing::{class_archive, cluster::turn, kafka, limit::RunInTime};
 
-use self::{compare::Twins, draw::Scenario, prices::Played};
+use self::{
+    compare::Twins,
+    draw::{Scenario, Theme},
+    prices::Played,
+};
 use crate::sandbox;
 
-/// One for each release. They have a crash beside a topic with one replica, a crash loop, and a late listener.
-const USUAL_SEEDS: &str = "32 33";
+/// Arguments of `scripts/twins.sh`, with a seed for each release. They have a crash beside a topic with one replica, a
+/// crash loop, and a late listener.
+const USUAL_SEEDS: &str = "--brokers 32 33";
+
+/// How the day of a seed has ended.
+#[derive(Default)]
+struct Outcome {
+    has_passed: bool,
+    /// The [`Twins::summary`] of each attempt.
+    attempts: Vec<[String; 3]>,
+}
 
 #[test]
 fn kraftd_is_never_worse_than_java() {
     let seeds = env::var("KRAFTD_TWINS").unwrap_or(USUAL_SEEDS.to_owned());
+    let (theme, seeds) = match seeds.strip_prefix("--brokers") {
+        Some(rest) => (Theme::Brokers, rest),
+        None => (Theme::Network, &*seeds),
+    };
     let seeds = seeds
         .split_whitespace()
         .map(|it| it.parse().expect("a seed is a number"));
     let _turn = turn();
-    let failed: Vec<u64> = seeds.filter(|seed| !passes(*seed)).collect();
-    assert!(failed.is_empty(), "these seeds have failed: {failed:?}");
+    let titles = [
+        "SEED",
+        "ELECTIONS",
+        "FENCED LIVE",
+        "LOST",
+        "RESULT",
+        "KAFKA",
+        "FAULTS",
+    ];
+    let (mut table, mut failed) = (vec![titles.map(str::to_owned)], Vec::new());
+    for seed in seeds {
+        let scenario = Scenario::of(seed, theme);
+        let outcome = judge(seed, &scenario);
+        table.push(row(seed, &scenario, &outcome));
+        failed.extend((!outcome.has_passed).then_some(seed));
+    }
+    println!("Java / kraftd. A plus separates the hiccups from the rest of a day.");
+    print!("{}", columns(&table));
+    assert!(
+        failed.is_empty(),
+        "these seeds of the theme {theme:?} have failed: {failed:?}"
+    );
+}
+
+fn row(seed: u64, scenario: &Scenario, outcome: &Outcome) -> [String; 7] {
+    let [elections, fenced, lost] = [0, 1, 2].map(|column| {
+        Vec::from_iter(outcome.attempts.iter().map(|it| &*it[column])).join(", then ")
+    });
+    let result = if outcome.has_passed {
+        "passed"
+    } else {
+        "FAILED"
+    };
+    [
+        seed.to_string(),
+        elections,
+        fenced,
+        lost,
+        result.to_owned(),
+        scenario.release.0.to_owned(),
+        listed(&scenario.episodes),
+    ]
 }
 
 /// A seed fails if the same deficit shows twice in a row, and no price explains it.
-fn passes(seed: u64) -> bool {
-    let scenario = Scenario::of(seed);
+fn judge(seed: u64, scenario: &Scenario) -> Outcome {
+    let mut outcome = Outcome::default();
     let folder = kafka::target_dir().join(format!("twins/seed-{seed}"));
     let _nothing_there = fs::remove_dir_all(&folder);
     println!("Seed {seed}. {scenario}");
     let mut suspected = Vec::new();
     for attempt in 1..=2 {
-        let Some(twins) = play_twins(&scenario, &folder.join(attempt.to_string())) else {
+        let Some(twins) = play_twins(scenario, &folder.join(attempt.to_string())) else {
             break;
         };
         print!("{twins}");
+        outcome.attempts.push(twins.summary());
         let played = Played {
-            scenario: &scenario,
+            scenario,
             folder: &folder.join(format!("{attempt}/kraftd")),
         };
         let mut unexplained = Vec::new();
@@ -73,11 +133,12 @@ fn passes(seed: u64) -> bool {
         suspected = unexplained;
         if suspected.is_empty() {
             println!("  passed\n");
-            return true;
+            outcome.has_passed = true;
+            return outcome;
         }
     }
     println!("  FAILED. The logs are in {}.\n", folder.display());
-    false
+    outcome
 }
 
 fn play_twins(scenario: &Scenario, folder: &Path) -> Option<Twins> {

@@ -32,15 +32,18 @@ const PRICES: [(&str, Explains); 3] = [
 
 /// Returns the name of the price that explains a deficit.
 pub fn name(played: &Played, deficit: &Deficit) -> Option<&'static str> {
+    let Deficit::Topic(name, measure) = deficit else {
+        return None;
+    };
     let topic = played
         .scenario
         .day
         .topics
         .iter()
-        .find(|it| it.name == deficit.topic)?;
+        .find(|it| it.name == *name)?;
     let price = PRICES
         .iter()
-        .find(|(_, explains)| explains(played, topic, deficit.measure));
+        .find(|(_, explains)| explains(played, topic, *measure));
     price.map(|(name, _)| *name)
 }
 
