@@ -1,5 +1,5 @@
-//! Leaders that fall silent without closing their connections, at the default timeouts. The others must replace such a
-//! leader soon, but must not replace one that is only slow. These tests take minutes, and run only with `--ignored`.
+//! Leaders that fall silent. The others must replace such a leader soon after the fetch timeout, but must keep one
+//! that is back before it. These tests take minutes, and run only with `--ignored`.
 
 use std::{
     fs::{self, DirEntry},
@@ -11,7 +11,7 @@ use std::{
 use kraftd::{
     chaos::{
         finder::{Ending, Finder},
-        network::Trouble,
+        network::{Network, Trouble},
     },
     protocol::NodeId,
 };
@@ -19,7 +19,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
 use testing::{
-    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings},
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings, turn},
     process::{Process, new_command, wait_for},
     stopwatch,
 };
@@ -27,18 +27,25 @@ use testing::{
 use super::{hand_over::work, sandbox, variable};
 
 const IDS: [i32; 3] = [1, 2, 3];
-const ROUNDS: usize = 50;
-const MAX_MEDIAN: Duration = Duration::from_millis(700);
+const ROUNDS: usize = 25;
+const HICCUP_ROUNDS: u32 = 10;
+/// The default of `controller.quorum.fetch.timeout.ms`.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
+const SHORT_FETCH_TIMEOUT: Duration = Duration::from_millis(500);
+/// The median outage may exceed the fetch timeout by this much.
+const MARGIN: Duration = Duration::from_millis(200);
 /// The quorum works for this long between two faults.
 const SETTLING: Duration = Duration::from_millis(500);
 
-const SHORT_PAUSE: Duration = Duration::from_millis(300);
+const SHORT_PAUSE: Duration = Duration::from_millis(800);
+const SHORT_LOSS: Duration = Duration::from_millis(700);
 const SLOW_SYNC: Duration = Duration::from_millis(500);
 const SLOW_DISK_FOR: Duration = Duration::from_secs(2);
 
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn a_silent_leader_is_replaced_and_returns_without_an_election() {
+    let _turn = turn();
     assert!(sandbox::run("silence::silence_leaders_in_the_sandbox").success());
 }
 
@@ -48,53 +55,95 @@ fn silence_leaders_in_the_sandbox() {
     let Some(network) = sandbox::enter(&IDS) else {
         return;
     };
+    for timeout in [FETCH_TIMEOUT, SHORT_FETCH_TIMEOUT] {
+        let mut cluster = start_on_hosts(timeout);
+        for fault in [Fault::Pause, Fault::Loss] {
+            check_outages(&network, &mut cluster, fault, timeout);
+        }
+    }
+}
+
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn resets_and_short_silences_cause_no_election() {
+    let _turn = turn();
+    assert!(sandbox::run("silence::disturb_a_leader_in_the_sandbox").success());
+}
+
+#[test]
+#[ignore = "the other test runs it"]
+fn disturb_a_leader_in_the_sandbox() {
+    let Some(network) = sandbox::enter(&IDS) else {
+        return;
+    };
+    let mut cluster = start_on_hosts(FETCH_TIMEOUT);
+    let first = cluster.wait_for_leader(ELECTION_TIMEOUT);
+    for round in 0..HICCUP_ROUNDS {
+        for (fault, lasts) in [
+            (Fault::Reset, Duration::ZERO),
+            (Fault::Pause, SHORT_PAUSE),
+            (Fault::Loss, SHORT_LOSS),
+        ] {
+            // Each round meets the waiting Fetch requests at another moment.
+            thread::sleep(SETTLING * round / HICCUP_ROUNDS);
+            let (start, leader) = (Instant::now(), &mut cluster.controllers[first.index]);
+            fault.set(&network, leader, true);
+            thread::sleep(lasts.saturating_sub(start.elapsed()));
+            fault.set(&network, leader, false);
+            thread::sleep(FETCH_TIMEOUT);
+            let epoch = cluster.wait_for_leader(ELECTION_TIMEOUT).epoch;
+            assert_eq!(
+                epoch,
+                first.epoch,
+                "{fault:?}: {}",
+                cluster.controller_tails()
+            );
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Pause,
+    /// All packets to and from the other voters are lost.
+    Loss,
+    Reset,
+}
+
+impl Fault {
+    fn set(self, network: &Network, node: &mut Node, is_on: bool) {
+        let id = NodeId(node.id);
+        let others = IDS.into_iter().map(NodeId).filter(|it| *it != id);
+        let trouble = match self {
+            Fault::Pause if is_on => return node.process().signal(Signal::STOP),
+            Fault::Pause => return node.process().signal(Signal::CONT),
+            Fault::Loss => Trouble::CutOff(others.collect()),
+            Fault::Reset => Trouble::Reset,
+        };
+        let set = if is_on { Network::begin } else { Network::end };
+        set(network, id, &trouble).expect("a rule");
+    }
+}
+
+fn start_on_hosts(fetch_timeout: Duration) -> Cluster {
     let mut settings = Settings::new(Kind::Kraftd, IDS.len(), 0);
     settings.place = sandbox::place;
-    let mut cluster = Cluster::start(&settings);
-    let others = |node: &Node| {
-        Trouble::CutOff(
-            IDS.into_iter()
-                .filter(|id| *id != node.id)
-                .map(NodeId)
-                .collect(),
-        )
-    };
-    check_outages(
-        "paused",
-        &mut cluster,
-        |leader| leader.process().signal(Signal::STOP),
-        |leader| leader.process().signal(Signal::CONT),
-    );
-    check_outages(
-        "cut off",
-        &mut cluster,
-        |leader| {
-            network
-                .begin(NodeId(leader.id), &others(leader))
-                .expect("a rule")
-        },
-        |leader| {
-            network
-                .end(NodeId(leader.id), &others(leader))
-                .expect("a rule")
-        },
-    );
+    if fetch_timeout != FETCH_TIMEOUT {
+        let ms = fetch_timeout.as_millis();
+        settings = settings.with(&format!("controller.quorum.fetch.timeout.ms={ms}"));
+    }
+    Cluster::start(&settings)
 }
 
 /// Silences one leader after the other. Its return must not cause another election.
-fn check_outages(
-    fault: &str,
-    cluster: &mut Cluster,
-    begin: impl Fn(&mut Node),
-    end: impl Fn(&mut Node),
-) {
+fn check_outages(network: &Network, cluster: &mut Cluster, fault: Fault, timeout: Duration) {
     let mut outages = Vec::new();
     for _ in 0..ROUNDS {
         let old = cluster.wait_for_leader(ELECTION_TIMEOUT).index;
         let start = Instant::now();
-        begin(&mut cluster.controllers[old]);
+        fault.set(network, &mut cluster.controllers[old], true);
         outages.push(first_write_without(cluster, old) - start);
-        end(&mut cluster.controllers[old]);
+        fault.set(network, &mut cluster.controllers[old], false);
         let elected = cluster.wait_for_leader(ELECTION_TIMEOUT).epoch;
         cluster.wait_until_caught_up(old);
         thread::sleep(SETTLING);
@@ -103,8 +152,11 @@ fn check_outages(
     }
     outages.sort();
     let (median, longest) = (outages[ROUNDS / 2], outages[ROUNDS - 1]);
-    let what = format!("{ROUNDS} leaders {fault}: no service for at most {longest:.2?}; median");
-    stopwatch::report(&what, median, MAX_MEDIAN);
+    let what =
+        format!("{fault:?} of {ROUNDS} leaders: no service for at most {longest:.2?}; median");
+    stopwatch::report(&what, median, timeout + MARGIN);
+    // The timeout counts from the last response, which precedes the fault. These limits also hold on a busy machine.
+    assert!((timeout / 2..timeout * 2).contains(&median), "{outages:?}");
 }
 
 /// Returns when the other controllers have committed a write.
@@ -133,6 +185,7 @@ fn with_client<T>(finder: &Finder, beside: impl FnOnce(&Mutex<Vec<Instant>>) -> 
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn load_slow_disks_and_short_pauses_cause_no_election() {
+    let _turn = turn();
     let duration = Duration::from_secs(variable("KRAFTD_CHAOS_SECONDS", 120));
     let mut rng = ChaCha8Rng::seed_from_u64(variable("KRAFTD_SEED", 1));
     let mut cluster = Cluster::start(&Settings::new(Kind::Kraftd, IDS.len(), 0));
