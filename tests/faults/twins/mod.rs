@@ -31,7 +31,6 @@ use testing::{class_archive, cluster::turn, kafka, limit::RunInTime};
 use self::{
     compare::Twins,
     draw::{Scenario, Theme},
-    prices::Played,
 };
 use crate::sandbox;
 
@@ -115,13 +114,9 @@ fn judge(seed: u64, scenario: &Scenario) -> Outcome {
         };
         print!("{twins}");
         outcome.attempts.push(twins.summary());
-        let played = Played {
-            scenario,
-            folder: &folder.join(format!("{attempt}/kraftd")),
-        };
         let mut unexplained = Vec::new();
         for deficit in twins.deficits() {
-            match prices::name(&played, &deficit) {
+            match prices::name(scenario, &deficit) {
                 Some(price) => println!("  The price `{price}` is paid in {deficit}."),
                 None => unexplained.push(deficit),
             }

@@ -1,6 +1,6 @@
 //! The deficits that kraftd accepts. Each has a row with its name in docs/DIFFERENCES.md.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use kraftd::{
     chaos::{
@@ -16,39 +16,25 @@ use super::{
     draw::{Episode, Scenario},
 };
 
-/// A scenario that kraftd has played, and the folder with the logs.
-pub struct Played<'a> {
-    pub scenario: &'a Scenario,
-    pub folder: &'a Path,
-}
+type Explains = fn(&Scenario, &Topic, Measure) -> bool;
 
-type Explains = fn(&Played, &Topic, Measure) -> bool;
-
-const PRICES: [(&str, Explains); 3] = [
-    ("two-deaths", two_deaths),
-    ("early-return", early_return),
-    ("replaced-disk", replaced_disk),
-];
+const PRICES: [(&str, Explains); 2] =
+    [("two-deaths", two_deaths), ("replaced-disk", replaced_disk)];
 
 /// Returns the name of the price that explains a deficit.
-pub fn name(played: &Played, deficit: &Deficit) -> Option<&'static str> {
+pub fn name(scenario: &Scenario, deficit: &Deficit) -> Option<&'static str> {
     let Deficit::Topic(name, measure) = deficit else {
         return None;
     };
-    let topic = played
-        .scenario
-        .day
-        .topics
-        .iter()
-        .find(|it| it.name == *name)?;
+    let topic = scenario.day.topics.iter().find(|it| it.name == *name)?;
     let price = PRICES
         .iter()
-        .find(|(_, explains)| explains(played, topic, *measure));
+        .find(|(_, explains)| explains(scenario, topic, *measure));
     price.map(|(name, _)| *name)
 }
 
 /// The second broker acknowledges messages alone before it dies, and an unclean election drops them.
-fn two_deaths(Played { scenario, .. }: &Played, topic: &Topic, measure: Measure) -> bool {
+fn two_deaths(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
     scenario.episodes.contains(&Episode::TwoCrashes)
         && measure == Measure::Lost
         && topic.is_unclean
@@ -56,30 +42,8 @@ fn two_deaths(Played { scenario, .. }: &Played, topic: &Topic, measure: Measure)
         && has_partition_only_on(scenario, topic, Action::Kill)
 }
 
-/// A broker is stopped gracefully, gets its leaderships back early, and is paused later.
-fn early_return(Played { scenario, folder }: &Played, topic: &Topic, measure: Measure) -> bool {
-    let has_returned_leaders = |voter| {
-        let log = fs::read_to_string(folder.join(format!("controller-{voter}.log")));
-        log.expect("a log")
-            .contains("Electing the preferred leader")
-    };
-    let is_paused_after_stop = |id: &NodeId| {
-        let mut steps = scenario.day.steps.iter();
-        steps.any(|it| hits(it, Action::Stop, *id)) && steps.any(|it| hits(it, Action::Pause, *id))
-    };
-    let is_of_hung_leader = match measure {
-        Measure::WriteGap | Measure::Stalled | Measure::ReadGap => true,
-        Measure::Lost => topic.acks == "1",
-        Measure::Offline => false,
-    };
-    is_of_hung_leader
-        && topic.replicas[0].len() > 1
-        && scenario.brokers.iter().any(is_paused_after_stop)
-        && (1..=scenario.voters).any(has_returned_leaders)
-}
-
 /// The only running replica gets a blank disk, and the partition waits for the broker that has an older copy.
-fn replaced_disk(Played { scenario, .. }: &Played, topic: &Topic, measure: Measure) -> bool {
+fn replaced_disk(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
     measure != Measure::Lost
         && !topic.is_unclean
         && has_partition_only_on(scenario, topic, Action::BlankDisk)
