@@ -30,7 +30,7 @@ with_seeds() {
 simulation() {
     with_seeds 300 raft_survives controllers_survive moves_survive
     with_seeds 2000 metadata::planner
-    with_seeds 1000 taken_for_dead
+    with_seeds 1000 taken_for_dead hiccups
     with_seeds 40 voters_in_the_log_survive
     with_seeds 2 under_overload same_seed
     with_seeds 1000 raft::scripts::random::
@@ -77,6 +77,8 @@ shop() {
 twins() {
     # shellcheck disable=SC2046 # a list of seeds
     scripts/twins.sh $(seq "$seed" $((seed + 4)))
+    # shellcheck disable=SC2046 # a list of seeds
+    scripts/twins.sh --brokers $(seq "$seed" $((seed + 4)))
 }
 
 monitoring() {

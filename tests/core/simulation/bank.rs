@@ -308,7 +308,16 @@ fn finds_a_failed_registration_that_is_not_repeated() {
     finds(
         PlantedBug::RegistrationNotRepeated,
         "registered at",
-        Plan::with_controllers,
+        |seed| Plan {
+            nodes: 5,
+            faults: Default::default(),
+            lose_one_in: Some(5),
+            propose_every_ms: 100,
+            more_observers: 0,
+            faults_until_ms: 10_000,
+            ends_at_ms: 30_000,
+            ..Plan::with_controllers(seed)
+        },
     );
 }
 

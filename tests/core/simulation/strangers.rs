@@ -57,7 +57,8 @@ impl World {
             let node = &world.nodes[&id];
             !node.is_stalled(world.now) && node.busy_until <= world.now
         };
-        if !is_free(self) {
+        // Without the list of voters, a node cannot recognise a stranger.
+        if !is_free(self) || self.nodes[&id].lacks_voters {
             return false;
         }
         // Timers that are due go first, so that their effects are not blamed on the stranger.
