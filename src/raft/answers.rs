@@ -15,6 +15,10 @@ use crate::{
     time::Now,
 };
 
+/// The first and the longest pause between two checks of the leader. A dying process may accept one connection before
+/// its port refuses. And a leader that is reachable again must be found before the fetch timeout.
+const CHECK_PAUSE_MS: (u64, u64) = (1, 50);
+
 impl Raft {
     /// Handles the outcome of a request. The caller must report one outcome for every
     /// [`Effect::Send`](super::Effect::Send).
@@ -188,9 +192,8 @@ impl Raft {
 
     fn on_no_answer(&mut self, now: Now, from: Peer, purpose: Purpose, error: SendError) {
         match (purpose, error) {
-            // A dying process may still accept a connection, a moment before its port refuses.
             (Purpose::CheckLeader, SendError::Disconnected) => {
-                self.requests.back_off_from(1, from, now)
+                self.requests.back_off_within(CHECK_PAUSE_MS, from, now)
             }
             _ => self.requests.back_off(from, now),
         }

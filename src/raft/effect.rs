@@ -76,7 +76,7 @@ pub enum DiskJob {
     /// Removes the log before the end of snapshot `start`, and all older snapshots. The controller decides when.
     /// The caller reports completion with [`Raft::on_log_start`](super::Raft::on_log_start).
     DropPrefix { start: OffsetAndEpoch },
-    /// Saves a quorum state whose only news is the leader, together with the next routine write. Nothing waits for it.
+    /// Saves a quorum state in which only the leader has changed, with the next routine write. No effect waits for it.
     NoteLeader(QuorumState),
 }
 

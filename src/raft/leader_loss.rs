@@ -1,7 +1,7 @@
 //! When a follower gives up its leader. An election needs one of these reasons:
 //!
 //! - The leader has resigned, or the node at its address says that it does not lead.
-//! - Its port refuses a new connection, so its process has ended.
+//! - Its port refuses a new connection. Its process has ended, unless a firewall rejects this voter.
 //! - Nothing has arrived from it for `controller.quorum.fetch.timeout.ms`.
 //!
 //! A broken connection is no reason, because firewalls and proxies reset the connections of healthy leaders. The

@@ -168,7 +168,7 @@ pub enum SendError {
     TimedOut,
     /// The peer supports no version of the API that can express the request.
     UnsupportedVersion,
-    /// The port of the peer refused a new connection, so no process listens there.
+    /// The port of the peer refused a new connection.
     Refused,
 }
 

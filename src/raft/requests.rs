@@ -160,13 +160,18 @@ impl Requests {
     /// Delays the next request to the peer because it did not answer, or not usefully. The delay grows with
     /// each failure.
     pub fn back_off(&mut self, peer: impl Into<Peer>, now: Now) {
-        self.back_off_from(self.retry_backoff_ms, peer, now);
+        self.back_off_within((self.retry_backoff_ms, self.max_backoff_ms), peer, now);
     }
 
-    /// Like [`Requests::back_off`], with another delay after the first failure.
-    pub fn back_off_from(&mut self, first_ms: u64, peer: impl Into<Peer>, now: Now) {
+    /// Like [`Requests::back_off`], with another first and longest delay.
+    pub fn back_off_within(
+        &mut self,
+        (first_ms, max_ms): (u64, u64),
+        peer: impl Into<Peer>,
+        now: Now,
+    ) {
         let peer = self.peers.entry(peer.into()).or_default();
-        let pause_ms = pause_ms(peer.failures, first_ms, self.max_backoff_ms);
+        let pause_ms = pause_ms(peer.failures, first_ms, max_ms);
         peer.failures += 1;
         peer.retry_at = now.time.plus_ms(pause_ms);
     }

@@ -20,7 +20,8 @@ use tokio::{
 use tracing::info;
 
 use super::{
-    LinkContext, PeerAddress, connection::Connection, failure::Failure, patience::unless_silent,
+    LinkContext, PeerAddress, connection::Connection, failure::Failure,
+    slow_response::unless_silent,
 };
 use crate::{
     controller::RequestId,
@@ -29,7 +30,7 @@ use crate::{
         api::{Request, Response},
         quorum_answer::QuorumResponse,
     },
-    raft::{Peer, SendError},
+    raft::{self, Peer, SendError},
     server::{input::Input, listener, security::Stream},
 };
 
@@ -58,6 +59,11 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
+    /// Whether the request asks if the leader is alive, after its connection has broken.
+    pub fn checks_leader(&self) -> bool {
+        matches!(self.id, RequestId::Raft(id) if id.purpose == raft::Purpose::CheckLeader)
+    }
+
     /// Whether the core no longer needs a response, because it has sent the peer something newer or has waited for too
     /// long. Such a request must not be sent. The peer may have a new disk since, and would take an old Vote for one of
     /// a new quorum (`raft/amnesia.rs`).
@@ -212,7 +218,7 @@ impl Link {
             let outcome = if next.is_outdated(&queue, self.context.request_timeout) {
                 Err(SendError::TimedOut)
             } else {
-                self.exchange(&mut connection, &next.request).await
+                self.exchange(&mut connection, &next).await
             };
             self.context.inbox.push(Input::Response {
                 from: self.address.id,
@@ -249,8 +255,9 @@ impl Link {
     async fn exchange(
         &mut self,
         connection: &mut Option<Connection>,
-        request: &Request,
+        outgoing: &Outgoing,
     ) -> Result<Response, SendError> {
+        let request = &outgoing.request;
         let was_connected = connection.is_some();
         let context = self.context.clone();
         let LinkContext {
@@ -265,7 +272,7 @@ impl Link {
                 context.inbox.push(Input::PartialResponse { peer });
             }
         };
-        let attempt = self.attempt(connection, request, limit);
+        let attempt = self.attempt(connection, outgoing, limit);
         let attempt = unless_silent(attempt, &parts, limit, report).await;
         let now_ms = clock.now().wall_clock_ms;
         let failure = match attempt.unwrap_or(Err(Failure::TimedOut(limit))) {
@@ -311,20 +318,22 @@ impl Link {
     async fn attempt(
         &mut self,
         connection: &mut Option<Connection>,
-        request: &Request,
+        outgoing: &Outgoing,
         limit: Duration,
     ) -> Result<Response, Failure> {
         let begun = Instant::now();
+        // The name of a container may vanish with its process, and a lookup may then take longer than the address lasts.
+        let address = self.answered_at.filter(|_| outgoing.checks_leader());
         let connection = match connection {
             Some(connection) => connection,
-            None => connection.insert(self.connect().await?),
+            None => connection.insert(self.connect(address).await?),
         };
         // The process may have been suspended meanwhile, and the timeout is checked only after this.
         if begun.elapsed() >= limit {
             return Err(Failure::TimedOut(limit));
         }
         connection
-            .ask(request, &self.context, &self.client_id)
+            .ask(&outgoing.request, &self.context, &self.client_id)
             .await
     }
 
@@ -332,7 +341,7 @@ impl Link {
     /// request fails.
     async fn connect_in_advance(&mut self) -> Option<Connection> {
         sleep(CONNECT_AFTER).await;
-        let made = timeout(self.context.request_timeout, self.connect()).await;
+        let made = timeout(self.context.request_timeout, self.connect(None)).await;
         made.ok()?.ok()
     }
 
@@ -368,9 +377,13 @@ impl Link {
         Ok(self.known.addresses().clone())
     }
 
-    async fn connect(&mut self) -> Result<Connection, Failure> {
+    /// Connects to this address, or else to those of the name.
+    async fn connect(&mut self, address: Option<SocketAddr>) -> Result<Connection, Failure> {
         self.connected_to = None;
-        let addresses = self.resolve().await?;
+        let addresses = match address {
+            Some(address) => vec![address],
+            None => self.resolve().await?,
+        };
         let socket = self.connect_any(&addresses).await?;
         listener::set_up(&socket)?;
         self.connected_to = socket.peer_addr().ok();
@@ -413,12 +426,9 @@ impl Link {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        protocol::messages::{
-            begin_quorum_epoch::BeginQuorumEpochRequest,
-            controller_registration::ControllerRegistrationRequest, vote::VoteRequest,
-        },
-        raft,
+    use crate::protocol::messages::{
+        begin_quorum_epoch::BeginQuorumEpochRequest,
+        controller_registration::ControllerRegistrationRequest, vote::VoteRequest,
     };
 
     const TIMEOUT: Duration = Duration::from_secs(2);

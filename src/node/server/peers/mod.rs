@@ -13,7 +13,7 @@
 mod connection;
 mod failure;
 mod link;
-mod patience;
+mod slow_response;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
@@ -30,7 +30,7 @@ use crate::{
         NodeId,
         api::{ApiKey, Request},
     },
-    raft::{self, Peer, SendError},
+    raft::{Peer, SendError},
     security::sasl::Login,
 };
 
@@ -142,18 +142,17 @@ impl Peers {
                 outcome: Err(SendError::Disconnected),
             });
         };
-        let checks_leader =
-            matches!(id, RequestId::Raft(id) if id.purpose == raft::Purpose::CheckLeader);
-        let link = match request.api_key() {
+        let since = Instant::now();
+        let outgoing = Outgoing { id, request, since };
+        let link = match outgoing.request.api_key() {
             // This link has just lost its connection. That of the other one may be broken, too, without a sign.
-            _ if checks_leader => &links.replication,
+            _ if outgoing.checks_leader() => &links.replication,
             // UpdateRaftVoter blocks the next Fetch, so it must not queue on the election link.
             ApiKey::FETCH | ApiKey::FETCH_SNAPSHOT | ApiKey::UPDATE_RAFT_VOTER => {
                 &links.replication
             }
             _ => &links.election,
         };
-        let since = Instant::now();
-        let _ending = link.send(Outgoing { id, request, since });
+        let _ending = link.send(outgoing);
     }
 }
