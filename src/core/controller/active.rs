@@ -409,6 +409,8 @@ impl Controller {
             self.raft.end_offset().0 - self.raft.high_watermark().unwrap_or_default().0;
         let is_backlogged = uncommitted as usize >= activation::MAX_QUESTIONS_PER_RUN;
         let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
+            // If this leader were elected again, it would commit the fencing of brokers that could not reach it.
+            Task::FenceStaleBrokers if self.misses_majority(now) => return Ok(true),
             Task::FenceStaleBrokers => fencing::fence_stale,
             Task::WriteNoOp => |_, _| Outcome::atomic(vec![activation::no_op()], false),
             Task::BalanceLeaders => balance::return_all,

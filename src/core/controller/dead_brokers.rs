@@ -11,7 +11,6 @@ use crate::{
         deaths::{Death, Doubt},
         detection::{self, Detection, Detections},
         fencing::{self, BROKERS_PER_EARLY_FENCING},
-        first_sessions::FirstSessions,
         listeners::{Probe, ProbeResult},
         processes::{ConnectionEvent, Verdict},
     },
@@ -82,13 +81,13 @@ impl Controller {
 
     /// Must be called when this controller has become active.
     pub(super) fn begin_first_sessions(&mut self, now: Now) {
-        let length_ms = FirstSessions::length_ms(
-            self.options.metadata.session_timeout_ms,
-            self.options.raft.request_timeout_ms,
-        );
+        let session_ms = self.options.metadata.session_timeout_ms;
+        let request_ms = self.options.raft.request_timeout_ms;
         if let Some(active) = &mut self.active {
             let brokers = &self.replayed.state().brokers;
-            active.leader.sessions.first = self.missed_brokers.next(brokers, now.time, length_ms);
+            active.leader.sessions.first = self
+                .missed_brokers
+                .next(brokers, now.time, session_ms, request_ms);
         }
     }
 
@@ -139,19 +138,18 @@ impl Controller {
             return;
         };
         let timeout_ms = self.options.metadata.session_timeout_ms;
+        let has_session = leader.sessions.is_valid(session, now.time, timeout_ms)
+            || leader.sessions.first.awaits(session);
         let previous = match leader.deaths.get(session) {
             // The timer fences a broker whose session has ended, as in Kafka.
-            _ if !leader.sessions.is_valid(session, now.time, timeout_ms) => return,
+            _ if !has_session => return,
             Some(Death::Fenced { .. } | Death::Mistaken { .. }) => return,
             Some(Death::Doubted(doubt)) => Some(discriminant(&doubt)),
             None => None,
         };
-        let is_long_ago = |at| now.time.ms_since(at) > MAX_FETCH_SILENCE_MS;
         let doubt = match () {
             () if self.is_between_steps() => Some(Doubt::Busy),
-            () if self.raft.last_majority_contact().is_some_and(is_long_ago) => {
-                Some(Doubt::NoMajority)
-            }
+            () if self.misses_majority(now) => Some(Doubt::NoMajority),
             () => self.fence_dead(now, session),
         };
         if let (Some(doubt), Some(active)) = (doubt, &mut self.active) {
@@ -161,6 +159,12 @@ impl Controller {
                 tracing::info!("Broker {id} seems dead, but is not fenced yet: {doubt}.");
             }
         }
+    }
+
+    /// Returns whether a majority of the voters has not fetched lately. This leader may then be the one that is cut off.
+    pub(super) fn misses_majority(&self, now: Now) -> bool {
+        let contact = self.raft.last_majority_contact();
+        contact.is_some_and(|at| now.time.ms_since(at) > MAX_FETCH_SILENCE_MS)
     }
 
     /// Returns the doubt that prevents the fencing, if there is one.
@@ -200,8 +204,11 @@ impl Controller {
     }
 
     fn on_alive(&mut self, now: Now, session: Session) {
-        let active = self.active.as_mut();
-        let Some(refuted) = active.and_then(|it| it.leader.deaths.on_life(session)) else {
+        let Some(leader) = self.active.as_mut().map(|it| &mut it.leader) else {
+            return;
+        };
+        leader.sessions.first.on_sign_of_life(session, now.time);
+        let Some(refuted) = leader.deaths.on_life(session) else {
             return;
         };
         self.processes.distrust(now.time, session);

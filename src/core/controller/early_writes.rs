@@ -13,9 +13,9 @@ use crate::{
     time::{Now, Time},
 };
 
-/// If the activation takes longer, the senders should try other nodes.
+/// How long writes are held. If the activation takes longer, their senders should try other nodes.
 const MAX_HOLD_MS: u64 = 500;
-/// Further writes are refused, as in Kafka.
+/// The most writes that are held. Further ones are refused, as in Kafka.
 const MAX_WRITES: usize = 100;
 /// Once the first batch has this many records, the remaining writes take turns with the requests of the quorum.
 const MAX_RECORDS: i64 = 100;

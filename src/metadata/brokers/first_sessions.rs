@@ -2,8 +2,9 @@
 //!
 //! If the host of the previous controller has vanished, brokers wait there until their requests time out. A broker
 //! finds the new controller with a Fetch, and its heartbeats follow up to two of their timeouts later
-//! (`NodeToControllerRequestThread`). So its *first session* is long enough for the search, and a Fetch in that time
-//! puts off the fencing as a heartbeat does. Neither delays the registration of its next process.
+//! (`NodeToControllerRequestThread`). So its *first session* is long enough for a usual search. A longer search needs
+//! signs of life: a Fetch, or an answer to a probe, puts off the fencing as a heartbeat does. None of this delays the
+//! registration of the broker's next process.
 //!
 //! A controller that is elected again soon continues the first sessions of the brokers that it has missed. Otherwise
 //! repeated elections would keep a silent broker unfenced. Only the time in which it heard other brokers counts for
@@ -14,17 +15,25 @@ use std::{collections::BTreeMap, time::Duration};
 use super::{Brokers, Session};
 use crate::time::Time;
 
-/// A broker may lose this many request timeouts in its search. It asks voters at random, also the one that is gone.
-const TIMEOUTS_PER_SEARCH: u64 = 4;
+/// A broker asks voters at random, also the one that is gone. That seldom costs it more request timeouts than this, ...
+const USUAL_TIMEOUTS: u64 = 4;
+/// ... and hardly ever more than this.
+const MOST_TIMEOUTS: u64 = 10;
+/// A long request timeout extends the first session no further, because a broker without a sign of life may be dead.
+const MAX_USUAL_SEARCH_MS: u64 = 8_000;
+/// Signs of life count for no longer, because the broker may be unable to send heartbeats.
+const MAX_SEARCH_MS: u64 = 60_000;
 /// Brokers fetch twice a second. In a longer gap between their requests, this controller may have been out of reach.
 const MAX_GAP: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct FirstSessions {
     length_ms: u64,
+    /// For how long signs of life count.
+    search_ms: u64,
     /// The last change of the leader. While this controller is active, that is its activation.
     leader_changed_at: Time,
-    awaited: BTreeMap<Session, Sign>,
+    awaited: BTreeMap<Session, Awaited>,
     /// For how long this controller has heard brokers, in all its epochs together.
     reachable_for: Duration,
     last_request: Option<Time>,
@@ -32,39 +41,44 @@ pub(crate) struct FirstSessions {
 
 /// What this controller has had from a broker in place of a heartbeat.
 #[derive(Clone, Copy)]
-struct Sign {
+struct Awaited {
     /// The value of `reachable_for` when the wait for this broker began.
     missed_since: Duration,
-    last_fetch: Option<Time>,
+    alive_at: Option<Time>,
     /// Whether another process has asked to register. A Fetch does not say which process has sent it.
     has_successor: bool,
 }
 
 impl FirstSessions {
-    /// Returns the length of a first session. `request_timeout_ms` is `controller.quorum.request.timeout.ms`.
-    pub fn length_ms(session_timeout_ms: u64, request_timeout_ms: u64) -> u64 {
-        session_timeout_ms.max(TIMEOUTS_PER_SEARCH * request_timeout_ms)
-    }
-
-    /// Returns the first sessions of the next epoch in which this controller is active.
-    pub fn next(&self, brokers: &Brokers, now: Time, length_ms: u64) -> FirstSessions {
-        let new = Sign {
+    /// Returns the first sessions of the next epoch in which this controller is active. `request_timeout_ms` is
+    /// `controller.quorum.request.timeout.ms`.
+    pub fn next(
+        &self,
+        brokers: &Brokers,
+        now: Time,
+        session_timeout_ms: u64,
+        request_timeout_ms: u64,
+    ) -> FirstSessions {
+        let usual_search_ms = MAX_USUAL_SEARCH_MS.min(USUAL_TIMEOUTS * request_timeout_ms);
+        let length_ms = session_timeout_ms.max(usual_search_ms);
+        let new = Awaited {
             missed_since: self.reachable_for,
-            last_fetch: None,
+            alive_at: None,
             has_successor: false,
         };
-        let sign = |session| {
+        let entry = |session| {
             let earlier = self.awaited.get(&session).copied();
             (
                 session,
-                earlier.filter(|it| it.last_fetch.is_none()).unwrap_or(new),
+                earlier.filter(|it| it.alive_at.is_none()).unwrap_or(new),
             )
         };
         let unfenced = brokers.iter().filter(|(_, it)| !it.fenced);
         FirstSessions {
             length_ms,
+            search_ms: length_ms.max(MAX_SEARCH_MS.min(MOST_TIMEOUTS * request_timeout_ms)),
             leader_changed_at: now,
-            awaited: unfenced.map(|(id, it)| sign((id, it.epoch))).collect(),
+            awaited: unfenced.map(|(id, it)| entry((id, it.epoch))).collect(),
             reachable_for: self.reachable_for,
             last_request: None,
         }
@@ -87,21 +101,29 @@ impl FirstSessions {
 
     pub fn on_fetch(&mut self, session: Session, now: Time) {
         self.on_request(now);
-        if self.lasts(now)
-            && let Some(sign) = self
+        self.on_sign_of_life(session, now);
+    }
+
+    pub fn on_sign_of_life(&mut self, session: Session, now: Time) {
+        if now.ms_since(self.leader_changed_at) < self.search_ms
+            && let Some(awaited) = self
                 .awaited
                 .get_mut(&session)
                 .filter(|it| !it.has_successor)
         {
-            sign.last_fetch = Some(now);
+            awaited.alive_at = Some(now);
         }
     }
 
     /// Records that another process has asked to register. The session then ends no later than in Kafka.
     pub(super) fn on_successor(&mut self, session: Session) {
-        if let Some(sign) = self.awaited.get_mut(&session) {
-            (sign.has_successor, sign.last_fetch) = (true, None);
+        if let Some(awaited) = self.awaited.get_mut(&session) {
+            (awaited.has_successor, awaited.alive_at) = (true, None);
         }
+    }
+
+    pub fn awaits(&self, session: Session) -> bool {
+        self.awaited.contains_key(&session)
     }
 
     /// Returns whether the broker was awaited.
@@ -117,19 +139,21 @@ impl FirstSessions {
         (now, timeout_ms): (Time, u64),
         has_timed_out: bool,
     ) -> Option<bool> {
-        let sign = self.awaited.get(&session)?;
-        let missed_for = self.reachable_for - sign.missed_since;
-        Some(match sign.last_fetch {
-            Some(at) => has_timed_out && now.ms_since(at) >= timeout_ms,
-            None if !self.lasts(now) => has_timed_out,
+        let awaited = self.awaited.get(&session)?;
+        let missed_for = self.reachable_for - awaited.missed_since;
+        Some(match awaited.alive_at {
+            Some(at) => {
+                has_timed_out && !self.is_in_first_session(now) && now.ms_since(at) >= timeout_ms
+            }
+            None if !self.is_in_first_session(now) => has_timed_out,
             None => {
                 missed_for >= Duration::from_millis(self.length_ms)
-                    || has_timed_out && sign.has_successor
+                    || has_timed_out && awaited.has_successor
             }
         })
     }
 
-    fn lasts(&self, now: Time) -> bool {
+    fn is_in_first_session(&self, now: Time) -> bool {
         now.ms_since(self.leader_changed_at) < self.length_ms
     }
 }

@@ -8,7 +8,7 @@
 
 use std::{
     collections::BTreeSet,
-    io::ErrorKind,
+    io::{self, ErrorKind},
     net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -57,14 +57,13 @@ impl Watches {
     }
 
     /// Uses a new connection as a watch, unless too many are open.
-    pub async fn hold(self: Arc<Watches>, target: Target, mut socket: TcpStream) {
+    pub async fn hold(self: Arc<Watches>, target: Target, socket: TcpStream) {
         let Ok(permit) = self.sockets.try_acquire() else {
             return;
         };
-        let Ok(Ok(0)) = timeout(LIFETIME, socket.read(&mut [0])).await else {
+        let Ok(Ok(0)) = timeout(LIFETIME, read_despite_resets(socket, target.1)).await else {
             return;
         };
-        drop(socket);
         self.closed().insert(target);
         // A listener that still accepts has only closed an idle connection.
         sleep(CLOSING_TIME).await;
@@ -80,6 +79,17 @@ impl Watches {
 
     fn closed(&self) -> MutexGuard<'_, BTreeSet<Target>> {
         self.closed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Reads from a watch. After a reset it connects again, or else a death before the next visit would have no proof.
+async fn read_despite_resets(mut socket: TcpStream, address: SocketAddr) -> io::Result<usize> {
+    loop {
+        if let Ok(count) = socket.read(&mut [0]).await {
+            return Ok(count);
+        }
+        sleep(CLOSING_TIME).await;
+        socket = TcpStream::connect(address).await?;
     }
 }
 

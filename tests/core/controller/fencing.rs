@@ -12,7 +12,7 @@ use kraftd::{
 };
 use rand_chacha::{ChaCha8Rng, rand_core::SeedableRng};
 
-use crate::metadata::support::Cluster;
+use crate::{broker::Broker, metadata::support::Cluster, quorum::Quorum};
 
 const BROKER: NodeId = NodeId(1);
 
@@ -66,4 +66,18 @@ fn a_failed_fencing_is_retried() {
     cluster.replay(taken);
     assert!(cluster.state.brokers.get(BROKER).expect("there").fenced);
     assert_eq!(look(&cluster.state, &mut leader, over), (Vec::new(), false));
+}
+
+#[test]
+fn a_leader_that_is_cut_off_fences_no_broker() {
+    let mut quorum = Quorum::with(3, |it| it.metadata.session_timeout_ms = 1_500);
+    let leader = quorum.active();
+    Broker::start(11, &mut quorum);
+    let before = quorum.records(leader).len();
+    quorum.node_mut(leader).is_cut_off = true;
+    quorum.run_for(2_500);
+    assert!(quorum.node(leader).is_active());
+    for (_, record) in &quorum.records(leader)[before..] {
+        assert!(matches!(record, MetadataRecord::NoOp(_)), "{record:?}");
+    }
 }

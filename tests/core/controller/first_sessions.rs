@@ -1,6 +1,6 @@
 //! When a new active controller fences brokers that have not sent it a heartbeat yet.
 
-use kraftd::protocol::ErrorCode;
+use kraftd::{metadata::brokers::listeners::ProbeResult, protocol::ErrorCode};
 
 use crate::{broker::Broker, quorum::Quorum};
 
@@ -54,14 +54,25 @@ fn a_short_session_leaves_time_to_find_the_new_controller() {
 }
 
 #[test]
-fn fetches_count_only_during_the_first_session() {
+fn fetches_count_only_for_ten_request_timeouts() {
     let (mut quorum, [fetching, silent]) = after_an_election(9_000);
     run(&mut quorum, 10_200, &[&fetching]);
     assert!(is_fenced(&mut quorum, &silent));
-    run(&mut quorum, 5_000, &[&fetching]);
+    run(&mut quorum, 16_000, &[&fetching]);
     assert!(!is_fenced(&mut quorum, &fetching));
     run(&mut quorum, 4_000, &[&fetching]);
     assert!(is_fenced(&mut quorum, &fetching));
+}
+
+#[test]
+fn a_broker_that_answers_probes_may_search_for_longer() {
+    let (mut quorum, [answering, silent]) = after_an_election(3_000);
+    let answer = ProbeResult::Answered(([127, 0, 0, 1], 9111).into());
+    quorum.ports.insert(9111, answer);
+    quorum.run_for(19_000);
+    assert!(is_fenced(&mut quorum, &silent) && !is_fenced(&mut quorum, &answering));
+    quorum.run_for(5_000);
+    assert!(is_fenced(&mut quorum, &answering));
 }
 
 #[test]

@@ -93,7 +93,7 @@ impl World {
     pub fn first_session_ms(&self) -> u64 {
         self.plan
             .session_timeout_ms
-            .max(4 * self.plan.request_timeout_ms)
+            .max(4 * self.plan.request_timeout_ms.min(2_000))
     }
 
     /// Whether a node has been active for a whole first session since it `heard` a broker. `silent_ms` of that are in
@@ -287,6 +287,11 @@ impl World {
         let (key, is_direct) = ((node, life, probe.session), probe.port < PROXY_PORTS);
         if let ProbeResult::Answered(_) = result {
             self.processes.answered.insert(key);
+            let now = self.nodes[&node].now(self.now).time;
+            self.node(node)
+                .watch
+                .probe_answers
+                .insert(probe.session, now);
             self.processes
                 .unreached
                 .retain(|it| !is_direct || *it != key);

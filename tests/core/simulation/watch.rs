@@ -9,7 +9,7 @@ use kraftd::{
     protocol::{
         BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
     },
-    raft::{LeaderLossCause, Raft, Role},
+    raft::{LeaderLossCause, MAX_FETCH_SILENCE_MS, Raft, Role},
     time::Time,
 };
 
@@ -53,9 +53,13 @@ pub struct Watch {
     pub active_since: Option<Time>,
     /// When each earlier time as the active controller began and ended.
     pub earlier_epochs: Vec<(Time, Time)>,
+    /// When each broker has last answered a probe.
+    pub probe_answers: BTreeMap<Session, Time>,
     /// Since when it has had inputs without a long pause.
     awake_since: Time,
     last_input: Time,
+    /// When it has last missed a majority as the leader. It fences no broker meanwhile.
+    cut_off_at: Time,
     /// When it last committed something or had nothing to commit, how far it has committed, and since when it has
     /// been able to answer in time.
     committed_at: Time,
@@ -202,6 +206,10 @@ impl World {
         watch.first_step =
             is_between_steps.then(|| first_step.unwrap_or_else(|| (now, node.heard.clone())));
         let raft = node.core.as_ref().map(Core::raft);
+        let contact = raft.and_then(Raft::last_majority_contact);
+        if contact.is_some_and(|at| now.ms_since(at) > MAX_FETCH_SILENCE_MS) {
+            watch.cut_off_at = now;
+        }
         let end = raft.filter(|raft| raft.is_leader()).map(Raft::end_offset);
         if end.is_none_or(|end| node.committed >= end) || node.committed > watch.committed {
             watch.committed_at = now;
@@ -296,7 +304,9 @@ impl World {
         let (Some(active_since), Some(controller)) = (node.watch.active_since, controller) else {
             return;
         };
-        let begun = active_since.max(node.watch.awake_since);
+        let begun = active_since
+            .max(node.watch.awake_since)
+            .max(node.watch.cut_off_at);
         let session_ms = self.plan.session_timeout_ms;
         let brokers = controller.stable_state().brokers.iter();
         for (broker, known) in brokers.filter(|(_, known)| !known.fenced) {
@@ -304,7 +314,12 @@ impl World {
             let silent_ms = now.ms_since(heard.unwrap_or_default().max(begun));
             let limit_ms = match heard > Some(active_since) {
                 true => 2 * session_ms + SLACK_MS,
-                false => self.first_session_ms() + session_ms + SLACK_MS,
+                false => {
+                    let answered = node.watch.probe_answers.get(&(broker, known.epoch));
+                    let alive_ms = answered.map_or(0, |at| at.ms_since(begun));
+                    let search_ms = alive_ms.min(10 * self.plan.request_timeout_ms);
+                    self.first_session_ms().max(search_ms) + session_ms + SLACK_MS
+                }
             };
             let is_excused = node.watch.ended.contains(&known.epoch)
                 || node.has_unanswered_heartbeat((broker, known.epoch));
