@@ -583,6 +583,17 @@ fn exported_files_equal_those_of_java() {
 }
 
 #[test]
+fn a_candidate_is_exported_into_the_next_epoch() {
+    let java = Java::whole();
+    let own_vote = format!("\"votedId\":{NODE}");
+    java.write("quorum-state", VOTE.replace("\"votedId\":2", &own_vote));
+    start(java.path()).expect("starts");
+    export(java.path()).expect("exports");
+    let state = fs::read_to_string(java.log().join("quorum-state")).expect("a file");
+    assert!(state.contains(r#""leaderEpoch":4,"votedId":-1"#), "{state}");
+}
+
+#[test]
 fn an_interrupted_export_loses_nothing() {
     let java = Java::whole();
     start(java.path()).expect("starts");

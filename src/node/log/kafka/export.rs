@@ -13,8 +13,8 @@ use crate::{
         engine::{self, EngineLog},
         switch::{Replaced, Switch, finish_interrupted, share_first_voters, share_snapshots},
     },
-    protocol::{NodeId, Offset, OffsetAndEpoch, Uuid, record_batch::RecordBatch},
-    stored::Standing,
+    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, Uuid, record_batch::RecordBatch},
+    stored::{QuorumState, Standing},
 };
 
 const READ_BYTES: usize = 4 << 20;
@@ -69,7 +69,7 @@ fn convert(
         true => EngineLog::open_only,
         false => EngineLog::open,
     };
-    let (mut log, recovered) = open(directory, node_id, directory_id)?;
+    let (mut log, mut recovered) = open(directory, node_id, directory_id)?;
     match &recovered.quorum_state.standing {
         Standing::Sound => {}
         // To Java, this is a new disk.
@@ -79,6 +79,7 @@ fn convert(
             return Err(must_not_vote(&path, lost.loss().unwrap_or_default()));
         }
     }
+    leave_own_election(&mut recovered.quorum_state, node_id);
     // The log stays open, because it holds the lock of the directory.
     let switch = Switch::new(&path, Replaced::Kraftd)?;
     let kept = switch.replace(|new| write(new, &path, &mut log, &recovered))?;
@@ -88,6 +89,14 @@ fn convert(
         kept,
         new_directory_id: recovered.directory_id,
     })
+}
+
+/// Moves a candidate to the next epoch. It may have led its epoch, and crashed before it saved that. Java would go on
+/// with the election, and could lead that epoch a second time.
+fn leave_own_election(state: &mut QuorumState, node_id: NodeId) {
+    if state.leader.is_none() && state.voted.is_some_and(|voted| voted.id == node_id) {
+        (state.epoch, state.voted) = (Epoch(state.epoch.0.saturating_add(1)), None);
+    }
 }
 
 fn must_not_vote(path: &Path, why: &str) -> LogError {
