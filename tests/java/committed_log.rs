@@ -68,6 +68,7 @@ fn assert_leaders_have_the_same_log(settings: &Settings, must_lead: &[usize]) {
     let mut committed: Vec<RecordBatch> = Vec::new();
     let mut keys = Vec::new();
     for round in 0..MAX_LEADERS {
+        (0..3).for_each(|index| cluster.wait_until_caught_up(index));
         let leader = cluster.wait_for_leader(ELECTION_TIMEOUT);
         let key = format!("round.{round}");
         cluster.write(&key, "written");
@@ -85,13 +86,10 @@ fn assert_leaders_have_the_same_log(settings: &Settings, must_lead: &[usize]) {
         assert!(now.len() >= committed.len(), "committed batches are gone");
         committed = now;
         waiting.remove(&leader.index);
-        if waiting.is_empty() {
-            break;
+        match waiting.first() {
+            Some(next) => replace_leader(&mut cluster, leader.index, *next),
+            None => break,
         }
-        cluster.controllers[leader.index].kill();
-        cluster.wait_for_leader(ELECTION_TIMEOUT);
-        cluster.controllers[leader.index].start();
-        cluster.wait_until_caught_up(leader.index);
     }
     assert!(
         waiting.is_empty(),
@@ -109,6 +107,19 @@ fn assert_leaders_have_the_same_log(settings: &Settings, must_lead: &[usize]) {
             "{key} is not in:\n{printed}"
         );
     }
+}
+
+/// Kills the leader when only the voter `next` has its last record. Among equal logs, the lowest id would always win.
+fn replace_leader(cluster: &mut Cluster, leader: usize, next: usize) {
+    let third = (0..3)
+        .find(|it| ![leader, next].contains(it))
+        .expect("three voters");
+    cluster.controllers[third].kill();
+    cluster.write(&format!("before.leader.{next}"), "written");
+    cluster.controllers[leader].kill();
+    cluster.controllers[third].start();
+    cluster.wait_for_leader(START_TIMEOUT);
+    cluster.controllers[leader].start();
 }
 
 /// Returns what `kraftd dump` prints of a running quorum.

@@ -169,8 +169,10 @@ const WITHOUT_A_VOTE: &[Damage] = &[
         |site| {
             let file = engine(site).join("0000000000000001.raftlog");
             rewrite(&file, |bytes| {
-                let used = bytes.iter().rposition(|byte| *byte != 0).expect("a log");
-                bytes[used / 2] ^= 1;
+                // A bit in the engine's own framing would look like the end of the log.
+                let name = b"metadata.version";
+                let at = bytes.windows(name.len()).position(|it| it == name);
+                bytes[at.expect("a record")] ^= 1;
             });
         },
         "batch ",
@@ -272,7 +274,9 @@ fn damage_to_files_that_only_tools_read_is_ignored() {
     .expect("writes");
     let _running = site.start();
     site.wait_until_it_leads();
-    let shown = fs::read_to_string(site.metadata().join("quorum-state")).expect("a file");
-    assert!(shown.contains("\"leaderId\":1"), "{shown}");
+    wait_for("the leader in the file", TIMEOUT, || {
+        let shown = fs::read_to_string(site.metadata().join("quorum-state")).expect("a file");
+        shown.contains("\"leaderId\":1").then_some(()).ok_or(shown)
+    });
     assert!(site.log_text().contains(CLUSTER_ID));
 }
