@@ -3,8 +3,6 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kraftd::metadata::partitions::transition::PARTITIONS_PER_STEP;
-
 use crate::simulation::{
     attempt, bugs::PlantedBug, clients::Heartbeats, for_each_seed, nemesis::Fault, plan::Plan,
     world::Outcome,
@@ -400,18 +398,18 @@ fn finds_heartbeats_that_count_only_when_handled() {
 
 #[test]
 fn finds_a_broker_fenced_while_its_heartbeat_waits() {
-    // Connections answer most heartbeats themselves, until one input takes more than a second.
+    // A heartbeat that changes something waits for the disk. Only a single voter goes on fencing meanwhile, because it
+    // never misses its majority.
     finds(PlantedBug::WaitingForgotten, "fences broker", |seed| {
         let plan = Plan {
-            record_us: 300,
-            // The overloaded controllers answer little. They need a longer calm to give enough responses for the last
-            // check.
+            nodes: 1,
+            more_observers: 0,
+            down_ms: 4_000,
+            // The controller answers little. It needs a longer calm to give enough responses for the last check.
             ends_at_ms: 45_000,
-            huge_one_in: 2,
-            partitions_per_step: PARTITIONS_PER_STEP,
             ..overloaded(seed)
         };
-        plan.with(Fault::Rush, 2_000)
+        plan.with(Fault::HungDisk, 3_000)
     });
 }
 
