@@ -161,7 +161,7 @@ impl Controller {
         }
     }
 
-    /// Returns whether a majority of the voters has not fetched lately. This leader may then be the one that is cut off.
+    /// Returns whether a majority of the voters has not fetched lately. This leader may then be cut off.
     pub(super) fn misses_majority(&self, now: Now) -> bool {
         let contact = self.raft.last_majority_contact();
         contact.is_some_and(|at| now.time.ms_since(at) > MAX_FETCH_SILENCE_MS)

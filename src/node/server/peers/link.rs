@@ -322,7 +322,7 @@ impl Link {
         limit: Duration,
     ) -> Result<Response, Failure> {
         let begun = Instant::now();
-        // The name of a container may vanish with its process, and a lookup may then take longer than the address lasts.
+        // A container's name may vanish with its process. A lookup may then take longer than its address lasts.
         let address = self.answered_at.filter(|_| outgoing.checks_leader());
         let connection = match connection {
             Some(connection) => connection,

@@ -47,7 +47,7 @@ impl Io for NodeIo<'_> {
                 world.add_line(id, format!("installs snapshot {}", text::place(*snapshot)));
                 syncs = true;
             }
-            DiskJob::NoteLeader(_) => world.add_line(id, "notes the leader".to_owned()),
+            DiskJob::NoteLeader(_) => world.add_line(id, "notes the leader"),
             DiskJob::ReplyFetch { .. }
             | DiskJob::WriteSnapshotChunk { .. }
             | DiskJob::DropPrefix { .. } => {}
