@@ -411,7 +411,10 @@ impl Controller {
         let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
             // If this leader were elected again, it would commit the fencing of brokers that could not reach it.
             Task::FenceStaleBrokers if self.misses_majority(now) => return Ok(true),
-            Task::FenceStaleBrokers => fencing::fence_stale,
+            Task::FenceStaleBrokers => {
+                self.ask_awaited_brokers(now);
+                fencing::fence_stale
+            }
             Task::WriteNoOp => |_, _| Outcome::atomic(vec![activation::no_op()], false),
             Task::BalanceLeaders => balance::return_all,
             // Nothing waits for these records, so they must not delay others.

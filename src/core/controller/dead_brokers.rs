@@ -113,6 +113,15 @@ impl Controller {
         }
     }
 
+    /// Asks the brokers that have not found this active controller yet for a sign of life.
+    pub(super) fn ask_awaited_brokers(&mut self, now: Now) {
+        if let Some(active) = &self.active {
+            for session in active.leader.sessions.first.awaited() {
+                self.processes.ask_for_life(now.time, session);
+            }
+        }
+    }
+
     /// Asks for the probes that are due.
     pub(super) fn probe_brokers(&mut self, now: Now) {
         if self.options.metadata.fence_dead_brokers {

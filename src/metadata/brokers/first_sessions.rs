@@ -122,6 +122,10 @@ impl FirstSessions {
         }
     }
 
+    pub fn awaited(&self) -> impl Iterator<Item = Session> {
+        self.awaited.keys().copied()
+    }
+
     pub fn awaits(&self, session: Session) -> bool {
         self.awaited.contains_key(&session)
     }

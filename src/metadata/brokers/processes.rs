@@ -89,6 +89,8 @@ struct Process {
     is_fenced: bool,
     connections: usize,
     was_closed_here: bool,
+    /// Whether it gets one check even if that could prove no death. See [`Processes::ask_for_life`].
+    is_asked: bool,
     comes_from_this_host: bool,
     listens_on_this_host: bool,
     /// No check begins before this time.
@@ -173,7 +175,9 @@ impl Processes {
         let process = self.processes.get_mut(&probe.session)?;
         let verdict = match probe.kind {
             ProbeKind::Check(_) => {
-                process.on_check(now, probe.number, result, self.suspects.len() as u64)
+                let verdict =
+                    process.on_check(now, probe.number, result, self.suspects.len() as u64);
+                verdict.filter(|it| *it == Verdict::Alive || process.is_missing())
             }
             ProbeKind::Greeting | ProbeKind::Visit(_) => {
                 let known = process.listeners[probe.number as usize].last_address;
@@ -214,6 +218,15 @@ impl Processes {
         }
         checks.extend(others);
         checks
+    }
+
+    /// Checks once whether a process answers. An open connection does not show that: it may be idle since this node
+    /// last led, or since the broker last asked it for the leader.
+    pub(crate) fn ask_for_life(&mut self, now: Time, session: Session) {
+        if let Some(process) = self.processes.get_mut(&session) {
+            process.is_asked = true;
+            self.plan(now, session);
+        }
     }
 
     /// Stops checking a process for a while, because it seemed dead and is alive.
@@ -274,12 +287,10 @@ impl Processes {
     /// Plans a check if the broker has no connection, or else drops it. Must be called after each change of a process.
     fn plan(&mut self, now: Time, session: Session) {
         let process = self.processes.get_mut(&session).expect("it has changed");
-        let is_missing = process.connections == 0 && !process.was_closed_here;
         let is_suspect = self.is_active
             && !process.is_fenced
-            && is_missing
-            && process.can_be_checked()
-            && !process.is_behind_proxy();
+            && (process.is_missing() || process.is_asked)
+            && process.can_be_checked();
         let first = || Check::after(now.max(process.checks_from), CHECK_PAUSE_MS.0);
         process.check = is_suspect.then(|| process.check.take().unwrap_or_else(first));
         match is_suspect {
@@ -301,6 +312,7 @@ impl Process {
             is_fenced: broker.fenced,
             connections: 0,
             was_closed_here: false,
+            is_asked: false,
             comes_from_this_host: false,
             listens_on_this_host: false,
             checks_from: Time(0),
@@ -319,7 +331,7 @@ impl Process {
     }
 
     fn on_listener(&mut self, now: Time, probe: &Probe, result: ProbeResult) {
-        let may_be_dead = self.check.is_some() && self.checks_from <= now;
+        let may_be_dead = self.check.is_some() && self.is_missing() && self.checks_from <= now;
         self.listeners[probe.number as usize].on_result(now, probe, result, may_be_dead);
         if let ProbeResult::Answered(_) = result {
             self.listens_since.get_or_insert(now);
@@ -336,6 +348,11 @@ impl Process {
         let are_known = |since| self.listeners.iter().all(|it| it.is_known_since(since));
         self.listens_since.is_some_and(are_known)
             && self.listeners.iter().any(|it| it.address().is_some())
+    }
+
+    /// Whether its connections allow that it is dead.
+    fn is_missing(&self) -> bool {
+        self.connections == 0 && !self.was_closed_here && !self.is_behind_proxy()
     }
 
     /// Whether a proxy on this host forwards the heartbeats of a broker of another host, as in a service mesh.
@@ -374,6 +391,7 @@ impl Process {
         if check.results.len() < check.probes {
             return None;
         }
+        self.is_asked = false;
         let results = mem::take(&mut check.results);
         let pause_ms = (2 * check.pause_ms).min(CHECK_PAUSE_MS.1);
         if results

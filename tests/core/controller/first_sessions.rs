@@ -1,6 +1,9 @@
 //! When a new active controller fences brokers that have not sent it a heartbeat yet.
 
-use kraftd::{metadata::brokers::listeners::ProbeResult, protocol::ErrorCode};
+use kraftd::{
+    metadata::brokers::{listeners::ProbeResult, processes::ConnectionEvent},
+    protocol::ErrorCode,
+};
 
 use crate::{broker::Broker, quorum::Quorum};
 
@@ -67,6 +70,13 @@ fn fetches_count_only_for_ten_request_timeouts() {
 #[test]
 fn a_broker_that_answers_probes_may_search_for_longer() {
     let (mut quorum, [answering, silent]) = after_an_election(3_000);
+    // It has an idle connection from an earlier search.
+    let active = quorum.active();
+    quorum.give(active, |controller, now| {
+        let known = controller.stable_state().brokers.get(answering.id);
+        let session = (answering.id, known.expect("a broker").epoch);
+        controller.on_broker_connection(now, session, ConnectionEvent::Fetches);
+    });
     let answer = ProbeResult::Answered(([127, 0, 0, 1], 9111).into());
     quorum.ports.insert(9111, answer);
     quorum.run_for(19_000);
