@@ -110,10 +110,11 @@ impl Fault {
     }
 
     /// Returns the command that starts a node in which call `number` of a thread fails. The node is the parent
-    /// of strace (`-D`), so that its end also ends strace.
+    /// of strace (`-D`), so that its end also ends strace. Without `-Z`, strace would print the file and the result of a
+    /// call on separate lines if another thread comes between.
     fn node(&self, site: &Site, number: usize) -> Command {
         let mut command = new_command("strace");
-        command.args(["-D", "-f", "-y", "--seccomp-bpf", "-o"]);
+        command.args(["-D", "-f", "-y", "-Z", "--seccomp-bpf", "-o"]);
         command.arg(trace(site));
         for file in &self.files {
             command.arg("-P").arg(site.metadata().join(file));
@@ -132,6 +133,7 @@ fn trace(site: &Site) -> PathBuf {
 }
 
 /// One run of a node on a failing disk.
+#[derive(Debug)]
 struct Life {
     /// The call that failed, in strace's format.
     struck: Option<String>,
@@ -250,7 +252,7 @@ fn run_each_failure(fault: &Fault, mut check: impl FnMut(&str, &Site, &Life)) {
         }
         let life = Life::new(&site, fault, number);
         let Some(struck) = &life.struck else {
-            assert!(number > 1, "no {} fails", fault.calls);
+            assert!(number > 1, "no {} fails: {life:?}", fault.calls);
             println!(
                 "{} of {} fail with {}",
                 number - 1,
