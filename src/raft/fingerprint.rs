@@ -77,7 +77,7 @@ impl Raft {
             Role::Unattached(_) => {}
             Role::Prospective(prospective) => {
                 let yields = prospective.yield_until > now.time;
-                let checks_leader = prospective.checks_leader_until.is_some();
+                let checks_leader = prospective.checks_leader;
                 (yields, &prospective.rivals, prospective.lost, checks_leader).hash(hasher);
                 (&prospective.ballots, &prospective.strangers).hash(hasher);
             }

@@ -59,7 +59,7 @@ impl Raft {
     pub(super) fn on_leader_unreachable(&mut self, now: Now, error: SendError) {
         match (error, &mut self.role) {
             (SendError::Refused, Role::Prospective(prospective)) => {
-                prospective.checks_leader_until = None;
+                prospective.checks_leader = false;
             }
             (SendError::Refused | SendError::Disconnected, _) => {
                 self.on_leader_lost(now, LeaderLoss::Disconnected);

@@ -41,13 +41,13 @@ pub struct Prospective {
     /// log is at least as complete. A blank voter waits this long for the pre-votes of all voters.
     pub(super) yield_until: Time,
     /// The voters to which it gives way. It asks them again before it stands for election. A rival that is saving a new
-    /// epoch answers only afterwards, so the two do not split the vote, however slow its disk is.
+    /// epoch answers only afterwards. So the two do not split the vote, unless that save outlasts the round.
     pub(super) rivals: BTreeSet<NodeId>,
     /// Why the previous leader is considered lost. `None` if it timed out or there was none.
     pub(super) lost: Option<LeaderLoss>,
-    /// The fetch timeout of a leader whose connection has broken, while that leader has neither answered nor refused a
-    /// new connection. No election begins meanwhile.
-    pub(super) checks_leader_until: Option<Time>,
+    /// Whether the leader's connection has broken, and the leader has neither answered nor refused a new one. Only the
+    /// fetch timeout can then start an election.
+    pub(super) checks_leader: bool,
     /// The voters that have shown another history in this round.
     pub(super) strangers: BTreeSet<NodeId>,
 }
@@ -164,6 +164,14 @@ impl Role {
     }
 
     /// Returns the answers so far, if the role asks for votes or pre-votes.
+    pub(super) fn ballots(&self) -> Option<&Ballots> {
+        match self {
+            Role::Prospective(Prospective { ballots, .. })
+            | Role::Candidate(Candidate { ballots, .. }) => Some(ballots),
+            Role::Unattached(_) | Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => None,
+        }
+    }
+
     pub(super) fn ballots_mut(&mut self) -> Option<&mut Ballots> {
         match self {
             Role::Prospective(Prospective { ballots, .. })

@@ -185,13 +185,7 @@ impl Raft {
     }
 
     pub fn status(&self) -> Status {
-        let (granted, refused) = match &self.role {
-            Role::Prospective(prospective) => votes(&prospective.ballots),
-            Role::Candidate(candidate) => votes(&candidate.ballots),
-            Role::Unattached(_) | Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => {
-                Default::default()
-            }
-        };
+        let (granted, refused) = self.role.ballots().map(votes).unwrap_or_default();
         let progress = self.role.as_leader().map(|leader| &leader.progress);
         let voters = progress.into_iter().flat_map(|progress| progress.voters());
         let observers = progress.into_iter().flat_map(|it| it.observers());

@@ -231,9 +231,10 @@ impl Raft {
         if ballots.lost() {
             return (AT_ONCE, Step::GiveUpPreVote);
         }
-        if let Some(until) = prospective.checks_leader_until {
+        if prospective.checks_leader {
             // The voters that have granted their pre-votes may have reached the leader again since.
-            return (until, Step::AskForPreVotes("the leader is not responding"));
+            let ask_again = Step::AskForPreVotes("the leader is not responding");
+            return (self.leader_silent_at(), ask_again);
         }
         let stand = Step::StandForElection(match ballots.won() {
             true => "it won a majority of pre-votes",

@@ -149,14 +149,13 @@ impl Raft {
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => None,
             Role::Leader(_) | Role::Resigned(_) => None,
         };
-        let silent_at = self.leader_silent_at();
-        let must_check = lost == Some(LeaderLoss::Disconnected) && now.time < silent_at;
+        let is_silent = now.time >= self.leader_silent_at();
         let role = Role::Prospective(Prospective {
             ballots: self.new_ballots(),
             election_at: self.election_deadline(now),
             yield_until: self.await_all_pre_votes_until(now),
             lost,
-            checks_leader_until: must_check.then_some(silent_at),
+            checks_leader: lost == Some(LeaderLoss::Disconnected) && !is_silent,
             rivals: Default::default(),
             strangers: Default::default(),
         });

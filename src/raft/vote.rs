@@ -247,15 +247,10 @@ impl Raft {
 
     /// Asks every voter that has not answered yet for its vote or pre-vote.
     pub(super) fn ask_for_votes(&mut self, now: Now) {
+        let pre_vote = matches!(self.role, Role::Prospective(_));
         for peer in self.others() {
-            let (ballots, pre_vote) = match &self.role {
-                Role::Prospective(prospective) => (&prospective.ballots, true),
-                Role::Candidate(candidate) => (&candidate.ballots, false),
-                Role::Unattached(_) | Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => {
-                    return;
-                }
-            };
-            if !ballots.answered(peer) && self.requests.ready(peer, now.time) {
+            let is_awaited = self.role.ballots().is_some_and(|it| !it.answered(peer));
+            if is_awaited && self.requests.ready(peer, now.time) {
                 let request = self.vote_request(peer, pre_vote, self.log.end_id());
                 let purpose = match self.checks(peer) {
                     true => Purpose::CheckLeader,
@@ -269,7 +264,7 @@ impl Raft {
     /// Returns whether `peer` is the leader, and this voter waits to learn whether it is alive.
     fn checks(&self, peer: NodeId) -> bool {
         self.state.leader == Some(peer)
-            && matches!(&self.role, Role::Prospective(it) if it.checks_leader_until.is_some())
+            && matches!(&self.role, Role::Prospective(it) if it.checks_leader)
     }
 
     pub(super) fn ask_rivals_again(&mut self) {
@@ -371,7 +366,7 @@ impl Raft {
             }
             Role::Prospective(prospective) => {
                 if self.state.leader == Some(from) {
-                    prospective.checks_leader_until = None;
+                    prospective.checks_leader = false;
                 }
                 prospective.ballots.record(from, partition.vote_granted);
             }

@@ -15,7 +15,7 @@ use std::{
 
 use crate::{
     protocol::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, quorum_answer::PartitionResult},
-    raft::{Endpoint, Peer, Purpose, Raft, role::Role},
+    raft::{Endpoint, Peer, Purpose, Raft},
     time::{Now, Time},
 };
 
@@ -78,12 +78,8 @@ impl Raft {
 
     /// Returns each bootstrap server that may be a missing voter, with the next voter to ask it for.
     fn questions_for_moved_voters(&self) -> Vec<(Peer, NodeId)> {
-        let ballots = match &self.role {
-            Role::Prospective(prospective) => &prospective.ballots,
-            Role::Candidate(candidate) => &candidate.ballots,
-            Role::Unattached(_) | Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => {
-                return Vec::new();
-            }
+        let Some(ballots) = self.role.ballots() else {
+            return Vec::new();
         };
         if !self.failures.any() || self.kraft_version() == 0 {
             return Vec::new();
