@@ -126,6 +126,10 @@ impl FirstSessions {
         self.awaited.keys().copied()
     }
 
+    pub fn awaits_any(&self) -> bool {
+        !self.awaited.is_empty()
+    }
+
     pub fn awaits(&self, session: Session) -> bool {
         self.awaited.contains_key(&session)
     }
