@@ -38,7 +38,7 @@ const CHECK_PAUSE_MS: (u64, u64) = (10, 40);
 const PAUSE_PER_BROKER_MS: u64 = 10;
 /// The same without an answer. Hundreds of dead brokers must not keep the controller from the live ones.
 const PAUSE_PER_SILENT_BROKER_MS: u64 = 1;
-/// If a broker seemed dead and is alive, it is not checked for this long.
+/// If a broker seemed dead and is alive, no check proves its death for this long.
 const DISTRUST_MS: u64 = 600_000;
 
 /// The processes of all registered brokers.
@@ -93,8 +93,8 @@ struct Process {
     is_asked: bool,
     comes_from_this_host: bool,
     listens_on_this_host: bool,
-    /// No check begins before this time.
-    checks_from: Time,
+    /// No check proves its death before this time.
+    trusted_from: Time,
     listeners: Vec<Listener>,
     /// When its first listener answered. The others are open from then on, too.
     listens_since: Option<Time>,
@@ -177,7 +177,7 @@ impl Processes {
             ProbeKind::Check(_) => {
                 let verdict =
                     process.on_check(now, probe.number, result, self.suspects.len() as u64);
-                verdict.filter(|it| *it == Verdict::Alive || process.is_missing())
+                verdict.filter(|it| *it == Verdict::Alive || process.may_be_dead(now))
             }
             ProbeKind::Greeting | ProbeKind::Visit(_) => {
                 let known = process.listeners[probe.number as usize].last_address;
@@ -229,11 +229,10 @@ impl Processes {
         }
     }
 
-    /// Stops checking a process for a while, because it seemed dead and is alive.
+    /// Accepts no proof of death for a while, because the process seemed dead and is alive.
     pub fn distrust(&mut self, now: Time, session: Session) {
         if let Some(process) = self.processes.get_mut(&session) {
-            (process.checks_from, process.check) = (now.plus_ms(DISTRUST_MS), None);
-            self.plan(now, session);
+            process.trusted_from = now.plus_ms(DISTRUST_MS);
         }
     }
 
@@ -256,7 +255,7 @@ impl Processes {
             () if !it.can_be_checked() => Detection::Unreachable,
             () if it.is_behind_proxy() => Detection::BehindProxy,
             () if it.check_probes(session, 0, shared).is_empty() => Detection::SharedAddress,
-            () if now < it.checks_from => Detection::Distrusted,
+            () if now < it.trusted_from => Detection::Distrusted,
             () => Detection::Immediate,
         };
         self.unfenced()
@@ -291,7 +290,7 @@ impl Processes {
             && !process.is_fenced
             && (process.is_missing() || process.is_asked)
             && process.can_be_checked();
-        let first = || Check::after(now.max(process.checks_from), CHECK_PAUSE_MS.0);
+        let first = || Check::after(now, CHECK_PAUSE_MS.0);
         process.check = is_suspect.then(|| process.check.take().unwrap_or_else(first));
         match is_suspect {
             true => self.suspects.insert(session),
@@ -315,7 +314,7 @@ impl Process {
             is_asked: false,
             comes_from_this_host: false,
             listens_on_this_host: false,
-            checks_from: Time(0),
+            trusted_from: Time(0),
             listeners: endpoints.map(Listener::new).collect(),
             listens_since: None,
             check: None,
@@ -331,7 +330,7 @@ impl Process {
     }
 
     fn on_listener(&mut self, now: Time, probe: &Probe, result: ProbeResult) {
-        let may_be_dead = self.check.is_some() && self.is_missing() && self.checks_from <= now;
+        let may_be_dead = self.check.is_some() && self.may_be_dead(now);
         self.listeners[probe.number as usize].on_result(now, probe, result, may_be_dead);
         if let ProbeResult::Answered(_) = result {
             self.listens_since.get_or_insert(now);
@@ -348,6 +347,11 @@ impl Process {
         let are_known = |since| self.listeners.iter().all(|it| it.is_known_since(since));
         self.listens_since.is_some_and(are_known)
             && self.listeners.iter().any(|it| it.address().is_some())
+    }
+
+    /// Whether a check can prove that it is dead.
+    fn may_be_dead(&self, now: Time) -> bool {
+        self.is_missing() && self.trusted_from <= now
     }
 
     /// Whether its connections allow that it is dead.

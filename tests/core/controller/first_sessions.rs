@@ -35,6 +35,21 @@ fn run(quorum: &mut Quorum, ms: u64, fetching: &[&Broker]) {
     }
 }
 
+/// Tells the active controller about a connection of a broker.
+fn report(quorum: &mut Quorum, broker: &Broker, event: ConnectionEvent) {
+    let active = quorum.active();
+    quorum.give(active, |controller, now| {
+        let known = controller.stable_state().brokers.get(broker.id);
+        let session = (broker.id, known.expect("a broker").epoch);
+        controller.on_broker_connection(now, session, event);
+    });
+}
+
+fn listen(quorum: &mut Quorum, port: u16) {
+    let answer = ProbeResult::Answered(([127, 0, 0, 1], port).into());
+    quorum.ports.insert(port, answer);
+}
+
 fn is_fenced(quorum: &mut Quorum, broker: &Broker) -> bool {
     let active = quorum.active();
     !quorum
@@ -71,18 +86,44 @@ fn fetches_count_only_for_ten_request_timeouts() {
 fn a_broker_that_answers_probes_may_search_for_longer() {
     let (mut quorum, [answering, silent]) = after_an_election(3_000);
     // It has an idle connection from an earlier search.
-    let active = quorum.active();
-    quorum.give(active, |controller, now| {
-        let known = controller.stable_state().brokers.get(answering.id);
-        let session = (answering.id, known.expect("a broker").epoch);
-        controller.on_broker_connection(now, session, ConnectionEvent::Fetches);
-    });
-    let answer = ProbeResult::Answered(([127, 0, 0, 1], 9111).into());
-    quorum.ports.insert(9111, answer);
+    report(&mut quorum, &answering, ConnectionEvent::Fetches);
+    listen(&mut quorum, 9111);
     quorum.run_for(19_000);
     assert!(is_fenced(&mut quorum, &silent) && !is_fenced(&mut quorum, &answering));
     quorum.run_for(5_000);
     assert!(is_fenced(&mut quorum, &answering));
+}
+
+#[test]
+fn the_answers_of_a_broker_count_although_it_once_seemed_dead() {
+    let (mut quorum, [broker, _]) = after_an_election(3_000);
+    listen(&mut quorum, 9111);
+    quorum.run_for(100);
+    // With only two brokers, this proof fences none.
+    quorum.ports.insert(9111, ProbeResult::Refused);
+    quorum.run_for(100);
+    listen(&mut quorum, 9111);
+    quorum.run_for(15_000);
+    assert!(!is_fenced(&mut quorum, &broker));
+}
+
+#[test]
+fn a_proof_of_death_ends_a_first_session() {
+    let mut quorum = Quorum::with(3, |it| it.metadata.session_timeout_ms = 3_000);
+    let [dying, second, third] = [11, 12, 13].map(|id| Broker::start(id, &mut quorum));
+    listen(&mut quorum, 9111);
+    elect_another(&mut quorum);
+    for _ in 0..4 {
+        run(&mut quorum, 1_000, &[&second, &third]);
+        for broker in [&second, &third] {
+            report(&mut quorum, broker, ConnectionEvent::Heartbeats);
+            broker.unfence(&mut quorum);
+        }
+    }
+    assert!(!is_fenced(&mut quorum, &dying));
+    quorum.ports.insert(9111, ProbeResult::Refused);
+    quorum.run_for(100);
+    assert!(is_fenced(&mut quorum, &dying));
 }
 
 #[test]
