@@ -95,6 +95,7 @@ async fn read_despite_resets(mut socket: TcpStream, address: SocketAddr) -> io::
 
 #[cfg(test)]
 mod tests {
+    use rustix::net::sockopt::set_socket_linger;
     use tokio::{net::TcpListener, runtime};
 
     use super::*;
@@ -111,16 +112,25 @@ mod tests {
         watches.has_closed(target)
     }
 
+    async fn reset_and_end(listener: TcpListener) {
+        let (watch, _) = listener.accept().await.expect("a watch");
+        set_socket_linger(&watch, Some(Duration::ZERO)).expect("an option");
+        drop(watch);
+        drop(listener.accept().await);
+    }
+
     #[test]
     fn only_the_end_of_a_process_counts() {
         let runtime = runtime::Builder::new_current_thread().enable_all().build();
         runtime.expect("a runtime").block_on(async {
-            let (death, refusal, reset, idle) = tokio::join!(
+            let (death, refusal, reset, idle, death_after_reset) = tokio::join!(
                 counts(async |it| drop(it.accept().await)),
                 counts(async |it| it.accept().await),
                 counts(async |it| drop(it)),
                 counts(async |it| (drop(it.accept().await), it)),
+                counts(async |it| tokio::spawn(reset_and_end(it))),
             );
+            assert!(death_after_reset);
             assert_eq!((death, refusal, reset, idle), (true, false, false, false));
         });
     }

@@ -44,7 +44,8 @@ const BROKER_HICCUPS: [Timed; 4] = [
     Timed("reject-broker", 3_000),
     Timed("isolate-broker", 2_000),
 ];
-/// Outages last well beyond the timeouts. Those of the active controller also outlast its successor's first sessions.
+/// Outages last well beyond the timeouts. Those of the active controller also outlast an election and a
+/// session of 9 s, so a broker that does not find the successor can be fenced.
 const OUTAGES: [Timed; 7] = [
     Timed("vanish-active-controller", 18_000),
     Timed("pause-active-controller", 18_000),

@@ -97,16 +97,15 @@ fn a_peer_is_reached_as_soon_as_its_name_resolves() {
     assert_eq!(one.lines(&unresolved), told);
 }
 
-/// The connections between the followers are closed while they are idle. When the leader ends, DNS has been down for
-/// longer than that.
-#[test]
-fn a_leader_is_elected_while_names_do_not_resolve() {
+/// Starts three voters that know each other by name, with one more setting. Calls `disturb` with them and the index of
+/// their leader. Then kills that leader, and waits for the next one.
+fn fail_over((key, value): (&str, &str), disturb: impl FnOnce(&[Site], usize)) {
     const NAMES: &str = "127.0.0.1 voter-1 voter-2 voter-3\n";
     let names = ["voter-1", "voter-2", "voter-3"];
     let voters = names.map(|name| (name, free_port()));
     let sites = [1, 2, 3].map(|id| Site::of(id, &voters));
     let mut running = sites.each_ref().map(|site| {
-        site.set("connections.max.idle.ms", "1000");
+        site.set(key, value);
         site.format(CLUSTER_ID);
         Some(site.run(start_with_hosts(site, NAMES)))
     });
@@ -131,12 +130,40 @@ fn a_leader_is_elected_while_names_do_not_resolve() {
     }
     // Each voter connects to every other one a second after its start, and then knows the addresses.
     thread::sleep(Duration::from_secs(3));
-    for site in &sites {
-        fs::write(site.folder().join("hosts"), "").expect("writes");
-    }
-    thread::sleep(Duration::from_secs(3));
+    disturb(&sites, leader);
     drop(running[leader].take());
     wait_for_leader(Some(leader));
+}
+
+fn set_hosts(sites: &[Site], hosts: &str) {
+    for site in sites {
+        fs::write(site.folder().join("hosts"), hosts).expect("writes");
+    }
+}
+
+/// The connections between the followers are closed while they are idle. When the leader ends, DNS has been down for
+/// longer than that.
+#[test]
+fn a_leader_is_elected_while_names_do_not_resolve() {
+    fail_over(("connections.max.idle.ms", "1000"), |sites, _| {
+        set_hosts(sites, "");
+        thread::sleep(Duration::from_secs(3));
+    });
+}
+
+/// The name of a container may lead to its replacement, which does not answer yet.
+#[test]
+fn a_dead_leader_is_checked_at_its_old_address() {
+    let never = (2 * TIMEOUT).as_millis().to_string();
+    let mut _replacement = None;
+    fail_over(
+        ("controller.quorum.fetch.timeout.ms", &never),
+        |sites, leader| {
+            _replacement =
+                Some(TcpListener::bind(("127.0.0.2", sites[leader].port)).expect("binds"));
+            set_hosts(sites, &format!("127.0.0.2 voter-{}\n", leader + 1));
+        },
+    );
 }
 
 /// A library in which a lookup takes longer than a request may take (`controller.quorum.request.timeout.ms`).

@@ -97,7 +97,7 @@ pub struct Node {
     unsynced: bool,
     /// While this is set, appends do not become durable.
     pub disk_stalls: bool,
-    /// While this is set, no other node can reach this one.
+    /// While this is set, a firewall rejects the connections between this node and the others.
     pub is_cut_off: bool,
     /// How long each later step of a large operation takes.
     pub step_ms: u64,

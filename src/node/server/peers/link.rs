@@ -406,6 +406,7 @@ impl Link {
     async fn connect_any(&mut self, addresses: &[SocketAddr]) -> Result<TcpStream, Failure> {
         let share = self.context.request_timeout / (addresses.len().max(1) as u32);
         let mut failure = Failure::TimedOut(share);
+        let answered_at = self.answered_at.filter(|it| addresses.contains(it));
         for address in addresses {
             let newest = match timeout(share, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => return Ok(stream),
@@ -413,7 +414,6 @@ impl Link {
                 Err(_elapsed) => Failure::TimedOut(share),
             };
             // The peer may never have listened at its other addresses, so a refusal there proves nothing.
-            let answered_at = self.answered_at.filter(|it| addresses.contains(it));
             if answered_at.map_or(!matches!(newest, Failure::TimedOut(_)), |it| it == *address) {
                 failure = newest;
             }

@@ -8,6 +8,9 @@ use crate::{
     protocol::{BrokerEpoch, Epoch, NodeId, records::MetadataRecord},
 };
 
+/// `BrokerRegistrationFencingChange.FENCE`
+const FENCE: i8 = 1;
+
 pub struct Counter<'a> {
     observer: &'a Observer,
     /// The number of batches that are counted, and the epoch of the last one.
@@ -59,5 +62,5 @@ fn fenced_by(record: &MetadataRecord) -> Option<BrokerEpoch> {
     let MetadataRecord::BrokerRegistrationChange(change) = record else {
         return None;
     };
-    (change.fenced == 1).then_some(change.broker_epoch)
+    (change.fenced == FENCE).then_some(change.broker_epoch)
 }
