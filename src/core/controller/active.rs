@@ -410,7 +410,7 @@ impl Controller {
         let is_backlogged = uncommitted as usize >= activation::MAX_QUESTIONS_PER_RUN;
         let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
             // If this leader were elected again, it would commit the fencing of brokers that could not reach it.
-            Task::FenceStaleBrokers if self.misses_majority(now) => return Ok(true),
+            Task::FenceStaleBrokers if self.misses_majority(now) => fencing::postpone,
             Task::FenceStaleBrokers => {
                 self.ask_awaited_brokers(now);
                 fencing::fence_stale

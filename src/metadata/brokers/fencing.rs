@@ -64,6 +64,14 @@ pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     Outcome::unchanged(false)
 }
 
+/// Runs in place of [`fence_stale`] while no broker may be fenced. The next check must not take that time for a pause
+/// of this process. Returns true, because the check is still due.
+pub(crate) fn postpone(_: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
+    let timeout_ms = cx.options.session_timeout_ms;
+    cx.leader.sessions.on_awake(cx.now.time, timeout_ms);
+    Outcome::unchanged(true)
+}
+
 /// Fences a broker whose process is dead. The caller has found no [`doubt`].
 pub(crate) fn fence_dead(state: &State, cx: &mut Cx<'_>, (id, epoch): Session) -> Outcome<()> {
     tracing::info!(

@@ -81,3 +81,26 @@ fn a_leader_that_is_cut_off_fences_no_broker() {
         assert!(matches!(record, MetadataRecord::NoOp(_)), "{record:?}");
     }
 }
+
+#[test]
+fn a_leader_without_a_majority_delays_a_fencing_but_renews_no_session() {
+    let mut quorum = Quorum::with(3, |it| it.fetch_timeout_ms = 10_000);
+    let (silent, leader) = (Broker::start(11, &mut quorum), quorum.active());
+    let is_fenced = |quorum: &Quorum| {
+        let brokers = quorum.node(leader).known_brokers().expect("it still leads");
+        !brokers.newest.is_active(silent.id)
+    };
+    quorum.run_for(3_000);
+    // A follower fetches again only when it has synced.
+    let stall_followers = |quorum: &mut Quorum, stalls| {
+        for id in quorum.ids().into_iter().filter(|id| *id != leader) {
+            quorum.node_mut(id).disk_stalls = stalls;
+        }
+    };
+    stall_followers(&mut quorum, true);
+    quorum.run_for(8_000);
+    assert!(!is_fenced(&quorum));
+    stall_followers(&mut quorum, false);
+    quorum.run_for(500);
+    assert!(is_fenced(&quorum));
+}

@@ -86,6 +86,7 @@ pub struct Settings {
     pub snapshots: SnapshotOptions,
     pub periodic: PeriodicOptions,
     pub append_linger_ms: Option<u64>,
+    pub fetch_timeout_ms: u64,
 }
 
 pub struct Node {
@@ -144,6 +145,7 @@ impl Quorum {
             snapshots: SnapshotOptions::default(),
             periodic: PeriodicOptions::default(),
             append_linger_ms: None,
+            fetch_timeout_ms: 2000,
         };
         set(&mut settings);
         let node = |_| Node {
@@ -207,7 +209,7 @@ impl Quorum {
                 advertised: endpoint(id),
                 further_endpoints: Vec::new(),
                 election_timeout_ms: 1000,
-                fetch_timeout_ms: 2000,
+                fetch_timeout_ms: self.settings.fetch_timeout_ms,
                 election_backoff_max_ms: 1000,
                 retry_backoff_ms: 20,
                 fetch_max_bytes: 8 << 20,
