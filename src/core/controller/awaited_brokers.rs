@@ -4,7 +4,7 @@
 use std::mem::take;
 
 use super::Controller;
-use crate::{protocol::NodeId, time::Now};
+use crate::{metadata::brokers::Session, protocol::NodeId, time::Now};
 
 impl Controller {
     /// Must be called when this controller has become active.
@@ -35,6 +35,12 @@ impl Controller {
             && let Some(broker) = self.replayed.state().brokers.get(id)
         {
             first.on_fetch((id, broker.epoch), now.time);
+        }
+    }
+
+    pub(super) fn note_sign_of_life(&mut self, now: Now, session: Session) {
+        if let Some(leader) = self.active.as_mut().map(|it| &mut it.leader) {
+            leader.sessions.first.on_sign_of_life(session, now.time);
         }
     }
 

@@ -92,7 +92,11 @@ impl Controller {
     fn on_verdict(&mut self, now: Now, session: Session, verdict: Option<Verdict>) {
         match verdict {
             Some(Verdict::Dead) => self.on_dead(now, session),
-            Some(Verdict::Alive) => self.on_alive(now, session),
+            Some(Verdict::Alive) => {
+                self.note_sign_of_life(now, session);
+                self.refute_death(now, session);
+            }
+            Some(Verdict::MayBeAlive) => self.refute_death(now, session),
             None => {}
         }
         self.settle(now);
@@ -169,11 +173,10 @@ impl Controller {
         self.processes.is_connected(session) && has_fetched.unwrap_or_else(beats)
     }
 
-    fn on_alive(&mut self, now: Now, session: Session) {
+    fn refute_death(&mut self, now: Now, session: Session) {
         let Some(leader) = self.active.as_mut().map(|it| &mut it.leader) else {
             return;
         };
-        leader.sessions.first.on_sign_of_life(session, now.time);
         let Some(refuted) = leader.deaths.on_life(session) else {
             return;
         };

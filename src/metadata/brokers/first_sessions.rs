@@ -3,8 +3,8 @@
 //! If the host of the previous controller has vanished, brokers wait there until their requests time out. A broker
 //! finds the new controller with a Fetch, and its heartbeats follow up to two of their timeouts later
 //! (`NodeToControllerRequestThread`). So its *first session* is long enough for a usual search. A longer search needs
-//! signs of life: a Fetch, or an answer to a probe, puts off the fencing as a heartbeat does. None of this delays the
-//! registration of the broker's next process.
+//! signs of life: a Fetch, or an answer of all its probed listeners, puts off the fencing as a heartbeat does. None of
+//! this delays the registration of the broker's next process.
 //!
 //! A controller that is elected again soon continues the first sessions of the brokers that it has missed. Otherwise
 //! repeated elections would keep a silent broker unfenced. Only the time in which it heard other brokers counts for

@@ -82,6 +82,9 @@ pub enum Verdict {
     /// Each further check says so again, until the broker is fenced.
     Dead,
     Alive,
+    /// Only some listeners have answered. That refutes a death, but shows no life: a load balancer may answer for a
+    /// dead broker.
+    MayBeAlive,
 }
 
 #[derive(Debug)]
@@ -177,7 +180,7 @@ impl Processes {
             ProbeKind::Check(_) => {
                 let verdict =
                     process.on_check(now, probe.number, result, self.suspects.len() as u64);
-                verdict.filter(|it| *it == Verdict::Alive || process.may_be_dead(now))
+                verdict.filter(|it| *it != Verdict::Dead || process.may_be_dead(now))
             }
             ProbeKind::Greeting | ProbeKind::Visit(_) => {
                 let known = process.listeners[probe.number as usize].last_address;
@@ -398,12 +401,13 @@ impl Process {
         self.is_asked = false;
         let results = mem::take(&mut check.results);
         let pause_ms = (2 * check.pause_ms).min(CHECK_PAUSE_MS.1);
-        if results
-            .iter()
-            .any(|it| matches!(it, ProbeResult::Answered(_)))
-        {
+        let is_answer = |it: &ProbeResult| matches!(it, ProbeResult::Answered(_));
+        if results.iter().any(is_answer) {
             *check = Check::after(now, pause_ms.max(suspects * PAUSE_PER_BROKER_MS));
-            return Some(Verdict::Alive);
+            return Some(match results.iter().all(is_answer) {
+                true => Verdict::Alive,
+                false => Verdict::MayBeAlive,
+            });
         }
         *check = Check::after(now, pause_ms.max(suspects * PAUSE_PER_SILENT_BROKER_MS));
         let is_proof =

@@ -5,6 +5,8 @@ use kraftd::{
     protocol::ErrorCode,
 };
 
+use testing::ask;
+
 use crate::{broker::Broker, quorum::Quorum};
 
 /// Returns a quorum with this session timeout, just after an election.
@@ -92,6 +94,26 @@ fn a_broker_that_answers_probes_may_search_for_longer() {
     assert!(is_fenced(&mut quorum, &silent) && !is_fenced(&mut quorum, &answering));
     quorum.run_for(5_000);
     assert!(is_fenced(&mut quorum, &answering));
+}
+
+#[test]
+fn the_answers_of_a_load_balancer_are_no_sign_of_life() {
+    for direct in [ProbeResult::Refused, ProbeResult::Nothing] {
+        let (mut quorum, mut broker) = (Quorum::with(3, |_| {}), Broker::new(11));
+        let mut request = broker.registration();
+        let mut balancer = request.listeners[0].clone();
+        (balancer.name, balancer.port) = ("EXTERNAL".to_owned(), 443);
+        request.listeners.push(balancer);
+        broker.epoch = ask!(quorum, BrokerRegistration 4 request).broker_epoch;
+        broker.unfence(&mut quorum);
+        listen(&mut quorum, 9111);
+        listen(&mut quorum, 443);
+        quorum.run_for(500);
+        quorum.ports.insert(9111, direct);
+        elect_another(&mut quorum);
+        quorum.run_for(10_200);
+        assert!(is_fenced(&mut quorum, &broker), "{direct:?}");
+    }
 }
 
 #[test]
