@@ -268,21 +268,25 @@ impl VoterState {
     }
 
     /// Makes this the state of a new replica, whose log reaches `end`. It is sound if it replaces one with a loss,
-    /// because it then knows that its quorum is dynamic. Otherwise it is blank.
+    /// because it then knows that its quorum is dynamic. Otherwise it is blank. A node that is already blank keeps its
+    /// epoch and its vote: it may be a static voter, which others know only by its node id.
     pub(super) fn take_directory_id(
         &mut self,
         id: Uuid,
         end: OffsetAndEpoch,
     ) -> Result<(), LogError> {
-        self.slot = Slot {
-            sequence: self.slot.sequence,
-            node_id: self.slot.node_id,
-            directory_id: id.0.to_vec(),
-            was_sound: matches!(self.standing(), Standing::Amnesiac(_)),
-            voters: mem::take(&mut self.slot.voters),
-            history_id: mem::take(&mut self.slot.history_id),
-            ..Default::default()
-        };
+        if self.standing() != Standing::Blank {
+            self.slot = Slot {
+                sequence: self.slot.sequence,
+                node_id: self.slot.node_id,
+                was_sound: matches!(self.standing(), Standing::Amnesiac(_)),
+                voters: mem::take(&mut self.slot.voters),
+                history_id: mem::take(&mut self.slot.history_id),
+                ..Default::default()
+            };
+        }
+        self.slot.directory_id = id.0.to_vec();
+        self.slot.next_directory_id.clear();
         self.set_acknowledged_end(end);
         self.write()
     }
@@ -561,6 +565,19 @@ mod tests {
         rot(3).expect("rots");
         let standing = open(dir.path()).quorum_state().standing;
         assert!(matches!(standing, Standing::Amnesiac(_)), "{standing:?}");
+    }
+
+    #[test]
+    fn a_blank_node_keeps_its_vote_with_a_new_directory_id() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let (mut file, empty) = (open(dir.path()), OffsetAndEpoch::default());
+        let candidate = QuorumState {
+            standing: Standing::Blank,
+            ..state(1)
+        };
+        file.save(&candidate, empty).expect("saves");
+        file.take_directory_id(Uuid([8; 16]), empty).expect("saves");
+        assert_eq!(file.quorum_state(), candidate);
     }
 
     #[test]

@@ -141,6 +141,8 @@ pub enum Mark {
     HeartbeatAfterShutdown,
     /// A follower stood for election while its leader still led.
     LiveLeaderChallenged,
+    /// A static voter stood in the first election, and restarted without the list of voters.
+    BlankCandidateWithoutVoterList,
     TransactionAborted,
     StateLoadedFromSnapshot,
 }

@@ -1,6 +1,6 @@
 //! Draws a node's configuration file anew at each restart. Operators edit files, and templates differ between hosts.
 
-use kraftd::protocol::NodeId;
+use kraftd::{protocol::NodeId, stored::Standing};
 use rand::Rng;
 
 use crate::simulation::{
@@ -40,6 +40,10 @@ impl World {
             self.node(id).lacks_voters = true;
             if has_lost_data {
                 self.coverage.reach(Mark::LostDataAndVoterList);
+            }
+            let saved = self.nodes[&id].disk.log.saved_quorum_state();
+            if saved.standing == Standing::Blank && saved.voted.is_some() {
+                self.coverage.reach(Mark::BlankCandidateWithoutVoterList);
             }
             let us = self.rng.random_range(0..self.plan.down_ms * 1000);
             self.after(us, Event::Restart { node: id, life });

@@ -266,6 +266,12 @@ fn a_broker_of_a_failed_first_leader_is_served() {
     }
 }
 
+/// A candidate of the first election restarts without the list of voters, and so takes a new directory id.
+#[test]
+fn a_blank_candidate_keeps_its_vote() {
+    run_case(Plan::of_seed(730_112), Mark::BlankCandidateWithoutVoterList);
+}
+
 /// A heartbeat from before a controlled shutdown arrives after it. This seed has met that by chance. With many
 /// shutdowns and delays, it meets that several times, also after the timing of the controller has changed.
 #[test]
