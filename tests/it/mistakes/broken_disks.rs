@@ -110,8 +110,8 @@ impl Fault {
     }
 
     /// Returns the command that starts a node in which call `number` of a thread fails. The node is the parent
-    /// of strace (`-D`), so that its end also ends strace. Without `-Z`, strace would print the file and the result of a
-    /// call on separate lines if another thread comes between.
+    /// of strace (`-D`), so that its end also ends strace. Without `-Z`, strace would print the file and the result of
+    /// a call on separate lines if another thread comes between.
     fn node(&self, site: &Site, number: usize) -> Command {
         let mut command = new_command("strace");
         command.args(["-D", "-f", "-y", "-Z", "--seccomp-bpf", "-o"]);
