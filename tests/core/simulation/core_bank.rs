@@ -211,20 +211,22 @@ fn finds_votes_for_a_node_that_is_not_a_voter() {
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_an_election_despite_a_healthy_leader() {
-    finds("OldVoterDeposes", "is well", |seed| {
-        let mut plan = Plan {
-            nodes: 3,
-            old_node: true,
-            lose_one_in: None,
-            delay_one_in: None,
-            cpu_us: 0,
-            max_delay_us: 500,
-            skew_percent: 0,
-            ..plain(seed)
-        };
-        plan.faults.clear();
-        plan.with(Fault::Reset, 300)
-    });
+    finds("OldVoterDeposes", "is well", resets_with_an_old_voter);
+}
+
+pub fn resets_with_an_old_voter(seed: u64) -> Plan {
+    let mut plan = Plan {
+        nodes: 3,
+        old_node: true,
+        lose_one_in: None,
+        delay_one_in: None,
+        cpu_us: 0,
+        max_delay_us: 500,
+        skew_percent: 0,
+        ..plain(seed)
+    };
+    plan.faults.clear();
+    plan.with(Fault::Reset, 300)
 }
 
 const LIVES: &str = "for dead, and it lives";

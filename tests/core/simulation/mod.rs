@@ -316,22 +316,26 @@ fn a_late_wish_for_a_throttle_is_removed() {
     run_case(likely, Mark::ThrottleAfterMoves);
 }
 
-/// In this seed, both followers take longer to sync and fetch than their fetch timeout, so they rightly replace a
-/// healthy leader. With a quick disk and network, they must not.
+/// In these seeds, followers take longer to sync and fetch than their fetch timeout, so they rightly replace a healthy
+/// leader. With a quick disk and network, they must not.
 #[test]
 fn only_a_slow_quorum_replaces_a_healthy_leader() {
-    let slow = Plan::with_processes(19_705);
-    let quick = Plan {
-        max_sync_us: 100,
-        max_delay_us: 500,
-        ..slow.clone()
-    };
-    assert!(
-        slow.outlasts_fetch_timeout() && quick.only_resets(),
-        "{slow:?}"
-    );
-    run_case(slow, Mark::LiveLeaderChallenged);
-    run(quick);
+    for slow in [
+        Plan::with_processes(19_705),
+        core_bank::resets_with_an_old_voter(43),
+    ] {
+        let quick = Plan {
+            max_sync_us: 100,
+            max_delay_us: 500,
+            ..slow.clone()
+        };
+        assert!(
+            slow.outlasts_fetch_timeout() && quick.only_resets(),
+            "{slow:?}"
+        );
+        run_case(slow, Mark::LiveLeaderChallenged);
+        run(quick);
+    }
 }
 
 #[test]

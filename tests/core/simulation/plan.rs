@@ -312,9 +312,10 @@ impl Plan {
         resets && is_calm && is_quick
     }
 
-    /// Whether a follower's sync and its next Fetch can together take longer than the fetch timeout.
+    /// Whether a follower's syncs and its next Fetch can together take longer than the fetch timeout. Records may wait
+    /// for an earlier sync before their own.
     pub fn outlasts_fetch_timeout(&self) -> bool {
-        self.max_sync_us + 2 * self.max_delay_us > 1_000 * self.fetch_timeout_ms
+        2 * self.max_sync_us + 2 * self.max_delay_us > 1_000 * self.fetch_timeout_ms
     }
 
     /// Whether this bug is built in.
