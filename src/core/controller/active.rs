@@ -403,15 +403,26 @@ impl Controller {
         }
     }
 
+    /// Tells the sessions that this process runs. They take a long gap between two calls for a pause.
+    pub(super) fn note_awake(&mut self, now: Now) {
+        let timeout_ms = self.options.metadata.session_timeout_ms;
+        if let Some(active) = &mut self.active {
+            active.leader.sessions.on_awake(now.time, timeout_ms);
+        }
+    }
+
     /// Returns whether the task has more to do.
     fn run_task(&mut self, now: Now, task: Task) -> Result<bool, ApiError> {
         let uncommitted =
             self.raft.end_offset().0 - self.raft.high_watermark().unwrap_or_default().0;
         let is_backlogged = uncommitted as usize >= activation::MAX_QUESTIONS_PER_RUN;
         let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
-            // If this leader were elected again, it would commit the fencing of brokers that could not reach it.
-            Task::FenceStaleBrokers if self.misses_majority(now) => fencing::postpone,
             Task::FenceStaleBrokers => {
+                self.note_awake(now);
+                // If this leader were elected again, it would commit the fencing of brokers that could not reach it.
+                if self.misses_majority(now) {
+                    return Ok(true);
+                }
                 self.ask_awaited_brokers(now);
                 fencing::fence_stale
             }

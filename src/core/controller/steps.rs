@@ -125,15 +125,12 @@ impl Controller {
     }
 
     fn write_step(&mut self, now: Now, mut unfinished: Unfinished) {
+        self.note_awake(now);
         let active = self
             .active
             .as_mut()
             .expect("only the active controller has steps");
         let (options, log_end) = (&self.options.metadata, self.raft.end_offset());
-        active
-            .leader
-            .sessions
-            .on_awake(now.time, options.session_timeout_ms);
         let mut draft = active.draft(now, &self.replayed, log_end, false);
         let drafted = unfinished.transition.step(options, |record| {
             unfinished.decisions.look_at(draft.state(), record);

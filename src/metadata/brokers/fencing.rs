@@ -44,7 +44,6 @@ impl FencingCause {
 /// Ends one session that has timed out, and fences its broker. Returns true if there may be more.
 pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let (now, timeout_ms) = (cx.now.time, cx.options.session_timeout_ms);
-    cx.leader.sessions.on_awake(now, timeout_ms);
     if let Some(id) = cx.leader.deaths.take_due(now) {
         let mut transition = Transition::new(state.clone(), cx.leader, id);
         transition.elect_missing_leaders();
@@ -62,14 +61,6 @@ pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
         cx.leader.end_session((id, epoch));
     }
     Outcome::unchanged(false)
-}
-
-/// Runs in place of [`fence_stale`] while no broker may be fenced. The next check must not take that time for a pause
-/// of this process. Returns true, because the check is still due.
-pub(crate) fn postpone(_: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
-    let timeout_ms = cx.options.session_timeout_ms;
-    cx.leader.sessions.on_awake(cx.now.time, timeout_ms);
-    Outcome::unchanged(true)
 }
 
 /// Fences a broker whose process is dead. The caller has found no [`doubt`].
