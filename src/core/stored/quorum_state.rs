@@ -20,6 +20,25 @@ pub struct QuorumState {
     pub newer_logs: NewerLogs,
 }
 
+impl QuorumState {
+    /// Returns the state of this node after it has taken a new directory id.
+    pub fn of_new_replica(self) -> QuorumState {
+        let standing = match self.standing {
+            // It may be a static voter, which others know only by its node id. So it keeps its epoch and its vote.
+            Standing::Blank => return self,
+            // It knows that its quorum is dynamic, where the new id is a replica that has acknowledged nothing.
+            Standing::Amnesiac(_) => Standing::Sound,
+            Standing::Sound | Standing::FoundedAgain => Standing::Blank,
+        };
+        QuorumState {
+            standing,
+            voters: self.voters,
+            origin: self.origin.id().map_or(Origin::Unknown, Origin::Shared),
+            ..Default::default()
+        }
+    }
+}
+
 /// Whether a voter's log holds everything that the voter has ever acknowledged. Raft is not safe otherwise: a voter
 /// that has lost records could elect a leader that never had them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

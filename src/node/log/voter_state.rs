@@ -12,7 +12,6 @@
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Read, Write},
-    mem,
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
@@ -267,28 +266,18 @@ impl VoterState {
         self.write()
     }
 
-    /// Makes this the state of a new replica, whose log reaches `end`. It is sound if it replaces one with a loss,
-    /// because it then knows that its quorum is dynamic. Otherwise it is blank. A node that is already blank keeps its
-    /// epoch and its vote: it may be a static voter, which others know only by its node id.
+    /// Makes this the state of a new replica, whose log reaches `end`.
     pub(super) fn take_directory_id(
         &mut self,
         id: Uuid,
         end: OffsetAndEpoch,
     ) -> Result<(), LogError> {
-        if self.standing() != Standing::Blank {
-            self.slot = Slot {
-                sequence: self.slot.sequence,
-                node_id: self.slot.node_id,
-                was_sound: matches!(self.standing(), Standing::Amnesiac(_)),
-                voters: mem::take(&mut self.slot.voters),
-                history_id: mem::take(&mut self.slot.history_id),
-                ..Default::default()
-            };
-        }
         self.slot.directory_id = id.0.to_vec();
         self.slot.next_directory_id.clear();
+        // A damaged log may have other records in the place of committed ones.
+        self.slot.committed_end = 0;
         self.set_acknowledged_end(end);
-        self.write()
+        self.save(&self.quorum_state().of_new_replica(), end)
     }
 
     pub(super) fn quorum_state(&self) -> QuorumState {

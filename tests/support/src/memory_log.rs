@@ -316,17 +316,7 @@ impl MemoryLog {
 
     /// Makes the node a new replica, whose log reaches `end`, as `VoterState::take_directory_id` does.
     fn become_new_replica(&mut self, end: OffsetAndEpoch) {
-        if self.saved.standing != Standing::Blank {
-            self.saved = QuorumState {
-                voters: mem::take(&mut self.saved.voters),
-                origin: self.saved.origin,
-                standing: match self.saved.standing {
-                    Standing::Amnesiac(_) => Standing::Sound,
-                    Standing::Sound | Standing::Blank | Standing::FoundedAgain => Standing::Blank,
-                },
-                ..Default::default()
-            };
-        }
+        self.saved = mem::take(&mut self.saved).of_new_replica();
         self.acknowledged = end;
         // The damaged log may have other records in the place of committed ones.
         (self.committed_end, self.noted_committed_end) = (Offset(0), Offset(0));
