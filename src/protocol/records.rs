@@ -133,6 +133,11 @@ metadata_records! {
     29 UnregisterController UnregisterControllerRecord;
 }
 
+/// The value of `fenced` in a [`BrokerRegistrationChangeRecord`] that fences the broker. Zero changes nothing.
+pub const FENCE: i8 = 1;
+/// The value that unfences it.
+pub const UNFENCE: i8 = -1;
+
 impl MetadataRecord {
     pub fn begins_transaction(&self) -> bool {
         matches!(self, MetadataRecord::BeginTransaction(_))

@@ -8,17 +8,14 @@ use crate::{
     metadata::{
         State,
         changes::Author,
-        partitions::{
-            LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition,
-            broker_events::UNFENCE,
-        },
+        partitions::{LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition},
         replaced_leaders::ReplacedLeaders,
         topics::TopicIdPartition,
     },
     protocol::{
         NodeId, Offset,
         api::Request,
-        records::{MetadataRecord, PartitionChangeRecord},
+        records::{MetadataRecord, PartitionChangeRecord, UNFENCE},
     },
     security::Sender,
     words::counted,

@@ -183,8 +183,8 @@ impl Brokers {
         let mut broker = Broker::clone(self.must_be(record.broker_id, record.broker_epoch)?);
         match record.fenced {
             0 => {}
-            1 => broker.fenced = true,
-            -1 => broker.fenced = false,
+            FENCE => broker.fenced = true,
+            UNFENCE => broker.fenced = false,
             other => return Err(format!("unknown fencing change {other}")),
         }
         match record.in_controlled_shutdown {

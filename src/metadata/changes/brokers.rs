@@ -2,10 +2,10 @@
 
 use super::{Kind, What};
 use crate::{
-    metadata::{State, partitions::broker_events::UNFENCE},
+    metadata::State,
     protocol::{
         NodeId,
-        records::{BrokerRegistrationChangeRecord, RegisterBrokerRecord},
+        records::{BrokerRegistrationChangeRecord, RegisterBrokerRecord, UNFENCE},
     },
     words::{escaped, listed},
 };

@@ -16,13 +16,10 @@ use crate::{
     },
     protocol::{
         Uuid,
-        records::{BrokerRegistrationChangeRecord, MetadataRecord},
+        records::{BrokerRegistrationChangeRecord, FENCE, MetadataRecord, UNFENCE},
     },
 };
 
-/// Values of `fenced` in a BrokerRegistrationChange record.
-pub(crate) const FENCE: i8 = 1;
-pub(crate) const UNFENCE: i8 = -1;
 const IN_CONTROLLED_SHUTDOWN: i8 = 1;
 const FEW_LEADERLESS: u64 = 1_000;
 

@@ -21,7 +21,7 @@ use self::{
 use super::{
     State, broker_quirks,
     configs::{ConfigResource, ResourceType},
-    partitions::{Partition, broker_events::FENCE},
+    partitions::Partition,
     topics::{TopicIdPartition, topic_names},
 };
 use crate::{
@@ -29,7 +29,7 @@ use crate::{
         Epoch, NodeId, Offset, Uuid,
         features::MetadataVersion,
         records::{
-            BrokerRegistrationChangeRecord, ConfigRecord, MetadataRecord, PartitionRecord,
+            BrokerRegistrationChangeRecord, ConfigRecord, FENCE, MetadataRecord, PartitionRecord,
             RemoveTopicRecord, TopicRecord,
         },
     },

@@ -5,11 +5,11 @@ use std::{collections::BTreeSet, mem};
 use super::Counts;
 use crate::{
     chaos::observer::Observer,
-    protocol::{BrokerEpoch, Epoch, NodeId, records::MetadataRecord},
+    protocol::{
+        BrokerEpoch, Epoch, NodeId,
+        records::{FENCE, MetadataRecord},
+    },
 };
-
-/// `BrokerRegistrationFencingChange.FENCE`
-const FENCE: i8 = 1;
 
 pub struct Counter<'a> {
     observer: &'a Observer,
