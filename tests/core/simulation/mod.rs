@@ -330,7 +330,7 @@ fn only_a_slow_quorum_replaces_a_healthy_leader() {
             ..slow.clone()
         };
         assert!(
-            slow.outlasts_fetch_timeout() && quick.only_resets(),
+            slow.outlasts_fetch_timeout(2 * slow.max_sync_us) && quick.only_resets(),
             "{slow:?}"
         );
         run_case(slow, Mark::LiveLeaderChallenged);

@@ -307,15 +307,15 @@ impl Plan {
     pub fn only_resets(&self) -> bool {
         let is_calm = self.lose_one_in.is_none() && self.crash_one_in.is_none();
         let resets = self.faults.keys().all(|fault| *fault == Fault::Reset);
-        let is_quick =
-            self.delay_one_in.is_none() && self.cpu_us == 0 && !self.outlasts_fetch_timeout();
+        let is_quick = self.delay_one_in.is_none()
+            && self.cpu_us == 0
+            && !self.outlasts_fetch_timeout(self.max_sync_us);
         resets && is_calm && is_quick
     }
 
-    /// Whether a follower's syncs and its next Fetch can together take longer than the fetch timeout. Records may wait
-    /// for an earlier sync before their own.
-    pub fn outlasts_fetch_timeout(&self) -> bool {
-        2 * self.max_sync_us + 2 * self.max_delay_us > 1_000 * self.fetch_timeout_ms
+    /// Whether this wait for the disk and a follower's next Fetch can together take longer than the fetch timeout.
+    pub fn outlasts_fetch_timeout(&self, disk_us: u64) -> bool {
+        disk_us + 2 * self.max_delay_us > 1_000 * self.fetch_timeout_ms
     }
 
     /// Whether this bug is built in.

@@ -287,6 +287,7 @@ impl World {
             };
             let us = self.duration_us(id, &task);
             if us > 0 {
+                self.watch_disk_task(id, us);
                 self.node(id).task = Some(task);
                 return self.after(us, Event::DiskDone { node: id, life });
             }

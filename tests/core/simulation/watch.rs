@@ -55,6 +55,10 @@ pub struct Watch {
     pub earlier_epochs: Vec<(Time, Time)>,
     /// When each broker has last answered a probe.
     pub probe_answers: BTreeMap<Session, Time>,
+    /// How long its last disk task took.
+    disk_task_us: u64,
+    /// The last epoch in which its disk may have delayed a Fetch beyond the fetch timeout.
+    late_in: Option<Epoch>,
     /// Since when it has had inputs without a long pause.
     awake_since: Time,
     last_input: Time,
@@ -162,6 +166,15 @@ impl World {
         }
     }
 
+    /// Must be called when a disk task begins. Fetched records may wait for the task before theirs, too.
+    pub fn watch_disk_task(&mut self, id: NodeId, us: u64) {
+        let earlier_us = std::mem::replace(&mut self.node(id).watch.disk_task_us, us);
+        if self.plan.outlasts_fetch_timeout(earlier_us + us) {
+            let watch = &mut self.node(id).watch;
+            watch.late_in = watch.followed.map(|(epoch, _)| epoch);
+        }
+    }
+
     /// Checks that no voter stands for election against a healthy leader if the only fault is that connections break.
     /// Voters of Kafka 3.9 may, because they have no pre-votes.
     fn watch_candidate(&mut self, id: NodeId) {
@@ -180,7 +193,7 @@ impl World {
         {
             self.coverage.reach(Mark::LiveLeaderChallenged);
             assert!(
-                !self.plan.only_resets(),
+                !self.plan.only_resets() || node.watch.late_in == Some(before),
                 "{id} stands for election, and leader {leader} is well"
             );
         }
