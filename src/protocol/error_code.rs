@@ -40,6 +40,18 @@ impl ErrorCode {
     pub fn is_ok(self) -> bool {
         self == ErrorCode::NONE
     }
+
+    /// Whether a controller's response means only that it does not lead in the epoch of the request. A Java leader
+    /// answers `BROKER_NOT_AVAILABLE` while it shuts down (`KafkaRaftClient.validateLeaderOnlyRequest`).
+    pub fn is_leader_change(self) -> bool {
+        matches!(
+            self,
+            ErrorCode::FENCED_LEADER_EPOCH
+                | ErrorCode::UNKNOWN_LEADER_EPOCH
+                | ErrorCode::NOT_LEADER_OR_FOLLOWER
+                | ErrorCode::BROKER_NOT_AVAILABLE
+        )
+    }
 }
 
 impl fmt::Debug for ErrorCode {

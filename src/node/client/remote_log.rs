@@ -362,7 +362,7 @@ fn missing_partition() -> RequestError {
 fn check_error(error: ErrorCode) -> Result<(), RequestError> {
     match error {
         ErrorCode::NONE => Ok(()),
-        ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH => {
+        error if error.is_leader_change() => {
             let reason = "the controller is no longer the leader. Try again. If kraftd status shows no \
                           leader, pass the directory of a node instead of an address";
             Err(RequestError::refused(error, reason))

@@ -98,10 +98,7 @@ impl PeerResponses {
 /// Logs that a peer rejected a request, unless the error only means that another node is the leader.
 fn log_rejection(peer: &PeerStatus, api: &str, error: ErrorCode) {
     let remedy = match error {
-        ErrorCode::NONE
-        | ErrorCode::FENCED_LEADER_EPOCH
-        | ErrorCode::UNKNOWN_LEADER_EPOCH
-        | ErrorCode::NOT_LEADER_OR_FOLLOWER => return,
+        _ if error.is_ok() || error.is_leader_change() => return,
         // The core logs this one, with the ids of both clusters.
         ErrorCode::INCONSISTENT_CLUSTER_ID => return,
         // Before Kafka 4.1, a leader of static voters does not need their data.

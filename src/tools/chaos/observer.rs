@@ -63,17 +63,9 @@ impl LogCopy {
                 .map_err(|_| Interruption::NoLeader)?;
             let mut partitions = response.responses.into_iter().flat_map(|it| it.partitions);
             let answer = partitions.next().ok_or(Interruption::NoLeader)?;
-            match answer.error_code {
-                ErrorCode::NONE if answer.high_watermark.known().is_some() => {}
-                ErrorCode::NONE
-                | ErrorCode::FENCED_LEADER_EPOCH
-                | ErrorCode::UNKNOWN_LEADER_EPOCH
-                | ErrorCode::NOT_LEADER_OR_FOLLOWER => return Err(Interruption::NoLeader),
-                code => {
-                    return Err(Interruption::Malformed(format!(
-                        "answered a Fetch with {code}"
-                    )));
-                }
+            check_error(answer.error_code)?;
+            if answer.high_watermark.known().is_none() {
+                return Err(Interruption::NoLeader);
             }
             if let Some(end) = answer.diverging_epoch.end_offset.known() {
                 let epoch = answer.diverging_epoch.epoch;
@@ -137,6 +129,16 @@ impl LogCopy {
             .zip(theirs)
             .find(|(one, two)| one.bytes() != two.bytes());
         differing.map(|(batch, _)| batch.base_offset())
+    }
+}
+
+fn check_error(code: ErrorCode) -> Result<(), Interruption> {
+    match code {
+        ErrorCode::NONE => Ok(()),
+        code if code.is_leader_change() => Err(Interruption::NoLeader),
+        code => Err(Interruption::Malformed(format!(
+            "answered a Fetch with {code}"
+        ))),
     }
 }
 
@@ -241,5 +243,27 @@ impl Seen {
                 history.push(Event::Leader(LeaderChange { of, leader, at_us }));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_java_leader_that_shuts_down_violates_nothing() {
+        assert_eq!(
+            check_error(ErrorCode::BROKER_NOT_AVAILABLE),
+            Err(Interruption::NoLeader)
+        );
+    }
+
+    #[test]
+    fn an_unexpected_error_is_a_violation() {
+        let what = "answered a Fetch with CORRUPT_MESSAGE".to_owned();
+        assert_eq!(
+            check_error(ErrorCode::CORRUPT_MESSAGE),
+            Err(Interruption::Malformed(what))
+        );
     }
 }

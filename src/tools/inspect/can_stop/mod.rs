@@ -128,10 +128,7 @@ impl Inquiry {
                 let reason = "This command needs the permission DESCRIBE on the cluster, to see which brokers run.".to_owned();
                 return Err(RequestError { reason, ..error });
             }
-            Err(error)
-                if error.code == ErrorCode::NONE
-                    || error.code == ErrorCode::NOT_LEADER_OR_FOLLOWER =>
-            {
+            Err(error) if error.code == ErrorCode::NONE || error.code.is_leader_change() => {
                 return Ok(None);
             }
             Err(error) => return Err(error),
