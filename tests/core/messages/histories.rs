@@ -610,6 +610,56 @@ fn a_broker_whose_session_has_ended_is_not_fenced_early() {
     play((Setup::with_probes(), events));
 }
 
+/// Within one command, the session of broker 2 ends, an unclean election chooses broker 1, and that is fenced, too.
+#[test]
+fn a_postponed_unclean_election_counts_even_if_its_leader_is_fenced_at_once() {
+    use Event::*;
+    let events = vec![
+        Command("alter-config topic/a unclean.leader.election.enable=true"),
+        ProposeIsr {
+            partition: 0,
+            kept: 0,
+        },
+        Kill(1),
+        Start(1),
+        Kill(2),
+        ElectUncleanly,
+        ElectUncleanly,
+        Kill(1),
+        RecreateAll {
+            is_orderly: true,
+            keeps_files: true,
+        },
+        Command("alter-config topic/a unclean.leader.election.enable=false"),
+    ];
+    let setup = Setup {
+        has_probes: true,
+        ..Setup::plain("update-feature eligible.leader.replicas.version=0 downgrade")
+    };
+    play((setup, events));
+}
+
+/// The sessions of brokers 1 and 2 end during the pause.
+#[test]
+fn a_postponed_unclean_election_follows_a_pause_of_the_controller() {
+    use Event::*;
+    let events = vec![
+        Stop(1),
+        CutPower { broker: 2, lost: 1 },
+        Start(2),
+        Command("alter-config topic/a unclean.leader.election.enable=true"),
+        Start(1),
+        RecreateAll {
+            is_orderly: false,
+            keeps_files: false,
+        },
+        Start(2),
+        PauseController,
+        Advance(50),
+    ];
+    play((Setup::with_probes(), events));
+}
+
 /// The dead broker is the last replica in sync of one partition, and a follower of another.
 #[test]
 fn no_high_watermark_waits_for_a_dead_follower() {

@@ -76,7 +76,14 @@ impl Cluster {
 
     pub fn pause_controller(&mut self) {
         const PAUSE_MS: u64 = 3_000;
-        self.paused_at = Some(self.now().plus_ms(PAUSE_MS));
+        /// The controller ends overdue sessions one at a time, 10 ms apart.
+        const CATCH_UP_MS: u64 = 50;
+        let resumed_at = self.now().plus_ms(PAUSE_MS);
+        self.paused_at = Some(resumed_at);
+        // Kafka's controller ends no session while it is paused, either.
+        for end in self.awaited_sessions.values_mut() {
+            *end = resumed_at.plus_ms(CATCH_UP_MS).max(*end);
+        }
         self.play(&format!("pause-controller {PAUSE_MS}"));
     }
 

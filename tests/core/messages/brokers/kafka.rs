@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use kraftd::{
     metadata::{
         State,
-        partitions::{MIGRATING, Partition},
+        partitions::{LeaderRecoveryState, MIGRATING, Partition},
         topics::TopicIdPartition,
     },
     protocol::{NodeId, Uuid, records::MetadataRecord},
@@ -100,6 +100,16 @@ impl KafkaPartition {
 
     fn update(&mut self, state: &State, update: Update) {
         self.change(state, self.isr.clone(), update);
+    }
+
+    fn hold_skipped_election(&mut self, state: &State, is_unclean: bool) {
+        if self.has_skipped_election && self.leader.is_none() {
+            let update = Update {
+                is_unclean,
+                ..Default::default()
+            };
+            self.update(state, update);
+        }
     }
 
     /// Applies what a record about a broker makes Kafka do. `state` is that before the record.
@@ -202,6 +212,13 @@ impl Cluster {
         let allows_unclean = state
             .replication_of(&Default::default(), "a")
             .allows_unclean;
+        // The copy holds a postponed election when kraftd does. After the command, the candidate may be fenced.
+        if let MetadataRecord::PartitionChange(change) = record
+            && change.leader_recovery_state == LeaderRecoveryState::Recovering as i8
+            && let Some(partition) = self.kafka.get_mut(&TopicIdPartition::of(change))
+        {
+            partition.hold_skipped_election(state, allows_unclean);
+        }
         for partition in self.kafka.values_mut() {
             let is_unclean = allows_unclean && !partition.awaits(&self.awaited_sessions);
             partition.on_record(state, record, is_orderly, is_unclean);
@@ -231,10 +248,7 @@ impl Cluster {
     pub(super) fn follow_in_kafka(&mut self) {
         let (awaited, now) = (self.awaited_sessions.clone(), self.now());
         self.awaited_sessions.retain(|_, end| now < *end);
-        let update = Update {
-            is_unclean: self.allows_unclean_elections(),
-            ..Default::default()
-        };
+        let is_unclean = self.allows_unclean_elections();
         let state = self.world.state();
         for (key, real) in Cluster::partitions(state) {
             let is_new = !self.kafka.contains_key(&key);
@@ -245,8 +259,8 @@ impl Cluster {
             partition.follow(state, &real);
             let has_waited =
                 partition.awaits(&awaited) && !partition.awaits(&self.awaited_sessions);
-            if has_waited && partition.has_skipped_election && partition.leader.is_none() {
-                partition.update(state, update);
+            if has_waited {
+                partition.hold_skipped_election(state, is_unclean);
             }
         }
     }
