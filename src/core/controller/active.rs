@@ -417,12 +417,12 @@ impl Controller {
             self.raft.end_offset().0 - self.raft.high_watermark().unwrap_or_default().0;
         let is_backlogged = uncommitted as usize >= activation::MAX_QUESTIONS_PER_RUN;
         let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
-            Task::FenceStaleBrokers => {
+            // If this leader were elected again, it would commit the fencing of brokers that could not reach it.
+            Task::FenceStaleBrokers if self.misses_majority(now) => {
                 self.note_awake(now);
-                // If this leader were elected again, it would commit the fencing of brokers that could not reach it.
-                if self.misses_majority(now) {
-                    return Ok(true);
-                }
+                return Ok(true);
+            }
+            Task::FenceStaleBrokers => {
                 self.ask_awaited_brokers(now);
                 fencing::fence_stale
             }

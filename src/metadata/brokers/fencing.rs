@@ -44,6 +44,7 @@ impl FencingCause {
 /// Ends one session that has timed out, and fences its broker. Returns true if there may be more.
 pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let (now, timeout_ms) = (cx.now.time, cx.options.session_timeout_ms);
+    cx.leader.sessions.on_awake(now, timeout_ms);
     if let Some(id) = cx.leader.deaths.take_due(now) {
         let mut transition = Transition::new(state.clone(), cx.leader, id);
         transition.elect_missing_leaders();

@@ -42,10 +42,8 @@ fn look(state: &State, leader: &mut LeaderState, time: Time) -> (Vec<MetadataRec
     (records, outcome.response)
 }
 
-/// The controller may reject the records and try again later. So the session is not over until the broker is fenced
-/// in the state.
-#[test]
-fn a_failed_fencing_is_retried() {
+/// Returns a cluster with one unfenced broker, and a leader that is active since time 0.
+fn with_one_broker() -> (Cluster, LeaderState) {
     let mut cluster = Cluster::at(30);
     cluster.replay([MetadataRecord::from(RegisterBrokerRecord {
         broker_id: BROKER,
@@ -53,7 +51,25 @@ fn a_failed_fencing_is_retried() {
         fenced: false,
         ..Default::default()
     })]);
-    let mut leader = LeaderState::activate(&cluster.state, Time(0), Offset(0));
+    let leader = LeaderState::activate(&cluster.state, Time(0), Offset(0));
+    (cluster, leader)
+}
+
+#[test]
+fn a_check_after_a_long_pause_renews_the_sessions() {
+    let (cluster, mut leader) = with_one_broker();
+    let fences = [20_000, 24_000, 28_000, 29_000].map(|ms| {
+        let (records, _) = look(&cluster.state, &mut leader, Time(0).plus_ms(ms));
+        !records.is_empty()
+    });
+    assert_eq!(fences, [false, false, false, true]);
+}
+
+/// The controller may reject the records and try again later. So the session is not over until the broker is fenced
+/// in the state.
+#[test]
+fn a_failed_fencing_is_retried() {
+    let (mut cluster, mut leader) = with_one_broker();
     let half = Time(0).plus_ms(Options::default().session_timeout_ms / 2);
     let over = half.plus_ms(Options::default().session_timeout_ms / 2);
     assert_eq!(look(&cluster.state, &mut leader, half), (Vec::new(), false));
