@@ -30,11 +30,14 @@ impl Controller {
 
     /// Must be called for each Fetch of an authorized sender.
     pub(super) fn note_fetch(&mut self, now: Now, id: NodeId) {
-        if let Some(first) = self.active.as_mut().map(|it| &mut it.leader.sessions.first)
-            && first.awaits_any()
+        let Some(sessions) = self.active.as_mut().map(|it| &mut it.leader.sessions) else {
+            return;
+        };
+        sessions.on_fetch(now.time, self.raft.is_only_voter());
+        if sessions.first.awaits_any()
             && let Some(broker) = self.replayed.state().brokers.get(id)
         {
-            first.on_fetch((id, broker.epoch), now.time);
+            sessions.first.on_fetch((id, broker.epoch), now.time);
         }
     }
 

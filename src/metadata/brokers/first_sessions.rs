@@ -12,7 +12,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::{Brokers, Session};
+use super::{Brokers, Session, sessions::MAX_GAP};
 use crate::time::Time;
 
 /// A broker asks voters at random, also the one that is gone. That seldom costs it more request timeouts than this, ...
@@ -23,8 +23,6 @@ const MOST_TIMEOUTS: u64 = 10;
 const MAX_USUAL_SEARCH_MS: u64 = 8_000;
 /// Signs of life count for no longer, because the broker may be unable to send heartbeats.
 const MAX_SEARCH_MS: u64 = 60_000;
-/// Brokers fetch twice a second. In a longer gap between their requests, this controller may have been out of reach.
-const MAX_GAP: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct FirstSessions {

@@ -1,6 +1,6 @@
 //! Broker sessions: when the active controller has last had a heartbeat from each broker (`BrokerHeartbeatTracker`).
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::{Brokers, Session, first_sessions::FirstSessions};
 use crate::time::Time;
@@ -9,10 +9,13 @@ use crate::time::Time;
 pub const CHECKS_PER_SESSION: u64 = 8;
 /// If a check of the sessions is this late, this process was paused.
 const PAUSE_MS: u64 = 1_000;
+/// Voters and brokers fetch twice a second. In a longer gap between requests, this controller may have been out of
+/// reach.
+pub(super) const MAX_GAP: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Sessions {
-    /// The time of the last heartbeat of each session.
+    /// The time of the last heartbeat of each session, plus the later time that does not count against the session.
     contacts: BTreeMap<Session, Time>,
     /// The sessions that began with the activation of this leader, and have had no heartbeat since.
     pub first: FirstSessions,
@@ -22,6 +25,8 @@ pub(crate) struct Sessions {
     last_check: Option<Time>,
     /// When this process last continued after a pause.
     paused_at: Option<Time>,
+    /// When a voter or a broker has last fetched.
+    last_fetch: Option<Time>,
 }
 
 impl Sessions {
@@ -34,6 +39,7 @@ impl Sessions {
             last_arrival: None,
             last_check: Some(now),
             paused_at: None,
+            last_fetch: Some(now),
         }
     }
 
@@ -44,6 +50,19 @@ impl Sessions {
         self.first.on_request(at);
         if self.first.end(session) {
             self.last_arrival = self.last_arrival.max(Some(at));
+        }
+    }
+
+    /// Records a Fetch of a voter or a broker. If it ends a gap in all fetches, this controller was out of reach, and
+    /// that time counts against no session: TCP backs off, so a broker may get through long after the first voter.
+    ///
+    /// The only voter cannot know this: it also gets no Fetch if all brokers are dead.
+    pub fn on_fetch(&mut self, now: Time, is_only_voter: bool) {
+        let gap = now - self.last_fetch.replace(now).unwrap_or(now);
+        if gap > MAX_GAP && !is_only_voter {
+            for last in self.contacts.values_mut() {
+                *last = now.min(*last + gap);
+            }
         }
     }
 

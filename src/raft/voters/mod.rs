@@ -62,7 +62,7 @@ impl Raft {
         self.voters().has(self.own_key())
     }
 
-    pub(super) fn is_only_voter(&self) -> bool {
+    pub(crate) fn is_only_voter(&self) -> bool {
         self.voters().is_only(self.own_key())
     }
 

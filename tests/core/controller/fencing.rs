@@ -12,7 +12,11 @@ use kraftd::{
 };
 use rand_chacha::{ChaCha8Rng, rand_core::SeedableRng};
 
-use crate::{broker::Broker, metadata::support::Cluster, quorum::Quorum};
+use crate::{
+    broker::{Broker, run},
+    metadata::support::Cluster,
+    quorum::Quorum,
+};
 
 const BROKER: NodeId = NodeId(1);
 
@@ -98,25 +102,74 @@ fn a_leader_that_is_cut_off_fences_no_broker() {
     }
 }
 
-#[test]
-fn a_leader_without_a_majority_delays_a_fencing_but_renews_no_session() {
-    let mut quorum = Quorum::with(3, |it| it.fetch_timeout_ms = 10_000);
-    let (silent, leader) = (Broker::start(11, &mut quorum), quorum.active());
-    let is_fenced = |quorum: &Quorum| {
-        let brokers = quorum.node(leader).known_brokers().expect("it still leads");
-        !brokers.newest.is_active(silent.id)
-    };
-    quorum.run_for(3_000);
-    // A follower fetches again only when it has synced.
-    let stall_followers = |quorum: &mut Quorum, stalls| {
+/// Returns a quorum whose leader outlasts long stalls of its followers.
+fn patient_quorum(size: i32) -> Quorum {
+    Quorum::with(size, |it| it.fetch_timeout_ms = 10_000)
+}
+
+/// Keeps the followers from fetching for this long, while these brokers fetch. A follower fetches again only when it
+/// has synced.
+fn stall_followers(quorum: &mut Quorum, ms: u64, fetching: &[&Broker]) {
+    let leader = quorum.active();
+    let set = |quorum: &mut Quorum, stalls| {
         for id in quorum.ids().into_iter().filter(|id| *id != leader) {
             quorum.node_mut(id).disk_stalls = stalls;
         }
     };
-    stall_followers(&mut quorum, true);
-    quorum.run_for(8_000);
-    assert!(!is_fenced(&quorum));
-    stall_followers(&mut quorum, false);
+    set(quorum, true);
+    run(quorum, ms, fetching);
+    set(quorum, false);
+}
+
+/// Whether the leader has written a fencing, even if that is not committed.
+fn is_fenced(quorum: &mut Quorum, broker: &Broker) -> bool {
+    let leader = quorum.active();
+    let brokers = quorum.node(leader).known_brokers().expect("it leads");
+    !brokers.newest.is_active(broker.id)
+}
+
+#[test]
+fn a_leader_without_a_majority_delays_a_fencing_but_renews_no_session() {
+    let mut quorum = patient_quorum(3);
+    let [silent, fetching] = [11, 12].map(|id| Broker::start(id, &mut quorum));
+    quorum.run_for(3_000);
+    stall_followers(&mut quorum, 8_000, &[&fetching]);
+    assert!(!is_fenced(&mut quorum, &silent));
     quorum.run_for(500);
-    assert!(is_fenced(&quorum));
+    assert!(is_fenced(&mut quorum, &silent));
+}
+
+#[test]
+fn time_without_any_fetch_counts_against_no_session() {
+    let mut quorum = patient_quorum(3);
+    let [late, silent] = [11, 12].map(|id| Broker::start(id, &mut quorum));
+    quorum.run_for(2_000);
+    stall_followers(&mut quorum, 6_000, &[]);
+    quorum.run_for(5_000);
+    assert!(!is_fenced(&mut quorum, &late));
+    late.unfence(&mut quorum);
+    // The two seconds before the outage still count.
+    quorum.run_for(3_200);
+    assert!(is_fenced(&mut quorum, &silent) && !is_fenced(&mut quorum, &late));
+}
+
+#[test]
+fn repeated_outages_do_not_keep_a_silent_broker_unfenced() {
+    let mut quorum = patient_quorum(3);
+    let silent = Broker::start(11, &mut quorum);
+    for _ in 0..5 {
+        stall_followers(&mut quorum, 2_500, &[]);
+        quorum.run_for(2_000);
+    }
+    assert!(is_fenced(&mut quorum, &silent));
+}
+
+#[test]
+fn the_only_voter_takes_no_dead_broker_for_an_outage() {
+    let mut quorum = patient_quorum(1);
+    let restarted = Broker::start(11, &mut quorum);
+    quorum.run_for(6_000);
+    // Its next process fetches before it registers.
+    run(&mut quorum, 4_200, &[&restarted]);
+    assert!(is_fenced(&mut quorum, &restarted));
 }

@@ -7,7 +7,10 @@ use kraftd::{
 
 use testing::ask;
 
-use crate::{broker::Broker, quorum::Quorum};
+use crate::{
+    broker::{Broker, run},
+    quorum::Quorum,
+};
 
 /// Returns a quorum with this session timeout, just after an election.
 fn after_an_election(session_timeout_ms: u64) -> (Quorum, [Broker; 2]) {
@@ -26,15 +29,6 @@ fn elect_another(quorum: &mut Quorum) {
     quorum.run_until("the old leader follows", |it| {
         (!it.node(old).is_active()).then_some(())
     });
-}
-
-/// Lets time pass, in which these brokers fetch.
-fn run(quorum: &mut Quorum, ms: u64, fetching: &[&Broker]) {
-    let end = quorum.now.time.plus_ms(ms);
-    while quorum.now.time < end {
-        fetching.iter().for_each(|it| it.fetch(quorum));
-        quorum.run_for(100);
-    }
 }
 
 /// Tells the active controller about a connection of a broker.

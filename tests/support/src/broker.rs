@@ -146,6 +146,15 @@ impl Broker {
     }
 }
 
+/// Lets time pass, in which these brokers fetch.
+pub fn run(quorum: &mut Quorum, ms: u64, fetching: &[&Broker]) {
+    let end = quorum.now.time.plus_ms(ms);
+    while quorum.now.time < end {
+        fetching.iter().for_each(|it| it.fetch(quorum));
+        quorum.run_for(100);
+    }
+}
+
 pub fn topic(name: &str, partitions: i32, replication_factor: i16) -> CreateTopicsRequest {
     CreateTopicsRequest {
         topics: vec![CreatableTopic {
