@@ -6,7 +6,9 @@ cd "$(dirname "$0")/.."
 echo "This takes about 12 minutes on two cores, and 6 once everything is built." >&2
 scripts/setup.sh --java
 cargo test --locked --workspace --no-run
-cargo test --locked --workspace --lib --bins --test it --test crash_lab --test hostile
+cargo test --locked --workspace --lib --bins --test crash_lab --test hostile
+# These tests mostly wait for their processes.
+cargo test --locked --test it -- --test-threads $(($(nproc) + 4))
 cargo test --locked --test core -- --skip simulation:: --skip search::
 KRAFTD_SEEDS=20 cargo test --locked --test core -- raft_survives controllers_survive
 cargo test --locked --test java first_light::

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, process::Command, time::Instant};
 
 use super::{
-    cluster::turn,
+    cluster::shared_turn,
     kafka,
     lesson::{HOSTS, TIMEOUT},
     process::{Process, run_to_end, tail, wait_for},
@@ -12,7 +12,7 @@ use super::{
 
 #[test]
 fn static_voters_of_kafka_3_9_are_adopted_and_given_back() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let site = Site::start("3.9.2", &HOSTS, "");
     site.visit(&["java"]);
     let segments = site.segments();
@@ -64,7 +64,7 @@ fn static_voters_of_kafka_3_9_are_adopted_and_given_back() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn voters_in_the_log_are_adopted_and_given_back_while_messages_flow() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let site = Site::start(
         kafka::RELEASE,
         &HOSTS,
@@ -132,7 +132,7 @@ fn voters_in_the_log_are_adopted_and_given_back_while_messages_flow() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn a_new_disk_joins_adopted_voters_in_the_log() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let site = Site::start(
         kafka::RELEASE,
         &HOSTS,
@@ -153,7 +153,7 @@ fn a_new_disk_joins_adopted_voters_in_the_log() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn the_only_voter_in_a_log_is_adopted_and_given_back() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let site = Site::start(kafka::RELEASE, &HOSTS[..1], "--standalone");
     site.visit(&["java"]);
     println!("{}", site.cluster("adopt"));

@@ -14,7 +14,7 @@ use testing::{
 };
 
 use super::{
-    cluster::{Cluster, Kind, START_TIMEOUT, Settings, turn},
+    cluster::{Cluster, Kind, START_TIMEOUT, Settings, shared_turn},
     kafka::RELEASE,
     load::Load,
     lost_majority::{copy_log, recover},
@@ -131,7 +131,7 @@ fn create_topics(cluster: &Cluster) {
 
 #[test]
 fn each_question_of_a_bad_night_takes_one_command() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut cluster = Cluster::start(&secured());
     for operation in [Operation::CLUSTER_ACTION, Operation::DESCRIBE] {
         cluster.ask_leader(3, &allow_on_cluster("oncall", operation), |_| true);
@@ -210,7 +210,7 @@ fn each_question_of_a_bad_night_takes_one_command() {
 
 #[test]
 fn the_commands_read_the_log_of_java_controllers() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let settings = Settings::new(Kind::Java(RELEASE), 1, 0)
         .with("broker.session.timeout.ms=3600000")
         .with("metadata.log.max.record.bytes.between.snapshots=500");
@@ -265,7 +265,7 @@ fn the_commands_read_the_log_of_java_controllers() {
 
 #[test]
 fn a_backup_and_the_logs_of_brokers_restore_a_quorum_without_disks() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut cluster = Cluster::start(&Settings::new(Kind::Kraftd, 3, 3));
     assert_eq!(run(&cluster, "backup nightly").0, Some(0));
     // The backup lacks these topics.

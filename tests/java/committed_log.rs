@@ -13,7 +13,7 @@ use kraftd::protocol::record_batch::RecordBatch;
 
 use super::{
     client::Client,
-    cluster::{Cluster, ELECTION_TIMEOUT, Kind, START_TIMEOUT, Settings, kraftd, turn},
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, START_TIMEOUT, Settings, kraftd, shared_turn},
     kafka::RELEASE,
     metadata_log,
     process::{run_to_end, wait_for},
@@ -26,13 +26,13 @@ const MAX_LEADERS: usize = 40;
 
 #[test]
 fn every_voter_holds_the_same_log() {
-    let _turn = turn();
+    let _turn = shared_turn();
     assert_leaders_have_the_same_log(&Settings::new(Kind::Kraftd, 3, 0), &[0, 1, 2]);
 }
 
 #[test]
 fn java_and_kraftd_voters_hold_the_same_log() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut settings = Settings::new(Kind::Kraftd, 3, 0);
     settings.voters[1] = Kind::Java(RELEASE);
     assert_leaders_have_the_same_log(&settings, &[0, 1, 2]);
@@ -42,7 +42,7 @@ fn java_and_kraftd_voters_hold_the_same_log() {
 #[test]
 fn every_request_of_a_java_voter_is_answered() {
     const LONG_ENOUGH: Duration = Duration::from_secs(6);
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut settings = Settings::new(Kind::Kraftd, 3, 0);
     settings.voters[2] = Kind::Java(RELEASE);
     let mut cluster = Cluster::start(&settings);
@@ -139,7 +139,7 @@ fn snapshots_soon(settings: Settings) -> Settings {
 
 #[test]
 fn kafka_reads_snapshots_of_kraftd() {
-    let _turn = turn();
+    let _turn = shared_turn();
     // The controllers write no records by themselves, so that no newer snapshot replaces the one under test.
     let settings = snapshots_soon(Settings::new(Kind::Kraftd, 3, 1));
     let settings = settings.with("metadata.max.idle.interval.ms=0");

@@ -19,7 +19,7 @@ use kraftd::protocol::{
 
 use super::{
     client::Client,
-    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, turn},
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, shared_turn},
     metadata_log, requests,
 };
 
@@ -42,7 +42,7 @@ struct Acknowledged {
 
 #[test]
 fn no_acknowledged_record_is_lost_when_all_controllers_crash() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let settings = Settings::new(Kind::Kraftd, 3, 0).with("broker.session.timeout.ms=600000");
     let mut cluster = Cluster::start(&settings);
     let epoch = cluster.fake_broker(BROKER);

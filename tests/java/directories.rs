@@ -9,7 +9,7 @@ use super::{
     admin_load::{AUTHORIZER, commit, subject},
     cluster::{
         Cluster, ELECTION_TIMEOUT, Kind, LOG4J, Node, SMALL_JVM, START_TIMEOUT, Settings, java,
-        kraftd, turn,
+        kraftd, shared_turn,
     },
     kafka::RELEASE,
     load::Load,
@@ -24,7 +24,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Java tries to open its first log segment, but in our directories that path is a folder.
 #[test]
 fn java_rejects_a_directory_of_kraftd() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut settings = Settings::new(Kind::Kraftd, 1, 0);
     settings.format_arguments = vec!["--release-version".to_owned(), "3.9-IV0".to_owned()];
     let mut cluster = Cluster::start(&settings);
@@ -79,7 +79,7 @@ fn a_quorum_with_voters_in_the_log_moves_to_kraftd_and_back() {
 /// Each controller in turn becomes kraftd on its own directory, and then Java again, while messages flow. Before each
 /// restart, the leader of the moment writes a topic, a configuration, a quota, a SCRAM user and an ACL.
 fn move_to_kraftd_and_back(voters_in_log: bool) {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut settings = Settings::new(Kind::Java(RELEASE), 3, 1);
     settings.voters_in_log = voters_in_log;
     settings.controller_properties = AUTHORIZER.map(str::to_owned).to_vec();
@@ -184,7 +184,7 @@ pub fn change_kind(node: &mut Node, kind: Kind) {
 
 #[test]
 fn a_second_node_cannot_use_the_same_directory() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let cluster = Cluster::start(&Settings::new(Kind::Kraftd, 1, 0));
     let node = &cluster.controllers[0];
     let seconds = [

@@ -8,7 +8,7 @@ use testing::{metadata_world::throttles, repository};
 
 use super::{
     bad_night::run,
-    cluster::{Cluster, Kind, Node, START_TIMEOUT, Settings, turn},
+    cluster::{Cluster, Kind, Node, START_TIMEOUT, Settings, shared_turn},
     directories::change_kind,
     kafka::{self, RELEASE},
     load::Load,
@@ -61,7 +61,7 @@ fn wait_for_moves(cluster: &Cluster) {
 
 #[test]
 fn three_brokers_grow_to_four_and_shrink_to_three() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut cluster = Cluster::format(&Settings::new(Kind::Kraftd, 3, 4));
     let fourth = cluster.brokers.pop().expect("four brokers");
     cluster.start_nodes();
@@ -150,7 +150,7 @@ fn three_brokers_grow_to_four_and_shrink_to_three() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn six_brokers_in_three_racks_get_more_replicas_and_even_disks() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut cluster = Cluster::format(&Settings::new(Kind::Kraftd, 1, 6));
     for (node, rack) in cluster.brokers.iter().zip("abcabc".chars()) {
         node.add_property(&format!(

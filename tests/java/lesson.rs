@@ -12,7 +12,7 @@ use std::{
 use testing::{class_archive, process::new_command};
 
 use super::{
-    cluster::{LOG4J, turn},
+    cluster::{LOG4J, shared_turn},
     hosts::{Hosts, write_script},
     kafka,
     process::{run_to_end, tail, wait_for},
@@ -123,21 +123,21 @@ const UNRELATED_BROKER: &str = "#!/bin/sh\nwhile :; do sleep 1; done\n";
 
 #[test]
 fn the_tutorial_works_as_typed_with_kafka_3_9() {
-    let _turn = turn();
+    let _turn = shared_turn();
     follow("3.9.2", "3.9-IV0", |module, _| install_kraftd(module));
 }
 
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn the_tutorial_works_as_typed_with_the_oldest_kafka() {
-    let _turn = turn();
+    let _turn = shared_turn();
     follow("3.3.2", "3.3-IV3", |module, _| install_kraftd(module));
 }
 
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn the_tutorial_works_as_typed_with_the_newest_kafka() {
-    let _turn = turn();
+    let _turn = shared_turn();
     follow(kafka::RELEASE, NEWEST_VERSION, |module, _| {
         install_kraftd(module)
     });
@@ -160,7 +160,7 @@ pub fn install_kraftd(module: &Path) {
 #[test]
 #[ignore = "needs the tarball; scripts/test-long.sh runs it"]
 fn the_tutorial_works_with_the_tarball() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let name = concat!("kraftd-", env!("CARGO_PKG_VERSION"));
     let tarball = kafka::target_dir().join(format!("{name}.tgz"));
     if !tarball.exists() {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use testing::limit::RunInTime;
 
 use super::{
-    cluster::{Cluster, Kind, Settings, kraftd, turn},
+    cluster::{Cluster, Kind, Settings, kraftd, shared_turn},
     process::{Process, wait_for},
 };
 
@@ -43,7 +43,7 @@ const SENTENCES: &[(&str, &str)] = &[
 
 /// Starts the only controller of a cluster with these variables, stops it, and returns its whole log.
 fn log_of(variables: &[(&str, &str)]) -> String {
-    let _turn = turn();
+    let _turn = shared_turn();
     let cluster = Cluster::format(&Settings::new(Kind::Kraftd, 1, 0));
     let node = &cluster.controllers[0];
     let mut process = Process::start("node 1", server(node.properties(), variables), &node.log());

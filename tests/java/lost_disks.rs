@@ -6,7 +6,7 @@
 use std::{fs, thread, time::Duration};
 
 use super::{
-    cluster::{Cluster, Kind, Node, START_TIMEOUT, Settings, turn},
+    cluster::{Cluster, Kind, Node, START_TIMEOUT, Settings, shared_turn},
     metadata_log, status,
 };
 
@@ -18,7 +18,7 @@ const VALUE: &str = "86400123";
 /// Writes something while voter 3 is down, damages voter 1 while all are down, starts voters 1 and 3, and then voter
 /// 2.
 fn assert_no_write_is_lost(damage: impl Fn(&Cluster, &Node)) {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut cluster = Cluster::start(&Settings::new(Kind::Kraftd, 3, 0));
     for index in 0..3 {
         cluster.wait_until_caught_up(index);

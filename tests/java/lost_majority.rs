@@ -7,7 +7,7 @@ use kraftd::protocol::api::Response;
 use testing::process::new_command;
 
 use super::{
-    cluster::{Cluster, Kind, START_TIMEOUT, Settings, kraftd, turn},
+    cluster::{Cluster, Kind, START_TIMEOUT, Settings, kraftd, shared_turn},
     load::Load,
     process::{run_to_end, wait_for},
     requests,
@@ -109,7 +109,7 @@ fn wait_for_refusal(cluster: &Cluster) {
 
 #[test]
 fn a_recovery_with_the_log_of_a_broker_loses_nothing() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut cluster = start();
     let mut load = Load::start(&cluster, TOPIC, 100, 100);
     load.wait_until_consumed_more(10);
@@ -130,7 +130,7 @@ fn a_recovery_with_the_log_of_a_broker_loses_nothing() {
 
 #[test]
 fn a_broker_keeps_its_log_when_the_only_voter_founds_a_new_quorum() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut cluster = Cluster::start(&Settings::new(Kind::Kraftd, 1, 1));
     create(&cluster, LATER_TOPIC);
     wait_for_partition(&cluster);
@@ -161,7 +161,7 @@ fn a_broker_keeps_its_log_when_the_only_voter_founds_a_new_quorum() {
 /// The broker is refused, as docs/TROUBLESHOOTING.md says, and goes on with a new copy of the metadata.
 #[test]
 fn a_broker_ahead_of_the_recovered_log_is_refused_until_it_copies_it() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut cluster = start();
     lose_majority(&mut cluster);
     recover(&cluster, 0, &[]);

@@ -5,7 +5,7 @@
 use std::{fs, path::Path, process::Stdio, time::Duration};
 
 use super::{
-    cluster::{Cluster, Kind, Node, Settings, java, kraftd, turn},
+    cluster::{Cluster, Kind, Node, Settings, java, kraftd, shared_turn},
     first_light::{Admin, TOPIC},
     kafka::RELEASE,
     load::helper,
@@ -185,7 +185,7 @@ fn give_back(node: &Node) {
 /// report that.
 #[test]
 fn brokers_report_their_old_replicas_after_an_upgrade() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut settings = Settings::new(Kind::Kraftd, 1, 1);
     settings.format_arguments = ["--release-version", "3.6-IV2"].map(str::to_owned).to_vec();
     let mut cluster = Cluster::format(&settings);
@@ -205,7 +205,7 @@ fn brokers_report_their_old_replicas_after_an_upgrade() {
 
 #[test]
 fn messages_are_available_again_when_their_disk_returns() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let mut cluster = without_disk(Kind::Kraftd, 1, take_away);
     let broker = &mut cluster.brokers[0];
     broker.stop(TIMEOUT);
@@ -217,7 +217,7 @@ fn messages_are_available_again_when_their_disk_returns() {
 
 #[test]
 fn a_replaced_disk_of_the_last_isr_member_empties_no_replica() {
-    let _turn = turn();
+    let _turn = shared_turn();
     assert_eq!(count_remaining_messages(Kind::Kraftd, 1, replace), MESSAGES);
     assert_eq!(
         count_remaining_messages(Kind::Java(releases::named().0), 1, replace),
@@ -228,7 +228,7 @@ fn a_replaced_disk_of_the_last_isr_member_empties_no_replica() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn a_failed_disk_in_a_rolling_restart_loses_no_acknowledged_message() {
-    let _turn = turn();
+    let _turn = shared_turn();
     assert_eq!(
         count_remaining_messages(Kind::Kraftd, 2, take_away),
         MESSAGES

@@ -6,7 +6,7 @@ pub mod disks;
 mod reassignments;
 mod runbooks;
 
-use std::{env, fs, path::PathBuf, sync::MutexGuard, time::Duration};
+use std::{env, fs, path::PathBuf, sync::RwLockWriteGuard, time::Duration};
 
 use crate::{
     cluster::{Cluster, Kind, Settings, kraftd, turn},
@@ -24,7 +24,7 @@ const FIRST: i32 = 101;
 pub struct Day {
     cluster: Cluster,
     operator: Oracle,
-    _turn: MutexGuard<'static, ()>,
+    _turn: RwLockWriteGuard<'static, ()>,
 }
 
 /// A partition as clients see it.

@@ -11,7 +11,7 @@ mod world;
 use std::{fmt::Write, slice};
 
 use super::{
-    cluster::{Cluster, Kind, Settings, turn},
+    cluster::{Cluster, Kind, Settings, shared_turn},
     kafka::RELEASE,
     metadata_log,
 };
@@ -25,7 +25,7 @@ const PATIENT: &str = "broker.session.timeout.ms=600000";
 
 #[test]
 fn responses_and_metadata_equal_those_of_java() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let java = Cluster::start(&Settings::new(Kind::Java(RELEASE), 1, 0).with(PATIENT));
     let ours = Cluster::start(&Settings::new(Kind::Kraftd, 1, 0).with(PATIENT));
     let (mut at_java, mut at_ours) = (World::new(&java), World::new(&ours));

@@ -9,7 +9,7 @@ use testing::seeds;
 
 use super::{PATIENT, committed, lines_apart, world::World};
 use crate::{
-    cluster::{Cluster, Kind, Settings, turn},
+    cluster::{Cluster, Kind, Settings, shared_turn},
     kafka::RELEASE,
     releases::RELEASES,
     requests::*,
@@ -33,7 +33,7 @@ const PROPERTIES: [&str; 4] = [
 
 #[test]
 fn random_commands_have_the_same_results_as_with_java() {
-    let _turn = turn();
+    let _turn = shared_turn();
     let named = env::var("KAFKA_RELEASE").unwrap_or_else(|_| RELEASE.to_owned());
     let mut known = RELEASES
         .into_iter()

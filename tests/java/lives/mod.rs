@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use testing::seeds;
 
 use self::{operator::Operator, restore::Evidence};
-use crate::{cluster::turn, kafka, lesson::HOSTS, resident::Resident};
+use crate::{cluster::shared_turn, kafka, lesson::HOSTS, resident::Resident};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
@@ -32,7 +32,7 @@ enum Step {
 
 #[test]
 fn a_life_keeps_every_message() {
-    let _turn = turn();
+    let _turn = shared_turn();
     for seed in seeds::to_run(1) {
         let (began, mut life) = (Instant::now(), Life::start(seed));
         for step in steps(&mut life.rng) {

@@ -8,7 +8,7 @@ use std::{
     env,
     net::Ipv4Addr,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, mpsc},
     thread,
     time::Duration,
 };
@@ -151,10 +151,17 @@ pub struct Cluster {
     folder: Option<TempDir>,
 }
 
-/// Makes tests that start servers run one after the other: two cores are not enough for two clusters.
-pub fn turn() -> MutexGuard<'static, ()> {
-    static TURN: Mutex<()> = Mutex::new(());
-    TURN.lock().unwrap_or_else(PoisonError::into_inner)
+static TURNS: RwLock<()> = RwLock::new(());
+
+/// Waits until no other test of this program runs a cluster. This is for tests that measure time, or that compare two
+/// runs which a busy machine could make differ.
+pub fn turn() -> RwLockWriteGuard<'static, ()> {
+    TURNS.write().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Waits only for a test that has its own [`turn`]. A cluster uses about one core, and Cargo runs one test per core.
+pub fn shared_turn() -> RwLockReadGuard<'static, ()> {
+    TURNS.read().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Cluster {
