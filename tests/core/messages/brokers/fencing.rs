@@ -76,13 +76,14 @@ impl Cluster {
 
     pub fn pause_controller(&mut self) {
         const PAUSE_MS: u64 = 3_000;
-        /// The controller ends overdue sessions one at a time, 10 ms apart.
-        const CATCH_UP_MS: u64 = 50;
+        /// The controller ends overdue sessions one at a time, this far apart.
+        const STEP_MS: u64 = 10;
+        let catch_up_ms = STEP_MS * (1 + self.brokers.len() as u64);
         let resumed_at = self.now().plus_ms(PAUSE_MS);
         self.paused_at = Some(resumed_at);
         // Kafka's controller ends no session while it is paused, either.
         for end in self.awaited_sessions.values_mut() {
-            *end = resumed_at.plus_ms(CATCH_UP_MS).max(*end);
+            *end = resumed_at.plus_ms(catch_up_ms).max(*end);
         }
         self.play(&format!("pause-controller {PAUSE_MS}"));
     }
