@@ -40,6 +40,33 @@ fn hiccups_cause_no_election_and_no_fencing() {
     for_each_seed(seeds(SEEDS), run);
 }
 
+/// All controllers lose all packets for nearly a session. TCP backs off, so it lets the brokers through later than the
+/// voters.
+#[test]
+fn an_outage_of_all_controllers_causes_no_fencing() {
+    for_each_seed(seeds(SEEDS / 4), |seed| {
+        let mut world = World::new(Plan {
+            fetch_timeout_ms: 12_000,
+            faults_until_ms: 60_000,
+            ends_at_ms: 120_000,
+            ..plan(seed)
+        });
+        world.run_until(SETTLED.plus_ms(2 * world.plan.fetch_timeout_ms));
+        let ms = world.rng.random_range(6_000..8_000);
+        let (early, late) = (world.now.plus_ms(ms), world.now.plus_ms(ms * 3 / 2));
+        for id in world.node_ids() {
+            world.suffer(Hiccup::Loss, id, early);
+            world.lose_packets(id, world.client_ids(), late);
+        }
+        world.run_until(late.plus_ms(world.plan.session_timeout_ms));
+        let has_fenced = world.coverage.marks.contains_key(&Mark::BrokerFenced);
+        assert!(
+            !has_fenced,
+            "seed {seed}: an outage of {ms} ms has caused a fencing"
+        );
+    });
+}
+
 /// Returns a plan without faults, on machines that are much quicker than the timeouts.
 fn plan(seed: u64) -> Plan {
     let drawn = Plan::with_processes(seed);
@@ -110,6 +137,18 @@ impl World {
             .and_then(Raft::leader)
     }
 
+    fn lose_packets(
+        &mut self,
+        victim: NodeId,
+        others: impl IntoIterator<Item = NodeId>,
+        until: Time,
+    ) {
+        for other in others {
+            self.network.clog((other, victim), until);
+            self.network.clog((victim, other), until);
+        }
+    }
+
     fn suffer(&mut self, hiccup: Hiccup, victim: NodeId, until: Time) {
         let peers = self.node_ids().into_iter().filter(|id| *id != victim);
         match hiccup {
@@ -120,12 +159,7 @@ impl World {
                 }
             }
             Hiccup::Pause => self.node(victim).pause(until),
-            Hiccup::Loss => {
-                for other in peers.chain(self.client_ids()) {
-                    self.network.clog((other, victim), until);
-                    self.network.clog((victim, other), until);
-                }
-            }
+            Hiccup::Loss => self.lose_packets(victim, peers.chain(self.client_ids()), until),
             Hiccup::ResetAndLoss => {
                 self.suffer(Hiccup::Reset, victim, until);
                 self.suffer(Hiccup::Loss, victim, until);
