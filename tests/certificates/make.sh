@@ -82,4 +82,8 @@ for kind in '-v2 aes-256-cbc' '-v1 PBE-SHA1-3DES'; do
     cat node.crt >>"node.${kind#-v? }.pem"
 done
 
+# Encrypted without a MAC, and with one iteration, so that a test can try thousands of wrong passwords.
+openssl pkcs12 -export -nokeys -in authority.pem -passout pass:$password -iter 1 -nomac -certpbe AES-256-CBC -out trust.weak.p12
+openssl pkcs8 -topk8 -iter 1 -in node.key -passout pass:$password | cat - node.crt >node.weak.pem
+
 rm -f -- *.key *.csr *.crt *.srl *.extensions *.jar renewed.openssl.p12 admin.openssl.p12

@@ -130,6 +130,21 @@ mod tests {
         }
     }
 
+    /// One in 256 wrong passwords yields a valid padding.
+    #[test]
+    fn every_wrong_password_is_called_wrong() {
+        for password in (0..3_000).map(|it| it.to_string()) {
+            let password = Some(password.as_str());
+            let errors = [
+                trusted_certificates(store!("trust.weak.p12"), StoreType::Java, password).err(),
+                key_entry(store!("node.weak.pem"), StoreType::Pem, "", password).err(),
+            ];
+            for error in errors.map(Option::unwrap_or_default) {
+                assert!(error.contains(WRONG_PASSWORD), "{password:?}: {error}");
+            }
+        }
+    }
+
     #[test]
     fn a_keystore_may_also_contain_the_authority() {
         let store = store!("node.keytool.p12");

@@ -89,6 +89,9 @@ fn read(bytes: &[u8], password: &str) -> Result<Pkcs12Archive, String> {
     }
     read.map_err(|error| match error {
         Error::MacError(_) | Error::Pkcs5Error(_) | Error::UnpadError => WRONG_PASSWORD.to_owned(),
+        Error::DerError(_) | Error::InvalidPrivateKey if is_encrypted_without_mac(bytes) => {
+            WRONG_PASSWORD.to_owned()
+        }
         Error::DerError(_) => DAMAGED.to_owned(),
         Error::UnsupportedEncryptionScheme => {
             "it is encrypted with a cipher that kraftd does not support, such as RC2 with 128 bits, RC4 or DES. Write it \
@@ -96,6 +99,15 @@ fn read(bytes: &[u8], password: &str) -> Result<Pkcs12Archive, String> {
                 .to_owned()
         }
         other => other.to_string(),
+    })
+}
+
+/// Whether only the padding of the decrypted content shows a wrong password. One in 256 wrong passwords passes that
+/// check, so this tries several.
+fn is_encrypted_without_mac(bytes: &[u8]) -> bool {
+    ["1", "2", "3", "4"].into_iter().any(|password| {
+        let read = Pkcs12Archive::from_pkcs12(bytes, password);
+        matches!(read, Err(Error::Pkcs5Error(_) | Error::UnpadError))
     })
 }
 
