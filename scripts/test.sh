@@ -3,7 +3,7 @@
 # and the slower tests.
 set -eu
 cd "$(dirname "$0")/.."
-echo "This takes about 12 minutes on two cores, and 6 once everything is built." >&2
+echo "This takes about 10 minutes on two cores, and 5 once everything is built." >&2
 scripts/setup.sh --java
 cargo test --locked --workspace --no-run
 cargo test --locked --workspace --lib --bins --test crash_lab --test hostile
