@@ -1,5 +1,5 @@
-//! Tells the [first sessions](crate::metadata::brokers::first_sessions) of brokers about elections and fetches, and has
-//! the awaited brokers probed.
+//! Tells the sessions of brokers about elections and fetches, and has the brokers probed that are in their
+//! [first session](crate::metadata::brokers::first_sessions).
 
 use std::mem::take;
 
