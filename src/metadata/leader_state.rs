@@ -51,10 +51,12 @@ impl LeaderState {
         }
     }
 
-    /// Records that a dead process leaves its ISRs before its session ends.
-    pub(super) fn on_fenced_early(&mut self, session: Session, timeout_ms: u64) {
-        if let Some(last) = self.sessions.last_contact(session) {
-            let session_end = last.plus_ms(timeout_ms);
+    /// Records that a dead process leaves its ISRs, if Kafka would not have fenced it yet. A first session may last
+    /// longer than Kafka's, and no unclean election waits for that.
+    pub(super) fn on_dead_leaving(&mut self, session: Session, now: Time, timeout_ms: u64) {
+        let last = self.sessions.last_contact(session);
+        let session_end = last.map(|last| last.plus_ms(timeout_ms));
+        if let Some(session_end) = session_end.filter(|end| now < *end) {
             self.deaths.set(session, Death::Fenced { session_end });
         }
     }

@@ -72,7 +72,8 @@ pub(crate) fn fence_dead(state: &State, cx: &mut Cx<'_>, (id, epoch): Session) -
     );
     tracing::info!("Fencing broker {id} because its process has ended.");
     let timeout_ms = cx.options.session_timeout_ms;
-    cx.leader.on_fenced_early((id, epoch), timeout_ms);
+    cx.leader
+        .on_dead_leaving((id, epoch), cx.now.time, timeout_ms);
     Outcome::in_steps(fence(state, cx, id, FencingCause::Dead), ())
 }
 

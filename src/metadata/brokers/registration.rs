@@ -92,12 +92,8 @@ fn replace_process(
     let timeout_ms = cx.options.session_timeout_ms;
     if let Some(session) = existing.filter(|it| !it.fenced).map(|it| (id, it.epoch))
         && cx.leader.deaths.is_dead(session)
-        && cx
-            .leader
-            .sessions
-            .is_valid(session, cx.now.time, timeout_ms)
     {
-        cx.leader.on_fenced_early(session, timeout_ms);
+        cx.leader.on_dead_leaving(session, cx.now.time, timeout_ms);
     }
     let (incarnation, epoch) = (request.incarnation_id, cx.next_offset);
     let cleaned = " record(s) to clean up previous incarnations.";

@@ -66,12 +66,12 @@ impl Sessions {
         }
     }
 
-    /// Returns the time of the last heartbeat, unless the session has ended.
+    /// Returns the time from which the timeout of a session counts, unless the session has ended.
     pub fn last_contact(&self, session: Session) -> Option<Time> {
         self.contacts.get(&session).copied()
     }
 
-    /// Whether a heartbeat has arrived within the last `timeout_ms`.
+    /// Whether less than `timeout_ms` counts against a session.
     pub fn is_valid(&self, session: Session, now: Time, timeout_ms: u64) -> bool {
         let last = self.last_contact(session);
         last.is_some_and(|last| now.ms_since(last) < timeout_ms)

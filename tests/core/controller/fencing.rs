@@ -119,6 +119,7 @@ fn stall_followers(quorum: &mut Quorum, ms: u64, fetching: &[&Broker]) {
     set(quorum, true);
     run(quorum, ms, fetching);
     set(quorum, false);
+    assert_eq!(quorum.active(), leader, "a new leader renews every session");
 }
 
 /// Whether the leader has written a fencing, even if that is not committed.

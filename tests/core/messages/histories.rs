@@ -610,6 +610,28 @@ fn a_broker_whose_session_has_ended_is_not_fenced_early() {
     play((Setup::with_probes(), events));
 }
 
+/// A Fetch extends the first session of broker 1. The controller finds it dead after Kafka's session would have ended.
+#[test]
+fn no_unclean_election_waits_for_a_long_first_session() {
+    use Event::*;
+    let events = vec![
+        Command("alter-config topic/a unclean.leader.election.enable=true"),
+        ProposeIsr {
+            partition: 0,
+            kept: 0,
+        },
+        Kill(3),
+        Command("restart-controller"),
+        Command("alter-config broker/1 kraftd.drain=running"),
+        Advance(400),
+        PauseController,
+        RestartProxy(2, Connection::Open),
+        Kill(1),
+        Stop(2),
+    ];
+    play((Setup::with_probes(), events));
+}
+
 /// Within one command, the session of broker 2 ends, an unclean election chooses broker 1, and that is fenced, too.
 #[test]
 fn a_postponed_unclean_election_counts_even_if_its_leader_is_fenced_at_once() {
