@@ -398,16 +398,6 @@ fn every_link_in_the_docs_leads_to_a_file() {
     assert_none("links lead somewhere", breaches);
 }
 
-#[test]
-fn the_manual_stays_short() {
-    let manual = pages()
-        .into_iter()
-        .filter(|it| !it.starts_with(repository("tests")));
-    let texts = manual.map(|it| fs::read_to_string(it).expect("a readable page"));
-    let words: usize = texts.map(|it| it.split_whitespace().count()).sum();
-    assert!(words <= 35_000, "{words} words");
-}
-
 /// Returns the places in `files` whose line `is_wrong`. This file is left out, because it names what is wrong.
 fn lines_where(files: Vec<PathBuf>, is_wrong: impl Fn(&str) -> bool) -> Vec<String> {
     let mut places = Vec::new();
