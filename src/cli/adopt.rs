@@ -3,9 +3,13 @@
 use std::{path::PathBuf, time::Duration};
 
 use kraftd::{
-    adopt::{Node, Task, Verdict, adopt, advise_on_brokers, check, undo},
+    adopt::{Node, Task, Verdict, adopt, advise_on_brokers, check, lone_broker, undo},
+    config::Identity,
     console::say,
-    failure::Outcome,
+    failure::{Outcome, fail},
+    log::adopted::Adoption,
+    machine::advice_for_owner,
+    supervisor::{other_voters, stored_node::StoredNode},
     words::shell_word,
 };
 
@@ -41,6 +45,14 @@ pub struct Arguments {
 }
 
 pub fn run(arguments: Arguments) -> Outcome {
+    if let Ok(broker) = Identity::load_available(&arguments.file, &arguments.overrides)
+        && arguments.undo
+        && !arguments.json
+        && !broker.is_controller
+        && let Some(adoption) = StoredNode::of(&broker)?.adoption()
+    {
+        return give_back_broker(&arguments, &broker, adoption);
+    }
     let task = Task {
         file: arguments.file,
         overrides: arguments.overrides,
@@ -68,6 +80,23 @@ pub fn run(arguments: Arguments) -> Outcome {
         true => undo(node, handover).map(|()| advise_after_return(node)),
         false => adopt(node, handover).map(|()| advise_after_adoption(node)),
     }
+}
+
+/// Gives back a node that has given up the controller role.
+fn give_back_broker(arguments: &Arguments, broker: &Identity, adoption: Adoption) -> Outcome {
+    if let Some(advice) = advice_for_owner(&broker.metadata_log_dir) {
+        return fail!("Nothing was changed. {advice}.");
+    }
+    lone_broker::check(broker, adoption)?;
+    if arguments.check {
+        say!("No obstacle was found, and nothing was changed.");
+        return Ok(());
+    }
+    lone_broker::give_back(broker, adoption)?;
+    let (id, file) = (broker.node_id, arguments.file.display());
+    say!("Node {id} is a plain broker now. Java's Kafka can run it with {file}.");
+    other_voters::old_ids(broker).inspect(|it| say!("{it}"));
+    Ok(())
 }
 
 /// Says what the command does, and how the nodes take turns.

@@ -1,25 +1,30 @@
 //! `kraftd install-scripts DIR`: replaces scripts in a Kafka installation, so that Kafka's own commands format,
-//! start and stop controllers with kraftd. Commands for brokers still go to Kafka's original scripts, which are
-//! kept beside ours. The exception is stop, which concerns all running servers.
+//! start and stop controllers with kraftd. Kafka's original scripts are kept beside ours. They run the commands for
+//! brokers, and start controllers through the launcher (`launcher/installed.rs`). Only stop does without them.
 
 use std::{
     collections::BTreeMap,
     env, fs,
     io::{ErrorKind, Write},
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::{PermissionsExt, symlink},
     path::{Path, PathBuf},
 };
 
 use kraftd::{
-    config::Identity,
+    config::{Identity, visible},
     console::{complain, say},
     failure::{Outcome, fail},
     files,
     machine::running_servers::{self, Kind},
-    supervisor::{as_owner, combined, layout::Layout},
+    supervisor::{
+        as_owner,
+        stored_node::{NodeKind, StoredNode},
+    },
     words::shell_word,
 };
 use rustix::process::geteuid;
+
+use super::launcher::installed;
 
 /// Marks the scripts that this command has installed. It replaces and removes no others, except for Kafka's,
 /// which it keeps.
@@ -32,8 +37,13 @@ const KEPT: &str = ".kafka-original";
 const LIBEXEC: &str = "libexec";
 
 /// The script through which the other scripts find the binary. Kafka has no files with these names.
-const LAUNCHER: &str = include_str!("../../bin/kraftd.sh");
-const LAUNCHER_NAMES: [&str; 2] = ["kraftd.sh", "kraftd"];
+const FINDER: &str = include_str!("../../bin/kraftd.sh");
+const FINDER_NAMES: [&str; 2] = ["kraftd.sh", "kraftd"];
+
+const OWN_KAFKA: &str = r#"# The Kafka of this folder runs the brokers, whatever KAFKA_HOME says.
+KAFKA_HOME=$(dirname "$(dirname "$(readlink -f "$0")")")
+export KAFKA_HOME
+"#;
 
 /// Kafka's commands. For each: its name, our script, and the lines that are added at the top of the script in a
 /// Kafka installation.
@@ -41,7 +51,7 @@ const COMMANDS: &[(&str, &str, &str)] = &[
     (
         "kafka-server-start",
         include_str!("../../bin/kafka-server-start.sh"),
-        BROKERS_TO_KAFKA,
+        START_THROUGH_KAFKA,
     ),
     (
         "kafka-server-stop",
@@ -55,13 +65,22 @@ const COMMANDS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// If the configuration file is for a broker only, Kafka's own script runs (`serves.rs`). If it is for both
-/// roles, the broker is that of this installation.
+/// If the configuration file is for a broker only, Kafka's own script runs (`serves.rs`).
 const BROKERS_TO_KAFKA: &str = r#"# If the command concerns only a broker, Kafka's original script runs it.
 bin=$(dirname "$(readlink -f "$0")")
 case $("$bin/kraftd.sh" serves COMMAND -- "$@") in
 kafka) exec "$bin/ORIGINAL" "$@" ;;
-kraftd) export KAFKA_HOME="${KAFKA_HOME:-$(dirname "$bin")}" ;;
+kraftd) ;;
+*) exit 1 ;;
+esac
+"#;
+
+const START_THROUGH_KAFKA: &str = r#"# Kafka's original script starts all nodes, so options for Java belong there. For a controller, kraftd runs
+# it with its launcher in place of Java.
+bin=$(dirname "$(readlink -f "$0")")
+case $("$bin/kraftd.sh" serves COMMAND -- "$@") in
+kafka) exec "$bin/ORIGINAL" "$@" ;;
+kraftd) export KRAFTD_START_SCRIPT="$bin/ORIGINAL" ;;
 *) exit 1 ;;
 esac
 "#;
@@ -164,8 +183,8 @@ fn owner(path: &Path) -> Outcome<Owner> {
 /// Returns all scripts for `bin`, each under both of its names.
 fn scripts(bin: &Path) -> Outcome<Vec<Script>> {
     let mut scripts = Vec::new();
-    for name in LAUNCHER_NAMES {
-        scripts.push(Script::new(bin.join(name), LAUNCHER, "")?);
+    for name in FINDER_NAMES {
+        scripts.push(Script::new(bin.join(name), FINDER, OWN_KAFKA)?);
     }
     for (command, text, first) in COMMANDS {
         let names = [format!("{command}.sh"), (*command).to_owned()];
@@ -195,7 +214,7 @@ fn install(dir: &Path) -> Outcome {
     // Check everything before changing anything.
     for script in scripts.iter().filter(|script| script.owner == Owner::Kafka) {
         let (path, kept) = (script.path.display(), script.kept());
-        if LAUNCHER_NAMES
+        if FINDER_NAMES
             .map(|name| dir.join("bin").join(name))
             .contains(&script.path)
         {
@@ -211,12 +230,19 @@ fn install(dir: &Path) -> Outcome {
             );
         }
     }
+    refuse_own_java(&dir.join("bin"))?;
     let libexec = dir.join(LIBEXEC);
     let binary = env::current_exe().and_then(fs::read);
     let binary = binary.map_err(|error| format!("cannot read the binary of kraftd: {error}"))?;
     fs::create_dir_all(&libexec)
         .map_err(|error| format!("cannot create {}: {error}", libexec.display()))?;
     put(&libexec.join("kraftd"), &binary)?;
+    let java = dir.join(installed::FOLDER).join("bin/java");
+    if !java.is_symlink() {
+        let created = fs::create_dir_all(java.with_file_name(""))
+            .and_then(|()| symlink("../../kraftd", &java));
+        created.map_err(|error| format!("cannot create {}: {error}", java.display()))?;
+    }
     say!("{LIBEXEC}/kraftd: kraftd {}", env!("CARGO_PKG_VERSION"));
     for script in &scripts {
         let name = script.name();
@@ -237,7 +263,61 @@ fn install(dir: &Path) -> Outcome {
     Ok(())
 }
 
-/// Warns about nodes whose next start would be refused: those that run on this machine, and those of Kafka's usual
+/// Fails if one of Kafka's scripts may choose Java by itself. A start would then miss the launcher.
+fn refuse_own_java(bin: &Path) -> Outcome {
+    let names = [
+        "kafka-server-start.sh",
+        "kafka-server-start",
+        "kafka-run-class.sh",
+        "kafka-run-class",
+    ];
+    let mut lines = Vec::new();
+    for path in names.map(|name| bin.join(name)) {
+        let path = if owner(&path)? == Owner::Kraftd {
+            kept(&path)
+        } else {
+            path
+        };
+        let text = files::read(&path).unwrap_or_default();
+        let text = String::from_utf8_lossy(&text);
+        let found = (1..)
+            .zip(text.lines())
+            .filter(|(_, line)| may_choose_java(line));
+        lines.extend(found.map(|(number, line)| {
+            format!("  {}:{number}: {}", path.display(), visible(line.trim()))
+        }));
+    }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    fail!(
+        "Nothing was changed. These lines may choose another Java, so that kraftd would not run:\n{}\nMove them into the \
+         environment of the node, for example into its service, or into the script that calls these.",
+        lines.join("\n")
+    )
+}
+
+fn may_choose_java(line: &str) -> bool {
+    let code = line.split('#').next().unwrap_or_default();
+    code.split([';', '&', '|']).any(|command| {
+        let mut words = command
+            .split_whitespace()
+            .skip_while(|it| ["export", "then", "else"].contains(it));
+        match words
+            .next()
+            .map(|it| it.split_once('=').unwrap_or((it, "")))
+        {
+            Some(("JAVA", value)) => {
+                !["java", "$JAVA_HOME/bin/java"].contains(&value.trim_matches('"'))
+            }
+            Some(("JAVA_HOME", value)) => !value.is_empty(),
+            Some(("source" | ".", _)) => true,
+            _ => false,
+        }
+    })
+}
+
+/// Says how Java's nodes with both roles will switch: those that run on this machine, and those of Kafka's usual
 /// files.
 fn warn_about_java_nodes(dir: &Path) {
     let usual = ["config/server.properties", "config/kraft/server.properties"]
@@ -257,15 +337,16 @@ fn warn_about_java_nodes(dir: &Path) {
         if let Ok(node) = Identity::load(&file, &overrides)
             && node.is_broker
             && node.is_controller
-            && let Ok(Layout::New { .. }) = Layout::read(&node)
-            && let Some(partition) = node
-                .log_dirs
-                .iter()
-                .find_map(|dir| combined::partition_of_java(dir))
+            && StoredNode::of(&node).is_ok_and(|it| it.kind == NodeKind::Java)
         {
+            let rule = match node.voters.is_empty() {
+                true => "Restart one node at a time",
+                false => "If the voters are static, stop all of them, and then start all",
+            };
             complain!(
-                "warning: {}",
-                combined::of_java(&partition, &file, &node.metadata_log_dir)
+                "warning: the next start adopts the node of {}, whose controller then gets another id. {rule}. To rehearse \
+                 that, start it with KRAFTD=check.",
+                file.display()
             );
         }
     }
@@ -295,8 +376,12 @@ fn undo(dir: &Path) -> Outcome {
     }
     let libexec = dir.join(LIBEXEC);
     remove(&libexec.join("kraftd"))?;
-    // This fails if the directory holds other files, which then stay.
-    let _stays = fs::remove_dir(&libexec);
+    let launcher = dir.join(installed::FOLDER);
+    remove(&launcher.join("bin/java"))?;
+    for folder in [launcher.join("bin"), launcher, libexec] {
+        // This fails if the folder holds other files, which then stay.
+        let _stays = fs::remove_dir(folder);
+    }
     say!("{LIBEXEC}/kraftd: removed");
     Ok(())
 }

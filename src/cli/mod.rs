@@ -80,7 +80,7 @@ enum Command {
     History(history::Arguments),
     /// Write the metadata of a running cluster to a file.
     Backup(backup::Arguments),
-    /// Stop the controllers on this machine (`kafka-server-stop.sh`).
+    /// Stop one node, or all controllers on this machine (`kafka-server-stop.sh`).
     Stop(stop::Arguments),
     /// Format and inspect log directories (`kafka-storage.sh`).
     #[command(subcommand, args_override_self = true)]
@@ -172,7 +172,7 @@ fn perform(arguments: Arguments) -> Outcome {
         Command::History(arguments) => history::run(&arguments),
         Command::Rebalance(arguments) => moves::rebalance(&arguments),
         Command::Backup(arguments) => backup::run(&arguments),
-        Command::Stop(arguments) => stop::run(&arguments),
+        Command::Stop(arguments) => stop::run(arguments),
         Command::Storage(command) => storage::run(command),
         Command::Recover(arguments) => recover::run(&arguments),
         Command::Adopt(arguments) => adopt::run(arguments),

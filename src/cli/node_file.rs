@@ -17,7 +17,7 @@ use rustix::process::{Pid, geteuid};
 
 use super::quickstart;
 
-const DEFAULT_FILE: &str = "config/controller.properties";
+pub const DEFAULT_FILE: &str = "config/controller.properties";
 
 /// The configuration file of a node, and the overrides of its properties.
 #[derive(Debug, PartialEq, Eq)]
@@ -142,7 +142,7 @@ fn find() -> Outcome<NodeFile> {
     choose(running.collect(), Path::new(DEFAULT_FILE))
 }
 
-const HOW_TO_NAME: &str = "hint: add -c FILE. Commands that ask a running cluster also take --bootstrap-controller HOST:PORT";
+pub const HOW_TO_NAME: &str = "hint: add -c FILE. Commands that ask a running cluster also take --bootstrap-controller HOST:PORT";
 
 fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
     let canonical = |path: &Path| fs::canonicalize(path).ok();

@@ -1,14 +1,17 @@
 //! `kraftd serves COMMAND ARGUMENTS`: decides whether Kafka's own script or kraftd runs a command, if both are
-//! installed in the same directory (`install_scripts.rs`). Kafka's script runs it if it concerns only a broker.
+//! installed in the same directory (`install_scripts.rs`). Kafka's script runs it if it concerns only a plain broker,
+//! or if it has options that kraftd does not know. These may be of a later Kafka.
 
 use std::path::PathBuf;
 
-use clap::{ArgMatches, CommandFactory};
+use clap::{ArgMatches, CommandFactory, error::ErrorKind};
 use kraftd::{
-    config::{Environment, values::Values},
-    console::say,
+    config::{Environment, JavaCommand, values::Values},
+    console::{complain, say},
     failure::Outcome,
 };
+
+use super::launcher::Node;
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -20,13 +23,42 @@ pub struct Arguments {
 }
 
 pub fn run(arguments: &Arguments) -> Outcome {
-    let is_of_broker = named_file(arguments).is_some_and(|(file, overrides)| {
-        // If the file has errors, kraftd runs the command and reports them.
-        let values = Values::read(&file, &overrides, &Environment::of_process());
-        values.is_ok_and(|values| is_of_broker(&values))
-    });
-    say!("{}", if is_of_broker { "kafka" } else { "kraftd" });
+    let is_start = arguments.command == "kafka-server-start";
+    let ours = ["kraftd", if is_start { "server" } else { "storage" }];
+    let words = arguments.arguments.iter().map(String::as_str);
+    let words = Vec::from_iter(
+        ours.into_iter()
+            .chain(words.filter(|word| *word != "-daemon")),
+    );
+    let is_later = |error: clap::Error| {
+        [ErrorKind::UnknownArgument, ErrorKind::InvalidSubcommand].contains(&error.kind())
+    };
+    let is_later = !is_start
+        && super::Arguments::command()
+            .try_get_matches_from(&words)
+            .is_err_and(is_later);
+    let broker = named_file(&words).and_then(|(file, overrides)| plain_broker(file, overrides));
+    if let Some(broker) = broker.as_ref().filter(|_| is_start) {
+        broker.old_ids().inspect(|it| complain!("{it}"));
+    }
+    say!(
+        "{}",
+        if is_later || broker.is_some() {
+            "kafka"
+        } else {
+            "kraftd"
+        }
+    );
     Ok(())
+}
+
+/// If the file has errors, kraftd runs the command and reports them.
+fn plain_broker(file: PathBuf, overrides: Vec<String>) -> Option<Node> {
+    let values = Values::read(&file, &overrides, &Environment::of_process()).ok()?;
+    let java = JavaCommand {
+        options: Vec::new(),
+    };
+    Node::read(java, file, overrides).filter(|it| is_of_broker(&values) && it.is_plain_broker())
 }
 
 fn is_of_broker(values: &Values) -> bool {
@@ -38,15 +70,9 @@ fn is_of_broker(values: &Values) -> bool {
 }
 
 /// Returns the configuration file and the overrides among the arguments. Ignores options that only Kafka knows.
-fn named_file(arguments: &Arguments) -> Option<(PathBuf, Vec<String>)> {
-    let ours = match arguments.command.as_str() {
-        "kafka-server-start" => "server",
-        _ => "storage",
-    };
-    let words = arguments.arguments.iter().map(String::as_str);
-    let words = words.filter(|word| *word != "-daemon");
+fn named_file(words: &[&str]) -> Option<(PathBuf, Vec<String>)> {
     let command = super::Arguments::command().ignore_errors(true);
-    let matches = command.try_get_matches_from(["kraftd", ours].into_iter().chain(words));
+    let matches = command.try_get_matches_from(words);
     let mut matches = &matches.ok()?;
     while let Some((_, inner)) = matches.subcommand() {
         matches = inner;

@@ -9,7 +9,7 @@ use std::{
 use kraftd::{
     config::Identity,
     console::{complain, say},
-    failure::{Failure, Outcome},
+    failure::{Failure, Outcome, fail},
     inspect::{ReadError, Start},
     log::meta_properties,
     machine::read_with_timeout,
@@ -21,6 +21,7 @@ use terminal_size::{Width, terminal_size_of};
 
 use super::{
     duration,
+    node_file::{DEFAULT_FILE, HOW_TO_NAME},
     target::{self, Cluster},
 };
 
@@ -51,6 +52,16 @@ pub fn run(mut arguments: Arguments) -> Outcome {
             .map_err(ReadError::from)?
             .with_metadata(copy),
     };
+    let is_sample = arguments.target.config.is_none()
+        && cluster
+            .node
+            .is_some_and(|(file, _)| file == Path::new(DEFAULT_FILE));
+    if is_sample && report.cluster_id.is_none() && report.usable == 0 && !arguments.json {
+        return fail!(
+            "specify the node's configuration file: no kraftd server is running on this machine, and the node of \
+             {DEFAULT_FILE} is not formatted\n{HOW_TO_NAME}"
+        );
+    }
     let output = if arguments.json {
         serde_json::to_string_pretty(&report)?
     } else {

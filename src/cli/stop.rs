@@ -1,9 +1,9 @@
-//! `kafka-server-stop.sh`: stops the kraftd servers of this machine and the Java brokers that run beside them.
-//! Other processes are not affected.
+//! `kraftd stop` and `kafka-server-stop.sh`: stop the kraftd servers of this machine and the Java brokers that run
+//! beside them. Other processes are not affected, unless the command names them.
 
 use std::{
     collections::BTreeSet,
-    env, fs, io,
+    env, fs, io, mem,
     path::{Path, PathBuf},
     thread,
     time::{Duration, Instant},
@@ -12,7 +12,7 @@ use std::{
 use kraftd::{
     console::{complain, say},
     failure::{Failure, Outcome, fail},
-    machine::running_servers::{self, Kind, Process, Server},
+    machine::running_servers::{self, Kind, Node, Process, Server},
     procfs,
     protocol::NodeId,
     supervisor::nodes::POLL,
@@ -36,7 +36,7 @@ pub struct Arguments {
     /// Stop only nodes with exactly these roles.
     #[arg(long, value_name = "ROLES")]
     process_role: Option<String>,
-    /// Stop only the node with this id.
+    /// Stop only the node with this id. For a node with both roles, that may be the id of its controller or its broker.
     #[arg(long, value_name = "ID", value_parser = node_id)]
     node_id: Option<NodeId>,
     /// Wait until the nodes have exited, and fail if that takes longer than TIME (default: 60s). A bare number means
@@ -52,8 +52,12 @@ pub struct Arguments {
     /// Stop only the server that has its metadata log in this directory.
     #[arg(long, value_name = "DIR", hide = true)]
     of_directory: Option<PathBuf>,
-    #[arg(hide = true)]
-    ignored: Vec<String>,
+    /// Ignore the words that name nodes, as Kafka's script does.
+    #[arg(long, hide = true)]
+    as_kafka: bool,
+    /// Stop only the nodes that run from these files, even on Java, or that have these ids.
+    #[arg(value_name = "FILE|ID")]
+    nodes: Vec<String>,
 }
 
 fn node_id(text: &str) -> Result<NodeId, &'static str> {
@@ -72,14 +76,20 @@ const SIGNALS: &[(&str, Signal)] = &[
     ("ABRT", Signal::ABORT),
 ];
 
-pub fn run(arguments: &Arguments) -> Outcome {
+pub fn run(mut arguments: Arguments) -> Outcome {
     let signal = signal()?;
+    let is_no_duration = |word: &&String| duration::or_seconds(word).is_err();
+    let swallowed = arguments.wait.as_ref().filter(is_no_duration).cloned();
+    arguments.nodes.extend(swallowed);
     if arguments.node_id.is_some() && arguments.process_role.is_some() {
         say!(
             "When both node-id and process-role are provided, the value for node-id will take precedence"
         );
     }
-    warn_about_ignored_arguments(arguments);
+    if arguments.as_kafka && !arguments.nodes.is_empty() {
+        let ignored = mem::take(&mut arguments.nodes).join(" ");
+        complain!("ignoring {ignored}. To stop a single node, use --node-id=N");
+    }
     let processes = running_servers::all();
     let servers = processes.iter().filter(|process| {
         let server = process.server.as_ref();
@@ -87,8 +97,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
         !process.is_part_of_node(&processes)
             && server.is_some_and(|server| arguments.is_ours(server))
     });
-    let wanted = servers.filter(|process| arguments.is_wanted(process));
-    let wanted = with_quickstarts(wanted.collect(), &processes);
+    let wanted = with_quickstarts(arguments.choose(servers.collect()), &processes);
     if wanted.is_empty() {
         // Kafka's script also prints this to standard output.
         say!("{NO_SERVER}");
@@ -110,20 +119,6 @@ pub fn run(arguments: &Arguments) -> Outcome {
         Ok(())
     } else {
         Err(failures.join("\n").into())
-    }
-}
-
-/// Warns about ignored arguments. Kafka's script accepts and ignores any other words, and users often name the
-/// configuration file there.
-fn warn_about_ignored_arguments(arguments: &Arguments) {
-    let mut words = arguments.ignored.clone();
-    let is_no_duration = |word: &&String| duration::or_seconds(word).is_err();
-    words.extend(arguments.wait.iter().filter(is_no_duration).cloned());
-    if !words.is_empty() {
-        complain!(
-            "ignoring {}. To stop a single node, use --node-id=N",
-            words.join(" ")
-        );
     }
 }
 
@@ -230,50 +225,94 @@ impl Arguments {
     /// Whether this command may stop the server. That includes the Java broker of a node with both roles, whose
     /// supervisor may have been killed.
     fn is_ours(&self, server: &Server) -> bool {
-        self.java_too || server.kind == Kind::Kraftd || server.is_combined_broker()
+        self.java_too
+            || server.kind == Kind::Kraftd
+            || self.names_file_of(server)
+            || server.is_combined_broker()
     }
 
-    fn is_wanted(&self, process: &Process) -> bool {
-        let Some(server) = &process.server else {
-            return false;
+    fn names_file_of(&self, server: &Server) -> bool {
+        self.nodes
+            .iter()
+            .any(|it| is_same_file(it.as_ref(), &server.file))
+    }
+
+    /// Returns the servers that the arguments select.
+    fn choose<'a>(&self, processes: Vec<&'a Process>) -> Vec<&'a Process> {
+        let named_ids = Vec::from_iter(self.nodes.iter().filter_map(|it| node_id(it).ok()));
+        let needs_node =
+            self.process_role.is_some() || self.node_id.is_some() || !named_ids.is_empty();
+        let candidates = processes.into_iter().filter_map(|process| {
+            let server = process.server.as_ref()?;
+            let is_named = self.nodes.is_empty() || self.names_file_of(server);
+            if !(is_named || !named_ids.is_empty()) || !self.may_be(server) {
+                return None;
+            }
+            let node = if needs_node {
+                Some(node_of(server)?)
+            } else {
+                None
+            };
+            Some((process, is_named, node))
+        });
+        let candidates = Vec::from_iter(candidates);
+        // An id in a file comes before the second id of another node.
+        let is_first = |id| {
+            candidates
+                .iter()
+                .any(|(.., it)| it.as_ref().is_some_and(|it| it.id == id))
         };
-        if let Some(file) = &self.of_file
-            && !is_same_file(file, &server.file)
+        let has = |node: &Node, id| node.id == id || node.second_id == Some(id) && !is_first(id);
+        let is_wanted = |node: &Node, is_named: bool| {
+            let is_named = is_named || named_ids.iter().any(|id| has(node, *id));
+            is_named
+                && self
+                    .node_id
+                    .map_or_else(|| self.has_roles(node), |id| has(node, id))
+        };
+        let wanted = candidates
+            .iter()
+            .filter(|(_, is_named, node)| node.as_ref().is_none_or(|it| is_wanted(it, *is_named)));
+        wanted.map(|(process, ..)| *process).collect()
+    }
+
+    fn may_be(&self, server: &Server) -> bool {
+        if self
+            .of_file
+            .as_ref()
+            .is_some_and(|it| !is_same_file(it, &server.file))
+            || self
+                .of_directory
+                .as_ref()
+                .is_some_and(|it| !server.uses(it))
         {
             return false;
         }
-        if let Some(dir) = &self.of_directory
-            && !server.uses(dir)
-        {
-            return false;
-        }
-        if procfs::is_in_container(server.pid) {
-            let (pid, file) = (process.pid.as_raw_nonzero(), server.file.display());
+        let is_in_container = procfs::is_in_container(server.pid);
+        if is_in_container {
+            let (pid, file) = (server.pid.as_raw_nonzero(), server.file.display());
             complain!(
                 "process {pid} ({file}) was not stopped, because it runs in a container. Stop it there"
             );
-            return false;
         }
-        if self.process_role.is_none() && self.node_id.is_none() {
-            return true;
-        }
-        let node = match server.node() {
-            Ok(node) => node,
-            Err(error) => {
-                let (pid, file) = (process.pid.as_raw_nonzero(), server.file.display());
-                complain!(
-                    "process {pid} was not stopped, because its node id is unknown: {file}: {error}"
-                );
-                return false;
-            }
-        };
-        if let Some(id) = self.node_id {
-            return id == node.id;
-        }
-        let asked = self.process_role.iter().flat_map(|roles| roles.split(','));
-        let asked: BTreeSet<&str> = asked.map(str::trim).collect();
-        asked == node.roles.iter().map(String::as_str).collect()
+        !is_in_container
     }
+
+    fn has_roles(&self, node: &Node) -> bool {
+        self.process_role.as_ref().is_none_or(|roles| {
+            let asked: BTreeSet<&str> = roles.split(',').map(str::trim).collect();
+            asked == node.roles.iter().map(String::as_str).collect()
+        })
+    }
+}
+
+/// Reads which node a server is, or says why it cannot.
+fn node_of(server: &Server) -> Option<Node> {
+    let (pid, file) = (server.pid.as_raw_nonzero(), server.file.display());
+    let node = server.node().inspect_err(|error| {
+        complain!("process {pid} was not stopped, because its node id is unknown: {file}: {error}");
+    });
+    node.ok()
 }
 
 fn is_same_file(one: &Path, other: &Path) -> bool {

@@ -217,6 +217,12 @@ impl UnknownTaggedFields {
         UnknownTaggedFields(vec![(tag, bytes)])
     }
 
+    /// Adds a field. Its tag must be above all others.
+    pub(crate) fn push(&mut self, tag: u32, bytes: Bytes) {
+        assert!(self.0.last().is_none_or(|(last, _)| *last < tag));
+        self.0.push((tag, bytes));
+    }
+
     pub fn get(&self, tag: u32) -> Option<&Bytes> {
         let mut fields = self.0.iter();
         fields.find(|(it, _)| *it == tag).map(|(_, bytes)| bytes)

@@ -110,8 +110,7 @@ impl<'a> Host<'a> {
             );
             found.map(|found| (file, found))
         };
-        let note = identity.is_broker.then(|| cat(adopted::NOTE)).transpose()?;
-        let adoption = note.and_then(|(_, note)| Adoption::parse(note.as_bytes()));
+        let adoption = Adoption::parse(cat(adopted::NOTE)?.1.as_bytes());
         let layout = Layout::of(adoption);
         let role_files = identity
             .is_broker

@@ -4,7 +4,9 @@
 //! One rule covers both directions: if a node cannot switch, the program that has its directory runs it.
 
 mod call;
+pub mod installed;
 mod node;
+mod switch;
 
 use std::{env, ffi::OsString, os::unix::process::CommandExt, path::Path, process::Command};
 
@@ -12,19 +14,25 @@ use kraftd::{
     config::{CONTAINER_SWITCH, Environment, JavaCommand, RealJava},
     console::{self, complain},
     failure::{Failure, Outcome, fail},
-    machine::LAUNCHER,
+    machine::{LAUNCHER, predecessor},
     server::{
         self,
         signals::{self, Startup},
     },
     supervisor::child_process::CANNOT_RUN,
 };
-use tracing::warn;
+use tracing::{info, warn};
 
-use self::{call::Call, node::Node};
-use super::{server::logging::Logging, storage::format};
+pub use self::node::Node;
+use self::{
+    call::{Action, Call},
+    switch::{SWITCH, Switch},
+};
+use super::{
+    server::{Setup, logging::Logging},
+    storage::format,
+};
 
-const SWITCH: &str = "KRAFTD";
 /// Where kraftd's own image keeps its log by default. Apache's image has another default.
 const IMAGE_VOLUME: &str = "/var/lib/kafka/data";
 
@@ -42,7 +50,16 @@ pub fn words() -> Option<Vec<OsString>> {
 }
 
 pub fn run(words: &[OsString]) -> Outcome {
-    match Call::parse(words).map_or(Ok(Next::Java), |call| perform(call, words))? {
+    let next = match Call::parse(words) {
+        Some(call) => perform(call, words)?,
+        None if call::is_start(words) && Switch::from_env() == Ok(Switch::Require) => {
+            return fail!(
+                "{SWITCH}=require, but kraftd cannot read the arguments or the file of this node. Run `kraftd check FILE`"
+            );
+        }
+        None => Next::Java,
+    };
+    match next {
         Next::Exit => Ok(()),
         Next::Java => {
             let error = RealJava::find().map_or_else(Into::into, |java| exec(java.command(words)));
@@ -51,16 +68,28 @@ pub fn run(words: &[OsString]) -> Outcome {
     }
 }
 
-fn perform(Call { node, format }: Call, words: &[OsString]) -> Outcome<Next> {
+fn perform(Call { node, action }: Call, words: &[OsString]) -> Outcome<Next> {
+    if node.is_plain_broker() {
+        if let Action::Start = action {
+            node.old_ids().inspect(|it| complain!("{it}"));
+        }
+        return Ok(Next::Java);
+    }
     if JavaCommand::of(&Environment::of_process()).as_ref() != Some(&node.java) {
         return Err(exec(again(&node.java, words)?));
     }
     signals::restore()?;
-    match format {
-        None => start(&node),
+    let switch = Switch::from_env()?;
+    match action {
+        Action::Start => start(&node, switch),
+        Action::Check => check(&node, switch).map(|()| Next::Exit),
+        Action::Format(_) if node.would_lock_out_owner() => Ok(Next::Java),
         // A script may delete Java's vote after this step, so only the start gives the directory back.
-        Some(_) if node.is_broker || node.would_lock_out_owner() || is_off()? => Ok(Next::Java),
-        Some(arguments) => format_and_take_over(&node, arguments),
+        Action::Format(_) if switch == Switch::Off => Ok(Next::Java),
+        Action::Format(_) if (node.is_broker || switch == Switch::Check) && !node.is_taken() => {
+            Ok(Next::Java)
+        }
+        Action::Format(arguments) => format_and_take_over(&node, *arguments),
     }
 }
 
@@ -85,45 +114,106 @@ fn again(java: &JavaCommand, words: &[OsString]) -> Outcome<Command> {
     Ok(command)
 }
 
-fn start(node: &Node) -> Outcome<Next> {
+fn start(node: &Node, switch: Switch) -> Outcome<Next> {
     let (startup, file) = (Startup::begin()?, node.file.display());
     Logging::from_env()
         .unwrap_or_default()
         .start(node.is_broker)?;
+    for unknown in Environment::of_process().unknown_variables() {
+        warn!("{unknown}");
+    }
     node.refuse_log_in(IMAGE_VOLUME.as_ref())?;
-    if is_off()? {
-        match node.give_back() {
-            Ok(()) => {}
+    node.stored().iter().for_each(predecessor::wait_for_end);
+    let setup = match switch {
+        Switch::Off => match node.give_back() {
+            Ok(()) => None,
             Err(reason) if node.is_kraftds() => {
                 warn!(
                     "{SWITCH}=off, but kraftd runs the node of {file}, because it cannot give it back now: {reason}"
                 );
-                return node.serve(node.config()?, startup).map(|()| Next::Exit);
+                Some(node.setup()?)
             }
-            Err(error) => {
-                return fail!("{error}\nThe next start of the node repeats this step.");
-            }
+            Err(error) => return fail!("{error}\nThe next start of the node repeats this step."),
+        },
+        Switch::Check if !node.is_taken() => {
+            log_rehearsal(node);
+            None
         }
-    } else {
-        match node.take() {
-            Ok(config) => return node.serve(config, startup).map(|()| Next::Exit),
-            Err(error) if node.is_taken() => return Err(with_way_back(&error)),
-            Err(reason) => {
-                warn!("Java runs the node of {file}, because kraftd cannot take it over: {reason}")
+        Switch::On | Switch::Require | Switch::Check => match node.take() {
+            Ok(setup) => Some(setup),
+            Err(error) => {
+                warn!("{}", fall_back(node, switch, &error)?);
+                None
             }
+        },
+    };
+    match setup {
+        Some(setup) => node.serve(setup, startup).map(|()| Next::Exit),
+        None => {
+            // Java would inherit the signals that the startup blocks.
+            startup.end();
+            Ok(Next::Java)
         }
     }
-    // Java would inherit the signals that the startup blocks.
-    startup.end();
-    Ok(Next::Java)
+}
+
+/// Fails if [`start`] would, as far as this node alone can tell. Changes nothing.
+fn check(node: &Node, switch: Switch) -> Outcome {
+    for unknown in Environment::of_process().unknown_variables() {
+        complain!("{unknown}");
+    }
+    match switch {
+        Switch::Off => Ok(()),
+        Switch::Check if !node.is_taken() => Ok(()),
+        _ if node.is_kraftds() || !node.needs_takeover() => node.check(),
+        _ if predecessor::is_stopping(&node.stored()?) => Ok(()),
+        _ => node.rehearse().map(drop).or_else(|error| {
+            complain!("{}", fall_back(node, switch, &error)?);
+            Ok(())
+        }),
+    }
+}
+
+/// Returns the warning with which Java runs a node that kraftd cannot take. Fails if Java must not run it.
+fn fall_back(node: &Node, switch: Switch, reason: &Failure) -> Outcome<String> {
+    let file = node.file.display();
+    if node.is_taken() {
+        Err(with_way_back(reason))
+    } else if switch == Switch::Require {
+        fail!("{SWITCH}=require, but kraftd cannot take over the node of {file}: {reason}")
+    } else if installed::script().is_some() && !node.is_javas() {
+        fail!("{reason}")
+    } else {
+        Ok(format!(
+            "Java runs the node of {file}, because kraftd cannot take it over: {reason}\nEach later start tries again. To \
+             prevent that, set {SWITCH}=off."
+        ))
+    }
+}
+
+fn log_rehearsal(node: &Node) {
+    let decision = format!(
+        "{SWITCH}=check: Java runs the node of {}",
+        node.file.display()
+    );
+    match node.rehearse() {
+        Ok(remarks) => {
+            info!("{decision}. kraftd could take it over");
+            remarks.iter().for_each(|it| warn!("{it}"));
+        }
+        Err(reason) => warn!("{decision}. kraftd could not take it over: {reason}"),
+    }
 }
 
 /// Strimzi deletes Java's vote between this step and the start. So this step takes over the log, together with the
 /// vote.
 fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Next> {
-    let done = node.config().and_then(|config| {
+    let done = node.setup().and_then(|setup| {
         format::run(arguments)?;
-        if node.has_java_log() {
+        if let Setup::Controller(config) = setup
+            && !node.is_taken()
+            && node.has_java_log()
+        {
             node.check_controller(&config)?;
             Logging::from_env()?.start(false)?;
             node.announce();
@@ -144,22 +234,6 @@ fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Ne
 
 fn with_way_back(error: &Failure) -> Failure {
     format!("{error}\nTo run this node on Java, start it with {SWITCH}=off.").into()
-}
-
-/// YAML turns `off` into `false`, and a file of variables may leave quotes or a line end in the value.
-fn is_off() -> Outcome<bool> {
-    let value = env::var_os(SWITCH).unwrap_or_default();
-    let value = value.to_string_lossy();
-    match value
-        .trim()
-        .trim_matches(['"', '\''])
-        .to_lowercase()
-        .as_str()
-    {
-        "" | "on" | "true" | "yes" | "1" => Ok(false),
-        "off" | "false" | "no" | "0" => Ok(true),
-        _ => fail!("{SWITCH}={value}: expected on or off"),
-    }
 }
 
 /// Replaces this process. Returns only if that fails.

@@ -6,37 +6,43 @@ use std::{
 };
 
 use kraftd::{
-    adopt::at_start,
+    adopt::{at_start, lone_broker},
     config::{Config, Environment, Identity, JavaCommand, RealJava, values::Values},
     console,
     failure::{Outcome, fail},
-    log::{
-        adopted::{self, Adoption},
-        directory, kafka,
-        lost_majority::Survivor,
-        meta_properties,
-    },
+    log::{LogError, directory, kafka, lost_majority::Survivor, meta_properties},
     machine::ServerArguments,
     server::{self, signals::Startup},
-    supervisor::java_kafka::JavaKafka,
+    supervisor::{
+        combined,
+        java_kafka::JavaKafka,
+        other_voters::{self, Others},
+        stored_node::{NodeKind, StoredNode},
+    },
 };
 use rustix::process::geteuid;
 use tracing::{info, warn};
 
-use super::SWITCH;
-use crate::cli::{self, server::logging::Logging, storage::export};
+use super::{installed, switch::SWITCH};
+use crate::cli::{
+    self,
+    server::{Setup, logging::Logging},
+    storage::export,
+};
 
 /// Older controllers cannot be voters beside kraftd.
 const OLDEST_PEER: (u32, u32) = (3, 9);
 
-/// A node with the controller role. kraftd may refuse the rest of its file.
+/// The roles and the directories of a node. kraftd may refuse the rest of its file.
 pub struct Node {
     pub java: JavaCommand,
     pub file: PathBuf,
     overrides: Vec<String>,
     pub is_broker: bool,
+    is_controller: bool,
     /// Its `metadata.log.dir`.
     dir: PathBuf,
+    log_dirs: Vec<PathBuf>,
 }
 
 impl Node {
@@ -59,29 +65,72 @@ impl Node {
             values.metadata_log_dir()?,
         );
         let is = |role: &str| roles.iter().any(|it| it == role);
-        is("controller").then(|| Node {
+        Some(Node {
             java,
             file,
             overrides,
             is_broker: is("broker"),
+            is_controller: is("controller"),
             dir,
+            log_dirs: values.log_dirs().unwrap_or_default(),
         })
+    }
+
+    pub fn stored(&self) -> Result<StoredNode, LogError> {
+        StoredNode::read(self.is_broker, &self.dir, &self.log_dirs)
+    }
+
+    /// Whether this is a broker that kraftd has nothing to do with.
+    pub fn is_plain_broker(&self) -> bool {
+        !self.is_controller && self.stored().is_ok_and(|it| it.second_id().is_none())
     }
 
     /// Whether Java cannot run the node before kraftd has given it back.
     pub fn is_taken(&self) -> bool {
-        self.has_own_log() || self.dir.join(adopted::NOTE).exists()
+        self.stored().map_or(true, |it| it.is_taken())
+    }
+
+    pub fn is_javas(&self) -> bool {
+        self.stored().is_ok_and(|it| it.kind == NodeKind::Java)
     }
 
     /// Whether kraftd can run the node as it is. Neither program can in the middle of an adoption.
     pub fn is_kraftds(&self) -> bool {
-        let adoption = Adoption::read(&self.dir).ok().flatten();
-        self.has_own_log()
-            || adoption.is_some_and(|it| it.check_finished(&self.dir, &self.file).is_ok())
+        self.stored().is_ok_and(|it| match it.adoption() {
+            Some(adoption) => adoption.check_finished(&self.dir, &self.file).is_ok(),
+            None => it.is_taken(),
+        })
     }
 
-    fn has_own_log(&self) -> bool {
-        kafka::is_kraftd_log(&self.dir.join(directory::NAME))
+    /// Whether the launcher must convert or adopt a node that is not kraftd's. A blank one with both roles becomes
+    /// what the other voters are. If they do not say, installed scripts give it a broker of its own.
+    pub fn needs_takeover(&self) -> bool {
+        if !(self.is_broker && self.stored().is_ok_and(|it| it.is_blank())) {
+            return true;
+        }
+        match self
+            .identity()
+            .map_or(Others::Unknown, |it| Others::ask(&it))
+        {
+            Others::Adopted { id_offset } => id_offset.is_none(),
+            Others::OwnBrokers => false,
+            Others::Unknown => installed::script().is_none(),
+        }
+    }
+
+    /// Returns a warning if this node has one role, and lists the voters under the ids from before their adoption.
+    pub fn old_ids(&self) -> Option<String> {
+        // Strimzi's nodes are never adopted.
+        if Environment::of_process().is_of_strimzi()
+            || combined::is_generated_for_broker(&self.file)
+        {
+            return None;
+        }
+        other_voters::old_ids(&self.identity().ok()?)
+    }
+
+    fn identity(&self) -> Outcome<Identity> {
+        Ok(Identity::load_available(&self.file, &self.overrides)?)
     }
 
     pub fn has_java_log(&self) -> bool {
@@ -116,7 +165,7 @@ impl Node {
     }
 
     /// Fails if kraftd cannot run a node with this file and in these surroundings.
-    pub fn config(&self) -> Outcome<Config> {
+    pub fn setup(&self) -> Outcome<Setup> {
         if self.is_broker && Environment::of_process().is_of_strimzi() {
             return fail!(
                 "it has both roles. Strimzi would see other settings in its broker, and restart the pod again and again. \
@@ -138,7 +187,7 @@ impl Node {
             return fail!("{kafka}. That is Confluent Server, whose metadata kraftd does not know");
         }
         Logging::from_env()?;
-        Ok(Config::load(&self.file, &self.overrides)?)
+        Ok(Setup::load(&self.file, &self.overrides, None)?)
     }
 
     /// Fails if a controller without a broker should stay with Java. Changes nothing.
@@ -164,6 +213,9 @@ impl Node {
 
     /// Logs the decision for kraftd.
     pub fn announce(&self) {
+        if !self.is_controller {
+            return;
+        }
         let broker = if self.is_broker {
             " Java runs its broker."
         } else {
@@ -177,27 +229,66 @@ impl Node {
     }
 
     /// Makes the directory kraftd's, unless it is.
-    pub fn take(&self) -> Outcome<Config> {
-        let config = self.config()?;
-        if self.is_kraftds() {
-            self.announce();
-        } else if self.is_broker {
-            RealJava::find()?;
-            at_start::adopt(&self.file, &self.overrides, || self.announce())?;
-        } else {
-            self.check_controller(&config)?;
-            self.announce();
-            server::take_over(&config)?;
+    pub fn take(&self) -> Outcome<Setup> {
+        let setup = self.setup()?;
+        match &setup {
+            _ if self.is_kraftds() || !self.needs_takeover() => self.announce(),
+            Setup::Controller(config) if !self.needs_adoption()? => {
+                self.check_controller(config)?;
+                self.announce();
+                if !self.has_java_log() {
+                    self.old_ids().inspect(|it| warn!("{it}"));
+                }
+                server::take_over(config)?;
+            }
+            Setup::Controller(_) => {
+                RealJava::find()?;
+                at_start::adopt(&self.file, &self.overrides, || self.announce())?;
+            }
+            Setup::Broker(_) => self.stored()?.check_startable(&self.file)?,
         }
-        Ok(config)
+        Ok(setup)
     }
 
-    pub fn serve(&self, config: Config, startup: Startup) -> Outcome {
-        let arguments = ServerArguments {
-            overrides: self.overrides.clone(),
-            ..Default::default()
+    /// Fails if [`Node::take`] would, even with the help of the other voters. Otherwise returns what the operator
+    /// should know. Changes nothing.
+    pub fn rehearse(&self) -> Outcome<Vec<String>> {
+        let Setup::Controller(config) = self.setup()? else {
+            return Ok(self
+                .stored()?
+                .check_startable(&self.file)
+                .map(|()| Vec::new())?);
         };
-        cli::server::serve(&arguments, &self.file, config, startup)
+        let mut remarks = Vec::from_iter(config.warnings.iter().map(ToString::to_string));
+        match self.needs_adoption()? {
+            true => {
+                remarks.extend(at_start::rehearse(&self.file, &self.overrides)?.map(str::to_owned))
+            }
+            false => self.check_controller(&config)?,
+        }
+        Ok(remarks)
+    }
+
+    /// An adoption that has begun must finish, even if the node has given up the broker role since.
+    fn needs_adoption(&self) -> Outcome<bool> {
+        Ok(self.is_broker || self.stored()?.adoption().is_some())
+    }
+
+    pub fn serve(&self, setup: Setup, startup: Startup) -> Outcome {
+        cli::server::serve(&self.arguments(false), &self.file, setup, startup)
+    }
+
+    /// Fails if [`Node::serve`] would.
+    pub fn check(&self) -> Outcome {
+        cli::server::check(&self.arguments(true), &self.file, &self.setup()?)
+    }
+
+    fn arguments(&self, check: bool) -> ServerArguments {
+        ServerArguments {
+            overrides: self.overrides.clone(),
+            check,
+            ..Default::default()
+        }
     }
 
     /// Makes the directory Java's, unless it is.
@@ -209,18 +300,36 @@ impl Node {
             );
             console::flush();
         };
-        if !self.is_taken() {
-            announce();
-            return Ok(());
+        let stored = self.stored()?;
+        if stored.is_taken() {
+            RealJava::find()?;
+            JavaKafka::of_command(self.java.clone())?.check_cluster(&self.dir)?;
         }
-        RealJava::find()?;
-        if self.is_broker {
-            return at_start::undo(&self.file, &self.overrides, announce);
+        match stored.kind {
+            NodeKind::Blank | NodeKind::Java => announce(),
+            NodeKind::Adopted(_) if self.is_controller => {
+                at_start::undo(&self.file, &self.overrides, announce)?
+            }
+            NodeKind::Adopted(adoption) => {
+                let broker = self.identity()?;
+                lone_broker::check(&broker, adoption)?;
+                lone_broker::give_back(&broker, adoption)?;
+                announce();
+                self.old_ids().inspect(|it| warn!("{it}"));
+            }
+            NodeKind::OwnBroker(id) => {
+                return fail!(
+                    "its broker has the id {id} and directories of its own, so Java cannot run it from this file. To run it on \
+                     Java as two nodes, see `kraftd split`"
+                );
+            }
+            NodeKind::Controller => {
+                let report = export::convert(&self.identity()?)?;
+                announce();
+                info!("{}", report.summary);
+                report.manual_step.inspect(|it| warn!("{it}"));
+            }
         }
-        let report = export::convert(&Identity::load_available(&self.file, &self.overrides)?)?;
-        announce();
-        info!("{}", report.summary);
-        report.manual_step.inspect(|it| warn!("{it}"));
         Ok(())
     }
 }
@@ -258,7 +367,9 @@ mod tests {
                 file: PathBuf::new(),
                 overrides: Vec::new(),
                 is_broker: false,
+                is_controller: true,
                 dir: dir.path().to_owned(),
+                log_dirs: Vec::new(),
             };
             node.refuse_log_in(other.path()).is_ok()
         };

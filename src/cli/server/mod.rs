@@ -11,24 +11,65 @@ use std::{
 };
 
 use kraftd::{
-    config::{Config, Warning},
+    adopt::at_start,
+    config::{Config, ConfigError, Environment, HttpListener, Identity, Warning},
     console::{self, complain, say},
     failure::{Outcome, exit_with, fail},
     log::engine,
-    machine::ServerArguments,
+    machine::{ServerArguments, predecessor},
     server::{self, signals::Startup},
-    supervisor::{child_process::stop_at_end_of_input, combined},
+    supervisor::{
+        child_process::stop_at_end_of_input,
+        combined,
+        java_kafka::JavaKafka,
+        other_voters::{self, Others},
+        stored_node::StoredNode,
+    },
 };
 use tracing::{info, warn};
 
 use self::logging::Logging;
-use super::KAFKA_RELEASE;
+use super::{KAFKA_RELEASE, launcher};
+
+/// The settings of a node that kraftd can run.
+pub enum Setup {
+    /// It may have the broker role, too.
+    Controller(Box<Config>),
+    Broker(Box<Identity>),
+}
+
+impl Setup {
+    /// `java_broker` is the value of `--with-java-broker`.
+    pub fn load(
+        file: &Path,
+        overrides: &[String],
+        java_broker: Option<&Path>,
+    ) -> Result<Setup, ConfigError> {
+        let config = Config::load(file, overrides).map(|it| Setup::Controller(Box::new(it)));
+        config.or_else(|error| {
+            let has_kafka = !matches!(JavaKafka::find(java_broker), Ok(None));
+            let was_ours = |node| StoredNode::of(node).is_ok_and(|it| it.second_id().is_some());
+            match Identity::load_available(file, overrides) {
+                Ok(node) if !node.is_controller && (has_kafka || was_ours(&node)) => {
+                    Ok(Setup::Broker(Box::new(node)))
+                }
+                Ok(_) | Err(_) => Err(error),
+            }
+        })
+    }
+
+    pub fn identity(&self) -> &Identity {
+        match self {
+            Setup::Controller(config) => &config.identity,
+            Setup::Broker(identity) => identity,
+        }
+    }
+}
 
 pub fn run(arguments: &ServerArguments) -> Outcome {
     let ServerArguments {
         file: Some(file),
         overrides,
-        check,
         ..
     } = arguments
     else {
@@ -40,53 +81,104 @@ pub fn run(arguments: &ServerArguments) -> Outcome {
         let words = arguments.words.join(",");
         return fail!("Found non argument parameters: {words}");
     }
-    let startup = if *check {
-        None
-    } else {
-        Some(Startup::begin()?)
-    };
+    launcher::installed::start_through_kafka(arguments, file)?;
+    let startup = (!arguments.check).then(Startup::begin).transpose()?;
     // Errors name the file that the user edits. The file for a single role is generated at each start.
     let edited = arguments.half_of.as_ref().unwrap_or(file);
-    let config = Config::load(file, overrides);
-    let mut config = config.map_err(|error| error.in_file(edited))?;
-    let is_half = arguments.half_of.is_some();
-    if is_half {
-        // The broker runs the exporter.
-        config.monitoring.exporter = None;
-    }
+    let setup = Setup::load(file, overrides, arguments.with_java_broker.as_deref());
+    let setup = setup.map_err(|error| error.in_file(edited))?;
     let logging = Logging::from_env()?;
-    if arguments.with_java_broker.is_some() && !config.identity.is_broker {
+    let identity = setup.identity();
+    if arguments.with_java_broker.is_some() && !identity.is_broker {
         let file = file.display();
         return fail!("--with-java-broker: process.roles in {file} does not include broker");
     }
-    if let Some(startup) = startup {
-        logging.start(is_half || config.identity.is_broker)?;
-        return serve(arguments, file, config, startup);
+    let unknown = Environment::of_process().unknown_variables();
+    let unknown = unknown.iter().filter(|_| arguments.half_of.is_none());
+    let Some(startup) = startup else {
+        unknown.for_each(|it| complain!("{it}"));
+        return check(arguments, file, &setup);
+    };
+    logging.start(arguments.half_of.is_some() || identity.is_broker)?;
+    unknown.for_each(|it| warn!("{it}"));
+    serve(arguments, file, setup, startup)
+}
+
+/// Fails if a start would. It prints the warnings that a start would log.
+pub fn check(arguments: &ServerArguments, file: &Path, setup: &Setup) -> Outcome {
+    let identity = setup.identity();
+    if let (Setup::Controller(config), true) = (setup, arguments.half_of.is_some()) {
+        return Ok(server::check(config)?);
     }
-    // A check prints warnings. A start writes them to the log.
-    for warning in warnings(&config).filter(|_| !is_half) {
-        complain!("{}: {warning}", file.display());
+    let stored = StoredNode::of(identity)?;
+    match setup {
+        Setup::Controller(config) => {
+            warnings(config).for_each(|it| complain!("{}: {it}", file.display()))
+        }
+        Setup::Broker(_) => drop(old_ids(identity, &stored).inspect(|it| complain!("{it}"))),
     }
-    match config.identity.is_broker {
-        true => combined::check(&with_broker(arguments, file, &config))?,
-        false => server::check(&config)?,
+    if predecessor::is_stopping(&stored) {
+        // Its locks and ports would fail the other checks.
+        return Ok(());
     }
-    Ok(())
+    match setup {
+        Setup::Controller(config) if !needs_supervisor(identity, &stored) => {
+            other_voters::refuse_founding(&stored, identity, file, false)?;
+            Ok(server::check(config)?)
+        }
+        _ => Ok(combined::check(&supervised(arguments, file, identity))?),
+    }
 }
 
 /// Runs the node until it is told to stop. The logging must have started.
-pub fn serve(
+pub fn serve(arguments: &ServerArguments, file: &Path, setup: Setup, startup: Startup) -> Outcome {
+    let setup = match setup {
+        Setup::Controller(config) if arguments.half_of.is_some() => {
+            return run_controller(arguments, file, *config, startup);
+        }
+        other => other,
+    };
+    let identity = setup.identity();
+    let stored = StoredNode::of(identity)?;
+    predecessor::wait_for_end(&stored);
+    match setup {
+        Setup::Controller(config) if !needs_supervisor(identity, &stored) => {
+            other_voters::refuse_founding(&stored, &config.identity, file, true)?;
+            run_controller(arguments, file, *config, startup)
+        }
+        _ => {
+            let start = supervised(arguments, file, identity);
+            if !identity.is_controller {
+                old_ids(identity, &stored).inspect(|it| warn!("{it}"));
+            } else if stored.is_blank()
+                && let Others::Adopted { id_offset } = Others::ask(identity)
+            {
+                at_start::follow_others(&start, id_offset)?;
+            }
+            exit_with(combined::run(&start, startup)?)
+        }
+    }
+}
+
+/// A controller can run from the file itself only if it has the id and the directory of that file.
+fn needs_supervisor(identity: &Identity, stored: &StoredNode) -> bool {
+    identity.is_broker || stored.adoption().is_some()
+}
+
+/// kraftd corrects the ids of the voters only for an adopted node.
+fn old_ids(broker: &Identity, stored: &StoredNode) -> Option<String> {
+    stored
+        .adoption()
+        .is_none()
+        .then(|| other_voters::old_ids(broker))?
+}
+
+fn run_controller(
     arguments: &ServerArguments,
     file: &Path,
-    config: Config,
+    mut config: Config,
     startup: Startup,
 ) -> Outcome {
-    if config.identity.is_broker {
-        return exit_with(combined::run(
-            &with_broker(arguments, file, &config),
-            startup,
-        )?);
-    }
     let edited = arguments.half_of.as_deref().unwrap_or(file);
     let source = match &arguments.half_of {
         Some(whole) => format!(
@@ -103,20 +195,24 @@ pub fn serve(
     if arguments.supervised {
         stop_at_end_of_input();
     }
+    if let Some(address) = arguments.metrics_on {
+        let (host, port) = (address.ip().to_string(), address.port());
+        config.monitoring.exporter = Some(HttpListener { host, port });
+    }
     stop_on_panic(config.identity.metadata_log_dir.clone());
-    server::run(&config, startup, edited, arguments.half_of.is_some())?;
-    Ok(())
+    let has_broker = arguments.half_of.is_some() && config.metadata.colocated_broker.is_some();
+    Ok(server::run(&config, startup, edited, has_broker)?)
 }
 
-fn with_broker<'a>(
+fn supervised<'a>(
     arguments: &'a ServerArguments,
     file: &'a Path,
-    config: &'a Config,
+    identity: &'a Identity,
 ) -> combined::Start<'a> {
     combined::Start {
         file,
         overrides: &arguments.overrides,
-        identity: &config.identity,
+        identity,
         java_broker: arguments.with_java_broker.as_deref(),
         is_check: arguments.check,
     }

@@ -11,7 +11,10 @@ use kraftd::{
         kafka::{self, Exported},
     },
     machine::advice_for_owner,
-    supervisor::{layout::Layout, role_files::BROKER_DIR},
+    supervisor::{
+        layout::BROKER_DIR,
+        stored_node::{NodeKind, StoredNode},
+    },
     words::shell_word,
 };
 
@@ -83,12 +86,12 @@ pub fn convert(identity: &Identity) -> Outcome<Report> {
 /// two, each with its own id and directory.
 fn refuse_roles(file: &Path, identity: &Identity) -> Outcome {
     let (shown, typed) = (file.display(), shell_word(file.display()));
-    match (identity.is_controller, identity.is_broker) {
-        (true, false) => Ok(()),
-        (true, true) if matches!(Layout::read(identity), Ok(Layout::Adopted(_))) => fail!(
+    match (identity.is_controller, StoredNode::of(identity)?.kind) {
+        (true, NodeKind::Blank | NodeKind::Java | NodeKind::Controller) => Ok(()),
+        (_, NodeKind::Adopted(_)) => fail!(
             "{shown} configures an adopted node. Nothing was changed. To give it back to Java, run `kraftd adopt --undo {typed}`"
         ),
-        (true, true) => fail!(
+        (true, NodeKind::OwnBroker(_)) => fail!(
             "{shown} has both roles. The broker that runs beside kraftd has its own node.id, and its partitions in the \
              folder {BROKER_DIR} of each log directory, so Java cannot run both from this file. Nothing was changed.\n\
              hint: run `kraftd split {typed}`, export with its controller.properties, and start two Java nodes: one with \

@@ -25,7 +25,11 @@ use kraftd::{
         features::{FEATURES, Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion},
         records::MetadataRecord,
     },
-    supervisor::{directory_lock, java_kafka::JavaKafka},
+    supervisor::{
+        directory_lock,
+        java_kafka::JavaKafka,
+        stored_node::{NodeKind, StoredNode},
+    },
     words::shell_word,
 };
 
@@ -98,7 +102,7 @@ fn doubt(cluster_id: &str) -> Option<String> {
     })
 }
 
-pub fn run(arguments: Arguments) -> Outcome {
+pub fn run(mut arguments: Arguments) -> Outcome {
     if arguments.cluster_id.trim().is_empty() {
         // This is Kafka's message for a missing id. Kafka accepts an empty one, but then cannot read the file
         // that it wrote.
@@ -111,28 +115,31 @@ pub fn run(arguments: Arguments) -> Outcome {
     for warning in warnings {
         complain!("{}: {warning}", file.display());
     }
-    let unstable = identity.values.boolean("unstable.feature.versions.enable");
-    let unstable = unstable?;
-    let release = arguments.release_version.as_deref().map(|text| {
-        MetadataVersion::parse(text, unstable).ok_or_else(|| unknown_version(text, unstable))
-    });
-    let release = release.transpose()?;
-    let asked = arguments.feature.iter().map(|text| parse_feature(text));
-    let asked = asked.collect::<Outcome<BTreeMap<&str, i16>>>()?;
-    let first_voters = first_voters(&arguments, &identity)?;
-    let named = named_version(release, &asked, unstable)?;
-    let kafka = JavaKafka::nearby().filter(|_| named.is_none());
-    let of_kafka = kafka.as_ref().and_then(JavaKafka::metadata_version);
-    let version = named.or(of_kafka).unwrap_or(MetadataVersion::DEFAULT);
-    let reason = kafka.zip(of_kafka).map(|(kafka, version)| {
-        format!("{kafka}, so the cluster gets metadata.version {version}. To choose another, use --release-version.")
-    });
-    let records = records(&arguments, &identity, version, &asked, unstable);
-    let records = records.map_err(|error| match &reason {
-        Some(reason) => format!("{error}\nhint: {reason}").into(),
-        None => error,
-    })?;
-    let mut unformatted = unformatted(&arguments, &identity)?;
+    let is_formatted = meta_properties::path(&identity.metadata_log_dir).exists();
+    let Beginning {
+        version,
+        is_named,
+        reason,
+        records,
+    } = match Beginning::of(&arguments, &identity) {
+        // Some scripts format before each start, and name the release of their Kafka, which may be later than ours.
+        Err(_) if arguments.ignore_formatted && is_formatted => {
+            (arguments.release_version, arguments.feature) = (None, Vec::new());
+            Beginning::of(&arguments, &identity)?
+        }
+        beginning => beginning?,
+    };
+    let stored = StoredNode::of(&identity)?;
+    let old_log = directory::summary(&identity.metadata_log_dir.join(directory::NAME));
+    let old_id = old_log
+        .and_then(|it| it.owner)
+        .filter(|it| it.id == identity.node_id);
+    // If only meta.properties is lost, the log has the voters.
+    let keeps_log = old_id.is_some()
+        || stored.adoption().is_some()
+        || stored.kind == NodeKind::Java && stored.has_records();
+    let first_voters = first_voters(&arguments, &identity)?.filter(|_| !keeps_log);
+    let mut unformatted = unformatted(&arguments, &identity, keeps_log)?;
     if let Some(voters) = &first_voters
         && unformatted.contains(&identity.metadata_log_dir)
     {
@@ -149,7 +156,7 @@ pub fn run(arguments: Arguments) -> Outcome {
     let is_formatted = |dir: &PathBuf| meta_properties::path(dir).exists();
     if unformatted.iter().any(is_formatted) {
         // Another process has formatted it since this one looked.
-        unformatted = self::unformatted(&arguments, &identity)?;
+        unformatted = self::unformatted(&arguments, &identity, keeps_log)?;
     }
     if unformatted.is_empty() {
         say!("All of the log directories are already formatted.");
@@ -160,7 +167,7 @@ pub fn run(arguments: Arguments) -> Outcome {
     }
     if let Some(reason) = reason {
         say!("{reason}");
-    } else if let (None, Err(error)) = (named, JavaKafka::find(None)) {
+    } else if let (false, Err(error)) = (is_named, JavaKafka::find(None)) {
         complain!(
             "hint: the cluster gets metadata.version {version}, which older brokers do not support. {error}"
         );
@@ -177,18 +184,67 @@ pub fn run(arguments: Arguments) -> Outcome {
         };
         let shown = dir.display();
         say!("Formatting {what} directory {shown} with metadata.version {version}.");
+        let has_log = keeps_log && *dir == identity.metadata_log_dir;
+        if has_log {
+            say!("It already has the metadata log of this node, which stays as it is.");
+        }
+        let old_id = old_id.filter(|_| has_log).map(|it| it.directory_id);
         let properties = MetaProperties {
             cluster_id: arguments.cluster_id.clone(),
             node_id: identity.node_id,
-            directory_id: Some(own_id.unwrap_or_else(random_uuid)),
+            directory_id: Some(old_id.or(own_id).unwrap_or_else(random_uuid)),
         };
-        if identity.is_controller {
+        if identity.is_controller && !has_log {
             // A format that was interrupted may have left first voters that this one does not have.
             snapshot_file::delete_first_voters(dir)?;
         }
         format_directory(dir, &properties, &records, first_voters)?;
     }
     Ok(())
+}
+
+/// How the options would begin a cluster.
+struct Beginning {
+    version: MetadataVersion,
+    /// Whether the options or the configuration have asked for that version.
+    is_named: bool,
+    /// Says which installation of Kafka has decided on it.
+    reason: Option<String>,
+    records: Vec<MetadataRecord>,
+}
+
+impl Beginning {
+    fn of(arguments: &Arguments, identity: &Identity) -> Outcome<Beginning> {
+        let unstable = identity
+            .values
+            .boolean("unstable.feature.versions.enable")?;
+        let release = arguments.release_version.as_deref().map(|text| {
+            MetadataVersion::parse(text, unstable).ok_or_else(|| unknown_version(text, unstable))
+        });
+        let release = release.transpose()?;
+        let asked = arguments.feature.iter().map(|text| parse_feature(text));
+        let asked = asked.collect::<Outcome<BTreeMap<&str, i16>>>()?;
+        // Kafka reports a mistake in these options before one in the features.
+        first_voters(arguments, identity)?;
+        let named = named_version(release, &asked, unstable)?;
+        let kafka = JavaKafka::nearby().filter(|_| named.is_none());
+        let of_kafka = kafka.as_ref().and_then(JavaKafka::metadata_version);
+        let version = named.or(of_kafka).unwrap_or(MetadataVersion::DEFAULT);
+        let reason = kafka.zip(of_kafka).map(|(kafka, version)| {
+            format!("{kafka}, so the cluster gets metadata.version {version}. To choose another, use --release-version.")
+        });
+        let records = records(arguments, identity, version, &asked, unstable);
+        let records = records.map_err(|error| match &reason {
+            Some(reason) => format!("{error}\nhint: {reason}").into(),
+            None => error,
+        })?;
+        Ok(Beginning {
+            version,
+            is_named: named.is_some(),
+            reason,
+            records,
+        })
+    }
 }
 
 /// Returns the first records of the cluster.
@@ -344,7 +400,11 @@ fn check_dependencies(levels: &BTreeMap<&'static str, i16>) -> Outcome {
 
 /// Returns the directories that are not formatted yet. Fails if one belongs to another node or cluster. Like
 /// Kafka's tool, ignores directories that cannot be read if there are others.
-fn unformatted(arguments: &Arguments, identity: &Identity) -> Outcome<Vec<PathBuf>> {
+fn unformatted(
+    arguments: &Arguments,
+    identity: &Identity,
+    keeps_log: bool,
+) -> Outcome<Vec<PathBuf>> {
     let mut ensemble = Ensemble::load(&identity.metadata_log_dir, &identity.log_dirs);
     ensemble
         .verify_identity(Some(&arguments.cluster_id), identity.node_id)
@@ -373,7 +433,7 @@ fn unformatted(arguments: &Arguments, identity: &Identity) -> Outcome<Vec<PathBu
     }
     let mut all = identity.all_dirs();
     all.retain(|dir| ensemble.unformatted.remove(dir));
-    refuse_leftovers(&all, identity)?;
+    refuse_leftovers(&all, identity, keeps_log)?;
     Ok(all)
 }
 
@@ -402,11 +462,12 @@ fn cannot_write(dir: &Path, error: impl Display) -> String {
     format!("Error while writing meta.properties file {dir}: {error}")
 }
 
-/// Rejects unformatted directories that still hold a metadata log. Kafka's tool formats them, and its
-/// controllers continue to use that log. Ours cannot, because the voter's state belongs to the identity with
-/// which the directory was formatted before.
-fn refuse_leftovers(unformatted: &[PathBuf], identity: &Identity) -> Outcome {
-    let mut dirs = unformatted.iter().filter(|_| identity.is_controller);
+/// Rejects unformatted directories that hold a metadata log, except the node's own log if it `keeps_log`.
+fn refuse_leftovers(unformatted: &[PathBuf], identity: &Identity, keeps_log: bool) -> Outcome {
+    let is_kept = |dir: &&PathBuf| keeps_log && **dir == identity.metadata_log_dir;
+    let mut dirs = unformatted
+        .iter()
+        .filter(|it| identity.is_controller && !is_kept(it));
     let refused = dirs.try_for_each(|dir| directory::refuse_leftovers(dir));
     refused.map_err(Into::into)
 }

@@ -12,6 +12,7 @@ use super::{
     periodic::{Periodic, Task},
     replayed::Replayed,
     steps::{Steps, Unfinished},
+    unregistered::Unregistered,
     wrong_controller,
 };
 use crate::{
@@ -43,6 +44,7 @@ pub(super) struct Active {
     pub(super) leader: LeaderState,
     pub(super) steps: Steps,
     pub(super) leaving: HeldHeartbeats,
+    pub(super) unregistered: Unregistered,
     periodic: Periodic,
 }
 
@@ -170,6 +172,7 @@ impl Controller {
             leader: LeaderState::activate(state, now.time, log_end),
             steps: Steps::default(),
             leaving: HeldHeartbeats::default(),
+            unregistered: Unregistered::default(),
             periodic: Periodic::new(self.options.periodic, session_timeout_ms, now),
         });
         self.begin_first_sessions(now);

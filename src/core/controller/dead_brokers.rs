@@ -14,7 +14,7 @@ use crate::{
         listeners::{Probe, ProbeResult},
         processes::{ConnectionEvent, Verdict},
     },
-    protocol::api::Response,
+    protocol::{api::Response, program::Program},
     raft::{self, MAX_FETCH_SILENCE_MS, Token},
     time::Now,
 };
@@ -55,8 +55,8 @@ impl Controller {
         unfenced.map(|(id, _)| (id, detection(id))).collect()
     }
 
-    /// Adds the crash detections and the colocated broker to the response that raft has just given to a DescribeQuorum
-    /// request.
+    /// Adds the crash detections, the colocated broker and the program to the response that raft has just given to a
+    /// DescribeQuorum request.
     pub(super) fn describe_brokers(&mut self, now: Now, asked: Token) {
         let detections = self.crash_detections(now);
         for effect in &mut self.effects {
@@ -67,6 +67,7 @@ impl Controller {
                 if let Some(broker) = self.options.metadata.colocated_broker {
                     colocated::write(response, broker);
                 }
+                Program::write(response);
                 if let Some(partition) = response
                     .topics
                     .iter_mut()

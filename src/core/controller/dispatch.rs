@@ -50,6 +50,7 @@ impl Controller {
                 }
                 if let Request::Fetch(fetch) = &request {
                     self.note_fetch(now, fetch.replica());
+                    self.warn_if_unregistered(now, fetch.replica());
                     let topics = &self.replayed.state().topics;
                     self.raft
                         .before_fetch(fetch, |id| topics.has_replica_on(id));

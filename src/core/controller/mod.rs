@@ -38,6 +38,7 @@ mod registration;
 mod replayed;
 mod snapshots;
 mod steps;
+mod unregistered;
 
 use std::collections::{BTreeMap, VecDeque};
 

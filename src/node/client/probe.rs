@@ -9,15 +9,18 @@ use super::{
 };
 use crate::{
     config::Voter,
+    metadata::brokers::colocated,
     protocol::{
         Epoch, ErrorCode, NodeId, OffsetAndEpoch,
         api::{ApiKey, Request, Response},
         messages::{
+            api_versions::ApiVersionsRequest,
             describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
             describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
             describe_quorum::ResponsePartitionData,
             fetch::FetchResponse,
         },
+        program::Program,
         quorum_answer::{LOST_RECORDS, NO_VOTER},
     },
     raft::{Claim, RefusedLog, RefusedLogs},
@@ -27,6 +30,7 @@ use crate::{
 /// Supported by kraftd, and by Kafka since version 3.9.
 const DESCRIBE_CLUSTER_VERSION: i16 = 1;
 pub const DESCRIBE_CONFIGS_VERSION: i16 = 4;
+const API_VERSIONS_VERSION: i16 = 3;
 /// The `ConfigResource.Type` of a node's settings.
 const BROKER_RESOURCE: i8 = 4;
 /// The `EndpointType` of controllers.
@@ -56,6 +60,9 @@ pub struct Probe {
     pub refused: RefusedLogs,
     /// The state of the quorum, if this voter is the leader.
     pub quorum: Option<ResponsePartitionData>,
+    pub program: Option<Program>,
+    /// The broker that runs beside it, if the node has both roles. Only kraftd says that.
+    pub colocated_broker: Option<NodeId>,
 }
 
 pub type Probed = Result<Probe, RequestError>;
@@ -126,10 +133,16 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
         ..Default::default()
     };
     Claim::put(Some(&empty), &mut find_leader);
-    let requests: [(Request, i16); 3] = [
+    let versions = ApiVersionsRequest {
+        client_software_name: "kraftd".to_owned(),
+        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        ..Default::default()
+    };
+    let requests: [(Request, i16); 4] = [
         (find_leader, FETCH_VERSION),
         (quorum::describe_request().into(), quorum::VERSION),
         (describe_cluster_request().into(), DESCRIBE_CLUSTER_VERSION),
+        (versions.into(), API_VERSIONS_VERSION),
     ];
     for (request, version) in &requests {
         client.send(request, *version)?;
@@ -142,6 +155,8 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
         match client.receive(request.api_key(), *version)? {
             Response::Fetch(response) => probe.take_leader(response),
             Response::DescribeQuorum(response) => {
+                probe.program = Program::read(&response);
+                probe.colocated_broker = colocated::read(&response);
                 if let Some(topic) = response.topics.first() {
                     probe.refused = RefusedLog::read(&topic.unknown_tagged_fields);
                 }
@@ -153,6 +168,12 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
             }
             Response::DescribeCluster(response) if response.error_code.is_ok() => {
                 probe.cluster_id = Some(response.cluster_id);
+            }
+            Response::ApiVersions(response) => {
+                probe.program.get_or_insert_with(|| match probe.claim {
+                    Some(_) => Program::Kraftd(None),
+                    None => Program::java(&response),
+                });
             }
             // A controller does not return the cluster id before the metadata has a version
             // in which controllers register.
@@ -227,7 +248,29 @@ fn own_id_in(refusal: &str) -> Option<NodeId> {
     id.parse().ok().map(NodeId)
 }
 
+/// Returns by how much an adoption has raised the ids of static voters. Each pair has the id in a file, and the id of
+/// the node that answers at that address. All must agree.
+pub fn id_offset(
+    ids: impl IntoIterator<Item = (NodeId, NodeId)>,
+    voters: &[NodeId],
+) -> Option<i32> {
+    let offset = |(listed, actual): (NodeId, NodeId)| {
+        // Otherwise the file has mixed up the addresses.
+        let offset = actual.0.checked_sub(listed.0)?;
+        (offset > 0 && !voters.contains(&actual)).then_some(offset)
+    };
+    let mut offsets = ids.into_iter().map(offset);
+    let first = offsets.next()??;
+    offsets.all(|it| it == Some(first)).then_some(first)
+}
+
 impl Probe {
+    /// Returns the id of the node, if it is a kraftd of the same cluster.
+    pub fn kraftd_id(&self) -> Option<NodeId> {
+        let claim = self.claim.as_ref().filter(|_| !self.is_foreign)?;
+        claim.node.known()
+    }
+
     fn take_quorum(&mut self, partition: ResponsePartitionData) {
         let message = partition.error_message.as_deref().unwrap_or_default();
         self.has_lost_records = message.ends_with(LOST_RECORDS);

@@ -1,7 +1,7 @@
 //! Downloads what a configuration names, directly or through an HTTP proxy: the keys of an identity provider, and
 //! Secrets.
 
-use std::{io, pin::pin, sync::Arc};
+use std::{io, net::SocketAddr, pin::pin, sync::Arc};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
@@ -203,6 +203,17 @@ fn request(
     request
         .body(Empty::new())
         .map_err(|_| DownloadError::Malformed)
+}
+
+/// Asks a server of this machine, without TLS or a proxy.
+pub(crate) async fn get_local(
+    address: SocketAddr,
+    path: &str,
+    max_bytes: usize,
+) -> Result<Response<Bytes>, DownloadError> {
+    let socket = Box::new(TcpStream::connect(address).await?);
+    let request = request(Method::GET, path, &address.to_string(), None)?;
+    exchange(socket, request, |it| with_body(it, max_bytes)).await
 }
 
 /// Sends a request, and drives the connection while `read` reads the response.

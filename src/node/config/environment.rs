@@ -223,7 +223,7 @@ pub fn unread_password(key: &str) -> Option<String> {
 }
 
 /// Returns `KRAFTD_HTTP_LISTENER` for `kraftd.http.listener`.
-fn own_variable(key: &str) -> String {
+pub(super) fn own_variable(key: &str) -> String {
     key.replace('.', "_").to_uppercase()
 }
 

@@ -1,24 +1,50 @@
 //! What has monitored the JVM of a controller: agents, Strimzi's reporter and JMX. None of these runs in kraftd. Under
-//! the launcher, kraftd serves its own metrics on the port of a Prometheus exporter.
+//! the launcher, kraftd serves its own metrics on the port of a Prometheus exporter. With both roles, it adds them to
+//! those of the broker.
 
-use std::{io::ErrorKind, path::Path};
+use std::{io::ErrorKind, net::SocketAddr, path::Path};
 
-use super::{HTTP_LISTENER, HttpListener, Warning, monitoring::parse_listener, values::Values};
+use super::{
+    COLOCATED_BROKER, HTTP_LISTENER, HttpListener, Warning, monitoring::parse_listener,
+    values::Values,
+};
 use crate::files;
 
 const REPORTER_LISTENER: &str = "prometheus.metrics.reporter.listener";
 const JMX_PORT: &str = "com.sun.management.jmxremote.port";
 
-/// Returns the address of the exporter that kraftd stands in for. With both roles, the broker keeps it.
+/// The JMX exporter among the options of Java, if it asks for neither a password nor TLS.
+#[derive(Clone, Debug)]
+pub struct ExporterAgent {
+    /// What follows `-javaagent:`.
+    pub option: String,
+    pub address: HttpListener,
+}
+
+impl ExporterAgent {
+    pub fn of(values: &Values) -> Option<ExporterAgent> {
+        values.java.agents.iter().find_map(|option| {
+            let (option, address) = (option.clone(), of_agent(option)?);
+            Some(ExporterAgent { option, address })
+        })
+    }
+
+    /// Returns the option with another address.
+    pub fn option_for(&self, address: SocketAddr) -> String {
+        let (jar, rest) = self.option.split_once('=').unwrap_or_default();
+        let file = rest.rsplit(':').next().unwrap_or_default();
+        format!("{jar}={address}:{file}")
+    }
+}
+
+/// Returns the address of the exporter that a controller without a broker stands in for.
 pub fn listener(values: &Values) -> Option<HttpListener> {
     let roles = values.list("process.roles").ok()?;
-    if !values.java.is_launched || roles != ["controller"] {
+    if !values.java.is_launched || roles != ["controller"] || values.is_set(COLOCATED_BROKER) {
         return None;
     }
-    let mut agents = values.java.agents.iter();
-    agents
-        .find_map(|it| of_agent(it))
-        .or_else(|| of_reporter(values))
+    let of_agent = ExporterAgent::of(values).map(|it| it.address);
+    of_agent.or_else(|| of_reporter(values))
 }
 
 /// Whether kraftd stands in for Strimzi's reporter.
@@ -29,7 +55,10 @@ pub fn is_reporter(values: &Values) -> bool {
 /// Returns a warning for each kind of monitoring that ends. The options of an agent may have a password, and are not
 /// shown.
 pub fn warnings(values: &Values) -> Vec<Warning> {
-    let served = listener(values);
+    let roles = values.list("process.roles").unwrap_or_default();
+    let has_broker = roles.len() > 1 || values.is_set(COLOCATED_BROKER);
+    let shared = ExporterAgent::of(values).filter(|_| has_broker);
+    let served = listener(values).or(shared.map(|it| it.address));
     let agents = values
         .java
         .agents

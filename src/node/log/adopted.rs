@@ -34,7 +34,9 @@ use super::{
     directory::{self, ENGINE_NAME, Lock, NAME},
     durable::{self, EVERYONE},
     kafka::{self, state_files},
+    lost_majority::Survivor,
     meta_properties::{self, MetaProperties},
+    snapshot_file,
     switch::exchange,
 };
 use crate::{
@@ -179,11 +181,37 @@ pub fn node_dir(controller_dir: &Path) -> &Path {
         .unwrap_or(controller_dir)
 }
 
+/// Returns whether an adoption would give this name to the directory of a controller. This does not read the disk.
+pub(crate) fn is_controller_dir(dir: &Path, id: NodeId) -> bool {
+    id.0 > 0 && dir.ends_with(format!("{DIR_PREFIX}{id}"))
+}
+
+/// Fails if a node's `metadata.log.dir` has the log of an adopted controller. Call this if it has no note.
+pub fn refuse_log_without_note(dir: &Path) -> Result<(), LogError> {
+    let Some(log) = Adoption::log_without_note(dir) else {
+        return Ok(());
+    };
+    let owner = log.parent().and_then(|it| meta_properties::read(it).ok()?);
+    let adoption = Adoption {
+        controller_id: owner.map_or(NodeId::NONE, |it| it.node_id),
+        has_voters_in_log: Survivor::read(&log).is_ok_and(|it| it.voters.is_some()),
+        stage: Stage::Adopted,
+    };
+    let text = adoption.text();
+    let (_comment, lines) = text.split_once('\n').unwrap_or_default();
+    Err(LogError::Refused(format!(
+        "{} is the log of an adopted node, but {} is missing. Create that file with these lines:\n{}",
+        log.display(),
+        dir.join(NOTE).display(),
+        lines.trim_end()
+    )))
+}
+
 /// Fails if the log in a node's `metadata.log.dir` cannot be moved to a controller's directory.
 pub fn check_movable(dir: &Path) -> Result<(), LogError> {
     let log = dir.join(NAME);
     let shown = log.display();
-    if log.join(ENGINE_NAME).is_dir() {
+    if log.join(ENGINE_NAME).is_dir() && !is_unused(&log) {
         return Err(LogError::Refused(format!(
             "{shown} is a log of kraftd, so there is nothing to adopt. Start the node"
         )));
@@ -196,6 +224,13 @@ pub fn check_movable(dir: &Path) -> Result<(), LogError> {
     // Not every file system can do this. A broker ignores files that it does not know.
     let temporary = || NamedTempFile::new_in(dir).map_err(LogError::io("cannot write to", dir));
     exchange(temporary()?.path(), temporary()?.path())
+}
+
+/// Whether kraftd has run a static voter on this log, but has never got a record.
+fn is_unused(log: &Path) -> bool {
+    kafka::is_kraftd_log(log)
+        && snapshot_file::first_voters(log).is_ok_and(|it| it.is_empty())
+        && Survivor::read(log).is_ok_and(|it| !it.has_records() && it.loss.is_none())
 }
 
 /// Creates the link in an adopted node's `metadata.log.dir` again if it is missing. People delete a link to nowhere,
@@ -320,6 +355,8 @@ impl Handover {
         if !self.is_moved() {
             if is_link(&log) {
                 fs::remove_file(&log).map_err(LogError::io("cannot delete", &log))?;
+            } else if is_unused(&log) {
+                remove_directory(&log)?;
             }
             for dir in [&controller_dir, &log]
                 .into_iter()
@@ -417,6 +454,25 @@ impl Handover {
         self.delete_controller_dir()?;
         fs::remove_file(&note).map_err(LogError::io("cannot delete", &note))?;
         durable::sync_directory(&self.dir)
+    }
+
+    /// Leaves a plain broker, with its own metadata log from `broker_dir`. This deletes the log of the controller,
+    /// which must not be a voter any more.
+    pub fn keep_only_broker(mut self, broker_dir: &Path) -> Result<(), LogError> {
+        self.note(Stage::Returning)?;
+        if self.is_moved() {
+            remove_directory(&self.controller_dir().join(NAME))?;
+            durable::sync_directory(&self.controller_dir())?;
+        }
+        let (link, log) = (self.dir.join(NAME), broker_dir.join(NAME));
+        if is_link(&link) {
+            fs::remove_file(&link).map_err(LogError::io("cannot delete", &link))?;
+        }
+        if log.is_dir() {
+            fs::rename(&log, &link).map_err(LogError::io("cannot rename", &log))?;
+            durable::sync_directory(&self.dir)?;
+        }
+        self.finish_return()
     }
 
     fn delete_controller_dir(&self) -> Result<(), LogError> {

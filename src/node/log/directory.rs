@@ -17,6 +17,7 @@ use rustix::{
 
 use tracing::warn;
 
+pub use super::voter_state::{Summary, summary};
 use super::{LogError, REPLACE_DIRECTORY, bootstrap, durable, kafka, snapshot_file, voter_state};
 use crate::{
     protocol::{NodeId, ReplicaKey, Uuid},
@@ -148,15 +149,24 @@ pub fn refuse_leftovers(metadata_log_dir: &Path) -> Result<(), LogError> {
     let is_of_format = |entry: io::Result<DirEntry>| {
         entry.is_ok_and(|entry| snapshot_file::is_of_format(&entry.file_name()))
     };
-    match fs::read_dir(&log).is_ok_and(|mut entries| !entries.all(is_of_format)) {
-        false => Ok(()),
-        true => Err(LogError::Refused(format!(
-            "{} is left over from this or another node, and its meta.properties is missing. If it belongs to this \
-             node, restore the original meta.properties. To restart the node with an empty log, move {NAME} away, \
-             {REPLACE_DIRECTORY}.",
-            log.display()
-        ))),
+    if !fs::read_dir(&log).is_ok_and(|mut entries| !entries.all(is_of_format)) {
+        return Ok(());
     }
+    let to_keep = match summary(&log).and_then(|it| it.owner) {
+        Some(ReplicaKey { id, .. }) => format!(
+            "To keep it, format the directory again as node {id}, with the same cluster id."
+        ),
+        None if kafka::is_java_log(&log).unwrap_or_default() => {
+            "If it belongs to this node, format the directory again, with the same cluster id."
+                .to_owned()
+        }
+        None => "If it belongs to this node, restore the original meta.properties.".to_owned(),
+    };
+    Err(LogError::Refused(format!(
+        "{} is left over from this or another node, and its meta.properties is missing. {to_keep} To restart the node \
+         with an empty log, move {NAME} away, {REPLACE_DIRECTORY}.",
+        log.display()
+    )))
 }
 
 /// Returns whether a node, kraftd or Java, is running on a directory.

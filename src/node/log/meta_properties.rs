@@ -39,12 +39,27 @@ pub fn path(dir: &Path) -> PathBuf {
 pub fn read(dir: &Path) -> Result<Option<MetaProperties>, LogError> {
     let path = path(dir);
     let bytes = match files::read(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return refuse_broken_link(dir).map(|()| None);
+        }
         read => read.map_err(LogError::io("cannot read", &path))?,
     };
     parse(&bytes)
         .map(Some)
         .map_err(|reason| corrupt(&path, reason))
+}
+
+/// Fails if the way to a directory leads through a link without a target. A format could not create it.
+fn refuse_broken_link(dir: &Path) -> Result<(), LogError> {
+    let mut missing = dir.ancestors().take_while(|it| !it.exists());
+    match missing.find_map(|link| Some((link, link.components().as_path().read_link().ok()?))) {
+        None => Ok(()),
+        Some((link, target)) => Err(LogError::Refused(format!(
+            "{} is a link to {}, which does not exist. Mount that disk, or correct the link",
+            link.display(),
+            target.display()
+        ))),
+    }
 }
 
 /// Parses the content of the file. Version 0 is from the time of ZooKeeper; a file without a

@@ -156,13 +156,45 @@ impl Slot {
         if self.node_id == node_id.0 && is_of_directory {
             return Ok(());
         }
+        let if_own = match self.owner() {
+            Some(owner) if owner.id == node_id => format!(
+                " If only meta.properties is new, and the log is this node's latest, set directory.id={} in that file.",
+                owner.directory_id
+            ),
+            Some(_) | None => String::new(),
+        };
         Err(LogError::Refused(format!(
             "{} was written by node {} in another directory (directory.id), not by node {node_id} in \
-             this one. Give this node the directory it was formatted with, or format an empty one.",
+             this one. Give this node the directory it was formatted with, or format an empty one.{if_own}",
             path.display(),
             self.node_id,
         )))
     }
+
+    fn owner(&self) -> Option<ReplicaKey> {
+        Some(ReplicaKey {
+            id: NodeId(self.node_id),
+            directory_id: Uuid(self.directory_id[..].try_into().ok()?),
+        })
+    }
+}
+
+/// What the file says about a log without reading that.
+pub struct Summary {
+    pub owner: Option<ReplicaKey>,
+    /// If this is false, the log may still have some.
+    pub has_records: bool,
+    pub has_voters_in_log: bool,
+}
+
+/// Returns `None` if `dir` has no such file that can be read.
+pub fn summary(dir: &Path) -> Option<Summary> {
+    let VoterState { slot, .. } = VoterState::read(dir).ok()??;
+    Some(Summary {
+        owner: slot.owner(),
+        has_records: slot.acknowledged_end > 0,
+        has_voters_in_log: !slot.voters.is_empty(),
+    })
 }
 
 /// Fails if there is a file that [`VoterState::open`] would refuse. Writes nothing.

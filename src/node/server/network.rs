@@ -1,7 +1,13 @@
 //! Starts the network thread. It serves the listeners, the links to the peers and the status socket, and handles
 //! signals.
 
-use std::{net::TcpListener, path::PathBuf, process, sync::Arc, time::Duration};
+use std::{
+    net::TcpListener,
+    path::PathBuf,
+    process,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tokio::{
     runtime::{Handle, Runtime},
@@ -125,6 +131,7 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
         node_id: identity.node_id,
         clock,
         started_ms: clock.now().wall_clock_ms,
+        is_stopping: false.into(),
         inbox: inbox.clone(),
         peer_responses,
         disk_wait: disk_wait.clone(),
@@ -171,8 +178,7 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
         .collect();
     let stop = Stop {
         signals,
-        inbox: inbox.clone(),
-        disk_wait: disk_wait.clone(),
+        source: source.clone(),
         metadata_log_dir: identity.metadata_log_dir.clone(),
     };
     let thread = runtime.handle().clone();
@@ -245,8 +251,7 @@ fn serve(
 /// What is needed to stop a node on a signal.
 struct Stop {
     signals: StopSignals,
-    inbox: Arc<Inbox>,
-    disk_wait: Arc<DiskWait>,
+    source: Arc<Source>,
     metadata_log_dir: PathBuf,
 }
 
@@ -257,18 +262,18 @@ impl Stop {
     async fn on_signal(self) -> i32 {
         let Stop {
             mut signals,
-            inbox,
-            disk_wait,
+            source,
             metadata_log_dir,
         } = self;
         signals::tell(signals.first().await);
-        inbox.push(Input::Shutdown);
+        source.is_stopping.store(true, Ordering::Relaxed);
+        source.inbox.push(Input::Shutdown);
         tokio::select! {
             () = signals.force_exit_requested() => {
                 report("kraftd stops: a second SIGINT forced an immediate exit");
                 return 1;
             }
-            () = disk_wait.exceeds(DISK_TIMEOUT) => {}
+            () = source.disk_wait.exceeds(DISK_TIMEOUT) => {}
             () = tokio::time::sleep(CONTROLLER_TIMEOUT) => {}
         }
         disk::report_stall(&metadata_log_dir);

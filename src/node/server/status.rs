@@ -12,7 +12,10 @@ use std::{
         net::UnixListener as StdUnixListener,
     },
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -49,6 +52,7 @@ pub struct Source {
     pub node_id: NodeId,
     pub clock: Clock,
     pub started_ms: i64,
+    pub(super) is_stopping: AtomicBool,
     pub inbox: Arc<Inbox>,
     pub peer_responses: Arc<PeerResponses>,
     pub disk_wait: Arc<DiskWait>,
@@ -210,6 +214,7 @@ impl Source {
             node_id: self.node_id,
             now_ms: self.clock.now().wall_clock_ms,
             started_ms: self.started_ms,
+            is_stopping: self.is_stopping.load(Ordering::Relaxed),
             waits_for_disk_ms,
             quorum,
             metadata,
@@ -280,6 +285,7 @@ mod tests {
             node_id: NodeId(1),
             clock: Clock::start(),
             started_ms: 0,
+            is_stopping: false.into(),
             // The test never reads the inbox.
             inbox: Arc::new(Inbox::default()),
             peer_responses: Arc::new(PeerResponses::new()),

@@ -5,6 +5,7 @@ use std::path::Path;
 use rustix::process::Pid;
 
 use super::{
+    adoption::{old_ids, unregistered},
     histories::{
         lost_majority, other_voters, refused_logs, several_leaders, split_voters, two_leaders,
     },
@@ -38,6 +39,9 @@ const MAX_LAG_MS: i64 = 5000;
 
 /// Returns the problems in a report. `dir` is the metadata directory of the local node.
 pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
+    if let Some(cause) = old_ids(report) {
+        return vec![cause];
+    }
     let mut found: Vec<Finding> = refused_logs(report);
     found.extend(several_leaders(report).or_else(|| two_leaders(report)));
     found.extend(other_voters(report));
@@ -70,6 +74,7 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
         found.extend(rejected_vote(voter, report));
         found.extend(lagging(voter, report));
     }
+    found.extend(unregistered(report, dir));
     found.extend(no_redundancy(report));
     found
 }

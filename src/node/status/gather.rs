@@ -25,7 +25,9 @@ use crate::{
     config::{Identity, Voter, WarningKind},
     log::directory,
     metadata::{brokers::detection, health::Health},
-    protocol::{ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState},
+    protocol::{
+        ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState, program::Program,
+    },
     raft::{self, ReplicaProgress},
     transport::PeerError,
 };
@@ -398,6 +400,7 @@ impl VoterReport {
             host: voter.host.clone(),
             port: voter.port,
             state,
+            program: probe.program,
             error: error.as_ref().map(|it| it.kind),
             slow_lookup: error.as_ref().is_some_and(|it| it.slow_lookup),
             is_late: false,
@@ -428,6 +431,7 @@ impl VoterReport {
                 }
                 _ => VoterState::Local(node.quorum.role.clone()),
             };
+            self.program = Some(Program::Kraftd(Some(node.version.clone())));
             self.epoch = Some(node.quorum.epoch);
             self.leader_id = node.quorum.leader_id;
             self.cluster_id = Some(node.cluster_id.clone());

@@ -4,6 +4,7 @@
 //! so it also works without a leader. The [`Report`] has their responses, and a [`Finding`] for each problem. It is the
 //! JSON of `kraftd status --json`; [`text`] formats it for a terminal.
 
+mod adoption;
 mod findings;
 mod gather;
 mod histories;
@@ -13,6 +14,7 @@ mod socket;
 pub mod text;
 mod unreachable;
 
+pub use adoption::lines_for_adopted_voters;
 pub use gather::Reporter;
 pub use node::{NodeStatus, PeerAnswer, PeerFailure, PeerStatus, SLOW_DISK_MS};
 pub use report::{Finding, Leader, NodeError, ReplicaReport, Report, VoterReport, VoterState};

@@ -26,6 +26,9 @@ pub struct NodeStatus {
     pub node_id: NodeId,
     pub now_ms: i64,
     pub started_ms: i64,
+    /// Whether a signal has told the node to stop.
+    #[serde(default)]
+    pub is_stopping: bool,
     /// How long the node has been waiting for its disk, if that is long. While it waits to save its vote or to
     /// truncate the log, the fields below show its state before the wait.
     pub waits_for_disk_ms: Option<u64>,

@@ -8,7 +8,7 @@ use super::node::{NodeStatus, PeerStatus};
 use crate::{
     config::listeners::host_port,
     metadata::{brokers::detection::Detections, health::Health},
-    protocol::{Epoch, NodeId, Offset},
+    protocol::{Epoch, NodeId, Offset, program::Program},
     raft::{Claim, RefusedLogs},
     transport::PeerError,
 };
@@ -79,6 +79,8 @@ pub struct VoterReport {
     pub host: String,
     pub port: u16,
     pub state: VoterState,
+    /// `None` if it has not answered.
+    pub program: Option<Program>,
     /// Why the request to it failed.
     #[serde(rename = "trouble")]
     pub error: Option<PeerError>,

@@ -126,6 +126,7 @@ fn table(report: &Report) -> String {
         "LEADER",
         "LOG END",
         "LAG",
+        "PROGRAM",
         &last_title,
     ];
     let mut rows = vec![titles.map(str::to_owned)];
@@ -208,7 +209,7 @@ pub fn columns<const N: usize>(rows: &[[String; N]]) -> String {
     text
 }
 
-fn voter_row(voter: &VoterReport, report: &Report) -> [String; 8] {
+fn voter_row(voter: &VoterReport, report: &Report) -> [String; 9] {
     let is_here = report
         .node
         .as_ref()
@@ -221,6 +222,7 @@ fn voter_row(voter: &VoterReport, report: &Report) -> [String; 8] {
         or_dash(voter.leader_id),
         or_dash(voter.replica.log_end_offset),
         or_dash(voter.replica.lag),
+        or_dash(voter.program.as_ref()),
         match &voter.peer_status {
             Some(peer) if let Some(at_ms) = fetched_since(voter, peer, report) => {
                 format!("fetched {}", ago(report.now_ms, at_ms))
@@ -246,7 +248,7 @@ fn fetched_since(voter: &VoterReport, peer: &PeerStatus, report: &Report) -> Opt
     fetched.filter(|_| fetched >= answered.max(failed))
 }
 
-fn observer_row(observer: &ReplicaReport, broker: Option<&BrokerView>, now_ms: i64) -> [String; 8] {
+fn observer_row(observer: &ReplicaReport, broker: Option<&BrokerView>, now_ms: i64) -> [String; 9] {
     let fetched = observer.last_fetch_ms.map(|at| ago(now_ms, at));
     [
         observer.id.to_string(),
@@ -258,6 +260,7 @@ fn observer_row(observer: &ReplicaReport, broker: Option<&BrokerView>, now_ms: i
         "-".to_owned(),
         or_dash(observer.log_end_offset),
         or_dash(observer.lag),
+        "-".to_owned(),
         fetched.map_or(String::new(), |ago| format!("fetched {ago}")),
     ]
 }

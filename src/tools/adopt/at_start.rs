@@ -1,4 +1,4 @@
-//! Adopts a node, or gives it back, when the launcher starts it. Nobody is there to take a manual step.
+//! Adopts a node, or gives it back, while it starts. The operator is not there to take a manual step.
 
 use std::{
     path::Path,
@@ -13,7 +13,7 @@ use crate::{
     config::Environment,
     failure::{Outcome, fail},
     log::adopted::Stage,
-    supervisor::{layout::Layout, role_files::RoleFiles},
+    supervisor::{combined::Start, layout::Layout, role_files::RoleFiles},
     words::listed,
 };
 
@@ -23,14 +23,43 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(8);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+const TOGETHER: &str = "Static voters with both roles can only switch together";
+const ONE_AT_A_TIME: &str = "Dynamic voters with both roles switch only if you restart one at a time, while all others serve";
+
 /// Calls `announce` when it knows of no obstacle, and before it changes anything.
 pub fn adopt(file: &Path, overrides: &[String], announce: impl FnOnce()) -> Outcome {
+    perform(&task(file, overrides, false), announce)
+}
+
+/// Adopts a blank node whose fellow voters are adopted. `id_offset` is theirs, if they are static.
+pub fn follow_others(start: &Start, id_offset: Option<i32>) -> Outcome {
+    let task = Task {
+        id_offset,
+        with_java_broker: start.java_broker.map(Path::to_owned),
+        ..task(start.file, start.overrides, false)
+    };
+    perform(&task, || {
+        info!("this node has an empty disk, and the other voters are adopted, so it adopts itself")
+    })
+}
+
+/// Fails if [`adopt`] would, even with the help of the other voters. Otherwise returns what these must do.
+pub fn rehearse(file: &Path, overrides: &[String]) -> Outcome<Option<&'static str>> {
     let task = task(file, overrides, false);
     let node = Node::read(&task)?;
-    super::check(&node)?;
+    check(&node)?;
+    Ok(match voter::needs_quorum(&node) {
+        true => Some(ONE_AT_A_TIME),
+        false => (!node.adoption.has_voters_in_log && node.identity().voters.len() > 1)
+            .then_some(TOGETHER),
+    })
+}
+
+fn check(node: &Node) -> Outcome {
+    super::check(node)?;
     RoleFiles::of(
-        file,
-        overrides,
+        &node.task.file,
+        &node.task.overrides,
         &Environment::of_process(),
         node.identity(),
         Layout::Adopted(node.adoption),
@@ -44,6 +73,12 @@ pub fn adopt(file: &Path, overrides: &[String], announce: impl FnOnce()) -> Outc
             listed(&brokers)
         );
     }
+    Ok(())
+}
+
+fn perform(task: &Task, announce: impl FnOnce()) -> Outcome {
+    let node = Node::read(task)?;
+    check(&node)?;
     let handover = node.lock()?;
     wait_for_others(&node)?;
     announce();
@@ -91,17 +126,12 @@ fn task(file: &Path, overrides: &[String], undo: bool) -> Task {
 /// Waits until the other voters allow this one to switch. A switch that has begun does not ask.
 fn wait_for_others(node: &Node) -> Outcome {
     if !voter::needs_quorum(node) {
-        return wait(
-            "Static voters with both roles can only switch together",
-            TIMEOUT,
-            || node.refuse_running_voters(),
-        );
+        return wait(TOGETHER, TIMEOUT, || node.refuse_running_voters());
     }
     if matches!(node.noted, Some(Stage::Adopting | Stage::Returning)) {
         return Ok(());
     }
-    let rule = "Dynamic voters with both roles switch only if you restart one at a time, while all others serve";
-    wait(rule, QUORUM_TIMEOUT, || {
+    wait(ONE_AT_A_TIME, QUORUM_TIMEOUT, || {
         voter::check_can_stop(node).map_err(|it| format!("{it}.").into())
     })
 }

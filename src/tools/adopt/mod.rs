@@ -3,6 +3,7 @@
 
 pub mod at_start;
 mod check;
+pub mod lone_broker;
 mod node;
 mod quorum;
 pub mod recovery;

@@ -26,7 +26,7 @@ use crate::{
         ensemble::Ensemble,
         kafka,
         lost_majority::Survivor,
-        meta_properties::{self, MetaProperties},
+        meta_properties::MetaProperties,
         snapshot_file,
     },
     machine::{
@@ -40,7 +40,9 @@ use crate::{
     server::security::Tls,
     status,
     supervisor::{
-        combined::without_log, java_kafka::JavaKafka, layout::Layout, role_files::BROKER_DIR,
+        java_kafka::JavaKafka,
+        layout::Layout,
+        stored_node::{NodeKind, StoredNode, without_log},
     },
     transport::PeerError,
     words::listed,
@@ -76,7 +78,8 @@ impl<'a> Node<'a> {
     pub fn read(task: &'a Task) -> Outcome<Node<'a>> {
         let config = Config::load(&task.file, &task.overrides)?;
         let identity = &config.identity;
-        if !identity.is_broker {
+        let stored = StoredNode::of(identity)?;
+        if !identity.is_broker && stored.adoption().is_none() {
             let file = task.file.display();
             return fail!(
                 "{file} has only the controller role, so there is nothing to adopt. kraftd takes over such a node when it starts, \
@@ -89,7 +92,7 @@ impl<'a> Node<'a> {
         }
         let ensemble = Ensemble::load(dir, &identity.log_dirs);
         let properties = ensemble.verify(identity.node_id, identity.has_voters_in_log())?;
-        let (noted, log) = (Adoption::read(dir)?, Survivor::read(dir)?);
+        let (noted, log) = (stored.adoption(), Survivor::read(dir)?);
         let noted = noted
             .map(|it| update(it, task, identity, &log))
             .transpose()?;
@@ -233,17 +236,11 @@ impl<'a> Node<'a> {
 
     /// Fails if the node has run on kraftd from its beginning.
     pub fn check_is_of_java(&self) -> Outcome {
-        let mut dirs = self
-            .identity()
-            .all_dirs()
-            .into_iter()
-            .map(|dir| dir.join(BROKER_DIR));
-        if let Some(dir) = dirs.find(|dir| meta_properties::path(dir).exists()) {
+        if let NodeKind::OwnBroker(id) = StoredNode::of(self.identity())?.kind {
             return fail!(
-                "kraftd has run this node with a broker of its own, in {}, so it cannot be adopted or given back. If it is a new node or disk of an \
-                 adopted cluster, empty its directories, format them, and run `kraftd adopt` before the start. To run it on Java as \
-                 two nodes, see `kraftd split` and `kraftd storage export`.",
-                dir.display()
+                "kraftd has run this node with a broker of its own, {id}, so it cannot be adopted or given back. If it is a new node or disk of an \
+                 adopted cluster, empty its directories, format them, and start it while the other voters run. To run it on Java as \
+                 two nodes, see `kraftd split` and `kraftd storage export`."
             );
         }
         Ok(adopted::check_movable(self.dir())?)
@@ -255,11 +252,13 @@ impl<'a> Node<'a> {
         self.refuse_partitions_without_log()?;
         let kafka =
             JavaKafka::find(self.task.with_java_broker.as_deref())?.or_else(JavaKafka::nearby);
-        let kafka = kafka.ok_or(
-            "The broker needs Java's Kafka. Set KAFKA_HOME to its folder, or add --with-java-broker DIR, now and when you start \
-             the node.",
-        )?;
-        kafka.check_cluster(self.dir())?;
+        if self.identity().is_broker {
+            let kafka = kafka.ok_or(
+                "The broker needs Java's Kafka. Set KAFKA_HOME to its folder, or add --with-java-broker DIR, now and when you \
+                 start the node.",
+            )?;
+            kafka.check_cluster(self.dir())?;
+        }
         kafka::refuse_migration(&self.log)?;
         for settings in self.config.listeners().filter_map(|it| it.tls.as_ref()) {
             Tls::new(settings)?;

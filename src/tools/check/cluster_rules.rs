@@ -11,7 +11,10 @@ use crate::{
         voters::{self, BOOTSTRAP_SERVERS},
     },
     keys::broker_keys::{BROKER_KEYS, DECIDED_BY_CONTROLLERS, Usage},
-    protocol::NodeId,
+    protocol::{
+        NodeId,
+        hosts::{Spread, is_local},
+    },
 };
 
 const VOTERS: &str = "controller.quorum.voters";
@@ -25,6 +28,7 @@ const RULES: &[Rule] = &[
     missing_files,
     own_ids,
     own_addresses,
+    advertised_hosts,
     controllers_protocol,
     authorizers,
     bootstrap_servers,
@@ -115,6 +119,30 @@ fn distinct_voters(nodes: &[Node], names: &Names, findings: &mut Findings) {
         if let Some(other) = same {
             let text = format!("{VOTERS} has {other} and {voter}, which are the same address.");
             findings.error(node.file, format!("{text} Each controller needs its own."));
+        }
+    }
+}
+
+/// Reports an advertised host such as `localhost` in a quorum on several machines. Kafka's sample files have one.
+fn advertised_hosts(nodes: &[Node], _: &Names, findings: &mut Findings) {
+    for node in nodes {
+        let hosts = node.hosts();
+        let of_quorum = hosts
+            .iter()
+            .filter(|(key, _)| [VOTERS, BOOTSTRAP_SERVERS].contains(key));
+        if Spread::of(of_quorum.map(|(_, host)| host.as_str())) != Spread::SeveralMachines {
+            continue;
+        }
+        let own = node.controller_listener().map(|it| &it.name);
+        let mut advertised = node.advertised.iter().filter(|it| Some(&it.name) == own);
+        if let Some(listener) = advertised.find(|it| !it.host.is_empty() && is_local(&it.host)) {
+            findings.warning(
+                node.file,
+                format!(
+                    "advertised.listeners has {listener}, but the quorum runs on several machines. As the leader, this \
+                     controller sends the other nodes to that address. Name the host by which they reach it."
+                ),
+            );
         }
     }
 }

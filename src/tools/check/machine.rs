@@ -11,15 +11,13 @@ use rustix::{
     io::Errno,
 };
 
-use super::{Findings, Node, handshakes, names::Names};
+use super::{Findings, Node, handshakes, names::Names, sentence};
 use crate::{
-    log::{
-        LogError, adopted::Adoption, directory, ensemble::Ensemble, meta_properties, snapshot_file,
-    },
+    log::{LogError, directory, ensemble::Ensemble, meta_properties, snapshot_file},
     protocol::{NodeId, control_records::newest_voters},
     server::{http, listener},
     status,
-    supervisor::{combined, java_kafka::JavaKafka},
+    supervisor::java_kafka::JavaKafka,
     words::{listed, shell_word},
 };
 
@@ -39,9 +37,9 @@ pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
     for node in nodes.iter().filter(is_here) {
         let running = node.log_dirs.iter().chain(&node.metadata_log_dir);
         let adopted = node
-            .metadata_log_dir
-            .as_ref()
-            .and_then(|dir| Some(Adoption::read(dir).ok()??.controller_dir(dir)));
+            .stored()
+            .and_then(Result::ok)
+            .map(|it| it.controller_dir());
         let is_running = running
             .chain(&adopted)
             .any(|dir| directory::is_in_use(dir).unwrap_or_default());
@@ -192,8 +190,8 @@ fn directories<'a>(
             findings.error(
                 node.file,
                 format!(
-                    "{} is not formatted, but contains {name} from an earlier run or another node. Move that away, or \
-                     use an empty directory.",
+                    "{} is not formatted, but contains {name} from an earlier run or another node. If only its \
+                     meta.properties is lost, format it again with the same cluster id. Otherwise use an empty directory.",
                     dir.display()
                 ),
             );
@@ -201,7 +199,7 @@ fn directories<'a>(
     }
     let voters = node.values.text("controller.quorum.voters");
     let joins = node.is_controller && voters.is_none();
-    let controller_dir = controller_dir(node, metadata_log_dir, findings);
+    let controller_dir = controller_dir(node, findings);
     match ensemble.verify(id, joins) {
         Ok(properties) => {
             let found = &properties.cluster_id;
@@ -252,34 +250,14 @@ fn directories<'a>(
     }
 }
 
-/// Returns the directory with the log of the node's controller. Returns `None` if it has no controller, or if the node
-/// must be adopted first, and reports the latter.
-fn controller_dir(
-    node: &Node,
-    metadata_log_dir: &Path,
-    findings: &mut Findings,
-) -> Option<PathBuf> {
-    if !(node.is_controller && node.is_broker) {
-        return node.is_controller.then(|| metadata_log_dir.to_owned());
-    }
-    let found = match Adoption::read(metadata_log_dir) {
-        Ok(Some(adoption)) => {
-            let finished = adoption
-                .check_finished(metadata_log_dir, node.file)
-                .map_err(|why| format!("{why}."));
-            finished.map(|()| adoption.controller_dir(metadata_log_dir))
-        }
-        Ok(None) => match node
-            .log_dirs
-            .iter()
-            .find_map(|dir| combined::partition_of_java(dir))
-        {
-            Some(partition) => Err(combined::of_java(&partition, node.file, metadata_log_dir)),
-            None => Ok(metadata_log_dir.to_owned()),
-        },
-        Err(why) => Err(format!("{why}.")),
-    };
-    found.map_err(|why| findings.error(node.file, why)).ok()
+/// Returns the directory with the log of the node's controller. Returns `None` if it has no controller, or if a command
+/// must change the node first, and reports the latter.
+fn controller_dir(node: &Node, findings: &mut Findings) -> Option<PathBuf> {
+    let stored = node.stored().filter(|_| node.is_controller)?;
+    let found = stored.and_then(|it| it.check_startable(node.file).map(|()| it.controller_dir()));
+    found
+        .map_err(|why| findings.error(node.file, sentence(&why.to_string())))
+        .ok()
 }
 
 /// Returns the name of a leftover entry in a directory, preferring the metadata log.

@@ -19,11 +19,13 @@ use crate::{
         values::Values,
         visible, voters,
     },
+    log::LogError,
     protocol::NodeId,
     supervisor::{
         java_kafka::{JavaKafka, JavaKafkaError},
         layout::Layout,
         role_files::RoleFiles,
+        stored_node::StoredNode,
     },
 };
 
@@ -199,6 +201,7 @@ impl<'a> Node<'a> {
     fn validate(&mut self, findings: &mut Findings) {
         let (file, values) = (self.file, &self.values);
         findings.warnings(file, &values.warnings);
+        findings.warnings(file, &Environment::of_process().unknown_variables());
         let checked = CheckedFile::of(values.clone()).and_then(|checked| {
             findings.warnings(file, &checked.warnings);
             let identity = checked.identity;
@@ -230,6 +233,12 @@ impl<'a> Node<'a> {
         if self.is_controller {
             findings.problems(file, &java_classes(&self.values));
         }
+    }
+
+    /// Returns what this machine's directories say about the node, if the file names any.
+    fn stored(&self) -> Option<Result<StoredNode, LogError>> {
+        let dir = self.metadata_log_dir.as_ref()?;
+        Some(StoredNode::read(self.is_broker, dir, &self.log_dirs))
     }
 
     /// Returns the entry of this controller in `controller.quorum.voters`, which the other controllers use.

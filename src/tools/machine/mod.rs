@@ -1,5 +1,6 @@
 //! What commands ask of this machine: its clock, its disks, and the servers that run on it.
 
+pub mod predecessor;
 pub mod running_servers;
 mod server_arguments;
 

@@ -1,6 +1,6 @@
 //! The command line of `kraftd server`. Other commands read it, too, to find the running servers.
 
-use std::path::PathBuf;
+use std::{net::SocketAddr, path::PathBuf};
 
 /// The name of the launcher's link. `kraftd java ...` means the same.
 pub const LAUNCHER: &str = "java";
@@ -26,6 +26,9 @@ pub struct ServerArguments {
     /// The file with both roles from which this one was generated.
     #[arg(long, hide = true)]
     pub half_of: Option<PathBuf>,
+    /// Serve the metrics here, for the supervisor.
+    #[arg(long, hide = true)]
+    pub metrics_on: Option<SocketAddr>,
     /// Shut down when standard input is closed.
     #[arg(long, hide = true)]
     pub supervised: bool,

@@ -12,18 +12,18 @@ use std::{
     env,
     ffi::OsString,
     future, io,
-    os::unix::process::CommandExt,
-    process::{self, Command, ExitCode, Stdio},
+    os::unix::process::{CommandExt, ExitStatusExt},
+    process::{self, Command, ExitCode, ExitStatus, Stdio},
     thread,
     time::{Duration, Instant},
 };
 
-use nix::sys::signal::{SIGQUIT, SigSet};
+use nix::sys::signal::{SIGQUIT, SigSet, raise};
 use rustix::{
     io::Errno,
     process::{
-        Pid, Signal, WaitOptions, WaitStatus, getpid, getppid, kill_process, kill_process_group,
-        set_child_subreaper, set_parent_process_death_signal, wait,
+        Pid, Resource, Rlimit, Signal, WaitOptions, WaitStatus, getpid, getppid, kill_process,
+        kill_process_group, set_child_subreaper, set_parent_process_death_signal, setrlimit, wait,
     },
 };
 use tokio::signal::unix::{SignalKind, signal};
@@ -31,7 +31,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::SupervisorError;
 use crate::{
     config::Environment,
-    console::complain,
+    console::{self, complain},
     procfs::{running_descendants, running_strays},
     server::signals::StopSignals,
     stopping::BROKER_TIMEOUT,
@@ -159,7 +159,7 @@ fn with_wrapper(command: &Command, options: &[&str]) -> Command {
     tethered
 }
 
-/// Implements `kraftd tethered`: runs the command, and returns its exit code when all processes below this one have
+/// Implements `kraftd tethered`: runs the command, and [ends like it](end_like) when all processes below this one have
 /// exited.
 pub fn run(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -213,11 +213,11 @@ async fn watch(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
         match wait(WaitOptions::NOHANG) {
             Ok(Some((ended, status))) => {
                 if ended == child {
-                    code = Some(exit_code(status));
+                    code = Some(ExitStatus::from_raw(status.as_raw()));
                 }
                 continue;
             }
-            Err(Errno::CHILD) => return Ok(ExitCode::from(code.unwrap_or_default())),
+            Err(Errno::CHILD) => return Ok(end_like(code.unwrap_or_default())),
             Ok(None) | Err(_) => {}
         }
         if code.is_some() && asked.is_none() {
@@ -254,6 +254,23 @@ async fn watch(parent: i32, command: &[OsString]) -> io::Result<ExitCode> {
 fn ask_group_to_stop() -> Instant {
     let _ended = kill_process_group(getpid(), Signal::TERM);
     Instant::now()
+}
+
+/// Returns the exit code of a child, or dies of the signal that has ended it. A service manager treats these
+/// differently. If this process survives the signal, as the first one of a container does, it exits as a shell would.
+pub(super) fn end_like(child: ExitStatus) -> ExitCode {
+    let Some(number) = child.signal() else {
+        return ExitCode::from(child.code().unwrap_or_default() as u8);
+    };
+    console::flush();
+    // A core file of this process would replace that of the child.
+    let (current, maximum) = (Some(0), Some(0));
+    let _best_effort = setrlimit(Resource::Core, Rlimit { current, maximum });
+    // Rust's handler for SIGSEGV and SIGBUS takes the first of these signals.
+    for signal in [number; 2].into_iter().filter_map(|it| it.try_into().ok()) {
+        let _survived = raise(signal);
+    }
+    ExitCode::from((ENDED_BY_SIGNAL + number) as u8)
 }
 
 fn exit_code(status: WaitStatus) -> u8 {

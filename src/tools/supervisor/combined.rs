@@ -1,35 +1,40 @@
 //! Runs a node with `process.roles=broker,controller` as two processes under one supervisor: kraftd as the controller,
-//! and Java's Kafka as the broker. Each process has its own generated configuration file ([`RoleFiles`]).
+//! and Java's Kafka as the broker. Each process has its own generated configuration file ([`RoleFiles`]). If the node
+//! has given up one role, the other one runs alone, with the id and the directories that it had.
+//!
+//! From outside, the supervisor is the node: it has the exporter's port, and ends as its first failed process did.
 
 use std::{
     fs::File,
-    io::{self, Write},
+    io::{self, BufRead, BufReader, Read, Write},
     path::{Path, PathBuf},
     process::{Command, ExitCode},
     time::{Duration, Instant},
 };
 
 use rustix::fs::{MemfdFlags, memfd_create};
+use tracing::info;
 
+pub use super::stored_node::{of_java, partition_of_java, without_log};
 use super::{
     SupervisorError,
-    child_process::{kraftd_command, run_quietly},
+    child_process::{end_like, kraftd_command, run_quietly},
     directory_lock,
-    java_kafka::{JavaKafka, JavaKafkaError},
-    layout::{Layout, way_in},
+    java_kafka::{JavaKafka, JavaKafkaError, with_option},
+    layout::Layout,
     nodes::{Nodes, Role, supervise},
+    other_voters::{Others, refuse_founding},
     quorum::Quorum,
-    role_files::{BROKER_DIR, RoleFile, RoleFiles},
+    role_files::{RoleFile, RoleFiles},
+    stored_node::{NodeKind, StoredNode},
 };
 use crate::{
-    config::{ConfigError, Environment, Identity},
+    config::{ConfigError, Environment, ExporterAgent, Identity},
     console::log_line,
-    log::{
-        LogError, adopted, bootstrap, directory, ensemble::Ensemble, kafka,
-        lost_majority::Survivor, meta_properties,
-    },
+    log::{LogError, adopted, bootstrap, directory, ensemble::Ensemble},
     protocol::features::MetadataVersion,
     server::{
+        http::{self, joint::JointPort},
         listener::{self, BindError},
         signals::Startup,
     },
@@ -81,6 +86,11 @@ pub enum StartError {
         roles: String,
         unusable: Option<Box<JavaKafkaError>>,
     },
+    #[error(
+        "{file} has process.roles=broker, so kraftd needs Java's Kafka. Set KAFKA_HOME to its folder, or add \
+         --with-java-broker DIR."
+    )]
+    BrokerWithoutKafka { file: PathBuf },
     #[error("{file}: {source}")]
     Config { file: PathBuf, source: ConfigError },
     /// The text is that of [`of_java`].
@@ -98,6 +108,8 @@ pub enum StartError {
     #[error("the broker's listener: {0}")]
     BrokerListener(BindError),
     #[error(transparent)]
+    Exporter(#[from] http::BindError),
+    #[error(transparent)]
     JavaKafka(#[from] JavaKafkaError),
     #[error(transparent)]
     Log(#[from] LogError),
@@ -105,37 +117,101 @@ pub enum StartError {
     Supervisor(#[from] SupervisorError),
 }
 
-/// Runs the controller and the broker until a signal arrives or one of them exits.
+/// Runs the processes of the node until a signal arrives or one of them exits.
 pub fn run(start: &Start, startup: Startup) -> Result<ExitCode, StartError> {
+    if let Some(broker) = plain_broker(start)? {
+        return live(startup, async |nodes| {
+            nodes.quorum = quorum_of(start.identity);
+            nodes.start(
+                Role::Broker,
+                &format!("broker {}", start.identity.node_id),
+                broker,
+            )?;
+            nodes.watch().await
+        });
+    }
     let node = preflight(start)?;
     node.write()?;
-    Ok(supervise(startup, async |nodes| node.run(nodes).await)?)
+    live(startup, async |nodes| node.run(nodes).await)
 }
 
 /// Returns an error if a start would fail. Writes nothing.
 pub fn check(start: &Start) -> Result<(), StartError> {
-    Ok(preflight(start)?.format_broker(&["--check"])?)
+    match plain_broker(start)? {
+        Some(_) => Ok(cluster_id(start.identity).map(drop)?),
+        None => preflight(start).map(drop),
+    }
 }
 
-/// A node with both roles that has passed [`preflight`].
-struct CombinedNode {
-    file: PathBuf,
-    kafka: JavaKafka,
+/// Whether a supervisor has written this file for its broker.
+pub fn is_generated_for_broker(file: &Path) -> bool {
+    const MAX_LINE_BYTES: u64 = 4096;
+    let first_line = || {
+        let mut line = Vec::new();
+        BufReader::new(File::open(file)?.take(MAX_LINE_BYTES)).read_until(b'\n', &mut line)?;
+        io::Result::Ok(String::from_utf8_lossy(&line).into_owned())
+    };
+    file.ends_with(BROKER_FILE) && first_line().is_ok_and(|it| it.contains(GENERATED_MARK))
+}
+
+/// Supervises `work`, and then ends as the process that has failed first.
+fn live(
+    startup: Startup,
+    work: impl AsyncFnOnce(&mut Nodes) -> Result<(), SupervisorError>,
+) -> Result<ExitCode, StartError> {
+    let mut failed = None;
+    let code = supervise(startup, async |nodes| {
+        work(nodes).await.inspect_err(|error| {
+            if let SupervisorError::NodeExited { status, .. } = error {
+                failed = Some(*status).filter(|it| !it.success());
+            }
+        })
+    })?;
+    Ok(failed.map_or(code, end_like))
+}
+
+/// Returns the command for a broker that has never run beside a kraftd, and so needs no generated file.
+fn plain_broker(start: &Start) -> Result<Option<Command>, StartError> {
+    if start.identity.is_controller || StoredNode::of(start.identity)?.second_id().is_some() {
+        return Ok(None);
+    }
+    let mut command = java_kafka(start)?
+        .broker(start.file)
+        .map_err(SupervisorError::from)?;
+    command.args(start.overrides.iter().flat_map(|it| ["--override", it]));
+    Ok(Some(command))
+}
+
+fn quorum_of(node: &Identity) -> Quorum {
+    Quorum {
+        voters: node.voters.clone(),
+        bootstrap_servers: node.bootstrap_servers.clone(),
+        metadata_log_dir: node.is_controller.then(|| node.metadata_log_dir.clone()),
+        identity: Some(node.clone()),
+    }
+}
+
+/// A node that has passed [`preflight`].
+struct CombinedNode<'a> {
+    start: &'a Start<'a>,
+    stored: StoredNode,
+    /// `None` if the node has given up the broker role.
+    kafka: Option<JavaKafka>,
     role_files: RoleFiles,
     cluster_id: String,
-    /// The node's `metadata.log.dir`, if it is adopted.
-    adopted_dir: Option<PathBuf>,
     /// The paths of the generated files.
     controller: PathBuf,
     broker: PathBuf,
-    /// Keeps another start from overwriting the generated files while this node runs. A check does not hold it.
-    _lock: Option<File>,
+    exporter: Option<(ExporterAgent, JointPort)>,
+    /// Says that this node runs, and is not stopping. It also keeps another start from overwriting the generated files.
+    /// A check does not hold it.
+    lock: Option<File>,
 }
 
 /// Checks whether the node can start. Writes nothing, because a running node may use the generated files.
-fn preflight(start: &Start) -> Result<CombinedNode, StartError> {
+fn preflight<'a>(start: &'a Start) -> Result<CombinedNode<'a>, StartError> {
     let (file, identity) = (start.file, start.identity);
-    let kafka = java_kafka(start)?;
+    let kafka = identity.is_broker.then(|| java_kafka(start)).transpose()?;
     let (environment, layout) = (Environment::of_process(), Layout::read(identity)?);
     let role_files = RoleFiles::of(
         file,
@@ -149,48 +225,67 @@ fn preflight(start: &Start) -> Result<CombinedNode, StartError> {
         file: file.to_owned(),
         source,
     })?;
-    let cluster_id = cluster_id(identity)?;
-    match layout {
-        Layout::Adopted(adoption) => adoption.check_finished(&identity.metadata_log_dir, file)?,
-        Layout::New { .. } => refuse_partitions_of_java(file, identity)?,
-    }
+    let (cluster_id, stored) = (cluster_id(identity)?, StoredNode::of(identity)?);
+    stored
+        .check_startable(file)
+        .map_err(|error| match stored.adoption() {
+            Some(_) => StartError::Log(error),
+            None => StartError::PartitionOfJava(error.to_string()),
+        })?;
     let dir = &role_files.controller.metadata_log_dir;
     let lock = lock(dir)?;
     let lock = (!start.is_check).then_some(lock);
     refuse_running_broker(&role_files.broker)?;
-    kafka.check_cluster(dir)?;
     let (controller, broker) = (dir.join(CONTROLLER_FILE), dir.join(BROKER_FILE));
-    let mut check = kraftd_command(&["server", "--check", "--half-of"])?;
-    check.arg(file);
-    run_with_file(check, &role_files.controller, &controller)?;
+    kafka.iter().try_for_each(|it| it.check_cluster(dir))?;
+    if identity.is_controller {
+        refuse_founding(&stored, &role_files.identity, file, !start.is_check)?;
+        let mut check = kraftd_command(&["server", "--check", "--half-of"])?;
+        check.arg(file);
+        run_with_file(check, &role_files.controller, &controller)?;
+    }
     for listener in &role_files.broker.listeners {
         listener::bind(listener).map_err(StartError::BrokerListener)?;
     }
-    Ok(CombinedNode {
-        file: file.to_owned(),
+    let agent = ExporterAgent::of(&identity.values);
+    let agent = agent.filter(|_| identity.is_broker && identity.is_controller);
+    let port = agent
+        .as_ref()
+        .map(|it| JointPort::bind(&it.address))
+        .transpose()?;
+    let node = CombinedNode {
+        start,
+        stored,
         kafka,
         role_files,
         cluster_id,
-        adopted_dir: matches!(layout, Layout::Adopted(_))
-            .then(|| identity.metadata_log_dir.clone()),
         controller,
         broker,
-        _lock: lock,
-    })
+        exporter: agent.zip(port),
+        lock,
+    };
+    if identity.is_broker && node.of_other_cluster().formatted.is_empty() {
+        node.format_broker(&["--check"])?;
+    }
+    Ok(node)
 }
 
 /// Returns the installation of Kafka that runs the broker.
 fn java_kafka(start: &Start) -> Result<JavaKafka, StartError> {
+    let file = start.file.to_owned();
     let unusable = match JavaKafka::find(start.java_broker) {
         Ok(Some(kafka)) => return Ok(kafka),
         Ok(None) => None,
-        Err(error) => Some(Box::new(error)),
+        Err(error) => Some(error),
     };
+    if !start.identity.is_controller {
+        return Err(unusable.map_or(StartError::BrokerWithoutKafka { file }, Into::into));
+    }
     let roles = start.identity.values.text("process.roles");
     Err(StartError::NoJavaKafka {
-        file: start.file.to_owned(),
+        file,
         roles: roles.unwrap_or_default().to_owned(),
-        unusable,
+        unusable: unusable.map(Box::new),
     })
 }
 
@@ -240,59 +335,6 @@ fn run_with_file(
     })
 }
 
-/// Fails if the node has partitions from when it ran on Java's Kafka. Without an adoption, the broker beside kraftd has
-/// another id and its own directories, so these partitions would be offline.
-fn refuse_partitions_of_java(file: &Path, identity: &Identity) -> Result<(), StartError> {
-    match identity
-        .all_dirs()
-        .iter()
-        .find_map(|dir| partition_of_java(dir))
-    {
-        None => Ok(()),
-        Some(partition) => Err(StartError::PartitionOfJava(of_java(
-            &partition,
-            file,
-            &identity.metadata_log_dir,
-        ))),
-    }
-}
-
-/// Returns sentences that say why kraftd does not start a node with this partition, and what to do.
-pub fn of_java(partition: &Path, file: &Path, metadata_log_dir: &Path) -> String {
-    let log = Survivor::read(metadata_log_dir).ok();
-    if log.as_ref().is_some_and(|it| !it.has_records()) {
-        return without_log(partition, file, metadata_log_dir);
-    }
-    // The file may still list voters that have since moved into the log.
-    let has_static_voters = log.is_none_or(|log| log.voters.is_none());
-    format!(
-        "{} was written by Java's Kafka with both roles in one process, and kraftd does not start such a node before it is \
-         adopted. {}",
-        partition.display(),
-        way_in(file, has_static_voters)
-    )
-}
-
-/// Returns sentences that say what to do with a node that has this partition, but no metadata log.
-pub fn without_log(partition: &Path, file: &Path, metadata_log_dir: &Path) -> String {
-    let file = shell_word(file.display());
-    format!(
-        "{} holds messages, but {} has no metadata log. If the log is in another directory, set metadata.log.dir to it. If it \
-         is lost, start the other voters, and run `kraftd adopt {file}` when they have a leader. If their logs are lost, too, run \
-         `kraftd recover {file} BACKUP`.",
-        partition.display(),
-        metadata_log_dir.display()
-    )
-}
-
-/// Returns a partition that this node has written to one of its log directories as a Java Kafka with both roles, if
-/// there is one.
-pub fn partition_of_java(dir: &Path) -> Option<PathBuf> {
-    // If the broker beside kraftd is formatted here, an earlier start has passed this check.
-    let is_known = meta_properties::path(&dir.join(BROKER_DIR)).exists();
-    (!is_known).then(|| kafka::partition_of_java(dir)).flatten()
-}
-
 /// Returns the cluster for which the directories were formatted. Fails if one of them was not: it may be the mount
 /// point of a disk that is not mounted.
 fn cluster_id(identity: &Identity) -> Result<String, LogError> {
@@ -301,16 +343,44 @@ fn cluster_id(identity: &Identity) -> Result<String, LogError> {
     found.map(|found| found.cluster_id)
 }
 
-impl CombinedNode {
-    /// Formats the broker's directories for the cluster of the controller, and writes both files.
+impl CombinedNode<'_> {
+    /// Returns the directories that kraftd has added, if they have another cluster id than those of the file. The
+    /// operator has then changed the id, and Java's node would keep its metadata. Without a log, they are leftovers.
+    fn of_other_cluster(&self) -> Ensemble {
+        let RoleFiles {
+            controller, broker, ..
+        } = &self.role_files;
+        let dirs = broker.log_dirs.iter().map(PathBuf::from);
+        let dirs = Vec::from_iter(dirs.chain([broker.metadata_log_dir.clone()]));
+        let mut ensemble = Ensemble::load(&controller.metadata_log_dir, &dirs);
+        ensemble
+            .formatted
+            .retain(|_, it| it.cluster_id != self.cluster_id && self.stored.has_records());
+        ensemble
+    }
+
+    /// Brings the directories that kraftd has added up to date, and writes the generated files.
     fn write(&self) -> Result<(), StartError> {
-        if let Some(dir) = &self.adopted_dir {
-            adopted::restore_link(dir)?;
+        let identity = self.start.identity;
+        if self.stored.adoption().is_some() {
+            adopted::restore_link(&identity.metadata_log_dir)?;
         }
-        self.format_broker(&[])?;
-        bootstrap::write_for_any_broker(&self.role_files.broker.metadata_log_dir)?;
-        self.role_files.controller.write(&self.controller)?;
-        Ok(self.role_files.broker.write(&self.broker)?)
+        let mut outdated = self.of_other_cluster();
+        for dir in outdated.formatted.keys() {
+            info!(
+                "{} gets the node's new cluster id, {}",
+                dir.display(),
+                self.cluster_id
+            );
+        }
+        outdated.set_cluster_id(&self.cluster_id)?;
+        if identity.is_controller {
+            self.role_files.controller.write(&self.controller)?;
+        }
+        if identity.is_broker {
+            self.role_files.broker.write(&self.broker)?;
+        }
+        Ok(())
     }
 
     fn format_broker(&self, options: &[&str]) -> Result<(), SupervisorError> {
@@ -332,29 +402,65 @@ impl CombinedNode {
         )
     }
 
-    async fn run(&self, nodes: &mut Nodes) -> Result<(), SupervisorError> {
-        let (controller, broker) = (
-            self.role_files.controller.node_id,
-            self.role_files.broker.node_id,
-        );
-        let identity = &self.role_files.identity;
-        nodes.quorum = Quorum {
-            voters: identity.voters.clone(),
-            bootstrap_servers: identity.bootstrap_servers.clone(),
-            metadata_log_dir: Some(identity.metadata_log_dir.clone()),
-            identity: Some(identity.clone()),
-        };
-        let mut command = kraftd_command(&["server", "--supervised", "--half-of"])?;
-        command.arg(&self.file).arg(&self.controller);
-        nodes.start(
-            Role::Controller,
-            &format!("controller {controller}"),
-            command,
-        )?;
-        self.wait_for_leader(nodes).await?;
-        let command = self.kafka.broker(&self.broker)?;
-        nodes.start(Role::Broker, &format!("broker {broker}"), command)?;
+    /// The lock ends with this future, so as soon as the node begins to stop.
+    async fn run(mut self, nodes: &mut Nodes) -> Result<(), SupervisorError> {
+        let _lock = self.lock.take();
+        let (mut of_controller, mut of_broker) = (None, None);
+        if let Some((agent, port)) = self.exporter.take() {
+            of_controller = Some(port.of_controller().to_string());
+            of_broker = Some((agent.option_for(port.of_broker()), agent.option));
+            port.serve();
+        }
+        nodes.quorum = quorum_of(&self.role_files.identity);
+        if self.start.identity.is_controller {
+            let mut command = kraftd_command(&["server", "--supervised", "--half-of"])?;
+            command.arg(self.start.file).arg(&self.controller);
+            command.args(of_controller.iter().flat_map(|it| ["--metrics-on", it]));
+            let name = format!("controller {}", self.role_files.controller.node_id);
+            nodes.start(Role::Controller, &name, command)?;
+        }
+        if let Some(kafka) = &self.kafka {
+            match self.start.identity.is_controller {
+                true => self.wait_for_leader(nodes).await?,
+                false => self.describe_lone_broker(),
+            }
+            // Up to here, a blank node can still be adopted.
+            self.format_broker(&[])?;
+            bootstrap::write_for_any_broker(&self.role_files.broker.metadata_log_dir)
+                .map_err(|error| SupervisorError::CommandFailed(error.to_string()))?;
+            let mut command = kafka.broker(&self.broker)?;
+            if let Some((new, old)) = &of_broker {
+                command = with_option(&command, old, new);
+            }
+            let name = format!("broker {}", self.role_files.broker.node_id);
+            nodes.start(Role::Broker, &name, command)?;
+        }
         nodes.watch().await
+    }
+
+    fn describe_lone_broker(&self) {
+        let (broker, file) = (
+            &self.role_files.broker,
+            shell_word(self.start.file.display()),
+        );
+        let way = match self.stored.kind {
+            NodeKind::OwnBroker(id) => format!(
+                "set node.id={id} and log.dirs={}{} in {file}",
+                broker.log_dirs.join(","),
+                match self.start.identity.values.is_set("metadata.log.dir") {
+                    true => format!(
+                        " and metadata.log.dir={}",
+                        broker.metadata_log_dir.display()
+                    ),
+                    false => String::new(),
+                }
+            ),
+            _ => format!("stop it, and run `kraftd adopt --undo {file}`"),
+        };
+        info!(
+            "This node has given up the controller role, so only broker {} runs. To make it a plain Java broker, {way}",
+            broker.node_id
+        );
     }
 
     /// Waits until the quorum has a leader. A broker gives up after a minute without one, and an administrator may take
@@ -362,10 +468,11 @@ impl CombinedNode {
     async fn wait_for_leader(&self, nodes: &mut Nodes) -> Result<(), SupervisorError> {
         let (broker, file) = (
             self.role_files.broker.node_id,
-            shell_word(self.file.display()),
+            shell_word(self.start.file.display()),
         );
+        let is_blank = self.stored.is_blank();
         let started = Instant::now();
-        let (mut has_logged, mut search) = (false, None);
+        let (mut has_logged, mut search, mut next_question) = (false, None, started);
         loop {
             let is_late = started.elapsed() >= LEADER_TIMEOUT;
             let has_leader = match nodes.quorum.has_leader_here().await {
@@ -376,6 +483,10 @@ impl CombinedNode {
             };
             if has_leader {
                 break;
+            }
+            if is_late && is_blank && Instant::now() >= next_question {
+                self.refuse_adopted_others().await?;
+                next_question = Instant::now() + LEADER_TIMEOUT;
             }
             if is_late && !has_logged {
                 log_line(&format!(
@@ -391,6 +502,17 @@ impl CombinedNode {
                 "the quorum has a leader: starting broker {broker}"
             ));
         }
+        // This learns the voters, if they are in the log.
+        nodes.quorum.has_leader(&mut search).await;
         Ok(())
+    }
+
+    /// Fails if the static voters have other ids. They would never count this one.
+    async fn refuse_adopted_others(&self) -> Result<(), SupervisorError> {
+        let node = self.start.identity.clone();
+        match tokio::task::spawn_blocking(move || Others::ask(&node)).await {
+            Ok(Others::Adopted { id_offset: Some(_) }) => Err(SupervisorError::OthersAreAdopted),
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 }

@@ -19,6 +19,11 @@ pub enum SupervisorError {
     /// A command has failed. Holds its error output, or its exit status if it printed nothing.
     #[error("{0}")]
     CommandFailed(String),
+    #[error(
+        "The other voters were adopted, but were down when this node started with an empty disk. Start it again: it then \
+         adopts itself, as `kraftd adopt` would."
+    )]
+    OthersAreAdopted,
     /// The process with this id no longer exists.
     #[error("process {0} has exited")]
     NoSuchProcess(i32),

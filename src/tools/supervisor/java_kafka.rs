@@ -1,7 +1,9 @@
 //! An installation of Java's Kafka, which runs the broker beside our controller.
 
 use std::{
-    env, fmt,
+    env,
+    ffi::OsStr,
+    fmt,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -237,6 +239,24 @@ impl JavaKafka {
         command.arg(properties).env_remove(CONTAINER_SWITCH);
         Ok(command)
     }
+}
+
+/// Returns a command like this one, in whose arguments and variables an option of Java is replaced.
+pub(super) fn with_option(command: &Command, old: &str, new: &str) -> Command {
+    let replaced = |text: &OsStr| match text.to_str() {
+        Some(text) => text.replace(old, new).into(),
+        None => text.to_owned(),
+    };
+    let mut changed = Command::new(command.get_program());
+    changed.args(command.get_args().map(replaced));
+    changed.envs(env::vars_os().map(|(name, value)| (name, replaced(&value))));
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => changed.env(name, value),
+            None => changed.env_remove(name),
+        };
+    }
+    changed
 }
 
 /// Returns the folder and the version of Kafka's main jar, for example `4.3.1` for `kafka_2.13-4.3.1.jar`.

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use crate::{
-    config::Identity,
-    log::{LogError, adopted::Adoption},
-    words::shell_word,
-};
+use crate::{config::Identity, log::adopted::Adoption, words::shell_word};
+
+/// The broker's subdirectory of each log directory. There it is on the same disk, has the same owner, and is
+/// deleted together with the log directory.
+pub const BROKER_DIR: &str = "broker";
 
 #[derive(Clone, Copy, Debug)]
 pub enum Layout {
@@ -17,13 +17,6 @@ pub enum Layout {
 }
 
 impl Layout {
-    /// Returns the layout that is noted in the node's directory.
-    pub fn read(identity: &Identity) -> Result<Layout, LogError> {
-        let has_both_roles = identity.is_broker && identity.is_controller;
-        let adoption = has_both_roles.then(|| Adoption::read(&identity.metadata_log_dir));
-        Ok(Layout::of(adoption.transpose()?.flatten()))
-    }
-
     pub fn of(adoption: Option<Adoption>) -> Layout {
         adoption.map_or(Layout::New { broker_id: None }, Layout::Adopted)
     }

@@ -24,6 +24,10 @@ pub mod java_kafka;
 
 pub mod layout;
 
+pub mod stored_node;
+
+pub mod other_voters;
+
 pub mod role_files;
 
 pub mod combined;

@@ -36,6 +36,9 @@ const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait until killed processes are gone.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long a broker may take to stop after the only voter has ended. It cannot get the permission that it waits for.
+const WITHOUT_VOTER: Duration = Duration::from_secs(3);
+
 /// A controller that has exited this long ago, and still has a thread, waits for a hanging disk.
 const HANGS_AFTER: Duration = Duration::from_secs(1);
 
@@ -275,11 +278,12 @@ impl Nodes {
         Ok(())
     }
 
-    /// Waits until all controllers have shut down after a request. Fails if a process has ended for another
-    /// reason.
+    /// Waits until all controllers have shut down after a request, if there are any. Fails if a process has ended for
+    /// another reason.
     pub async fn watch(&mut self) -> Result<(), SupervisorError> {
         let serves = |node: &Node| node.role == Role::Controller && !node.was_stopped;
-        while self.running.iter().any(serves) {
+        let has_controllers = self.running.iter().any(serves);
+        while !has_controllers || self.running.iter().any(serves) {
             self.check_after(POLL).await?;
         }
         Ok(())
@@ -321,6 +325,10 @@ impl Nodes {
         let mut next_search = last_led;
         let mut search = None;
         let mut exited: Option<Instant> = None;
+        let has_failed = |node: &mut Node| node.role == Role::Controller && node.has_ended();
+        let has_lost_only_voter = self.quorum.voters.len() == 1
+            && self.running.iter_mut().any(has_failed)
+            && !self.quorum.has_leader(&mut search).await;
         while let Some(node) = self.running.last_mut()
             && !node.has_ended()
         {
@@ -333,7 +341,11 @@ impl Nodes {
                     ));
                 }
             }
-            if must_kill(node.role, asked.elapsed(), last_led.elapsed()) {
+            if must_kill(node.role, asked.elapsed(), last_led.elapsed())
+                || has_lost_only_voter
+                    && node.role == Role::Broker
+                    && asked.elapsed() > WITHOUT_VOTER
+            {
                 let (name, seconds) = (&node.name, asked.elapsed().as_secs());
                 report(&format!(
                     "killing {name}: it did not stop within {seconds} s"

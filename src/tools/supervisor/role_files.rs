@@ -9,6 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+pub use super::layout::BROKER_DIR;
 use super::{SupervisorError, layout::Layout};
 use crate::{
     config::{
@@ -65,10 +66,6 @@ struct Change {
     value: Option<String>,
     why: String,
 }
-
-/// The broker's subdirectory of each log directory. There it is on the same disk, has the same owner, and is
-/// deleted together with the log directory.
-pub const BROKER_DIR: &str = "broker";
 
 const CORDONED: &str = "cordoned.log.dirs";
 
@@ -134,11 +131,13 @@ impl RoleFiles {
                 identity.node_id
             }
         };
-        controller.push(set(
-            COLOCATED_BROKER,
-            &broker_id.to_string(),
-            "`kraftd broker can-stop` counts this voter with that broker",
-        ));
+        controller.extend(identity.is_broker.then(|| {
+            set(
+                COLOCATED_BROKER,
+                &broker_id.to_string(),
+                "`kraftd broker can-stop` counts this voter with that broker",
+            )
+        }));
         if own.voters.is_empty() {
             broker.extend(voter_changes(&with_own_address(&own)?));
         } else {
@@ -195,13 +194,13 @@ fn listeners(identity: &Identity) -> Result<(Vec<Listener>, Vec<Listener>), Conf
 /// id to that of another. All hosts compute the same distance, so no two brokers get the same id, and no broker
 /// gets the id of a voter.
 ///
-/// If the voters are in the log, they are not known here, and a broker that was formatted before keeps its id.
+/// If the file does not list this node among the voters, a broker that was formatted before keeps its id.
 fn derived(identity: &Identity) -> Result<(NodeId, String), ConfigError> {
-    let formatted = identity
+    let mut dirs = identity
         .log_dirs
-        .first()
-        .filter(|_| identity.voters.is_empty());
-    let formatted = formatted.and_then(|dir| meta_properties::read(&dir.join(BROKER_DIR)).ok()?);
+        .iter()
+        .filter(|_| identity.own_voter().is_none());
+    let formatted = dirs.find_map(|dir| meta_properties::read(&dir.join(BROKER_DIR)).ok()?);
     if let Some(MetaProperties { node_id, .. }) = formatted {
         return Ok((
             node_id,
@@ -337,6 +336,9 @@ fn subdirectories(identity: &Identity) -> Result<Vec<Change>, ConfigError> {
 
 /// Adds a controller to its bootstrap servers. They may all be stale: in one Java process, the broker never needs them.
 fn with_own_address(controller: &Identity) -> Result<Identity, ConfigError> {
+    if !controller.is_controller {
+        return Ok(controller.clone());
+    }
     let Listener { host, port, .. } = controller.voter_endpoint(&[])?;
     let (own, mut controller) = ((host, port), controller.clone());
     if !controller.bootstrap_servers.contains(&own) {

@@ -1,5 +1,7 @@
 //! `kraftd adopt` and what leads to it, on a directory like one of Java. tests/java/adoption.rs uses real clusters.
 
+mod edits;
+
 use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Stdio};
 
 use kraftd::{

@@ -2,12 +2,15 @@
 //! process and a broker process start and stop together. Here a shell script replaces Java; tests/java/lesson.rs uses
 //! the real one.
 
+mod edits;
+mod one_life;
+
 use std::{
     any::Any,
     fs,
     net::TcpListener,
     ops::Deref,
-    os::unix::fs::symlink,
+    os::unix::{fs::symlink, process::ExitStatusExt},
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
 };
@@ -163,6 +166,19 @@ impl Site {
         let nothing = self.stop();
         assert_eq!(text(&nothing.stdout), "No kafka server to stop\n");
     }
+}
+
+/// Returns the children of a process, the oldest first.
+fn children(pid: u32) -> Vec<u32> {
+    let pids = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).expect("a process");
+    Vec::from_iter(pids.split_whitespace().map(|it| it.parse().expect("an id")))
+}
+
+fn kill(pid: u32) {
+    let killed = new_command("kill")
+        .args(["-9", &pid.to_string()])
+        .status_in_time();
+    assert!(killed.expect("kills").success());
 }
 
 fn refusal(why: &str) -> String {
@@ -450,19 +466,8 @@ fn controller_and_broker_start_and_stop_in_order() {
         site.wait_for(&site.hello());
         assert!(site.serves());
         // The broker is part of a node with both roles, and cannot be stopped on its own.
-        let broker = format!("--node-id={}", site.id + 100);
-        for part in [
-            &["--process-role=broker"][..],
-            &[&broker],
-            &[&broker, "--java-too"],
-        ] {
-            let output = site.typed(&[&[STOP], part].concat(), None);
-            assert_eq!(
-                text(&output.stdout),
-                "No kafka server to stop\n",
-                "{part:?}"
-            );
-        }
+        let output = site.typed(&[STOP, "--process-role=broker", "--java-too"], None);
+        assert_eq!(text(&output.stdout), "No kafka server to stop\n");
         assert_eq!(site.stop().status.code(), Some(0));
         site.wait_for("shut down completed");
         let log = site.log();
@@ -524,7 +529,7 @@ fn if_controller_or_broker_ends_the_other_is_stopped() {
     let site = Site::formatted(44);
     let mut running = site.foreground();
     fs::write(site.home().join("end"), "").expect("writes");
-    assert_eq!(running.wait_in_time().expect("ends").code(), Some(1));
+    assert_eq!(running.wait_in_time().expect("ends").code(), Some(7));
     let log = site.log();
     let reason = format!("ERROR broker {} exited (exit status: 7)", site.id + 100);
     let (words, ended) = (log.find("it is out of heap"), log.find(&reason));
@@ -536,19 +541,8 @@ fn if_controller_or_broker_ends_the_other_is_stopped() {
 
     let site = Site::formatted(45);
     let mut running = site.foreground();
-    let children = format!("/proc/{0}/task/{0}/children", running.id());
-    let controller = fs::read_to_string(children).expect("its children");
-    let controller = controller
-        .split_whitespace()
-        .next()
-        .expect("the controller")
-        .to_owned();
-    let killed = new_command("kill")
-        .args(["-9", &controller])
-        .status_in_time()
-        .expect("kills");
-    assert!(killed.success());
-    assert_eq!(running.wait_in_time().expect("ends").code(), Some(1));
+    kill(children(running.id())[0]);
+    assert_eq!(running.wait_in_time().expect("ends").signal(), Some(9));
     let log = site.log();
     let reason = format!("controller {} exited (signal: 9 (SIGKILL))", site.id);
     assert!(

@@ -15,6 +15,10 @@ use crate::cli::home::{self, JavaServer, text};
 /// Stands for each of Kafka's scripts. It prints its name and its arguments.
 const OF_KAFKA: &str = "#!/bin/sh\necho \"Kafka's $(basename \"$0\"): $*\"\n";
 
+/// A start script to which its user has added an option. kraftd refuses that option.
+const WITH_OPTION: &str =
+    "#!/bin/sh\n# JAVA_HOME=/opt/jdk\nexec \"$JAVA_HOME/bin/java\" @options kafka.Kafka \"$@\"\n";
+
 /// No node on this machine has this id, so `stop` finds nothing, whatever else runs here.
 const NOBODY: &str = "--node-id=987654321";
 
@@ -103,7 +107,7 @@ impl Site {
             }
         }
         let output = command
-            .env_remove("KAFKA_HOME")
+            .env("KAFKA_HOME", self.dir.path().join("java-kafka"))
             .output_in_time()
             .expect("the script runs");
         let said = [output.stdout, output.stderr].concat();
@@ -190,17 +194,79 @@ fn installed_scripts_use_kraftd_only_for_controllers() {
             "{said}"
         );
     }
+    let (_, said) = site.type_in("kafka-storage.sh format -c FILE:controller --of-later x");
+    assert!(said.starts_with("Kafka's "), "{said}");
+    let (code, said) = site.type_in("kafka-server-start.sh");
+    assert!(
+        code == Some(1) && said.contains("kafka-server-start.sh [-daemon] server.properties"),
+        "{said}"
+    );
+}
+
+#[test]
+fn a_controller_starts_with_the_options_in_kafkas_script() {
+    let site = Site::new();
+    site.script("kafka-server-start.sh", WITH_OPTION);
+    assert!(site.install(&[]).status.success());
+    for words in [
+        "FILE:controller",
+        "-daemon FILE:both",
+        "FILE:broker --override process.roles=controller",
+    ] {
+        let (code, said) = site.type_in(&format!("kafka-server-start {words}"));
+        assert!(
+            code == Some(1) && said.contains("does not read @options"),
+            "{said}"
+        );
+    }
+    site.script(
+        "kafka-server-start.sh.kafka-original",
+        &WITH_OPTION.replace("@options", ""),
+    );
     let (code, said) =
         site.type_in("kafka-server-start FILE:broker --override process.roles=controller");
     assert!(
         code == Some(1) && said.contains("must be included in the set of voters"),
         "{said}"
     );
-    let (code, said) = site.type_in("kafka-server-start.sh");
-    assert!(
-        code == Some(1) && said.contains("kafka-server-start.sh [-daemon] server.properties"),
-        "{said}"
-    );
+}
+
+#[test]
+fn a_script_that_may_choose_its_own_java_is_named() {
+    for line in [
+        "export JAVA_HOME=/opt/jdk",
+        "JAVA=/opt/jdk/bin/java",
+        "[ -f /etc/profile ] && . /etc/profile",
+    ] {
+        let site = Site::new();
+        site.script(
+            "kafka-run-class.sh",
+            &format!("#!/bin/sh\nJAVA=\"$JAVA_HOME/bin/java\"\n{line}\n"),
+        );
+        let before = site.contents();
+        let said = text(&site.install(&[]).stderr);
+        assert!(
+            said.contains(&format!("/kafka-run-class.sh:3: {line}\n")) && !said.contains(":2:"),
+            "{said}"
+        );
+        assert_eq!(site.contents(), before);
+    }
+}
+
+#[test]
+fn installed_scripts_use_their_own_kafka() {
+    let site = Site::new();
+    home::fake_kafka(site.dir.path(), "3.9.2", OF_KAFKA);
+    fs::create_dir(site.kafka().join("libs")).expect("creates");
+    fs::write(site.kafka().join("libs/kafka_2.13-4.2.0.jar"), "").expect("writes");
+    assert!(site.install(&[]).status.success());
+    for command in [
+        "kafka-storage.sh format -c FILE:both",
+        "kraftd storage format -c FILE:controller",
+    ] {
+        let (_, said) = site.type_in(&format!("{command} -t {}", home::CLUSTER_ID));
+        assert!(said.contains("with metadata.version 4.2-"), "{said}");
+    }
 }
 
 /// Kafka's own script would return at once.

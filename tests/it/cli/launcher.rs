@@ -1,5 +1,7 @@
 //! The launcher, with a script in place of Java. tests/java/launcher uses real clusters.
 
+mod switch;
+
 use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Command, time::Duration};
 
 use testing::{
@@ -309,8 +311,12 @@ fn a_new_node_with_both_roles_is_adopted_and_given_back() {
         );
         for _first_and_second_start in 0..2 {
             let output = site.runs(&line, "got [-Xmx1g]", || {
-                assert!(!serves(exporter, "/metrics"))
+                assert!(serves(exporter, "/metrics"))
             });
+            assert!(
+                !output.contains(&format!("{exporter}:rules.yml")),
+                "{output}"
+            );
             assert!(
                 output.contains(&format!(
                     "__cluster_metadata-{}/broker.properties]",

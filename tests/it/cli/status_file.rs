@@ -10,7 +10,7 @@ use std::{
 
 use testing::{limit::RunInTime, process::new_command};
 
-use crate::cli::home::{Node, START, text};
+use crate::cli::home::{self, Node, START, text};
 
 const FILE: &str = "config/kraft/server.properties";
 
@@ -54,6 +54,16 @@ fn status_uses_the_file_of_the_running_server_by_default() {
             && said.contains(&read);
         assert!(alone || among_others, "{said}");
     }
+}
+
+/// Java may run a healthy node from another file.
+#[test]
+fn status_does_not_describe_a_sample_that_has_never_run() {
+    let _peace = home::lock_exclusive();
+    let node = Node::new(82, "config/controller.properties", "controller", "");
+    let (_, said) = status(node.home(), &[]);
+    // Some tests run servers without the lock.
+    assert!(!said.contains(&format!(":{}", node.port)), "{said}");
 }
 
 #[test]

@@ -693,6 +693,13 @@ fn the_commands_support_directories_of_java() {
     assert!(java.log().join(FIRST).is_file());
     let both = "PLAINTEXT://localhost:8,CONTROLLER://localhost:9";
     fs::write(&file, properties("broker,controller", both)).expect("writes");
+    let of_broker = java.path().join("broker");
+    fs::create_dir(&of_broker).expect("creates");
+    fs::write(
+        of_broker.join("meta.properties"),
+        "version=1\ncluster.id=a\nnode.id=101",
+    )
+    .expect("writes");
     let (is_done, printed) = kraftd(&["storage", "export", "-c"], &file);
     assert!(!is_done && printed.contains("has both roles"), "{printed}");
 }

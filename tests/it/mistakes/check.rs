@@ -271,8 +271,8 @@ fn an_emptied_directory_is_reported_as_not_formatted() {
     fs::write(data.join(".kafka_cleanshutdown"), "").expect("writes");
     let (code, said) = files.check(&["1"]);
     let error = told(
-        ", but contains __cluster_metadata-0 from an earlier run or another node. Move that away, or use an \
-         empty directory.",
+        ", but contains __cluster_metadata-0 from an earlier run or another node. If only its meta.properties is \
+         lost, format it again with the same cluster id. Otherwise use an empty directory.",
     );
     assert!(said.contains(&format!("1: error: {error}\n")), "{said}");
     assert_eq!(code, Some(1));
@@ -336,5 +336,23 @@ fn a_read_only_or_full_disk_is_an_error() {
             "{said}"
         );
         assert_eq!(code, Some(1));
+    }
+}
+
+/// Kafka's sample advertises it, and tutorials change only the broker's address.
+#[test]
+fn an_advertised_localhost_is_reported_if_the_quorum_has_several_machines() {
+    for (other, is_reported) in [("hadoop103", true), ("hadoop102", false)] {
+        let file = format!(
+            "process.roles=controller\nnode.id=1\ncontroller.quorum.voters=1@hadoop102:{{p1}},2@{other}:{{p2}}\n\
+             listeners=CONTROLLER://:{{p1}}\nadvertised.listeners=CONTROLLER://localhost:{{p1}}\n\
+             controller.listener.names=CONTROLLER\nlog.dirs={{folder}}/data\n"
+        );
+        let (_, said) = Files::new(&[("1", &file)]).check(&["1"]);
+        assert_eq!(
+            said.contains("but the quorum runs on several machines"),
+            is_reported,
+            "{said}"
+        );
     }
 }

@@ -232,11 +232,16 @@ fn a_log_of_another_node_is_rejected_and_unchanged() {
     running.terminate(TIMEOUT);
     copy(&other.metadata(), &site.metadata());
     fs::write(site.data().join(".lock"), "").expect("writes");
+    let writer = kraftd::log::meta_properties::read(&other.data()).expect("reads");
+    let writer = writer.and_then(|it| it.directory_id).expect("an id");
     site.assert_refused(
         "another node's log",
-        "{dir}/__cluster_metadata-0/voter-state was written by node 1 in another directory (directory.id), \
-         not by node 1 in this one. Give this node the directory it was formatted with, or format an empty \
-         one.",
+        &format!(
+            "{{dir}}/__cluster_metadata-0/voter-state was written by node 1 in another directory (directory.id), \
+             not by node 1 in this one. Give this node the directory it was formatted with, or format an empty \
+             one. If only meta.properties is new, and the log is this node's latest, set directory.id={writer} in \
+             that file."
+        ),
     );
 }
 

@@ -20,7 +20,10 @@ use crate::{
         switch::{Replaced, Switch, finish_interrupted, share_first_voters, share_snapshots},
         voter_state::VoterState,
     },
-    protocol::{Offset, ReplicaKey, features::MetadataVersion},
+    protocol::{
+        Offset, ReplicaKey,
+        features::{MetadataVersion, supported_range},
+    },
 };
 
 /// Replaces the log of a Java controller, if there is one, by one of kraftd with the same records, snapshots, epoch and
@@ -119,7 +122,8 @@ pub fn refuse_migration(log: &Survivor) -> Result<(), LogError> {
     )))
 }
 
-/// Fails if kraftd does not know the metadata.version of a node's log or, if that has none yet, of its format.
+/// Fails if kraftd does not know the metadata.version of a node's log or, if that has none yet, of its format. It also
+/// fails if the log uses a feature of a later release.
 pub fn refuse_unknown_version(metadata_log_dir: &Path, log: &Survivor) -> Result<(), LogError> {
     let (oldest, newest) = (MetadataVersion::MINIMUM, MetadataVersion::LATEST_PRODUCTION);
     let version = match log.has_records() {
@@ -127,11 +131,19 @@ pub fn refuse_unknown_version(metadata_log_dir: &Path, log: &Survivor) -> Result
         false => bootstrap::metadata_version(metadata_log_dir).or(Some(MetadataVersion::DEFAULT)),
     };
     if version.is_some_and(|it| (oldest..=newest).contains(&it)) {
-        return Ok(());
+        let mut levels = log.features.iter();
+        return match levels.find(|(name, level)| !supported_range(name, true).contains(**level)) {
+            None => Ok(()),
+            Some((name, level)) => Err(LogError::Refused(format!(
+                "The log in {} has level {level} of the feature {name}, which this kraftd does not support. Upgrade kraftd \
+                 first.",
+                metadata_log_dir.display()
+            ))),
+        };
     }
     Err(LogError::Refused(format!(
         "kraftd supports metadata.version {oldest} to {newest}, and the log in {} has none of these. If the cluster is \
-         older, upgrade it with kafka-features.sh first.",
+         older, upgrade it with kafka-features.sh first. If it is newer, upgrade kraftd.",
         metadata_log_dir.display()
     )))
 }

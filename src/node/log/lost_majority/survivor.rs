@@ -71,6 +71,8 @@ pub struct Survivor {
     pub voters: Option<VotersRecord>,
     /// The newest metadata.version in the log.
     pub metadata_version: Option<MetadataVersion>,
+    /// The levels of the other features.
+    pub features: BTreeMap<String, i16>,
     /// Whether the log ends during a migration from ZooKeeper (KIP-866).
     pub is_migrating: bool,
     /// The registered brokers.
@@ -173,6 +175,9 @@ impl Survivor {
                     }
                     MetadataRecord::FeatureLevel(it) if it.name == METADATA_VERSION => {
                         self.metadata_version = Some(MetadataVersion(it.feature_level));
+                    }
+                    MetadataRecord::FeatureLevel(it) => {
+                        self.features.insert(it.name, it.feature_level);
                     }
                     MetadataRecord::ZkMigrationState(it) => {
                         self.is_migrating = MIGRATING.contains(&it.zk_migration_state);

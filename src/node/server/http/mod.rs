@@ -6,6 +6,7 @@
 //! request.
 
 pub mod health;
+pub mod joint;
 mod page;
 
 use std::{convert::Infallible, io, net::TcpListener as StdTcpListener, sync::Arc, time::Duration};
@@ -56,6 +57,8 @@ const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 
                       img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 const TEXT: &str = "text/plain; charset=utf-8";
+/// The text format of Prometheus.
+const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The HTTP listener cannot be bound.
 #[derive(Debug, Error)]
@@ -157,15 +160,21 @@ async fn serve_connection(stream: TcpStream, offer: Offer, site: Arc<Site>) -> h
         let site = site.clone();
         async move { Ok::<_, Infallible>(answer(&request, offer, &site).await) }
     };
-    http1::Builder::new()
+    http_server()
+        .serve_connection(TokioIo::new(stream), service_fn(answer))
+        .await
+}
+
+fn http_server() -> http1::Builder {
+    let mut server = http1::Builder::new();
+    server
         .timer(TokioTimer::new())
         .header_read_timeout(REQUEST_TIMEOUT)
         .keep_alive(false)
         // Some clients close their side after the request, for example `nc -N`.
         .half_close(true)
-        .max_buf_size(MAX_REQUEST_BYTES)
-        .serve_connection(TokioIo::new(stream), service_fn(answer))
-        .await
+        .max_buf_size(MAX_REQUEST_BYTES);
+    server
 }
 
 async fn answer(request: &Request<Incoming>, offer: Offer, site: &Site) -> Response<Full<Bytes>> {
@@ -178,11 +187,7 @@ async fn answer(request: &Request<Incoming>, offer: Offer, site: &Site) -> Respo
     }
     let source = &site.source;
     match request.uri().path() {
-        "/metrics" => {
-            /// The text format of Prometheus.
-            const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
-            response(StatusCode::OK, METRICS, source.text().await)
-        }
+        "/metrics" => response(StatusCode::OK, METRICS, source.text().await),
         _ if offer == Offer::Metrics => response(
             StatusCode::NOT_FOUND,
             TEXT,

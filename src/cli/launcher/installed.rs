@@ -1,0 +1,58 @@
+//! How the start script of `kraftd install-scripts` reaches the launcher: through Kafka's original script, so that all
+//! options in that script count.
+
+use std::{
+    env,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use kraftd::{
+    config::{Environment, JavaCommand},
+    failure::Outcome,
+    machine::ServerArguments,
+};
+
+use super::{exec, node::Node};
+
+/// The installed script sets this to the path of Kafka's original.
+pub const SCRIPT: &str = "KRAFTD_START_SCRIPT";
+/// The launcher's folder in an installation.
+pub const FOLDER: &str = "libexec/launcher";
+
+const JAVA_HOME: &str = "JAVA_HOME";
+const REAL_HOME: &str = "KRAFTD_JAVA_HOME";
+
+/// Returns Kafka's original start script, if an installed script has started this process.
+pub fn script() -> Option<PathBuf> {
+    env::var_os(SCRIPT).map(PathBuf::from)
+}
+
+/// Replaces this process by Kafka's script, if there is one, and if the launcher can do what the arguments ask for.
+pub fn start_through_kafka(arguments: &ServerArguments, file: &Path) -> Outcome {
+    let is_plain = arguments.half_of.is_none() && arguments.with_java_broker.is_none();
+    let is_launched = JavaCommand::of(&Environment::of_process()).is_some();
+    let java = JavaCommand {
+        options: Vec::new(),
+    };
+    let is_node = || Node::read(java, file.to_owned(), arguments.overrides.clone()).is_some();
+    let Some(script) = script().filter(|_| is_plain && !is_launched && is_node()) else {
+        return Ok(());
+    };
+    let launcher = script.ancestors().nth(2).unwrap_or(&script).join(FOLDER);
+    let mut command = Command::new(&script);
+    command.arg(file);
+    command.args(arguments.overrides.iter().flat_map(|it| ["--override", it]));
+    command.args(arguments.check.then_some("--check"));
+    let home =
+        env::var_os(JAVA_HOME).filter(|it| !it.is_empty() && !Path::new(it).ends_with("launcher"));
+    command.envs(env::var_os(REAL_HOME).or(home).map(|it| (REAL_HOME, it)));
+    // Without JAVA_HOME, a script takes the first java in PATH.
+    let mut path = launcher.join("bin").into_os_string();
+    path.extend([
+        ":".into(),
+        env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into()),
+    ]);
+    command.env(JAVA_HOME, launcher).env("PATH", path);
+    Err(exec(command))
+}

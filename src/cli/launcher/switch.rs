@@ -1,0 +1,34 @@
+//! The variable `KRAFTD`, which says which program the operator wants.
+
+use std::env;
+
+use kraftd::failure::{Outcome, fail};
+
+pub const SWITCH: &str = "KRAFTD";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Switch {
+    /// kraftd if it can take the node, and otherwise Java.
+    On,
+    /// kraftd, or nothing.
+    Require,
+    /// The program that has the directory. The log says whether kraftd could take it.
+    Check,
+    Off,
+}
+
+impl Switch {
+    /// YAML turns `off` into `false`, and a file of variables may leave quotes or a line end in the value.
+    pub fn from_env() -> Outcome<Switch> {
+        let value = env::var_os(SWITCH).unwrap_or_default();
+        let value = value.to_string_lossy();
+        let word = value.trim().trim_matches(['"', '\'']).to_lowercase();
+        match word.as_str() {
+            "" | "on" | "true" | "yes" | "1" => Ok(Switch::On),
+            "require" => Ok(Switch::Require),
+            "check" => Ok(Switch::Check),
+            "off" | "false" | "no" | "0" => Ok(Switch::Off),
+            _ => fail!("{SWITCH}={value}: expected on or off, or else check or require"),
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! The exporter's port of a node with both roles. Java has the metrics of both roles there, so the supervisor takes
+//! that port, and joins the metrics of its two processes. These serve theirs on loopback addresses.
+
+use std::{
+    collections::HashSet,
+    convert::Infallible,
+    io,
+    net::{Ipv4Addr, SocketAddr, TcpListener as StdTcpListener},
+    sync::Arc,
+    time::Duration,
+};
+
+use http_body_util::Full;
+use hyper::{
+    Request, Response, StatusCode,
+    body::{Bytes, Incoming},
+    service::service_fn,
+};
+use hyper_util::rt::TokioIo;
+use socket2::{Domain, Socket, Type};
+use tokio::{
+    net::TcpListener,
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
+use tracing::{info, warn};
+
+use super::{ACCEPT_BACKOFF, BindError, MAX_CONNECTIONS, METRICS, TEXT, http_server, response};
+use crate::{
+    config::{
+        HttpListener,
+        download::{DownloadError, get_local},
+    },
+    server::listener,
+};
+
+/// The exporter of a large broker may need many seconds.
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(120);
+/// If the controller takes longer, the broker's metrics go out without its own.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
+const MAX_METRICS_BYTES: usize = 256 << 20;
+/// Further scrapes wait, because each holds all metrics in memory.
+const MAX_SCRAPES: usize = 2;
+
+pub struct JointPort {
+    listeners: Vec<StdTcpListener>,
+    sources: Arc<Sources>,
+}
+
+struct Sources {
+    controller: ReservedPort,
+    broker: ReservedPort,
+    scrapes: Semaphore,
+}
+
+/// A socket that is bound, but does not listen. The kernel gives its port to no other socket, but a child process can
+/// ask for it.
+struct ReservedPort {
+    address: SocketAddr,
+    _socket: Socket,
+}
+
+impl ReservedPort {
+    fn new() -> io::Result<ReservedPort> {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+        socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
+        socket.set_reuse_address(true)?;
+        let address = socket.local_addr()?.as_socket();
+        Ok(ReservedPort {
+            address: address.ok_or(io::ErrorKind::AddrNotAvailable)?,
+            _socket: socket,
+        })
+    }
+}
+
+impl JointPort {
+    pub fn bind(address: &HttpListener) -> Result<JointPort, BindError> {
+        let bind = || {
+            Ok(JointPort {
+                listeners: listener::bind_all(&address.host, address.port)?,
+                sources: Arc::new(Sources {
+                    controller: ReservedPort::new()?,
+                    broker: ReservedPort::new()?,
+                    scrapes: Semaphore::new(MAX_SCRAPES),
+                }),
+            })
+        };
+        bind().map_err(|cause| BindError {
+            address: format!("the exporter's address {address}"),
+            cause,
+        })
+    }
+
+    /// Returns where the controller must serve its metrics.
+    pub fn of_controller(&self) -> SocketAddr {
+        self.sources.controller.address
+    }
+
+    /// Returns where the broker's exporter must listen.
+    pub fn of_broker(&self) -> SocketAddr {
+        self.sources.broker.address
+    }
+
+    /// Serves the port for as long as the current runtime runs.
+    pub fn serve(self) {
+        let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        for listener in self.listeners {
+            match TcpListener::from_std(listener) {
+                Ok(it) => drop(tokio::spawn(accept(
+                    it,
+                    slots.clone(),
+                    self.sources.clone(),
+                ))),
+                Err(error) => warn!("cannot serve metrics: {error}"),
+            }
+        }
+    }
+}
+
+async fn accept(listener: TcpListener, slots: Arc<Semaphore>, sources: Arc<Sources>) {
+    if let Ok(address) = listener.local_addr() {
+        info!("serving the metrics of controller and broker at http://{address}/metrics");
+    }
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            sleep(ACCEPT_BACKOFF).await;
+            continue;
+        };
+        let Ok(slot) = slots.clone().try_acquire_owned() else {
+            continue;
+        };
+        let sources = sources.clone();
+        tokio::spawn(async move {
+            let answer = async |request| Ok::<_, Infallible>(sources.answer(request).await);
+            let served =
+                http_server().serve_connection(TokioIo::new(stream), service_fn(|it| answer(it)));
+            let _ended = timeout(SCRAPE_TIMEOUT, served).await;
+            drop(slot);
+        });
+    }
+}
+
+impl Sources {
+    /// Like the exporter, this serves the metrics at any path. Its health check and filters concern only the broker.
+    async fn answer(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+        let path = request.uri().path_and_query().map_or("/", |it| it.as_str());
+        let is_scrape = !path.starts_with("/-/") && !path.contains("name");
+        let _turn = match is_scrape {
+            true => Some(self.scrapes.acquire().await),
+            false => None,
+        };
+        let of_broker = match get_local(self.broker.address, path, MAX_METRICS_BYTES).await {
+            Ok(it) if is_scrape && it.status().is_success() => it.into_body(),
+            Ok(it) => return response(it.status(), METRICS, it.into_body()),
+            // The broker starts only when the quorum has a leader.
+            Err(DownloadError::Io(it))
+                if is_scrape && it.kind() == io::ErrorKind::ConnectionRefused =>
+            {
+                Bytes::new()
+            }
+            Err(error) => {
+                let text = format!("cannot get the metrics of the broker: {error}\n");
+                return response(StatusCode::BAD_GATEWAY, TEXT, text);
+            }
+        };
+        let of_controller = get_local(self.controller.address, "/metrics", MAX_METRICS_BYTES);
+        let of_controller = match timeout(CONTROLLER_TIMEOUT, of_controller).await {
+            Ok(Ok(it)) if it.status().is_success() => it.into_body(),
+            Ok(_) | Err(_) => Bytes::new(),
+        };
+        let [of_broker, of_controller] =
+            [&of_broker, &of_controller].map(|it| String::from_utf8_lossy(it));
+        response(StatusCode::OK, METRICS, join(&of_broker, &of_controller))
+    }
+}
+
+/// Returns the metrics of one node. No name may come twice: those of the quorum are the controller's, and those of the
+/// process and its requests are the broker's.
+fn join(of_broker: &str, of_controller: &str) -> String {
+    let is_of_quorum = |line: &&str| {
+        let name = name(line).to_lowercase();
+        name.starts_with("kafka_controller_") || name.contains("raft")
+    };
+    let added = Vec::from_iter(of_controller.lines().filter(is_of_quorum));
+    let replaced: HashSet<&str> = added.iter().map(|line| name(line)).collect();
+    let kept = of_broker.lines().filter(|it| !replaced.contains(name(it)));
+    kept.chain(added).flat_map(|line| [line, "\n"]).collect()
+}
+
+/// Returns the name of the metric in a sample, or in a comment about it.
+fn name(line: &str) -> &str {
+    let named = ["# HELP ", "# TYPE "]
+        .iter()
+        .find_map(|it| line.strip_prefix(it));
+    let mut parts = named.unwrap_or(line).split([' ', '{']);
+    parts.next().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_metric_comes_twice() {
+        let of_broker = "# TYPE kafka_server_raftmetrics_current_vote untyped\n\
+                         kafka_server_raftmetrics_current_vote -1\n\
+                         process_open_fds{of=\"raft\"} 900";
+        let of_controller = "# TYPE kafka_server_raftmetrics_current_vote gauge\n\
+                             kafka_server_raftmetrics_current_vote 101\n\
+                             process_open_fds 30\n\
+                             kafka_controller_kafkacontroller_activecontrollercount 1\n";
+        let expected = "process_open_fds{of=\"raft\"} 900\n\
+                        # TYPE kafka_server_raftmetrics_current_vote gauge\n\
+                        kafka_server_raftmetrics_current_vote 101\n\
+                        kafka_controller_kafkacontroller_activecontrollercount 1\n";
+        assert_eq!(join(of_broker, of_controller), expected);
+    }
+}

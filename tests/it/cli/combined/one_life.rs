@@ -1,0 +1,156 @@
+//! From outside, a node with both roles is one process: it has one exit status, one restart and one exporter's port.
+
+use std::{
+    fs,
+    io::{BufRead, BufReader, Write},
+    net::TcpListener,
+    os::unix::process::ExitStatusExt,
+    thread,
+};
+
+use testing::limit::WaitInTime;
+
+use super::{BROKER, FILE, START_BROKER, Site, children, kill};
+use crate::cli::home::{self, START, text};
+
+impl Site {
+    /// Starts the node with a broker that takes this many seconds to stop.
+    fn start_slow_broker(&self, seconds: u32) -> std::process::Child {
+        let kafka = self.kafka("4.3.1");
+        let broker = BROKER.replace("sleep 0.3", &format!("sleep {seconds}"));
+        fs::write(kafka.join("bin/broker.sh"), broker).expect("writes");
+        let running = self.spawn(self.command(&[START, FILE], Some(&kafka)));
+        self.wait_for(&self.hello());
+        running
+    }
+}
+
+/// `Restart=on-abnormal` restarts only a process that has died of a signal.
+#[test]
+fn the_node_dies_of_the_signal_that_has_killed_its_broker() {
+    let site = Site::formatted(7_400);
+    let mut running = site.foreground();
+    let tether = children(running.id())[1];
+    kill(children(tether)[0]);
+    assert_eq!(running.wait_in_time().expect("ends").signal(), Some(9));
+    site.all_ended();
+}
+
+/// A broker would wait five minutes for a permission to stop.
+#[test]
+fn a_broker_does_not_outlive_the_only_voter_for_long() {
+    let site = Site::formatted(7_401);
+    let mut running = site.start_slow_broker(600);
+    kill(children(running.id())[0]);
+    site.wait_for("killing broker");
+    assert_eq!(running.wait_in_time().expect("ends").signal(), Some(9));
+}
+
+#[test]
+fn a_start_waits_for_a_predecessor_that_is_stopping() {
+    for (id, is_killed) in [(7_402, false), (7_403, true)] {
+        let site = Site::formatted(id);
+        let mut old = site.start_slow_broker(3);
+        match is_killed {
+            true => old.kill().expect("kills"),
+            false => assert!(site.stop().status.success()),
+        }
+        let kafka = site.home().join("java-kafka");
+        let started = site.typed(&[START, "-daemon", FILE], Some(&kafka));
+        assert!(started.status.success(), "{started:?}");
+        old.wait_in_time().expect("ends");
+        // The old process writes to the same file, but does not append.
+        site.wait_until("a second broker", || {
+            let status = site.typed(&["bin/kraftd", "status", "--json", FILE], None);
+            text(&status.stdout).contains("\"isStopping\": false")
+                && text(&status.stdout).contains("\"epoch\": 2")
+        });
+    }
+}
+
+#[test]
+fn a_second_start_does_not_wait_for_a_node_that_runs() {
+    let site = Site::formatted(7_404);
+    let mut running = site.foreground();
+    let second = site.typed(&[START, FILE], Some(&site.home().join("java-kafka")));
+    assert!(
+        text(&second.stderr).starts_with("Failed to acquire lock"),
+        "{second:?}"
+    );
+    assert!(site.stop().status.success() && running.wait_in_time().expect("ends").success());
+}
+
+#[test]
+fn a_stop_that_names_a_node_stops_no_other() {
+    let (site, other) = (Site::formatted(7_405), Site::formatted(7_406));
+    let mut bystander = other.foreground();
+    let (id, of_broker) = (site.id.to_string(), (site.id + 100).to_string());
+    for words in [
+        &[FILE, "--wait"][..],
+        &["--wait", FILE],
+        &[&id, "--wait"],
+        &["--node-id", &of_broker, "--wait"],
+    ] {
+        let mut running = site.foreground();
+        let stopped = site.typed(&[&["bin/kraftd", "stop"], words].concat(), None);
+        assert!(stopped.status.success(), "{words:?}: {stopped:?}");
+        assert!(running.wait_in_time().expect("ends").success());
+    }
+    let mistyped = site.typed(&["bin/kraftd", "stop", "server.propertise"], None);
+    assert_eq!(text(&mistyped.stdout), "No kafka server to stop\n");
+    assert!(other.serves() && !other.log().contains("Terminating"));
+    assert!(other.stop().status.success() && bystander.wait_in_time().expect("ends").success());
+}
+
+#[test]
+fn the_exporters_port_has_the_metrics_of_both_roles() {
+    let (site, [port]) = (Site::formatted(7_407), home::free_ports());
+    let kafka = site.kafka_with(
+        "4.3.1",
+        &START_BROKER.replace("exec ", "echo \"$KAFKA_OPTS\"\nexec "),
+    );
+    let mut command = site.command(&[START, FILE], Some(&kafka));
+    command.env(
+        "KAFKA_OPTS",
+        format!("-javaagent:jmx.jar=127.0.0.1:{port}:rules.yml"),
+    );
+    let mut running = site.spawn(command);
+    site.wait_for(&site.hello());
+    let scrape = || {
+        let answer = ureq::get(format!("http://127.0.0.1:{port}/metrics")).call();
+        answer
+            .expect("metrics")
+            .body_mut()
+            .read_to_string()
+            .expect("text")
+    };
+    let of_controller = "\nkafka_controller_kafkacontroller_activecontrollercount 1";
+    assert!(
+        scrape().contains(of_controller),
+        "before the broker's exporter listens"
+    );
+
+    let log = site.log();
+    let moved = log.lines().find_map(|it| {
+        it.strip_prefix("-javaagent:jmx.jar=")?
+            .strip_suffix(":rules.yml")
+    });
+    let exporter = TcpListener::bind(moved.expect("the broker's option")).expect("a reserved port");
+    let exporter = thread::spawn(move || {
+        let (mut stream, _) = exporter.accept().expect("a scrape");
+        BufReader::new(&stream)
+            .lines()
+            .find(|it| it.as_ref().is_ok_and(String::is_empty));
+        stream
+            .write_all(b"HTTP/1.0 200 OK\r\n\r\nof_the_broker 7\n")
+            .expect("writes");
+    });
+    let metrics = scrape();
+    assert!(
+        metrics.starts_with("of_the_broker 7\n") && metrics.contains(of_controller),
+        "{metrics}"
+    );
+    assert!(!log.contains("has no effect"), "{log}");
+    exporter.join().expect("ends");
+    assert!(site.stop().status.success() && running.wait_in_time().expect("ends").success());
+}

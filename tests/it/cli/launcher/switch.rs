@@ -1,0 +1,153 @@
+//! The variable `KRAFTD`, and starts that must not surprise the operator.
+
+use std::fs;
+
+use kraftd::protocol::{
+    Epoch, Offset,
+    record_batch::RecordBatch,
+    records::{FeatureLevelRecord, MetadataRecord},
+};
+
+use super::{BY_JAVA, FILE, LEADS, LOG, START, Site, format, home};
+
+const POLICY: &str = "--override create.topic.policy.class.name=a.B";
+
+#[test]
+fn check_runs_java_and_says_whether_the_switch_would_work() {
+    let _peace = home::lock_shared();
+    let site = Site::of_java(8_010);
+    site.ends(&format!("KRAFTD=check {}", format()), BY_JAVA, "");
+    site.ends(
+        &format!("KRAFTD=check {START}"),
+        BY_JAVA,
+        "kraftd could take it over",
+    );
+    site.ends(
+        &format!("KRAFTD=check {START} {POLICY}"),
+        BY_JAVA,
+        "could not take it over: ",
+    );
+    assert!(site.is_javas());
+    site.runs(START, LEADS, || ());
+    // It gives nothing back, either.
+    site.runs(&format!("KRAFTD=check {START}"), LEADS, || ());
+
+    let both = Site(Site::new(8_011, "broker,controller").0.formatted());
+    both.ends(
+        &format!("KRAFTD=check {START}"),
+        BY_JAVA,
+        "kraftd could take it over",
+    );
+    assert!(!both.path("data/kraftd-adopted.properties").exists());
+}
+
+#[test]
+fn require_never_runs_a_controller_on_java() {
+    let _peace = home::lock_shared();
+    let site = Site::of_java(8_012);
+    site.ends(
+        &format!("{START} {POLICY}"),
+        BY_JAVA,
+        "Each later start tries again",
+    );
+    site.ends(
+        &format!("KRAFTD=require {START} {POLICY}"),
+        Some(1),
+        "names a Java class",
+    );
+    site.ends(
+        &format!("KRAFTD=require {START} --later-option"),
+        Some(1),
+        "cannot read the arguments",
+    );
+    site.ends(
+        &format!("KRAFTD=require {START} --override process.roles=broker"),
+        BY_JAVA,
+        "",
+    );
+    site.runs(&format!("KRAFTD=require {START}"), LEADS, || ());
+}
+
+#[test]
+fn off_changes_nothing_if_the_jars_cannot_read_the_log() {
+    let _peace = home::lock_shared();
+    let site = Site(Site::new(8_013, "controller").0.formatted());
+    site.runs(START, LEADS, || ());
+    let line = format!("KRAFTD=off -cp kafka_2.13-3.9.2.jar {START}");
+    let output = site.runs(&line, LEADS, || ());
+    assert!(
+        output.contains("supports metadata.version 3.9-IV0 at most") && !site.is_javas(),
+        "{output}"
+    );
+}
+
+#[test]
+fn a_misspelt_variable_is_named_whichever_program_runs() {
+    let _peace = home::lock_shared();
+    let site = Site::of_java(8_014);
+    site.ends(
+        &format!("KRAFTD=off KRAFTD_JAVAHOME=jdk {START}"),
+        BY_JAVA,
+        "did you mean KRAFTD_JAVA_HOME?",
+    );
+    site.runs(
+        &format!("KRAFTD_OFF=1 {START}"),
+        "did you mean KRAFTD=off?",
+        || (),
+    );
+}
+
+#[test]
+fn a_node_with_its_text_logs_in_its_directory_is_adopted() {
+    let _peace = home::lock_shared();
+    let site = Site(Site::new(8_015, "broker,controller").0.formatted());
+    site.runs(
+        &format!("-Dkafka.logs.dir=data {START}"),
+        "broker.properties]",
+        || (),
+    );
+}
+
+#[test]
+fn a_later_kafka_stops_no_node() {
+    let _peace = home::lock_shared();
+    let site = Site::of_java(8_016);
+    let (later, format) = ("-cp kafka_2.13-9.1.0.jar", format());
+    site.0.write("a.key.of.kafka.9=true\n");
+    site.ends(
+        &format!("{later} {format} -r=9.1-IV0 -f=teleport.version=1"),
+        Some(0),
+        "already formatted",
+    );
+    site.ends(
+        &format!("{later} {format} --later-flag"),
+        BY_JAVA,
+        "[--later-flag]",
+    );
+    site.runs(&format!("{later} {START}"), LEADS, || ());
+
+    // A log that already uses one of its features stays with Java.
+    let site = Site(Site::new(8_017, "controller").0.formatted());
+    let levels =
+        [("metadata.version", 21), ("teleport.version", 1)].map(|(name, feature_level)| {
+            MetadataRecord::from(FeatureLevelRecord {
+                name: name.to_owned(),
+                feature_level,
+                ..Default::default()
+            })
+        });
+    let batch = RecordBatch::of_records(Offset(0), Epoch(1), 7, levels.iter().map(|it| (it, 0)));
+    fs::create_dir(site.path(LOG)).expect("creates");
+    fs::write(
+        site.path(LOG).join("00000000000000000000.log"),
+        batch.expect("encodes").bytes(),
+    )
+    .expect("writes");
+    let vote = r#"{"leaderId":-1,"leaderEpoch":1,"votedId":-1,"data_version":0}"#;
+    fs::write(site.path(LOG).join("quorum-state"), vote).expect("writes");
+    site.ends(
+        &format!("{later} kafka.Kafka {FILE}"),
+        BY_JAVA,
+        "feature teleport.version",
+    );
+}
