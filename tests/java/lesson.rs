@@ -82,7 +82,14 @@ esac
 /// leave no shell running.
 const RUN_CLASS: &str = r#"#!/bin/sh
 [ "$1" = kafka.Kafka ] && log4j=-Dlog4j.configuration=file:$(dirname "$0")/../log4j.properties
-exec java $KAFKA_HEAP_OPTS $KAFKA_JVM_PERFORMANCE_OPTS $log4j -cp "$(dirname "$0")/../libs/*" "$@"
+exec "${JAVA_HOME:+$JAVA_HOME/bin/}java" $KAFKA_HEAP_OPTS $KAFKA_JVM_PERFORMANCE_OPTS $log4j -cp "$(dirname "$0")/../libs/*" "$@"
+"#;
+
+/// Like Kafka's, it signals each process with these words, and does not wait.
+const STOP_SERVERS: &str = r#"#!/bin/sh
+for process in /proc/[0-9]*; do
+    if tr '\0' ' ' <$process/cmdline | grep ' kafka\.Kafka ' | grep -q java; then kill ${process#/proc/}; fi
+done 2>/dev/null
 "#;
 
 /// Returns the scripts of a release, each with its main class. Kafka has moved its tools one by one.
@@ -150,7 +157,7 @@ pub fn install_kraftd(module: &Path) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut copy = new_command("cp");
     copy.arg("-R")
-        .args([root.join("bin"), root.join("config")])
+        .args(["bin", "config", "launcher"].map(|it| root.join(it)))
         .arg(&home);
     run_to_end("cp", copy);
     symlink(env!("CARGO_BIN_EXE_kraftd"), home.join("libexec/kraftd")).expect("links");
@@ -200,6 +207,7 @@ fn follow(release: &str, version: &str, unpack: impl Fn(&Path, &dyn Fn(&str))) {
 /// Creates a folder with Java's Kafka, laid out like its tarball.
 pub fn java_kafka(home: &Path, release: &str) {
     write_script(&home.join("bin/kafka-run-class.sh"), RUN_CLASS);
+    write_script(&home.join("bin/kafka-server-stop.sh"), STOP_SERVERS);
     fs::write(home.join("log4j.properties"), LOG4J).expect("writes");
     for (name, main) in java_scripts(release) {
         let script =

@@ -36,18 +36,42 @@ impl Site {
         format_options: &str,
         lines: &str,
     ) -> Site {
+        let is_dynamic = ["--standalone", "--initial-controllers"]
+            .iter()
+            .any(|it| format_options.contains(it));
+        let site = Site::install(release, names, &[], is_dynamic, lines);
+        for host in names {
+            let format = format!(
+                "/opt/module/kafka/bin/kafka-storage.sh format -t {CLUSTER_ID} -c {FILE} {format_options}"
+            );
+            site.hosts.ssh(host, &format);
+        }
+        site.start_java(names);
+        site
+    }
+
+    /// Installs both programs, and writes the files of the nodes. The `spares` get no file.
+    pub fn install(
+        release: &str,
+        names: &'static [&'static str],
+        spares: &[&'static str],
+        is_dynamic: bool,
+        lines: &str,
+    ) -> Site {
+        let all = [names, spares].concat();
         let site = Site {
-            hosts: Hosts::start(names, &profile(release)),
+            hosts: Hosts::start(&all, &profile(release)),
             names,
         };
-        for host in names {
+        for host in all {
             let module = site.hosts.opt(host).join("module");
             java_kafka(&module.join("kafka"), release);
             install_kraftd(&module);
+        }
+        for host in names {
+            let module = site.hosts.opt(host).join("module");
             let mut file = server_properties(host);
-            if format_options.contains("--standalone")
-                || format_options.contains("--initial-controllers")
-            {
+            if is_dynamic {
                 let lines = file
                     .lines()
                     .filter(|line| !line.starts_with("controller.quorum.voters"));
@@ -64,12 +88,7 @@ impl Site {
                 names.len()
             );
             fs::write(module.join("kafka2/config/kraft/server.properties"), file).expect("writes");
-            let format = format!(
-                "/opt/module/kafka/bin/kafka-storage.sh format -t {CLUSTER_ID} -c {FILE} {format_options}"
-            );
-            site.hosts.ssh(host, &format);
         }
-        site.start_java(names);
         site
     }
 

@@ -1,9 +1,11 @@
 //! Random lives of three nodes with both roles. They begin on Java, and are changed, adopted, given back, lost and
 //! restored in any order. Messages are written after each step. An old consumer group must read each exactly once, and
-//! so must a new one.
+//! so must a new one. [`runbook`] compares everyday steps with Java's nodes instead.
 
 mod operator;
 mod restore;
+mod runbook;
+mod twin;
 
 use std::time::Instant;
 

@@ -12,12 +12,14 @@ use crate::{
 };
 
 pub const METADATA_DISK: &str = "/opt/metadata";
-const VOTERS: &str = "controller.quorum.voters";
+/// These lines shorten waits.
+pub const QUICK: &str = "group.initial.rebalance.delay.ms=0\nbroker.heartbeat.interval.ms=500\n";
+pub const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
 
 pub struct Operator {
     pub site: Site,
-    release: &'static str,
+    pub release: &'static str,
     pub is_adopted: bool,
 }
 
@@ -29,8 +31,7 @@ impl Operator {
             true => "--release-version 3.7".to_owned(),
             false => format!("--release-version 3.9 --initial-controllers {FIRST_VOTERS}"),
         };
-        let mut lines =
-            "group.initial.rebalance.delay.ms=0\nbroker.heartbeat.interval.ms=500\n".to_owned();
+        let mut lines = QUICK.to_owned();
         // As in every cluster after an hour, there are snapshots, and they are out of date.
         lines += "metadata.log.max.record.bytes.between.snapshots=5000\n";
         if has_metadata_disk {
@@ -203,7 +204,7 @@ impl Operator {
         }
     }
 
-    fn file(&self, host: &str) -> PathBuf {
+    pub fn file(&self, host: &str) -> PathBuf {
         self.site
             .hosts
             .opt(host)
@@ -214,7 +215,7 @@ impl Operator {
         properties::parse(&fs::read_to_string(self.file(host)).expect("reads")).expect("parses")
     }
 
-    fn set(&self, host: &str, key: &str, value: Option<String>) {
+    pub fn set(&self, host: &str, key: &str, value: Option<String>) {
         let mut settings = self.settings(host);
         settings.remove(key);
         settings.extend(value.map(|value| (key.to_owned(), value)));
