@@ -256,8 +256,8 @@ fn install(dir: &Path) -> Outcome {
     }
     let shown = shell_word(dir.display());
     say!(
-        "From their next start, controllers run on kraftd. Brokers still run on Kafka. To revert this, run `kraftd \
-         install-scripts --undo {shown}`."
+        "From their next start, controllers run on kraftd. Brokers still run on Kafka. To revert this, restart each \
+         controller with KRAFTD=off, and then run `kraftd install-scripts --undo {shown}`."
     );
     warn_about_java_nodes(dir);
     Ok(())
@@ -383,6 +383,10 @@ fn undo(dir: &Path) -> Outcome {
         let _stays = fs::remove_dir(folder);
     }
     say!("{LIBEXEC}/kraftd: removed");
+    say!(
+        "Java cannot start a controller that kraftd has not given back. If you have one, install the scripts again, and \
+         start it once with KRAFTD=off."
+    );
     Ok(())
 }
 

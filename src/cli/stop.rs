@@ -10,12 +10,20 @@ use std::{
 };
 
 use kraftd::{
+    config::Identity,
     console::{complain, say},
     failure::{Failure, Outcome, fail},
-    machine::running_servers::{self, Kind, Node, Process, Server},
+    machine::{
+        read_with_timeout,
+        running_servers::{self, Kind, Node, Process, Server},
+    },
     procfs,
     protocol::NodeId,
-    supervisor::nodes::POLL,
+    supervisor::{
+        combined::{BROKER_FILE, CONTROLLER_FILE},
+        nodes::POLL,
+        stored_node::StoredNode,
+    },
 };
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -52,12 +60,12 @@ pub struct Arguments {
     /// Stop only the server that has its metadata log in this directory.
     #[arg(long, value_name = "DIR", hide = true)]
     of_directory: Option<PathBuf>,
-    /// Ignore the words that name nodes, as Kafka's script does.
+    /// Ignore FILE, as Kafka's script does.
     #[arg(long, hide = true)]
     as_kafka: bool,
-    /// Stop only the nodes that run from these files, even on Java, or that have these ids.
-    #[arg(value_name = "FILE|ID")]
-    nodes: Vec<String>,
+    /// Stop only the nodes that run from these files, even on Java.
+    #[arg(value_name = "FILE")]
+    files: Vec<String>,
 }
 
 fn node_id(text: &str) -> Result<NodeId, &'static str> {
@@ -80,16 +88,23 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     let signal = signal()?;
     let is_no_duration = |word: &&String| duration::or_seconds(word).is_err();
     let swallowed = arguments.wait.as_ref().filter(is_no_duration).cloned();
-    arguments.nodes.extend(swallowed);
+    arguments.files.extend(swallowed);
     if arguments.node_id.is_some() && arguments.process_role.is_some() {
         say!(
             "When both node-id and process-role are provided, the value for node-id will take precedence"
         );
     }
-    if arguments.as_kafka && !arguments.nodes.is_empty() {
-        let ignored = mem::take(&mut arguments.nodes).join(" ");
+    if arguments.as_kafka && !arguments.files.is_empty() {
+        let ignored = mem::take(&mut arguments.files).join(" ");
         complain!("ignoring {ignored}. To stop a single node, use --node-id=N");
     }
+    let generated = Vec::from_iter(
+        arguments
+            .files
+            .iter()
+            .flat_map(|it| generated_from(it.into())),
+    );
+    arguments.files.extend(generated);
     let processes = running_servers::all();
     let servers = processes.iter().filter(|process| {
         let server = process.server.as_ref();
@@ -232,55 +247,47 @@ impl Arguments {
     }
 
     fn names_file_of(&self, server: &Server) -> bool {
-        self.nodes
+        self.files
             .iter()
             .any(|it| is_same_file(it.as_ref(), &server.file))
     }
 
     /// Returns the servers that the arguments select.
     fn choose<'a>(&self, processes: Vec<&'a Process>) -> Vec<&'a Process> {
-        let named_ids = Vec::from_iter(self.nodes.iter().filter_map(|it| node_id(it).ok()));
-        let needs_node =
-            self.process_role.is_some() || self.node_id.is_some() || !named_ids.is_empty();
+        let needs_node = self.process_role.is_some() || self.node_id.is_some();
         let candidates = processes.into_iter().filter_map(|process| {
-            let server = process.server.as_ref()?;
-            let is_named = self.nodes.is_empty() || self.names_file_of(server);
-            if !(is_named || !named_ids.is_empty()) || !self.may_be(server) {
-                return None;
-            }
+            let server = process.server.as_ref().filter(|it| self.may_be(it))?;
             let node = if needs_node {
                 Some(node_of(server)?)
             } else {
                 None
             };
-            Some((process, is_named, node))
+            Some((process, node))
         });
         let candidates = Vec::from_iter(candidates);
         // An id in a file comes before the second id of another node.
         let is_first = |id| {
             candidates
                 .iter()
-                .any(|(.., it)| it.as_ref().is_some_and(|it| it.id == id))
+                .any(|(_, it)| it.as_ref().is_some_and(|it| it.id == id))
         };
         let has = |node: &Node, id| node.id == id || node.second_id == Some(id) && !is_first(id);
-        let is_wanted = |node: &Node, is_named: bool| {
-            let is_named = is_named || named_ids.iter().any(|id| has(node, *id));
-            is_named
-                && self
-                    .node_id
-                    .map_or_else(|| self.has_roles(node), |id| has(node, id))
+        let is_wanted = |node: &Node| {
+            self.node_id
+                .map_or_else(|| self.has_roles(node), |id| has(node, id))
         };
         let wanted = candidates
             .iter()
-            .filter(|(_, is_named, node)| node.as_ref().is_none_or(|it| is_wanted(it, *is_named)));
-        wanted.map(|(process, ..)| *process).collect()
+            .filter(|(_, node)| node.as_ref().is_none_or(is_wanted));
+        wanted.map(|(process, _)| *process).collect()
     }
 
     fn may_be(&self, server: &Server) -> bool {
-        if self
-            .of_file
-            .as_ref()
-            .is_some_and(|it| !is_same_file(it, &server.file))
+        if !(self.files.is_empty() || self.names_file_of(server))
+            || self
+                .of_file
+                .as_ref()
+                .is_some_and(|it| !is_same_file(it, &server.file))
             || self
                 .of_directory
                 .as_ref()
@@ -304,6 +311,18 @@ impl Arguments {
             asked == node.roles.iter().map(String::as_str).collect()
         })
     }
+}
+
+/// Returns the files from which the children of a node's supervisor run. They may have outlived it.
+fn generated_from(file: PathBuf) -> Vec<String> {
+    let dir = read_with_timeout(move || {
+        let node = Identity::load_available(&file, &[]).ok()?;
+        Some(StoredNode::of(&node).ok()?.controller_dir())
+    });
+    let files = dir
+        .flatten()
+        .map(|dir| [CONTROLLER_FILE, BROKER_FILE].map(|name| dir.join(name)));
+    Vec::from_iter(files.iter().flatten().map(|it| it.display().to_string()))
 }
 
 /// Reads which node a server is, or says why it cannot.

@@ -165,7 +165,7 @@ fn the_only_voter_in_a_log_is_adopted_and_given_back() {
 }
 
 impl Site {
-    fn witness(&self, words: &[&str]) -> Command {
+    pub fn witness(&self, words: &[&str]) -> Command {
         let mut command = self.application("Witness");
         command.arg(self.names.len().to_string()).args(words);
         command

@@ -163,26 +163,29 @@ pub fn install_kraftd(module: &Path) {
     symlink(env!("CARGO_BIN_EXE_kraftd"), home.join("libexec/kraftd")).expect("links");
 }
 
-/// Uses the static program from the tarball, which `scripts/package.sh` builds if it does not exist.
 #[test]
 #[ignore = "needs the tarball; scripts/test-long.sh runs it"]
 fn the_tutorial_works_with_the_tarball() {
     let _turn = shared_turn();
+    follow(kafka::RELEASE, NEWEST_VERSION, unpack_tarball);
+}
+
+/// Installs the static program from the tarball, which `scripts/package.sh` builds if it does not exist.
+pub fn unpack_tarball(module: &Path, host: &dyn Fn(&str)) {
     let name = concat!("kraftd-", env!("CARGO_PKG_VERSION"));
     let tarball = kafka::target_dir().join(format!("{name}.tgz"));
+    let _lock = kafka::lock("tarball");
     if !tarball.exists() {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package.sh");
         let mut command = new_command(script);
         command.arg("tarball");
         run_to_end("scripts/package.sh", command);
     }
-    follow(kafka::RELEASE, NEWEST_VERSION, |module, host| {
-        fs::copy(&tarball, module.join("kraftd.tgz")).expect("copies");
-        let unpack = "tar -zxf /opt/module/kraftd.tgz -C /opt/module/";
-        host(&format!(
-            "{unpack} && mv /opt/module/{name} /opt/module/kafka2"
-        ));
-    });
+    fs::copy(&tarball, module.join("kraftd.tgz")).expect("copies");
+    let unpack = "tar -zxf /opt/module/kraftd.tgz -C /opt/module/";
+    host(&format!(
+        "{unpack} && mv /opt/module/{name} /opt/module/kafka2"
+    ));
 }
 
 /// Follows the tutorial with a release of Kafka, whose metadata.version is `version`. `unpack` installs our folder on a

@@ -19,7 +19,7 @@ use kraftd::{
         self,
         signals::{self, Startup},
     },
-    supervisor::child_process::CANNOT_RUN,
+    supervisor::{child_process::CANNOT_RUN, other_voters::Others},
 };
 use tracing::{info, warn};
 
@@ -165,7 +165,7 @@ fn check(node: &Node, switch: Switch) -> Outcome {
     match switch {
         Switch::Off => Ok(()),
         Switch::Check if !node.is_taken() => Ok(()),
-        _ if node.is_kraftds() || !node.needs_takeover() => node.check(),
+        _ if node.is_kraftds() || node.follows_others(Others::ask) => node.check(),
         _ if predecessor::is_stopping(&node.stored()?) => Ok(()),
         _ => node.rehearse().map(drop).or_else(|error| {
             complain!("{}", fall_back(node, switch, &error)?);
@@ -178,12 +178,13 @@ fn check(node: &Node, switch: Switch) -> Outcome {
 fn fall_back(node: &Node, switch: Switch, reason: &Failure) -> Outcome<String> {
     let file = node.file.display();
     if node.is_taken() {
-        Err(with_way_back(reason))
+        Err(with_way_back(node, reason))
     } else if switch == Switch::Require {
         fail!("{SWITCH}=require, but kraftd cannot take over the node of {file}: {reason}")
-    } else if installed::script().is_some() && !node.is_javas() {
+    } else if installed::script().is_some() && !node.is_of_java_cluster() {
         fail!("{reason}")
     } else {
+        node.refuse_founding()?;
         Ok(format!(
             "Java runs the node of {file}, because kraftd cannot take it over: {reason}\nEach later start tries again. To \
              prevent that, set {SWITCH}=off."
@@ -223,7 +224,7 @@ fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Ne
     });
     match done {
         Ok(()) => Ok(Next::Exit),
-        Err(error) if node.is_taken() => Err(with_way_back(&error)),
+        Err(error) if node.is_taken() => Err(with_way_back(node, &error)),
         Err(error) if RealJava::find().is_err() => Err(error),
         Err(reason) => {
             complain!("kraftd leaves this command to Java: {reason}");
@@ -232,8 +233,11 @@ fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Ne
     }
 }
 
-fn with_way_back(error: &Failure) -> Failure {
-    format!("{error}\nTo run this node on Java, start it with {SWITCH}=off.").into()
+fn with_way_back(node: &Node, error: &Failure) -> Failure {
+    match node.can_return() {
+        true => format!("{error}\nTo run this node on Java, start it with {SWITCH}=off.").into(),
+        false => error.to_string().into(),
+    }
 }
 
 /// Replaces this process. Returns only if that fails.

@@ -90,10 +90,6 @@ impl Node {
         self.stored().map_or(true, |it| it.is_taken())
     }
 
-    pub fn is_javas(&self) -> bool {
-        self.stored().is_ok_and(|it| it.kind == NodeKind::Java)
-    }
-
     /// Whether kraftd can run the node as it is. Neither program can in the middle of an adoption.
     pub fn is_kraftds(&self) -> bool {
         self.stored().is_ok_and(|it| match it.adoption() {
@@ -102,20 +98,44 @@ impl Node {
         })
     }
 
-    /// Whether the launcher must convert or adopt a node that is not kraftd's. A blank one with both roles becomes
-    /// what the other voters are. If they do not say, installed scripts give it a broker of its own.
-    pub fn needs_takeover(&self) -> bool {
-        if !(self.is_broker && self.stored().is_ok_and(|it| it.is_blank())) {
-            return true;
-        }
-        match self
-            .identity()
-            .map_or(Others::Unknown, |it| Others::ask(&it))
-        {
-            Others::Adopted { id_offset } => id_offset.is_none(),
-            Others::OwnBrokers => false,
-            Others::Unknown => installed::script().is_none(),
-        }
+    /// Whether `KRAFTD=off` could give the node to Java. A blank one is about to be taken over.
+    pub fn can_return(&self) -> bool {
+        self.stored().is_ok_and(|it| match it.kind {
+            NodeKind::OwnBroker(_) => false,
+            NodeKind::Adopted(_) => it.has_records(),
+            NodeKind::Blank | NodeKind::Java | NodeKind::Controller => true,
+        })
+    }
+
+    /// Fails if Java would found an empty cluster beside the node's partitions. It has no such check of its own.
+    pub fn refuse_founding(&self) -> Outcome {
+        let (stored, Ok(node)) = (self.stored()?, self.identity()) else {
+            return Ok(());
+        };
+        Ok(other_voters::refuse_founding(&stored, &node, None, true)?)
+    }
+
+    /// Whether a blank node with both roles needs no step of the launcher, because [`Node::serve`] makes it what the
+    /// other voters are. If they do not say, installed scripts give it a broker of its own. `ask` gets their answer.
+    pub fn follows_others(&self, ask: fn(&Identity) -> Others) -> bool {
+        self.others(ask).is_some_and(|others| match others {
+            Others::Adopted { id_offset } => id_offset.is_some(),
+            Others::OwnBrokers => true,
+            Others::Java => false,
+            Others::Unknown => installed::script().is_some(),
+        })
+    }
+
+    /// Whether Java has run this node, or runs the others of a blank one with both roles.
+    pub fn is_of_java_cluster(&self) -> bool {
+        self.stored().is_ok_and(|it| it.kind == NodeKind::Java)
+            || self.others(Others::ask) == Some(Others::Java)
+    }
+
+    /// Returns `None` unless this is a blank node with both roles.
+    fn others(&self, ask: fn(&Identity) -> Others) -> Option<Others> {
+        let is_undecided = self.is_broker && self.stored().is_ok_and(|it| it.is_undecided());
+        is_undecided.then(|| self.identity().map_or(Others::Unknown, |it| ask(&it)))
     }
 
     /// Returns a warning if this node has one role, and lists the voters under the ids from before their adoption.
@@ -221,8 +241,12 @@ impl Node {
         } else {
             ""
         };
+        let way_back = match self.can_return() {
+            true => format!(" To go back, start it with {SWITCH}=off"),
+            false => String::new(),
+        };
         info!(
-            "kraftd runs the controller of {} in place of Java.{broker} To go back, start it with {SWITCH}=off",
+            "kraftd runs the controller of {} in place of Java.{broker}{way_back}",
             self.file.display()
         );
         console::flush();
@@ -232,7 +256,7 @@ impl Node {
     pub fn take(&self) -> Outcome<Setup> {
         let setup = self.setup()?;
         match &setup {
-            _ if self.is_kraftds() || !self.needs_takeover() => self.announce(),
+            _ if self.is_kraftds() || self.follows_others(Others::await_answer) => self.announce(),
             Setup::Controller(config) if !self.needs_adoption()? => {
                 self.check_controller(config)?;
                 self.announce();

@@ -28,7 +28,7 @@ impl Switch {
             "require" => Ok(Switch::Require),
             "check" => Ok(Switch::Check),
             "off" | "false" | "no" | "0" => Ok(Switch::Off),
-            _ => fail!("{SWITCH}={value}: expected on or off, or else check or require"),
+            _ => fail!("{SWITCH}={value}: expected on, off, check or require"),
         }
     }
 }

@@ -123,7 +123,7 @@ pub fn check(arguments: &ServerArguments, file: &Path, setup: &Setup) -> Outcome
     }
     match setup {
         Setup::Controller(config) if !needs_supervisor(identity, &stored) => {
-            other_voters::refuse_founding(&stored, identity, file, false)?;
+            other_voters::refuse_founding(&stored, identity, None, false)?;
             Ok(server::check(config)?)
         }
         _ => Ok(combined::check(&supervised(arguments, file, identity))?),
@@ -143,15 +143,15 @@ pub fn serve(arguments: &ServerArguments, file: &Path, setup: Setup, startup: St
     predecessor::wait_for_end(&stored);
     match setup {
         Setup::Controller(config) if !needs_supervisor(identity, &stored) => {
-            other_voters::refuse_founding(&stored, &config.identity, file, true)?;
+            other_voters::refuse_founding(&stored, &config.identity, None, true)?;
             run_controller(arguments, file, *config, startup)
         }
         _ => {
             let start = supervised(arguments, file, identity);
             if !identity.is_controller {
                 old_ids(identity, &stored).inspect(|it| warn!("{it}"));
-            } else if stored.is_blank()
-                && let Others::Adopted { id_offset } = Others::ask(identity)
+            } else if stored.is_undecided()
+                && let Others::Adopted { id_offset } = Others::await_answer(identity)
             {
                 at_start::follow_others(&start, id_offset)?;
             }

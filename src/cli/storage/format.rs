@@ -130,9 +130,12 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         beginning => beginning?,
     };
     let stored = StoredNode::of(&identity)?;
+    if !is_formatted {
+        stored.check_id(identity.node_id)?;
+    }
     let old_log = directory::summary(&identity.metadata_log_dir.join(directory::NAME));
     let old_id = old_log
-        .and_then(|it| it.owner)
+        .and_then(|it| it.owner.filter(|_| it.has_records))
         .filter(|it| it.id == identity.node_id);
     // If only meta.properties is lost, the log has the voters.
     let keeps_log = old_id.is_some()
@@ -186,7 +189,9 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         say!("Formatting {what} directory {shown} with metadata.version {version}.");
         let has_log = keeps_log && *dir == identity.metadata_log_dir;
         if has_log {
-            say!("It already has the metadata log of this node, which stays as it is.");
+            say!(
+                "It already has the metadata log of this node, which stays as it is. So do the voters and the features."
+            );
         }
         let old_id = old_id.filter(|_| has_log).map(|it| it.directory_id);
         let properties = MetaProperties {

@@ -58,6 +58,7 @@ pub fn warnings(values: &Values) -> Vec<Warning> {
     let roles = values.list("process.roles").unwrap_or_default();
     let has_broker = roles.len() > 1 || values.is_set(COLOCATED_BROKER);
     let shared = ExporterAgent::of(values).filter(|_| has_broker);
+    let is_shared = shared.is_some();
     let served = listener(values).or(shared.map(|it| it.address));
     let agents = values
         .java
@@ -81,10 +82,11 @@ pub fn warnings(values: &Values) -> Vec<Warning> {
     };
     let warning =
         |what| format!("{what} has no effect on the controller, which has no JVM. {advice}");
-    agents
-        .chain(jmx)
-        .map(|what| Warning::new(HTTP_LISTENER, warning(what)))
-        .collect()
+    let twice = (is_shared && values.is_set(HTTP_LISTENER)).then(|| {
+        format!("the exporter's port and {HTTP_LISTENER} both have the controller's metrics. Scrape only the exporter's, or sums count them twice")
+    });
+    let texts = agents.chain(jmx).map(warning).chain(twice);
+    texts.map(|it| Warning::new(HTTP_LISTENER, it)).collect()
 }
 
 /// Parses the JMX exporter's `JAR=[HOST:]PORT:FILE`.

@@ -228,9 +228,9 @@ pub fn check_movable(dir: &Path) -> Result<(), LogError> {
 
 /// Whether kraftd has run a static voter on this log, but has never got a record.
 fn is_unused(log: &Path) -> bool {
-    kafka::is_kraftd_log(log)
+    directory::summary(log).is_some_and(|it| !it.has_records)
         && snapshot_file::first_voters(log).is_ok_and(|it| it.is_empty())
-        && Survivor::read(log).is_ok_and(|it| !it.has_records() && it.loss.is_none())
+        && Survivor::read(log).is_ok_and(|it| !it.has_records())
 }
 
 /// Creates the link in an adopted node's `metadata.log.dir` again if it is missing. People delete a link to nowhere,
@@ -356,7 +356,13 @@ impl Handover {
             if is_link(&log) {
                 fs::remove_file(&log).map_err(LogError::io("cannot delete", &log))?;
             } else if is_unused(&log) {
-                remove_directory(&log)?;
+                // A crash must not leave a part of it here.
+                if !controller_dir.exists() {
+                    durable::create_directory(&controller_dir)?;
+                }
+                let unused = controller_dir.join(format!("{NAME}.unused"));
+                fs::rename(&log, &unused).map_err(LogError::io("cannot rename", &log))?;
+                remove_directory(&unused)?;
             }
             for dir in [&controller_dir, &log]
                 .into_iter()

@@ -152,7 +152,7 @@ pub fn refuse_leftovers(metadata_log_dir: &Path) -> Result<(), LogError> {
     if !fs::read_dir(&log).is_ok_and(|mut entries| !entries.all(is_of_format)) {
         return Ok(());
     }
-    let to_keep = match summary(&log).and_then(|it| it.owner) {
+    let to_keep = match summary(&log).and_then(|it| it.owner.filter(|_| it.has_records)) {
         Some(ReplicaKey { id, .. }) => format!(
             "To keep it, format the directory again as node {id}, with the same cluster id."
         ),

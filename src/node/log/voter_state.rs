@@ -23,6 +23,7 @@ use super::{
     LogError,
     durable::{self, OWNER_ONLY},
     kafka::state_files,
+    meta_properties,
 };
 use crate::{
     protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid},
@@ -158,8 +159,9 @@ impl Slot {
         }
         let if_own = match self.owner() {
             Some(owner) if owner.id == node_id => format!(
-                " If only meta.properties is new, and the log is this node's latest, set directory.id={} in that file.",
-                owner.directory_id
+                " If only meta.properties is new, and the log is this node's latest, set directory.id={} in {}.",
+                owner.directory_id,
+                meta_properties::path(path.ancestors().nth(2).unwrap_or(path)).display()
             ),
             Some(_) | None => String::new(),
         };

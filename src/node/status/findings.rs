@@ -24,7 +24,7 @@ use crate::{
         replaced_leaders::ReplacedLeader,
     },
     procfs::has_exited,
-    protocol::{ErrorCode, NodeId, Offset},
+    protocol::{ErrorCode, NodeId, Offset, program::Program},
     raft::{Recovery, StandingStatus},
     words::{counted, listed},
 };
@@ -174,7 +174,9 @@ fn silent_leader(report: &Report) -> Option<Finding> {
 fn node_error(report: &Report, dir: &Path) -> Option<Finding> {
     let (id, error, dir) = (report.node_id?, report.node_error?, dir.display());
     let responds = |voter: &VoterReport| voter.id == id && voter.error.is_none();
+    let is_java = |it: &VoterReport| it.id == id && matches!(it.program, Some(Program::Java(_)));
     let (what, remedy) = match error {
+        NodeError::NoSocket { .. } if report.voters.iter().any(is_java) => return None,
         NodeError::NotRunning if report.voters.iter().any(responds) => (
             format!(
                 "A controller responds at the address of node {id}, but no kraftd is running in {dir}."

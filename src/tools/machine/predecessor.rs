@@ -41,8 +41,14 @@ pub fn wait_for_end(node: &StoredNode) {
     let Some(processes) = stopping(node) else {
         return;
     };
+    let pids = Vec::from_iter(
+        processes
+            .iter()
+            .map(|it| it.pid.as_raw_nonzero().to_string()),
+    );
     info!(
-        "waiting for the previous process of this node, which is stopping. To kill it, run SIGNAL=KILL kraftd stop FILE"
+        "waiting for the previous processes of this node, which are stopping. To end them at once, run: kill -9 {}",
+        pids.join(" ")
     );
     let (began, dir) = (Instant::now(), node.controller_dir());
     while (processes.iter().any(Process::runs) || is_locked(&dir))

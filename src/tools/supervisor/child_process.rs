@@ -256,6 +256,22 @@ fn ask_group_to_stop() -> Instant {
     Instant::now()
 }
 
+/// Replaces this process by a new one with the same command line. Returns only if that fails.
+pub(super) fn start_again() -> SupervisorError {
+    console::flush();
+    let mut words = env::args_os();
+    let error = env::current_exe().map_or_else(
+        |error| error,
+        |it| {
+            Command::new(it)
+                .arg0(words.next().unwrap_or_default())
+                .args(words)
+                .exec()
+        },
+    );
+    SupervisorError::io("start kraftd again", error)
+}
+
 /// Returns the exit code of a child, or dies of the signal that has ended it. A service manager treats these
 /// differently. If this process survives the signal, as the first one of a container does, it exits as a shell would.
 pub(super) fn end_like(child: ExitStatus) -> ExitCode {

@@ -18,12 +18,12 @@ use tracing::info;
 pub use super::stored_node::{of_java, partition_of_java, without_log};
 use super::{
     SupervisorError,
-    child_process::{end_like, kraftd_command, run_quietly},
+    child_process::{end_like, kraftd_command, run_quietly, start_again},
     directory_lock,
     java_kafka::{JavaKafka, JavaKafkaError, with_option},
     layout::Layout,
     nodes::{Nodes, Role, supervise},
-    other_voters::{Others, refuse_founding},
+    other_voters::{Others, metadata, refuse_founding},
     quorum::Quorum,
     role_files::{RoleFile, RoleFiles},
     stored_node::{NodeKind, StoredNode},
@@ -159,14 +159,18 @@ fn live(
     startup: Startup,
     work: impl AsyncFnOnce(&mut Nodes) -> Result<(), SupervisorError>,
 ) -> Result<ExitCode, StartError> {
-    let mut failed = None;
+    let (mut failed, mut must_repeat) = (None, false);
     let code = supervise(startup, async |nodes| {
         work(nodes).await.inspect_err(|error| {
+            must_repeat = matches!(error, SupervisorError::OthersAreAdopted);
             if let SupervisorError::NodeExited { status, .. } = error {
                 failed = Some(*status).filter(|it| !it.success());
             }
         })
     })?;
+    if must_repeat {
+        return Err(start_again().into());
+    }
     Ok(failed.map_or(code, end_like))
 }
 
@@ -232,6 +236,7 @@ fn preflight<'a>(start: &'a Start) -> Result<CombinedNode<'a>, StartError> {
             Some(_) => StartError::Log(error),
             None => StartError::PartitionOfJava(error.to_string()),
         })?;
+    stored.check_id(identity.node_id)?;
     let dir = &role_files.controller.metadata_log_dir;
     let lock = lock(dir)?;
     let lock = (!start.is_check).then_some(lock);
@@ -239,7 +244,8 @@ fn preflight<'a>(start: &'a Start) -> Result<CombinedNode<'a>, StartError> {
     let (controller, broker) = (dir.join(CONTROLLER_FILE), dir.join(BROKER_FILE));
     kafka.iter().try_for_each(|it| it.check_cluster(dir))?;
     if identity.is_controller {
-        refuse_founding(&stored, &role_files.identity, file, !start.is_check)?;
+        let broker = identity.is_broker.then_some(role_files.broker.node_id);
+        refuse_founding(&stored, &role_files.identity, broker, !start.is_check)?;
         let mut check = kraftd_command(&["server", "--check", "--half-of"])?;
         check.arg(file);
         run_with_file(check, &role_files.controller, &controller)?;
@@ -424,7 +430,7 @@ impl CombinedNode<'_> {
                 true => self.wait_for_leader(nodes).await?,
                 false => self.describe_lone_broker(),
             }
-            // Up to here, a blank node can still be adopted.
+            self.refuse_second_broker().await?;
             self.format_broker(&[])?;
             bootstrap::write_for_any_broker(&self.role_files.broker.metadata_log_dir)
                 .map_err(|error| SupervisorError::CommandFailed(error.to_string()))?;
@@ -470,7 +476,7 @@ impl CombinedNode<'_> {
             self.role_files.broker.node_id,
             shell_word(self.start.file.display()),
         );
-        let is_blank = self.stored.is_blank();
+        let is_blank = self.stored.is_undecided();
         let started = Instant::now();
         let (mut has_logged, mut search, mut next_question) = (false, None, started);
         loop {
@@ -505,6 +511,21 @@ impl CombinedNode<'_> {
         // This learns the voters, if they are in the log.
         nodes.quorum.has_leader(&mut search).await;
         Ok(())
+    }
+
+    /// Fails if the node is about to get a broker of its own, although partitions have a replica with its id.
+    async fn refuse_second_broker(&self) -> Result<(), SupervisorError> {
+        let (node, id) = (self.start.identity.clone(), self.start.identity.node_id);
+        if self.stored.second_id().is_some() {
+            return Ok(());
+        }
+        match tokio::task::spawn_blocking(move || metadata(&node)).await {
+            Ok(Some(state)) if state.topics.has_replica_on(id) => {
+                let file = shell_word(self.start.file.display());
+                Err(SupervisorError::BrokerKeepsId { id, file })
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Fails if the static voters have other ids. They would never count this one.

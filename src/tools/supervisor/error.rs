@@ -2,7 +2,7 @@
 
 use std::{io, process::ExitStatus};
 
-use crate::config::NoJava;
+use crate::{config::NoJava, protocol::NodeId};
 
 #[derive(Debug, thiserror::Error)]
 pub enum SupervisorError {
@@ -19,11 +19,14 @@ pub enum SupervisorError {
     /// A command has failed. Holds its error output, or its exit status if it printed nothing.
     #[error("{0}")]
     CommandFailed(String),
-    #[error(
-        "The other voters were adopted, but were down when this node started with an empty disk. Start it again: it then \
-         adopts itself, as `kraftd adopt` would."
-    )]
+    /// The node has begun with an empty disk while they were down.
+    #[error("the other voters are adopted, so this node must start again, and adopt itself")]
     OthersAreAdopted,
+    #[error(
+        "The cluster has replicas on broker {id}, so Java has run this node with both roles. kraftd would start its broker under \
+         another id. To run the node on Java, run `kraftd storage export -c {file}`. You can then adopt it with the others."
+    )]
+    BrokerKeepsId { id: NodeId, file: String },
     /// The process with this id no longer exists.
     #[error("process {0} has exited")]
     NoSuchProcess(i32),

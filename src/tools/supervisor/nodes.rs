@@ -326,9 +326,8 @@ impl Nodes {
         let mut search = None;
         let mut exited: Option<Instant> = None;
         let has_failed = |node: &mut Node| node.role == Role::Controller && node.has_ended();
-        let has_lost_only_voter = self.quorum.voters.len() == 1
-            && self.running.iter_mut().any(has_failed)
-            && !self.quorum.has_leader(&mut search).await;
+        let mut has_lost_only_voter =
+            self.quorum.voters.len() == 1 && self.running.iter_mut().any(has_failed);
         while let Some(node) = self.running.last_mut()
             && !node.has_ended()
         {
@@ -341,10 +340,14 @@ impl Nodes {
                     ));
                 }
             }
+            let waits_in_vain =
+                has_lost_only_voter && node.role == Role::Broker && asked.elapsed() > WITHOUT_VOTER;
+            // The quorum may have grown since the start.
+            if waits_in_vain && self.quorum.has_leader(&mut search).await {
+                has_lost_only_voter = false;
+            }
             if must_kill(node.role, asked.elapsed(), last_led.elapsed())
-                || has_lost_only_voter
-                    && node.role == Role::Broker
-                    && asked.elapsed() > WITHOUT_VOTER
+                || waits_in_vain && has_lost_only_voter
             {
                 let (name, seconds) = (&node.name, asked.elapsed().as_secs());
                 report(&format!(

@@ -1,7 +1,6 @@
 //! What a node without a metadata log learns from the other voters before it starts.
 
 use std::{
-    path::Path,
     thread,
     time::{Duration, Instant},
 };
@@ -13,14 +12,19 @@ use crate::{
     client::{
         connection::Connector,
         probe::{self, Probe},
+        remote_log,
+        target::Target,
     },
-    config::{Identity, Voter},
+    config::{Identity, Voter, voters::BOOTSTRAP_SERVERS},
+    inspect::{Replica, Start},
     log::{LogError, directory, meta_properties, snapshot_file},
-    protocol::{Epoch, NodeId},
+    metadata::State,
+    protocol::{Epoch, NodeId, program::Program},
     status::lines_for_adopted_voters,
-    words::shell_word,
 };
 
+/// In a dynamic quorum, the id of a node's own broker is this much above that of the node.
+const ID_DISTANCE: i32 = 100;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Hosts that start together may be this far apart.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,13 +38,33 @@ pub enum Others {
         id_offset: Option<i32>,
     },
     OwnBrokers,
-    /// They are down, run on Java, or have no brokers.
+    Java,
+    /// They are down, or have no brokers.
     Unknown,
 }
 
 impl Others {
     pub fn ask(node: &Identity) -> Others {
-        let answers = ask(node);
+        Others::of(node, &ask(node))
+    }
+
+    /// Like [`Others::ask`], but waits for a leader if the node cannot help to elect one.
+    pub fn await_answer(node: &Identity) -> Others {
+        let is_formatted = meta_properties::path(&node.metadata_log_dir).exists();
+        let mut answers = ask(node);
+        if is_formatted && only_joins(node) && !has_leader(&answers) {
+            info!(
+                "this node has an empty disk, so it waits until {BOOTSTRAP_SERVERS} leads to a leader"
+            );
+            while !has_leader(&answers) {
+                thread::sleep(ASK_EVERY);
+                answers = ask(node);
+            }
+        }
+        Others::of(node, &answers)
+    }
+
+    fn of(node: &Identity, answers: &[(NodeId, Probe)]) -> Others {
         let ids = answers
             .iter()
             .filter_map(|(id, it)| Some((*id, it.kraftd_id()?)));
@@ -51,6 +75,13 @@ impl Others {
             let id_offset = Some(offset);
             return Others::Adopted { id_offset };
         }
+        // A node that has lost its disk must get its broker back, whatever the others are.
+        let had_broker = |id: i32| {
+            listed.is_empty() && has_leader(answers) && knows_broker(node, NodeId(id)) == Some(true)
+        };
+        if had_broker(node.node_id.0) {
+            return Others::Adopted { id_offset: None };
+        }
         let mut pairs = answers
             .iter()
             .filter_map(|(_, it)| it.kraftd_id().zip(it.colocated_broker));
@@ -59,6 +90,13 @@ impl Others {
                 Others::Adopted { id_offset: None }
             }
             Some(_) => Others::OwnBrokers,
+            None if had_broker(node.node_id.0.saturating_add(ID_DISTANCE)) => Others::OwnBrokers,
+            None if answers
+                .iter()
+                .any(|(_, it)| matches!(it.program, Some(Program::Java(_)))) =>
+            {
+                Others::Java
+            }
             None => Others::Unknown,
         }
     }
@@ -74,62 +112,82 @@ pub fn old_ids(node: &Identity) -> Option<String> {
                 lines_for_adopted_voters(&node.voters, offset, own)
             ))
         }
-        Others::OwnBrokers | Others::Unknown => None,
+        Others::OwnBrokers | Others::Java | Others::Unknown => None,
     }
 }
 
-/// Fails if a node has data, but its `controller` has no log, and could help to found an empty cluster. Its broker
+/// Fails if a node has data, but its `controller` has no log, and could found or join an empty cluster. Its `broker`
 /// would then drop all partitions. `waits` gives the other voters time to start.
 pub fn refuse_founding(
     stored: &StoredNode,
     controller: &Identity,
-    file: &Path,
+    broker: Option<NodeId>,
     waits: bool,
 ) -> Result<(), LogError> {
     let Some(data) = (!stored.has_records()).then(|| stored.data()).flatten() else {
         return Ok(());
     };
-    let dir = &controller.metadata_log_dir;
-    let first_voters = snapshot_file::first_voters(&dir.join(directory::NAME));
-    if controller.voters.is_empty() && first_voters.is_ok_and(|it| it.is_empty()) {
-        return Ok(());
-    }
-    let (data, shown) = (data.display(), dir.display());
-    if controller
+    let (data, dir) = (data.display(), controller.metadata_log_dir.display());
+    let has_others = controller
         .voters
         .len()
         .max(controller.bootstrap_servers.len())
-        > 1
-    {
-        if !waits || can_fill_log(controller) {
-            return Ok(());
-        }
-        info!("{shown} has no metadata log, so this node waits for the other voters");
-        let began = Instant::now();
-        while began.elapsed() < START_TIMEOUT {
-            thread::sleep(ASK_EVERY);
-            if can_fill_log(controller) {
-                return Ok(());
-            }
-        }
-    } else if can_fill_log(controller) {
+        > 1;
+    if has_others && !waits {
         return Ok(());
     }
+    let (began, mut can_fill) = (Instant::now(), can_fill_log(controller));
+    if has_others && !can_fill {
+        info!("{dir} has no metadata log, so this node waits for the other voters");
+    }
+    while has_others && !can_fill && began.elapsed() < START_TIMEOUT {
+        thread::sleep(ASK_EVERY);
+        can_fill = can_fill_log(controller);
+    }
+    let cause = match broker {
+        _ if !can_fill => {
+            "the other voters cannot supply one. A start would found an empty cluster".to_owned()
+        }
+        Some(id) if knows_broker(controller, id) == Some(false) => {
+            format!(
+                "the running quorum does not know broker {id}. The other voters may have founded an empty cluster"
+            )
+        }
+        Some(_) | None => return Ok(()),
+    };
     Err(LogError::Refused(format!(
-        "{data} holds data, but {shown} has no metadata log, and the other voters cannot supply one. A start would found \
-         an empty cluster. If the log is in another directory, set metadata.log.dir to it. If other voters have it, start \
-         them first. If all logs are lost, see \"Restore a backup\" in docs/RUNNING.md. For a new cluster, empty all \
-         directories of {}, and format them again",
-        shell_word(file.display())
+        "{data} holds data, but {dir} has no metadata log, and {cause}. If the log is in another directory, set \
+         metadata.log.dir to it. If other voters have it, start them first. If all logs are lost, see \"Restore a backup\" in \
+         docs/RUNNING.md. For a new node, empty all its directories, and format them again"
     )))
+}
+
+/// Returns whether the leader's metadata has a broker or a replica with this id, or `None` if it cannot be read.
+fn knows_broker(controller: &Identity, id: NodeId) -> Option<bool> {
+    metadata(controller).map(|it| it.brokers.contains(id) || it.topics.has_replica_on(id))
+}
+
+pub(super) fn metadata(controller: &Identity) -> Option<State> {
+    let target = Target::of(controller, Connector::of(controller, remote_log::TIMEOUT));
+    let replica = Replica::<()>::read(&target, Start::Newest, &|_| ()).ok()?;
+    Some(replica.state().clone())
+}
+
+/// Whether the node is no voter of a dynamic quorum, not even a first one.
+fn only_joins(node: &Identity) -> bool {
+    let first_voters = snapshot_file::first_voters(&node.metadata_log_dir.join(directory::NAME));
+    node.voters.is_empty() && first_voters.is_ok_and(|it| it.is_empty())
 }
 
 /// Whether the voters without a log cannot be a majority.
 fn can_fill_log(controller: &Identity) -> bool {
     let (answers, voters) = (ask(controller), controller.voters.len());
     let have_run = answers.iter().filter(|(_, it)| it.epoch > Some(Epoch(0)));
+    has_leader(&answers) || voters > 0 && 2 * have_run.count() >= voters
+}
+
+fn has_leader(answers: &[(NodeId, Probe)]) -> bool {
     answers.iter().any(|(_, it)| it.leader.is_some())
-        || voters > 0 && 2 * have_run.count() >= voters
 }
 
 /// Returns the answers of the other controllers of this cluster, each with the id that the file lists for it.

@@ -50,11 +50,21 @@ impl StoredNode {
     /// This needs no more of the file, whose other settings may be wrong.
     pub fn read(is_broker: bool, dir: &Path, log_dirs: &[PathBuf]) -> Result<StoredNode, LogError> {
         let dirs = [&[dir.to_owned()], log_dirs].concat();
+        refuse_note_elsewhere(dir, log_dirs)?;
         let log = dir.join(directory::NAME);
-        let own_broker = |dir: &PathBuf| meta_properties::read(&dir.join(BROKER_DIR)).ok()?;
+        let mut below = log_dirs
+            .iter()
+            .filter(|_| is_broker)
+            .map(|it| it.join(BROKER_DIR));
+        // The file itself may name a directory with this name.
+        let own_broker = |dir: PathBuf| {
+            meta_properties::read(&dir)
+                .ok()?
+                .filter(|_| !dirs.contains(&dir))
+        };
         let kind = if let Some(adoption) = Adoption::read(dir)? {
             NodeKind::Adopted(adoption)
-        } else if let Some(broker) = dirs.iter().filter(|_| is_broker).find_map(own_broker) {
+        } else if let Some(broker) = below.find_map(own_broker) {
             NodeKind::OwnBroker(broker.node_id)
         } else if kafka::is_kraftd_log(&log) {
             NodeKind::Controller
@@ -98,8 +108,8 @@ impl StoredNode {
         !matches!(self.kind, NodeKind::Blank | NodeKind::Java)
     }
 
-    /// Whether the node can still take either layout.
-    pub fn is_blank(&self) -> bool {
+    /// Whether the node can still take either layout: it has stored nothing, even if its controller has run.
+    pub fn is_undecided(&self) -> bool {
         matches!(self.kind, NodeKind::Blank | NodeKind::Controller)
             && !self.has_records()
             && self.data().is_none()
@@ -129,6 +139,29 @@ impl StoredNode {
             .or_else(|| logs.find(|it| kafka::is_java_log(it).unwrap_or_default()))
     }
 
+    /// Fails if the node has two ids, and got them under another `node.id`. A copy would run as its original.
+    pub fn check_id(&self, id: NodeId) -> Result<(), LogError> {
+        let stored = match self.kind {
+            NodeKind::Adopted(_) => {
+                let of_broker = meta_properties::read(&self.controller_dir().join(BROKER_DIR));
+                of_broker.ok().flatten().map(|it| it.node_id)
+            }
+            NodeKind::OwnBroker(_) => {
+                let log = directory::summary(&self.dir.join(directory::NAME));
+                log.and_then(|it| it.owner).map(|it| it.id)
+            }
+            NodeKind::Blank | NodeKind::Java | NodeKind::Controller => None,
+        };
+        match stored.filter(|it| *it != id) {
+            None => Ok(()),
+            Some(stored) => Err(LogError::Refused(format!(
+                "{} has the data of node {stored}, but the file has node.id={id}. A node with both roles cannot change its id. \
+                 If this is a copy for a new node, empty its directories, and format them",
+                self.dir.display()
+            ))),
+        }
+    }
+
     /// Fails if kraftd cannot start the node before a command has changed it.
     pub fn check_startable(&self, file: &Path) -> Result<(), LogError> {
         if let Some(adoption) = self.adoption() {
@@ -141,6 +174,28 @@ impl StoredNode {
             Some(partition) => Err(LogError::Refused(of_java(&partition, file, &self.dir))),
         }
     }
+}
+
+/// Fails if the node is adopted, but its file names another directory for the metadata. Java would not notice that.
+fn refuse_note_elsewhere(dir: &Path, log_dirs: &[PathBuf]) -> Result<(), LogError> {
+    // The generated file of its broker names a directory below that of the controller.
+    let is_elsewhere = |other: &&PathBuf| {
+        *other != dir
+            && matches!(Adoption::read(other), Ok(Some(it)) if !dir.starts_with(it.controller_dir(other)))
+    };
+    let Some(other) = log_dirs
+        .iter()
+        .find(is_elsewhere)
+        .filter(|_| !dir.join(adopted::NOTE).exists())
+    else {
+        return Ok(());
+    };
+    let (other, dir) = (shell_word(other.display()), shell_word(dir.display()));
+    Err(LogError::Refused(format!(
+        "Found unexpected metadata location in data directory {other} (the configured metadata directory is {dir}). Either \
+         set metadata.log.dir={other}, or move the metadata: mv {other}/{} {other}/__cluster_metadata-* {dir}",
+        adopted::NOTE
+    )))
 }
 
 impl Layout {

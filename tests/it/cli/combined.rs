@@ -466,7 +466,7 @@ fn controller_and_broker_start_and_stop_in_order() {
         site.wait_for(&site.hello());
         assert!(site.serves());
         // The broker is part of a node with both roles, and cannot be stopped on its own.
-        let output = site.typed(&[STOP, "--process-role=broker", "--java-too"], None);
+        let output = site.typed(&[STOP, "--process-role=broker"], None);
         assert_eq!(text(&output.stdout), "No kafka server to stop\n");
         assert_eq!(site.stop().status.code(), Some(0));
         site.wait_for("shut down completed");

@@ -259,7 +259,11 @@ fn java_keeps_a_node_that_kraftd_cannot_run_unless_it_is_taken() {
             "{said}"
         );
     }
-    site.ends(&format!("KRAFTD=of {START}"), Some(1), "expected on or off");
+    site.ends(
+        &format!("KRAFTD=of {START}"),
+        Some(1),
+        "expected on, off, check or require",
+    );
     site.runs(START, LEADS, || ());
     site.ends(&with_policy, Some(1), "start it with KRAFTD=off");
     site.ends(&format!("KRAFTD=False {with_policy}"), BY_JAVA, "exported");

@@ -240,7 +240,7 @@ fn a_log_of_another_node_is_rejected_and_unchanged() {
             "{{dir}}/__cluster_metadata-0/voter-state was written by node 1 in another directory (directory.id), \
              not by node 1 in this one. Give this node the directory it was formatted with, or format an empty \
              one. If only meta.properties is new, and the log is this node's latest, set directory.id={writer} in \
-             that file."
+             {{dir}}/meta.properties."
         ),
     );
 }

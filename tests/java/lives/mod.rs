@@ -2,6 +2,7 @@
 //! restored in any order. Messages are written after each step. An old consumer group must read each exactly once, and
 //! so must a new one. [`runbook`] compares everyday steps with Java's nodes instead.
 
+mod growth;
 mod operator;
 mod restore;
 mod runbook;

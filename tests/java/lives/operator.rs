@@ -15,7 +15,7 @@ pub const METADATA_DISK: &str = "/opt/metadata";
 /// These lines shorten waits.
 pub const QUICK: &str = "group.initial.rebalance.delay.ms=0\nbroker.heartbeat.interval.ms=500\n";
 pub const VOTERS: &str = "controller.quorum.voters";
-const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
+pub const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
 
 pub struct Operator {
     pub site: Site,

@@ -34,6 +34,8 @@ enum Step {
     /// Adds a node with these roles and a copy of the file.
     Add(&'static str),
     WipeDisk,
+    /// All nodes crash, and the one with the empty disk is the first to start.
+    WipeDiskInOutage,
     DeleteMetaProperties,
     EditClusterId,
     /// Restarts each node with the newest Kafka, and formats before each start, as Strimzi does.
@@ -136,7 +138,11 @@ fn draw(seed: u64) -> (Shape, Vec<(Step, Host)>) {
         EditClusterId,
         Upgrade,
     ];
-    all.extend((shape.hosts.len() > 1).then_some(WipeDisk));
+    all.extend(
+        [WipeDisk, WipeDiskInOutage]
+            .choose(&mut rng)
+            .filter(|_| shape.hosts.len() > 1),
+    );
     let (mut hosts, mut steps) = (shape.hosts.to_vec(), Vec::new());
     all.shuffle(&mut rng);
     for step in &all[..STEPS] {
@@ -206,6 +212,15 @@ fn take(twin: &mut Twin, step: Step, host: Host, is_dynamic: bool) {
         }
         Step::Add(roles) => add(twin, host, SPARES[0], roles),
         Step::WipeDisk => reformat(twin, host, &format!("rm -r {DATA}")),
+        Step::WipeDiskInOutage => {
+            let mut hosts = twin.hosts();
+            twin.kill_all(&hosts);
+            twin.run(host, &format!("rm -r {DATA}"));
+            twin.format_again(host, "3.9");
+            hosts.sort_by_key(|it| *it != host);
+            twin.start_all(&hosts);
+            twin.make_voter(host);
+        }
         Step::DeleteMetaProperties => reformat(twin, host, &format!("rm {DATA}/meta.properties")),
         Step::EditClusterId => {
             let hosts = twin.hosts();

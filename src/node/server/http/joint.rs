@@ -39,7 +39,7 @@ const SCRAPE_TIMEOUT: Duration = Duration::from_secs(120);
 /// If the controller takes longer, the broker's metrics go out without its own.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_METRICS_BYTES: usize = 256 << 20;
-/// Further scrapes wait, because each holds all metrics in memory.
+/// Further scrapes wait before they ask the broker.
 const MAX_SCRAPES: usize = 2;
 
 pub struct JointPort {
@@ -145,9 +145,9 @@ impl Sources {
     async fn answer(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         let path = request.uri().path_and_query().map_or("/", |it| it.as_str());
         let is_scrape = !path.starts_with("/-/") && !path.contains("name");
-        let _turn = match is_scrape {
-            true => Some(self.scrapes.acquire().await),
-            false => None,
+        let _turn = match path.starts_with("/-/") {
+            true => None,
+            false => Some(self.scrapes.acquire().await),
         };
         let of_broker = match get_local(self.broker.address, path, MAX_METRICS_BYTES).await {
             Ok(it) if is_scrape && it.status().is_success() => it.into_body(),
@@ -177,6 +177,7 @@ impl Sources {
 /// Returns the metrics of one node. No name may come twice: those of the quorum are the controller's, and those of the
 /// process and its requests are the broker's.
 fn join(of_broker: &str, of_controller: &str) -> String {
+    // This includes kraftd's own metrics.
     let is_of_quorum = |line: &&str| {
         let name = name(line).to_lowercase();
         name.starts_with("kafka_controller_") || name.contains("raft")

@@ -175,12 +175,9 @@ fn a_node_with_an_empty_disk_follows_the_adopted_voters() {
     others
         .iter()
         .for_each(|it| it.start_until("Controller started"));
-    let refusal = "Start it again: it then adopts itself";
-    wiped
-        .node
-        .wait_until(refusal, || wiped.node.log().contains(refusal));
-    wiped.says(&STATUS, 1, "their ids are 500 above");
-    wiped.start_until("the broker runs");
+    wiped.node.wait_until("the broker", || {
+        wiped.node.log().contains("the broker runs")
+    });
     wiped.says(&STATUS, 0, "3 of 3 voters available");
     assert!(wiped.node.log().contains(&format!(
         "its controller has the id {}",

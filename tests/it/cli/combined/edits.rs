@@ -135,6 +135,51 @@ fn the_node_keeps_its_log_if_meta_properties_is_replaced_or_edited() {
     assert_eq!(site.epoch(), 3);
 }
 
+#[test]
+fn a_copy_of_the_directory_does_not_run_as_its_original() {
+    let site = Site::used(7_416);
+    site.write(&format!("{BROKER_ONLY}node.id=7\n"));
+    fs::remove_file(site.home().join("data/meta.properties")).expect("deletes");
+    let (is_done, said) = site.format_with(&["-t", CLUSTER_ID]);
+    assert!(
+        !is_done && said.contains(&format!("has the data of node {}", site.id)),
+        "{said}"
+    );
+}
+
+#[test]
+fn a_broker_may_list_a_directory_with_the_name_broker() {
+    let site = Site::new(7_417);
+    let data = site.home().join("data");
+    site.write(&format!(
+        "{BROKER_ONLY}log.dirs={0}/broker\nmetadata.log.dir={0}\n",
+        data.display()
+    ));
+    let site = site.format();
+    site.runs_until(&format!("broker {} of", site.id));
+}
+
+#[test]
+fn a_node_with_partitions_joins_no_empty_cluster() {
+    let (site, founder) = (Site::used(7_418), Site::formatted(7_419));
+    let mut running = founder.foreground();
+    fs::remove_dir_all(site.home().join("data/__cluster_metadata-0")).expect("deletes");
+    site.write(&format!(
+        "controller.quorum.voters=\ncontroller.quorum.bootstrap.servers=localhost:{}\n",
+        founder.port
+    ));
+    let said = text(
+        &site
+            .typed(&[START, FILE], Some(&site.kafka("4.3.1")))
+            .stderr,
+    );
+    assert!(
+        said.contains(&format!("does not know broker {}", site.id + 100)),
+        "{said}"
+    );
+    assert!(founder.stop().status.success() && running.wait_in_time().expect("ends").success());
+}
+
 /// Strimzi formats before each start, and names the release of its Kafka.
 #[test]
 fn a_later_release_stops_only_the_first_format() {

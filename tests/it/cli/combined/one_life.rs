@@ -8,7 +8,7 @@ use std::{
     thread,
 };
 
-use testing::limit::WaitInTime;
+use testing::limit::{RunInTime, WaitInTime};
 
 use super::{BROKER, FILE, START_BROKER, Site, children, kill};
 use crate::cli::home::{self, START, text};
@@ -69,6 +69,22 @@ fn a_start_waits_for_a_predecessor_that_is_stopping() {
 }
 
 #[test]
+fn a_stop_by_file_reaches_the_children_of_a_killed_supervisor() {
+    let site = Site::formatted(7_408);
+    let mut running = site.start_slow_broker(600);
+    running.kill().expect("kills");
+    running.wait_in_time().expect("ends");
+    let mut stop = site.command(&["bin/kraftd", "stop", FILE, "--wait"], None);
+    assert!(
+        stop.env("SIGNAL", "KILL")
+            .status_in_time()
+            .expect("runs")
+            .success()
+    );
+    site.all_ended();
+}
+
+#[test]
 fn a_second_start_does_not_wait_for_a_node_that_runs() {
     let site = Site::formatted(7_404);
     let mut running = site.foreground();
@@ -88,7 +104,7 @@ fn a_stop_that_names_a_node_stops_no_other() {
     for words in [
         &[FILE, "--wait"][..],
         &["--wait", FILE],
-        &[&id, "--wait"],
+        &["--node-id", &id, "--wait"],
         &["--node-id", &of_broker, "--wait"],
     ] {
         let mut running = site.foreground();

@@ -7,6 +7,7 @@ use kraftd::protocol::{
     record_batch::RecordBatch,
     records::{FeatureLevelRecord, MetadataRecord},
 };
+use testing::{limit::RunInTime, process::new_command};
 
 use super::{BY_JAVA, FILE, LEADS, LOG, START, Site, format, home};
 
@@ -150,4 +151,43 @@ fn a_later_kafka_stops_no_node() {
         BY_JAVA,
         "feature teleport.version",
     );
+}
+
+/// Java would found an empty cluster, and set the partitions aside.
+#[test]
+fn java_gets_no_node_whose_file_has_lost_sight_of_its_log() {
+    let _peace = home::lock_shared();
+    let site = Site(Site::new(8_018, "broker,controller").0.formatted());
+    site.runs(START, "broker.properties]", || ());
+    fs::create_dir(site.path("data/orders-0")).expect("creates");
+    fs::write(site.path("data/orders-0/00000000000000000000.log"), "").expect("writes");
+    site.0.write(&format!(
+        "metadata.log.dir={}\n",
+        site.path("new").display()
+    ));
+    fs::create_dir(site.path("new")).expect("creates");
+    let properties = site.read("data/meta.properties");
+    fs::write(
+        site.path("new/meta.properties"),
+        properties.replace("directory.id", "#"),
+    )
+    .expect("writes");
+    let said = site.ends(START, Some(1), "Found unexpected metadata location");
+    let (_, advice) = said.split_once("move the metadata: ").expect("a command");
+    let moved = new_command("sh")
+        .args([
+            "-c",
+            advice
+                .split([' ', '\n'])
+                .take(4)
+                .collect::<Vec<_>>()
+                .join(" ")
+                .as_str(),
+        ])
+        .status_in_time();
+    assert!(moved.expect("runs").success());
+    site.runs(START, "broker.properties]", || ());
+
+    site.0.write("");
+    site.ends(START, Some(1), "would found an empty cluster");
 }
