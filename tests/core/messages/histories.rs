@@ -632,6 +632,32 @@ fn no_unclean_election_waits_for_a_long_first_session() {
     play((Setup::with_probes(), events));
 }
 
+/// Within one command, the session of broker 1 ends, the postponed election follows, and broker 3 is fenced early.
+#[test]
+fn an_election_that_is_due_may_precede_the_early_fencing_of_the_last_leader() {
+    use Event::*;
+    let events = vec![
+        Kill(1),
+        RecreateAll {
+            is_orderly: true,
+            keeps_files: false,
+        },
+        Start(4),
+        Advance(400),
+        Start(3),
+        Start(2),
+        Advance(1_600),
+        Command("alter-config topic/a unclean.leader.election.enable=true"),
+        Kill(3),
+        TakeDisk {
+            broker: 3,
+            is_replaced: true,
+        },
+        Start(3),
+    ];
+    play((Setup::with_probes(), events));
+}
+
 /// Within one command, the session of broker 2 ends, an unclean election chooses broker 1, and that is fenced, too.
 #[test]
 fn a_postponed_unclean_election_counts_even_if_its_leader_is_fenced_at_once() {

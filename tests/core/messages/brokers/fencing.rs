@@ -226,8 +226,11 @@ impl Cluster {
                 continue;
             };
             let is_unclean = |id| id != last && !old.isr.contains(&id) && !old.elr.contains(&id);
+            // The fencing does not concern a partition without a leader. Its election came first in this command.
+            let was_due = old.leader.is_none() && before.brokers.is_active(last);
             assert!(
                 self.may_lose_messages
+                    || was_due
                     || !self.is_fenced_early(last)
                     || !new.leader.is_some_and(is_unclean),
                 "an unclean election does not wait for the session of broker {last}: {new:?}\n{}",
