@@ -132,8 +132,7 @@ async fn accept(listener: TcpListener, slots: Arc<Semaphore>, sources: Arc<Sourc
         let sources = sources.clone();
         tokio::spawn(async move {
             let answer = async |request| Ok::<_, Infallible>(sources.answer(request).await);
-            let served =
-                http_server().serve_connection(TokioIo::new(stream), service_fn(|it| answer(it)));
+            let served = http_server().serve_connection(TokioIo::new(stream), service_fn(answer));
             let _ended = timeout(SCRAPE_TIMEOUT, served).await;
             drop(slot);
         });
