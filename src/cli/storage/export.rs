@@ -66,9 +66,14 @@ pub fn convert(identity: &Identity) -> Outcome<Report> {
                      voter with its old directory id, {directory_id}, and add this one, {new} \
                      (kafka-metadata-quorum.sh remove-controller and add-controller)."
             ));
+            let next = match identity.is_broker {
+                true => {
+                    "A broker fails on such a folder, so first move each `*.from-*` out of this directory."
+                }
+                false => "Delete them when you are sure that this node stays with Java.",
+            };
             format!(
-                "{dir}: exported offsets {} to {end} for a Java controller.\nThe files of kraftd are kept in {}. Delete them \
-                 when you are sure that this node stays with Java.",
+                "{dir}: exported offsets {} to {end} for a Java controller.\nThe files of kraftd are kept in {}. {next}",
                 start.offset,
                 kept.display()
             )

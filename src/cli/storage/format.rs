@@ -190,7 +190,7 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         let has_log = keeps_log && *dir == identity.metadata_log_dir;
         if has_log {
             say!(
-                "It already has the metadata log of this node, which stays as it is. So do the voters and the features."
+                "It already has the metadata log of this node, which stays as it is, with its voters and features."
             );
         }
         let old_id = old_id.filter(|_| has_log).map(|it| it.directory_id);

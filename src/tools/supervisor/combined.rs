@@ -5,7 +5,7 @@
 //! From outside, the supervisor is the node: it has the exporter's port, and ends as its first failed process did.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{self, BufRead, BufReader, Read, Write},
     path::{Path, PathBuf},
     process::{Command, ExitCode},
@@ -132,7 +132,24 @@ pub fn run(start: &Start, startup: Startup) -> Result<ExitCode, StartError> {
     }
     let node = preflight(start)?;
     node.write()?;
-    live(startup, async |nodes| node.run(nodes).await)
+    let dir = start.identity.metadata_log_dir.clone();
+    let mut must_repeat = false;
+    let code = live(startup, async |nodes| match node.run(nodes).await {
+        Err(SupervisorError::OthersAreAdopted) => {
+            info!("the other voters are adopted, so kraftd restarts this node, and adopts it");
+            must_repeat = true;
+            Ok(())
+        }
+        ended => ended,
+    })?;
+    if !must_repeat {
+        return Ok(code);
+    }
+    // The controller has begun this log under an id that no voter has.
+    let log = dir.join(directory::NAME);
+    fs::remove_dir_all(&log)
+        .map_err(|error| SupervisorError::io(format!("delete {}", log.display()), error))?;
+    Err(start_again().into())
 }
 
 /// Returns an error if a start would fail. Writes nothing.
@@ -159,18 +176,14 @@ fn live(
     startup: Startup,
     work: impl AsyncFnOnce(&mut Nodes) -> Result<(), SupervisorError>,
 ) -> Result<ExitCode, StartError> {
-    let (mut failed, mut must_repeat) = (None, false);
+    let mut failed = None;
     let code = supervise(startup, async |nodes| {
         work(nodes).await.inspect_err(|error| {
-            must_repeat = matches!(error, SupervisorError::OthersAreAdopted);
             if let SupervisorError::NodeExited { status, .. } = error {
                 failed = Some(*status).filter(|it| !it.success());
             }
         })
     })?;
-    if must_repeat {
-        return Err(start_again().into());
-    }
     Ok(failed.map_or(code, end_like))
 }
 
@@ -199,6 +212,8 @@ fn quorum_of(node: &Identity) -> Quorum {
 struct CombinedNode<'a> {
     start: &'a Start<'a>,
     stored: StoredNode,
+    /// Whether it had stored nothing before this start.
+    was_undecided: bool,
     /// `None` if the node has given up the broker role.
     kafka: Option<JavaKafka>,
     role_files: RoleFiles,
@@ -261,6 +276,7 @@ fn preflight<'a>(start: &'a Start) -> Result<CombinedNode<'a>, StartError> {
         .transpose()?;
     let node = CombinedNode {
         start,
+        was_undecided: stored.is_undecided(),
         stored,
         kafka,
         role_files,
@@ -430,7 +446,7 @@ impl CombinedNode<'_> {
                 true => self.wait_for_leader(nodes).await?,
                 false => self.describe_lone_broker(),
             }
-            self.refuse_second_broker().await?;
+            self.refuse_second_broker(&nodes.quorum).await?;
             self.format_broker(&[])?;
             bootstrap::write_for_any_broker(&self.role_files.broker.metadata_log_dir)
                 .map_err(|error| SupervisorError::CommandFailed(error.to_string()))?;
@@ -476,7 +492,6 @@ impl CombinedNode<'_> {
             self.role_files.broker.node_id,
             shell_word(self.start.file.display()),
         );
-        let is_blank = self.stored.is_undecided();
         let started = Instant::now();
         let (mut has_logged, mut search, mut next_question) = (false, None, started);
         loop {
@@ -490,7 +505,7 @@ impl CombinedNode<'_> {
             if has_leader {
                 break;
             }
-            if is_late && is_blank && Instant::now() >= next_question {
+            if is_late && self.was_undecided && Instant::now() >= next_question {
                 self.refuse_adopted_others().await?;
                 next_question = Instant::now() + LEADER_TIMEOUT;
             }
@@ -514,18 +529,21 @@ impl CombinedNode<'_> {
     }
 
     /// Fails if the node is about to get a broker of its own, although partitions have a replica with its id.
-    async fn refuse_second_broker(&self) -> Result<(), SupervisorError> {
+    async fn refuse_second_broker(&self, quorum: &Quorum) -> Result<(), SupervisorError> {
         let (node, id) = (self.start.identity.clone(), self.start.identity.node_id);
         if self.stored.second_id().is_some() {
             return Ok(());
         }
-        match tokio::task::spawn_blocking(move || metadata(&node)).await {
-            Ok(Some(state)) if state.topics.has_replica_on(id) => {
-                let file = shell_word(self.start.file.display());
-                Err(SupervisorError::BrokerKeepsId { id, file })
-            }
-            Ok(_) | Err(_) => Ok(()),
+        let state = tokio::task::spawn_blocking(move || metadata(&node)).await;
+        if !state.is_ok_and(|it| it.is_some_and(|it| it.topics.has_replica_on(id))) {
+            return Ok(());
         }
+        let is_observer = !quorum.voters.is_empty() && quorum.voters.iter().all(|it| it.id != id);
+        if self.was_undecided && is_observer {
+            return Err(SupervisorError::OthersAreAdopted);
+        }
+        let file = shell_word(self.start.file.display());
+        Err(SupervisorError::BrokerKeepsId { id, file })
     }
 
     /// Fails if the static voters have other ids. They would never count this one.

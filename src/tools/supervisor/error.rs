@@ -20,11 +20,11 @@ pub enum SupervisorError {
     #[error("{0}")]
     CommandFailed(String),
     /// The node has begun with an empty disk while they were down.
-    #[error("the other voters are adopted, so this node must start again, and adopt itself")]
+    #[error("the other voters are adopted")]
     OthersAreAdopted,
     #[error(
         "The cluster has replicas on broker {id}, so Java has run this node with both roles. kraftd would start its broker under \
-         another id. To run the node on Java, run `kraftd storage export -c {file}`. You can then adopt it with the others."
+         another id. Run `kraftd storage export -c {file}`. Then start the node on Java, or adopt it."
     )]
     BrokerKeepsId { id: NodeId, file: String },
     /// The process with this id no longer exists.

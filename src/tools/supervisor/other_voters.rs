@@ -11,7 +11,7 @@ use super::stored_node::StoredNode;
 use crate::{
     client::{
         connection::Connector,
-        probe::{self, Probe},
+        probe::{self, Probe, Probed},
         remote_log,
         target::Target,
     },
@@ -19,7 +19,7 @@ use crate::{
     inspect::{Replica, Start},
     log::{LogError, directory, meta_properties, snapshot_file},
     metadata::State,
-    protocol::{Epoch, NodeId, program::Program},
+    protocol::{Epoch, NodeId, hosts::host_port, program::Program},
     status::lines_for_adopted_voters,
 };
 
@@ -53,10 +53,15 @@ impl Others {
         let is_formatted = meta_properties::path(&node.metadata_log_dir).exists();
         let mut answers = ask(node);
         if is_formatted && only_joins(node) && !has_leader(&answers) {
-            info!(
-                "this node has an empty disk, so it waits until {BOOTSTRAP_SERVERS} leads to a leader"
-            );
+            let mut next_report = Instant::now();
             while !has_leader(&answers) {
+                if Instant::now() >= next_report {
+                    info!(
+                        "this node has an empty disk, so it waits until one of {BOOTSTRAP_SERVERS} knows a leader: {}",
+                        describe(node)
+                    );
+                    next_report += START_TIMEOUT;
+                }
                 thread::sleep(ASK_EVERY);
                 answers = ask(node);
             }
@@ -192,6 +197,26 @@ fn has_leader(answers: &[(NodeId, Probe)]) -> bool {
 
 /// Returns the answers of the other controllers of this cluster, each with the id that the file lists for it.
 fn ask(node: &Identity) -> Vec<(NodeId, Probe)> {
+    let answers = probe_others(node)
+        .into_iter()
+        .filter_map(|(it, probed)| Some((it.id, probed.ok()?)));
+    answers.filter(|(_, it)| !it.is_foreign).collect()
+}
+
+/// Says why each other controller names no leader.
+fn describe(node: &Identity) -> String {
+    let each = probe_others(node).into_iter().map(|(it, probed)| {
+        let reason = match probed {
+            Ok(probe) if probe.is_foreign => "it has another cluster id".to_owned(),
+            Ok(_) => "it knows none".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        format!("{}: {reason}", host_port(&it.host, it.port))
+    });
+    Vec::from_iter(each).join("; ")
+}
+
+fn probe_others(node: &Identity) -> Vec<(Voter, Probed)> {
     let servers = node
         .bootstrap_servers
         .iter()
@@ -212,9 +237,5 @@ fn ask(node: &Identity) -> Vec<(NodeId, Probe)> {
     };
     let connector = Connector::of(node, ANSWER_TIMEOUT);
     let probes = probe::all(&others, Some(&formatted.cluster_id), &connector);
-    let answers = others
-        .iter()
-        .zip(probes)
-        .filter_map(|(it, probed)| Some((it.id, probed.ok()?)));
-    answers.filter(|(_, it)| !it.is_foreign).collect()
+    others.into_iter().zip(probes).collect()
 }

@@ -155,8 +155,9 @@ impl StoredNode {
         match stored.filter(|it| *it != id) {
             None => Ok(()),
             Some(stored) => Err(LogError::Refused(format!(
-                "{} has the data of node {stored}, but the file has node.id={id}. A node with both roles cannot change its id. \
-                 If this is a copy for a new node, empty its directories, and format them",
+                "The metadata in {} is that of node {stored}, but the file has node.id={id}. A node with both roles cannot \
+                 change its id. If you have copied only the metadata log, remove it: the leader supplies it. If you have \
+                 copied a whole disk for a new node, empty that disk, and format it",
                 self.dir.display()
             ))),
         }
@@ -193,7 +194,8 @@ fn refuse_note_elsewhere(dir: &Path, log_dirs: &[PathBuf]) -> Result<(), LogErro
     let (other, dir) = (shell_word(other.display()), shell_word(dir.display()));
     Err(LogError::Refused(format!(
         "Found unexpected metadata location in data directory {other} (the configured metadata directory is {dir}). Either \
-         set metadata.log.dir={other}, or move the metadata: mv {other}/{} {other}/__cluster_metadata-* {dir}",
+         set metadata.log.dir={other}, or move the metadata, and then format with --ignore-formatted:\n\
+         mkdir -p {dir} && mv {other}/{} {other}/__cluster_metadata-* {dir}",
         adopted::NOTE
     )))
 }

@@ -34,7 +34,7 @@ enum Step {
     /// Adds a node with these roles and a copy of the file.
     Add(&'static str),
     WipeDisk,
-    /// All nodes crash, and the one with the empty disk is the first to start.
+    /// The others crash while the node is down. It is the first to start.
     WipeDiskInOutage,
     DeleteMetaProperties,
     EditClusterId,
@@ -213,12 +213,12 @@ fn take(twin: &mut Twin, step: Step, host: Host, is_dynamic: bool) {
         Step::Add(roles) => add(twin, host, SPARES[0], roles),
         Step::WipeDisk => reformat(twin, host, &format!("rm -r {DATA}")),
         Step::WipeDiskInOutage => {
-            let mut hosts = twin.hosts();
-            twin.kill_all(&hosts);
+            twin.stop(host);
+            let others = twin.hosts();
+            twin.kill_all(&others);
             twin.run(host, &format!("rm -r {DATA}"));
             twin.format_again(host, "3.9");
-            hosts.sort_by_key(|it| *it != host);
-            twin.start_all(&hosts);
+            twin.start_all(&[vec![host], others].concat());
             twin.make_voter(host);
         }
         Step::DeleteMetaProperties => reformat(twin, host, &format!("rm {DATA}/meta.properties")),

@@ -142,7 +142,7 @@ fn a_copy_of_the_directory_does_not_run_as_its_original() {
     fs::remove_file(site.home().join("data/meta.properties")).expect("deletes");
     let (is_done, said) = site.format_with(&["-t", CLUSTER_ID]);
     assert!(
-        !is_done && said.contains(&format!("has the data of node {}", site.id)),
+        !is_done && said.contains(&format!("is that of node {}", site.id)),
         "{said}"
     );
 }

@@ -173,17 +173,11 @@ fn java_gets_no_node_whose_file_has_lost_sight_of_its_log() {
     )
     .expect("writes");
     let said = site.ends(START, Some(1), "Found unexpected metadata location");
-    let (_, advice) = said.split_once("move the metadata: ").expect("a command");
+    let advice = said
+        .lines()
+        .find_map(|it| it[it.find("mkdir")?..].split(" (").next());
     let moved = new_command("sh")
-        .args([
-            "-c",
-            advice
-                .split([' ', '\n'])
-                .take(4)
-                .collect::<Vec<_>>()
-                .join(" ")
-                .as_str(),
-        ])
+        .args(["-c", advice.expect("a command")])
         .status_in_time();
     assert!(moved.expect("runs").success());
     site.runs(START, "broker.properties]", || ());
