@@ -129,8 +129,9 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         }
         beginning => beginning?,
     };
-    let stored = StoredNode::of(&identity)?;
-    if !is_formatted {
+    // As in Kafka, only the start reports metadata in an unexpected place.
+    let stored = StoredNode::of(&identity).ok();
+    if let Some(stored) = stored.as_ref().filter(|_| !is_formatted) {
         stored.check_id(identity.node_id)?;
     }
     let old_log = directory::summary(&identity.metadata_log_dir.join(directory::NAME));
@@ -138,9 +139,9 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         .and_then(|it| it.owner.filter(|_| it.has_records))
         .filter(|it| it.id == identity.node_id);
     // If only meta.properties is lost, the log has the voters.
-    let keeps_log = old_id.is_some()
-        || stored.adoption().is_some()
-        || stored.kind == NodeKind::Java && stored.has_records();
+    let has_log =
+        |it: StoredNode| it.adoption().is_some() || it.kind == NodeKind::Java && it.has_records();
+    let keeps_log = old_id.is_some() || stored.is_some_and(has_log);
     let first_voters = first_voters(&arguments, &identity)?.filter(|_| !keeps_log);
     let mut unformatted = unformatted(&arguments, &identity, keeps_log)?;
     if let Some(voters) = &first_voters
