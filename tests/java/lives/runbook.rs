@@ -14,7 +14,6 @@ use super::twin::{Host, SPARES, Shape, Twin, Way};
 use crate::{cluster::shared_turn, kafka, lesson::HOSTS, site::DATA};
 
 const LOCKED: &str = "Failed to acquire lock";
-const BOUND: &str = "Address already in use";
 const STEPS: usize = 10;
 const OTHER_CLUSTER: &str = "q1Sh-9_ISia_zwGINzRvyQ";
 
@@ -43,8 +42,7 @@ enum Step {
 }
 
 /// What Java's twin has seen, what ours may see instead, and the words of its row in the manual.
-const DIFFERENCES: [(&str, &str, &str); 4] = [
-    (BOUND, LOCKED, BOUND),
+const DIFFERENCES: [(&str, &str, &str); 3] = [
     ("exit 143", "exit 0", "exits with 143"),
     (
         "",
@@ -183,14 +181,16 @@ fn take(twin: &mut Twin, step: Step, host: Host, is_dynamic: bool) {
             twin.await_end(host);
             twin.start_all(&[host]);
         }
-        Step::StartTwice => twin.start_in_vain(host, &[LOCKED, BOUND]),
+        // Java's second process opens the metadata log before it fails. That can kill the first one.
+        Step::StartTwice if twin.way == Way::Java => {}
+        Step::StartTwice => {
+            twin.start_in_vain(host, LOCKED);
+            assert_eq!(mem::take(&mut twin.seen), ["exit 1", LOCKED]);
+        }
         Step::Mistype => for_a_while(twin, host, |twin| {
             twin.operator
                 .set(host, "num.io.threads", Some("many".to_owned()));
-            twin.start_in_vain(
-                host,
-                &["Invalid value many for configuration num.io.threads"],
-            );
+            twin.start_in_vain(host, "Invalid value many for configuration num.io.threads");
         }),
         Step::DropBrokerRole => for_a_while(twin, host, |twin| {
             set_roles(twin, host, "controller");
@@ -200,7 +200,7 @@ fn take(twin: &mut Twin, step: Step, host: Host, is_dynamic: bool) {
         }),
         Step::DropControllerRole if !is_dynamic => for_a_while(twin, host, |twin| {
             set_roles(twin, host, "broker");
-            twin.start_in_vain(host, &["must not be included in the set of voters"]);
+            twin.start_in_vain(host, "must not be included in the set of voters");
         }),
         Step::DropControllerRole => {
             add(twin, host, SPARES[1], "controller");

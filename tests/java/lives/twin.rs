@@ -278,16 +278,15 @@ impl Twin {
         self.start_all(&[host]);
     }
 
-    /// Starts a node that must refuse, and notes which of these reasons it gives.
-    pub fn start_in_vain(&mut self, host: Host, reasons: &[&str]) {
+    /// Starts a node that must refuse for this reason.
+    pub fn start_in_vain(&mut self, host: Host, reason: &str) {
         let mut service = self.spawn(host);
         let said = self
             .outcome(host, &mut service, None)
             .expect_err("a refusal");
         self.note_end(&mut service);
-        let reason = reasons.iter().find(|it| said.contains(*it));
-        let reason = reason.unwrap_or_else(|| panic!("{:?}: {said}", self.way));
-        self.seen.push((*reason).to_owned());
+        assert!(said.contains(reason), "{:?}: {said}", self.way);
+        self.seen.push(reason.to_owned());
     }
 
     pub fn signal(&self, host: Host, signal: &str) {
