@@ -65,13 +65,21 @@ pub fn fetch_request(
     }
 }
 
-/// Returns the voters in the log, if one of these controllers is the leader.
+/// Returns the voters in the log, if one of these controllers knows the leader.
 pub fn voters_in_log(servers: &[(String, u16)], connector: &Connector) -> Vec<Voter> {
-    let of_leader = |(host, port): &(String, u16)| {
-        let response = ask((host, *port), connector).ok()?;
-        Some(voters_of(&response)).filter(|voters| !voters.is_empty())
+    let of_leader = |address: (&str, u16)| {
+        let voters = voters_of(&ask(address, connector).ok()?);
+        (!voters.is_empty()).then_some(voters)
     };
-    servers.iter().find_map(of_leader).unwrap_or_default()
+    let through = |(host, port): &(String, u16)| {
+        let leader = leader((host, *port), connector)?;
+        of_leader((&leader.host, leader.port))
+    };
+    let mut each = servers.iter();
+    let direct = each.find_map(|(host, port)| of_leader((host, *port)));
+    direct
+        .or_else(|| servers.iter().find_map(through))
+        .unwrap_or_default()
 }
 
 /// Returns the voters in a response. There are none unless it comes from the leader.

@@ -108,3 +108,23 @@ fn a_voter_keeps_the_host_that_the_log_has() {
         answer.contains(" 503 ") && answer.contains("this controller is not a voter")
     });
 }
+
+/// The file of a broker may list only new controllers, while an old one still leads.
+#[test]
+fn status_finds_a_leader_that_the_file_does_not_list() {
+    let (dir, [first, second, third]) = (tempfile::tempdir().expect("a folder"), free_ports());
+    let [mut leader, mut observer, stopped] = [
+        (1, first, first, "--standalone"),
+        (2, second, first, "--no-initial-controllers"),
+        (3, third, second, "--no-initial-controllers"),
+    ]
+    .map(|(id, port, bootstrap_port, option)| {
+        let lines = format!("listeners=CONTROLLER://localhost:{port}\n");
+        Controller::format(dir.path(), id, bootstrap_port, &lines, option)
+    });
+    leader.start();
+    observer.start();
+    wait_until("the leader", || {
+        stopped.kraftd(&["status"]).1.contains("the leader is 1")
+    });
+}
