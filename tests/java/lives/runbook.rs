@@ -267,6 +267,7 @@ fn reformat(twin: &mut Twin, host: Host, line: &str) {
     twin.format_again(host, "3.9");
     twin.start_all(&[host]);
     twin.make_voter(host);
+    twin.restart_java_while_offline(host);
 }
 
 fn add(twin: &mut Twin, model: Host, host: Host, roles: &str) {

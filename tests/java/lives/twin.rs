@@ -6,6 +6,8 @@ use std::{
     fs,
     os::unix::process::ExitStatusExt,
     path::PathBuf,
+    thread,
+    time::{Duration, Instant},
 };
 
 use serde_json::Value;
@@ -378,6 +380,30 @@ impl Twin {
             wanted[0].len(),
             wanted[1].len()
         ));
+    }
+
+    /// If a broker reports its new directory id only after it is unfenced, Java's controller elects no leader for its
+    /// partitions. A further start helps.
+    pub fn restart_java_while_offline(&mut self, host: Host) {
+        const PATIENCE: Duration = Duration::from_secs(10);
+        let (began, mut started) = (Instant::now(), Instant::now());
+        while self.way == Way::Java
+            && !self
+                .status()
+                .is_ok_and(|it| it["metadata"]["counts"]["offline"] == 0)
+        {
+            assert!(
+                began.elapsed() < TIMEOUT,
+                "partitions stay offline under Java"
+            );
+            if started.elapsed() > PATIENCE {
+                self.stop(host);
+                self.seen.pop();
+                self.start_all(&[host]);
+                started = Instant::now();
+            }
+            thread::sleep(PATIENCE / 50);
+        }
     }
 
     pub fn check_messages(&mut self) {
