@@ -10,7 +10,7 @@ use rand::{
 use rand_chacha::ChaCha8Rng;
 use testing::{repository, seeds};
 
-use super::twin::{Host, SPARES, Shape, Twin, Way};
+use super::twin::{Host, NO_ENDPOINTS, SPARES, Shape, Twin, Way};
 use crate::{cluster::shared_turn, kafka, lesson::HOSTS, site::DATA};
 
 const LOCKED: &str = "Failed to acquire lock";
@@ -42,7 +42,7 @@ enum Step {
 }
 
 /// What Java's twin has seen, what ours may see instead, and the words of its row in the manual.
-const DIFFERENCES: [(&str, &str, &str); 3] = [
+const DIFFERENCES: [(&str, &str, &str); 4] = [
     ("exit 143", "exit 0", "exits with 143"),
     (
         "",
@@ -50,6 +50,7 @@ const DIFFERENCES: [(&str, &str, &str); 3] = [
         "needs the ids of the controllers",
     ),
     ("voter added by hand", "", "needs no `add-controller`"),
+    (NO_ENDPOINTS, "", NO_ENDPOINTS),
 ];
 
 #[test]

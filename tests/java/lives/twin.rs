@@ -25,6 +25,8 @@ pub type Host = &'static str;
 
 pub const SPARES: [Host; 2] = ["hadoop105", "hadoop106"];
 pub const KAFKA: &str = "/opt/module/kafka";
+/// Java's node crashes with these words if it knows no voters yet, and an answer names a leader without its address.
+pub const NO_ENDPOINTS: &str = "Unknown leader endpoints";
 const QUORUM_TOOL: &str = "kafka-run-class.sh org.apache.kafka.tools.MetadataQuorumCommand";
 
 /// How kraftd has come to the cluster.
@@ -235,13 +237,19 @@ impl Twin {
     pub fn start_all(&mut self, hosts: &[Host]) {
         let services = Vec::from_iter(hosts.iter().map(|host| self.spawn(host)));
         for (host, mut service) in hosts.iter().zip(services) {
-            let outcome = self.outcome(host, &mut service, None);
-            assert!(
-                outcome.is_ok(),
-                "{host} ({:?}) does not start: {}",
-                self.way,
-                tail(&service.output)
-            );
+            let began = Instant::now();
+            while let Err(said) = self.outcome(host, &mut service, None) {
+                assert!(
+                    self.way == Way::Java
+                        && said.contains(NO_ENDPOINTS)
+                        && began.elapsed() < TIMEOUT,
+                    "{host} ({:?}) does not start: {}",
+                    self.way,
+                    tail(&service.output)
+                );
+                self.seen.push(NO_ENDPOINTS.to_owned());
+                service = self.spawn(host);
+            }
             self.services.insert(host, service);
         }
     }
