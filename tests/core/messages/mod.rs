@@ -3,5 +3,6 @@
 mod bank;
 mod brokers;
 mod histories;
+mod regressions;
 
 use testing::{metadata_text, metadata_world, script};
