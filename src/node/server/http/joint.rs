@@ -3,9 +3,8 @@
 
 use std::{
     collections::HashSet,
-    convert::Infallible,
     io,
-    net::{Ipv4Addr, SocketAddr, TcpListener as StdTcpListener},
+    net::{Ipv4Addr, SocketAddr, TcpListener},
     sync::Arc,
     time::Duration,
 };
@@ -14,18 +13,12 @@ use http_body_util::Full;
 use hyper::{
     Request, Response, StatusCode,
     body::{Bytes, Incoming},
-    service::service_fn,
 };
-use hyper_util::rt::TokioIo;
 use socket2::{Domain, Socket, Type};
-use tokio::{
-    net::TcpListener,
-    sync::Semaphore,
-    time::{sleep, timeout},
-};
-use tracing::{info, warn};
+use tokio::{sync::Semaphore, time::timeout};
+use tracing::info;
 
-use super::{ACCEPT_BACKOFF, BindError, MAX_CONNECTIONS, METRICS, TEXT, http_server, response};
+use super::{BindError, MAX_CONNECTIONS, METRICS, TEXT, accept, response};
 use crate::{
     config::{
         HttpListener,
@@ -43,7 +36,7 @@ const MAX_METRICS_BYTES: usize = 256 << 20;
 const MAX_SCRAPES: usize = 2;
 
 pub struct JointPort {
-    listeners: Vec<StdTcpListener>,
+    listeners: Vec<TcpListener>,
     sources: Arc<Sources>,
 }
 
@@ -105,37 +98,16 @@ impl JointPort {
     pub fn serve(self) {
         let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         for listener in self.listeners {
-            match TcpListener::from_std(listener) {
-                Ok(it) => drop(tokio::spawn(accept(
-                    it,
-                    slots.clone(),
-                    self.sources.clone(),
-                ))),
-                Err(error) => warn!("cannot serve metrics: {error}"),
+            if let Ok(address) = listener.local_addr() {
+                info!("serving the metrics of controller and broker at http://{address}/metrics");
             }
+            let sources = self.sources.clone();
+            let answer = move |request| {
+                let sources = sources.clone();
+                async move { sources.answer(request).await }
+            };
+            tokio::spawn(accept(listener, slots.clone(), SCRAPE_TIMEOUT, answer));
         }
-    }
-}
-
-async fn accept(listener: TcpListener, slots: Arc<Semaphore>, sources: Arc<Sources>) {
-    if let Ok(address) = listener.local_addr() {
-        info!("serving the metrics of controller and broker at http://{address}/metrics");
-    }
-    loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            sleep(ACCEPT_BACKOFF).await;
-            continue;
-        };
-        let Ok(slot) = slots.clone().try_acquire_owned() else {
-            continue;
-        };
-        let sources = sources.clone();
-        tokio::spawn(async move {
-            let answer = async |request| Ok::<_, Infallible>(sources.answer(request).await);
-            let served = http_server().serve_connection(TokioIo::new(stream), service_fn(answer));
-            let _ended = timeout(SCRAPE_TIMEOUT, served).await;
-            drop(slot);
-        });
     }
 }
 

@@ -22,7 +22,7 @@ use hyper::{
 use hyper_util::rt::{TokioIo, TokioTimer};
 use thiserror::Error;
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::TcpListener,
     sync::Semaphore,
     time::{sleep, timeout},
 };
@@ -111,37 +111,52 @@ pub async fn serve(
     let site = Arc::new(Site { source, reports });
     let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     for (listener, offer) in listeners {
-        match TcpListener::from_std(listener) {
-            Ok(listener) => {
-                let (site, slots) = (site.clone(), slots.clone());
-                tokio::spawn(accept(listener, offer, slots, site));
+        let site = site.clone();
+        let answer = move |request| {
+            let site = site.clone();
+            async move { answer(&request, offer, &site).await }
+        };
+        if let Ok(address) = listener.local_addr() {
+            match offer {
+                Offer::Everything => {
+                    info!("serving the status page, metrics and health checks at http://{address}/")
+                }
+                Offer::Metrics => {
+                    info!("serving metrics in place of the exporter at http://{address}/metrics")
+                }
             }
-            Err(error) => warn!("cannot serve HTTP: {error}"),
         }
+        tokio::spawn(accept(listener, slots.clone(), CONNECTION_TIMEOUT, answer));
     }
 }
 
-async fn accept(listener: TcpListener, offer: Offer, slots: Arc<Semaphore>, site: Arc<Site>) {
-    if let Ok(address) = listener.local_addr() {
-        match offer {
-            Offer::Everything => {
-                info!("serving the status page, metrics and health checks at http://{address}/")
-            }
-            Offer::Metrics => {
-                info!("serving metrics in place of the exporter at http://{address}/metrics")
-            }
-        }
-    }
+/// Answers the request of each connection. A connection takes one of the `slots`, for the time `limit` at most.
+async fn accept<Answer>(
+    listener: StdTcpListener,
+    slots: Arc<Semaphore>,
+    limit: Duration,
+    answer: impl Fn(Request<Incoming>) -> Answer + Clone + Send + 'static,
+) where
+    Answer: Future<Output = Response<Full<Bytes>>> + Send + 'static,
+{
+    let listener = match TcpListener::from_std(listener) {
+        Ok(listener) => listener,
+        Err(error) => return warn!("cannot serve HTTP: {error}"),
+    };
     loop {
         match listener.accept().await {
             Ok((stream, _)) => {
                 let Ok(slot) = slots.clone().try_acquire_owned() else {
                     continue;
                 };
-                let site = site.clone();
+                let answer = answer.clone();
+                let service = service_fn(move |request| {
+                    let response = answer(request);
+                    async { Ok::<_, Infallible>(response.await) }
+                });
+                let connection = http_server().serve_connection(TokioIo::new(stream), service);
                 tokio::spawn(async move {
-                    let served =
-                        timeout(CONNECTION_TIMEOUT, serve_connection(stream, offer, site)).await;
+                    let served = timeout(limit, connection).await;
                     debug!("HTTP connection ended: {served:?}");
                     drop(slot);
                 });
@@ -153,16 +168,6 @@ async fn accept(listener: TcpListener, offer: Offer, slots: Arc<Semaphore>, site
             }
         }
     }
-}
-
-async fn serve_connection(stream: TcpStream, offer: Offer, site: Arc<Site>) -> hyper::Result<()> {
-    let answer = |request: Request<Incoming>| {
-        let site = site.clone();
-        async move { Ok::<_, Infallible>(answer(&request, offer, &site).await) }
-    };
-    http_server()
-        .serve_connection(TokioIo::new(stream), service_fn(answer))
-        .await
 }
 
 fn http_server() -> http1::Builder {
