@@ -133,11 +133,7 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
         ..Default::default()
     };
     Claim::put(Some(&empty), &mut find_leader);
-    let versions = ApiVersionsRequest {
-        client_software_name: "kraftd".to_owned(),
-        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-        ..Default::default()
-    };
+    let versions = ApiVersionsRequest::of_kraftd();
     let requests: [(Request, i16); 4] = [
         (find_leader, FETCH_VERSION),
         (quorum::describe_request().into(), quorum::VERSION),

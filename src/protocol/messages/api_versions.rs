@@ -41,3 +41,14 @@ message! {
         min_version_level: i16 => since(3),
     }
 }
+
+impl ApiVersionsRequest {
+    /// Returns the request with which kraftd introduces itself.
+    pub fn of_kraftd() -> ApiVersionsRequest {
+        ApiVersionsRequest {
+            client_software_name: "kraftd".to_owned(),
+            client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+            ..Default::default()
+        }
+    }
+}

@@ -97,11 +97,7 @@ impl Raft {
             kraft_versions: None,
         };
         self.begin_change(now, asker, Some(joining));
-        let question = ApiVersionsRequest {
-            client_software_name: "kraftd".to_owned(),
-            client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-            ..Default::default()
-        };
+        let question = ApiVersionsRequest::of_kraftd();
         self.send(key.id, Purpose::AskVersions, question);
         Ok(())
     }

@@ -156,11 +156,7 @@ fn old_release(answer: &ApiVersionsResponse) -> Option<String> {
 }
 
 fn api_versions(address: (&str, u16), connector: &Connector) -> Option<ApiVersionsResponse> {
-    let request = ApiVersionsRequest {
-        client_software_name: "kraftd".to_owned(),
-        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
-        ..Default::default()
-    };
+    let request = ApiVersionsRequest::of_kraftd();
     connector.ask(address, request, API_VERSIONS_VERSION).ok()
 }
 

@@ -73,11 +73,7 @@ impl Connection {
             traffic: context.traffic.clone(),
             reauthenticate_at: None,
         };
-        let hello = Request::from(ApiVersionsRequest {
-            client_software_name: "kraftd".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-            ..Default::default()
-        });
+        let hello = Request::from(ApiVersionsRequest::of_kraftd());
         let answer = connection.call(&hello, API_VERSIONS_VERSION, client_id);
         match answer.await? {
             Response::ApiVersions(versions) if versions.error_code == ErrorCode::NONE => {
