@@ -45,9 +45,9 @@ pub struct Arguments {
 }
 
 pub fn run(arguments: Arguments) -> Outcome {
-    if let Ok(broker) = Identity::load_available(&arguments.file, &arguments.overrides)
-        && arguments.undo
+    if arguments.undo
         && !arguments.json
+        && let Ok(broker) = Identity::load_available(&arguments.file, &arguments.overrides)
         && !broker.is_controller
         && let Some(adoption) = StoredNode::of(&broker)?.adoption()
     {

@@ -47,21 +47,21 @@ export KAFKA_HOME
 
 /// Kafka's commands. For each: its name, our script, and the lines that are added at the top of the script in a
 /// Kafka installation.
-const COMMANDS: &[(&str, &str, &str)] = &[
+const COMMANDS: &[(&str, &str, &[&str])] = &[
     (
         "kafka-server-start",
         include_str!("../../bin/kafka-server-start.sh"),
-        START_THROUGH_KAFKA,
+        &[BROKERS_TO_KAFKA, START_THROUGH_KAFKA],
     ),
     (
         "kafka-server-stop",
         include_str!("../../bin/kafka-server-stop.sh"),
-        STOP_BROKERS_TOO,
+        &[STOP_BROKERS_TOO],
     ),
     (
         "kafka-storage",
         include_str!("../../bin/kafka-storage.sh"),
-        BROKERS_TO_KAFKA,
+        &[BROKERS_TO_KAFKA],
     ),
 ];
 
@@ -75,14 +75,9 @@ kraftd) ;;
 esac
 "#;
 
-const START_THROUGH_KAFKA: &str = r#"# Kafka's original script starts all nodes, so options for Java belong there. For a controller, kraftd runs
-# it with its launcher in place of Java.
-bin=$(dirname "$(readlink -f "$0")")
-case $("$bin/kraftd.sh" serves COMMAND -- "$@") in
-kafka) exec "$bin/ORIGINAL" "$@" ;;
-kraftd) export KRAFTD_START_SCRIPT="$bin/ORIGINAL" ;;
-*) exit 1 ;;
-esac
+const START_THROUGH_KAFKA: &str = r#"# That script starts controllers, too, so options for Java belong there. kraftd runs it with its launcher
+# in place of Java.
+export KRAFTD_START_SCRIPT="$bin/ORIGINAL"
 "#;
 
 /// Kafka's stop script does not know kraftd: it would stop the broker of a node with both roles without its
@@ -200,7 +195,7 @@ fn scripts(bin: &Path) -> Outcome<Vec<Script>> {
             )
         })?;
         let original = kept(Path::new(original.file_name().unwrap_or_default()));
-        let first = first.replace("COMMAND", command);
+        let first = first.concat().replace("COMMAND", command);
         let first = first.replace("ORIGINAL", &original.display().to_string());
         for path in paths {
             scripts.push(Script::new(path, text, &first)?);

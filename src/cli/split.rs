@@ -13,9 +13,9 @@ use kraftd::{
     files,
     log::{kafka, meta_properties},
     supervisor::{
-        combined::of_java,
         layout::Layout,
         role_files::{RoleFile, RoleFiles, join},
+        stored_node::of_java,
     },
     words::shell_word,
 };

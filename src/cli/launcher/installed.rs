@@ -8,7 +8,7 @@ use std::{
 };
 
 use kraftd::{
-    config::{Environment, JavaCommand},
+    config::{Environment, JavaCommand, RealJava},
     failure::Outcome,
     machine::ServerArguments,
 };
@@ -19,9 +19,6 @@ use super::{exec, node::Node};
 pub const SCRIPT: &str = "KRAFTD_START_SCRIPT";
 /// The launcher's folder in an installation.
 pub const FOLDER: &str = "libexec/launcher";
-
-const JAVA_HOME: &str = "JAVA_HOME";
-const REAL_HOME: &str = "KRAFTD_JAVA_HOME";
 
 /// Returns Kafka's original start script, if an installed script has started this process.
 pub fn script() -> Option<PathBuf> {
@@ -44,15 +41,6 @@ pub fn start_through_kafka(arguments: &ServerArguments, file: &Path) -> Outcome 
     command.arg(file);
     command.args(arguments.overrides.iter().flat_map(|it| ["--override", it]));
     command.args(arguments.check.then_some("--check"));
-    let home =
-        env::var_os(JAVA_HOME).filter(|it| !it.is_empty() && !Path::new(it).ends_with("launcher"));
-    command.envs(env::var_os(REAL_HOME).or(home).map(|it| (REAL_HOME, it)));
-    // Without JAVA_HOME, a script takes the first java in PATH.
-    let mut path = launcher.join("bin").into_os_string();
-    path.extend([
-        ":".into(),
-        env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into()),
-    ]);
-    command.env(JAVA_HOME, launcher).env("PATH", path);
+    RealJava::replace_in(&mut command, &launcher);
     Err(exec(command))
 }

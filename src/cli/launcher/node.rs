@@ -76,6 +76,7 @@ impl Node {
         })
     }
 
+    /// Reads the directories each time, because a predecessor and the launcher's own steps change them.
     pub fn stored(&self) -> Result<StoredNode, LogError> {
         StoredNode::read(self.is_broker, &self.dir, &self.log_dirs)
     }
@@ -257,7 +258,7 @@ impl Node {
         let setup = self.setup()?;
         match &setup {
             _ if self.is_kraftds() || self.follows_others(Others::await_answer) => self.announce(),
-            Setup::Controller(config) if !self.needs_adoption()? => {
+            Setup::Controller(config) if !self.stored()?.needs_supervisor() => {
                 self.check_controller(config)?;
                 self.announce();
                 if !self.has_java_log() {
@@ -284,18 +285,13 @@ impl Node {
                 .map(|()| Vec::new())?);
         };
         let mut remarks = Vec::from_iter(config.warnings.iter().map(ToString::to_string));
-        match self.needs_adoption()? {
+        match self.stored()?.needs_supervisor() {
             true => {
                 remarks.extend(at_start::rehearse(&self.file, &self.overrides)?.map(str::to_owned))
             }
             false => self.check_controller(&config)?,
         }
         Ok(remarks)
-    }
-
-    /// An adoption that has begun must finish, even if the node has given up the broker role since.
-    fn needs_adoption(&self) -> Outcome<bool> {
-        Ok(self.is_broker || self.stored()?.adoption().is_some())
     }
 
     pub fn serve(&self, setup: Setup, startup: Startup) -> Outcome {

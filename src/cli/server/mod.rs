@@ -101,6 +101,9 @@ pub fn run(arguments: &ServerArguments) -> Outcome {
     };
     logging.start(arguments.half_of.is_some() || identity.is_broker)?;
     unknown.for_each(|it| warn!("{it}"));
+    if arguments.half_of.is_none() {
+        predecessor::wait_for_end(&StoredNode::of(identity)?);
+    }
     serve(arguments, file, setup, startup)
 }
 
@@ -122,7 +125,7 @@ pub fn check(arguments: &ServerArguments, file: &Path, setup: &Setup) -> Outcome
         return Ok(());
     }
     match setup {
-        Setup::Controller(config) if !needs_supervisor(identity, &stored) => {
+        Setup::Controller(config) if !stored.needs_supervisor() => {
             other_voters::refuse_founding(&stored, identity, None, false)?;
             Ok(server::check(config)?)
         }
@@ -130,7 +133,7 @@ pub fn check(arguments: &ServerArguments, file: &Path, setup: &Setup) -> Outcome
     }
 }
 
-/// Runs the node until it is told to stop. The logging must have started.
+/// Runs the node until it is told to stop. The logging must have started, and a predecessor must have had time to end.
 pub fn serve(arguments: &ServerArguments, file: &Path, setup: Setup, startup: Startup) -> Outcome {
     let setup = match setup {
         Setup::Controller(config) if arguments.half_of.is_some() => {
@@ -140,9 +143,8 @@ pub fn serve(arguments: &ServerArguments, file: &Path, setup: Setup, startup: St
     };
     let identity = setup.identity();
     let stored = StoredNode::of(identity)?;
-    predecessor::wait_for_end(&stored);
     match setup {
-        Setup::Controller(config) if !needs_supervisor(identity, &stored) => {
+        Setup::Controller(config) if !stored.needs_supervisor() => {
             other_voters::refuse_founding(&stored, &config.identity, None, true)?;
             run_controller(arguments, file, *config, startup)
         }
@@ -158,11 +160,6 @@ pub fn serve(arguments: &ServerArguments, file: &Path, setup: Setup, startup: St
             exit_with(combined::run(&start, startup)?)
         }
     }
-}
-
-/// A controller can run from the file itself only if it has the id and the directory of that file.
-fn needs_supervisor(identity: &Identity, stored: &StoredNode) -> bool {
-    identity.is_broker || stored.adoption().is_some()
 }
 
 /// kraftd corrects the ids of the voters only for an adopted node.

@@ -120,6 +120,7 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         version,
         is_named,
         reason,
+        first_voters,
         records,
     } = match Beginning::of(&arguments, &identity) {
         // Some scripts format before each start, and name the release of their Kafka, which may be later than ours.
@@ -142,7 +143,7 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     let has_log =
         |it: StoredNode| it.adoption().is_some() || it.kind == NodeKind::Java && it.has_records();
     let keeps_log = old_id.is_some() || stored.is_some_and(has_log);
-    let first_voters = first_voters(&arguments, &identity)?.filter(|_| !keeps_log);
+    let first_voters = first_voters.filter(|_| !keeps_log);
     let mut unformatted = unformatted(&arguments, &identity, keeps_log)?;
     if let Some(voters) = &first_voters
         && unformatted.contains(&identity.metadata_log_dir)
@@ -216,6 +217,7 @@ struct Beginning {
     is_named: bool,
     /// Says which installation of Kafka has decided on it.
     reason: Option<String>,
+    first_voters: Option<FirstVoters>,
     records: Vec<MetadataRecord>,
 }
 
@@ -231,7 +233,7 @@ impl Beginning {
         let asked = arguments.feature.iter().map(|text| parse_feature(text));
         let asked = asked.collect::<Outcome<BTreeMap<&str, i16>>>()?;
         // Kafka reports a mistake in these options before one in the features.
-        first_voters(arguments, identity)?;
+        let first_voters = first_voters(arguments, identity)?;
         let named = named_version(release, &asked, unstable)?;
         let kafka = JavaKafka::nearby().filter(|_| named.is_none());
         let of_kafka = kafka.as_ref().and_then(JavaKafka::metadata_version);
@@ -248,6 +250,7 @@ impl Beginning {
             version,
             is_named: named.is_some(),
             reason,
+            first_voters,
             records,
         })
     }

@@ -139,6 +139,18 @@ impl RealJava {
         Ok(RealJava { program, home })
     }
 
+    /// Makes a script call the launcher in this folder in place of Java. The launcher still finds the real one.
+    pub fn replace_in(script: &mut Command, launcher: &Path) {
+        let home = env::var_os(JAVA_HOME)
+            .filter(|it| !it.is_empty() && !Path::new(it).ends_with("launcher"));
+        script.envs(env::var_os(REAL_HOME).or(home).map(|it| (REAL_HOME, it)));
+        // Without JAVA_HOME, a script takes the first java in PATH.
+        let mut path = launcher.join("bin").into_os_string();
+        path.push(":");
+        path.push(env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into()));
+        script.env(JAVA_HOME, launcher).env("PATH", path);
+    }
+
     /// The program may be a script that runs `$JAVA_HOME/bin/java`, so that variable must not lead back to the
     /// launcher.
     pub fn command(&self, words: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {

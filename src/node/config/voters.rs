@@ -33,6 +33,14 @@ impl Voter {
     pub fn address(&self) -> String {
         host_port(&self.host, self.port)
     }
+
+    /// Returns the voter under the id that an adoption with this offset gives it.
+    pub fn raised(&self, offset: i32) -> Voter {
+        Voter {
+            id: NodeId(self.id.0.saturating_add(offset)),
+            ..self.clone()
+        }
+    }
 }
 
 /// Parses `id@host:port,...`.

@@ -17,11 +17,7 @@ pub fn lines_for_adopted_voters(
     offset: i32,
     controller: Option<NodeId>,
 ) -> String {
-    let raised = |id: NodeId| NodeId(id.0.saturating_add(offset));
-    let voters = joined(voters.iter().map(|voter| Voter {
-        id: raised(voter.id),
-        ..voter.clone()
-    }));
+    let voters = joined(voters.iter().map(|it| it.raised(offset)));
     match controller {
         None => {
             format!("Set this line, and restart the broker:\ncontroller.quorum.voters={voters}")
@@ -29,7 +25,7 @@ pub fn lines_for_adopted_voters(
         Some(id) => format!(
             "Set these lines, format an empty directory, and restart the controller:\nnode.id={}\n\
              controller.quorum.voters={voters}",
-            raised(id)
+            id.0.saturating_add(offset)
         ),
     }
 }

@@ -35,10 +35,7 @@ pub fn check(node: &Identity, adoption: Adoption) -> Outcome {
 /// [`check`] must have passed.
 pub fn give_back(node: &Identity, adoption: Adoption) -> Outcome {
     let dir = &node.metadata_log_dir;
-    let mut servers = running_servers::all()
-        .into_iter()
-        .filter_map(|it| it.server);
-    if servers.any(|it| it.uses(dir)) {
+    if running_servers::using(dir).next().is_some() {
         return fail!(
             "Node {} is running. Nothing was changed. Stop it, and wait until it has exited.",
             node.node_id

@@ -326,12 +326,8 @@ impl<'a> Node<'a> {
     /// Returns a manual step if the running node was started with settings that this command lacks, and so might the
     /// next start.
     pub fn step_for_start(&self) -> Option<String> {
-        let mut servers = running_servers::all()
-            .into_iter()
-            .filter_map(|it| it.server);
-        let server = servers.find(|server| {
-            server.kind == Kind::Java && !self.task.undo && server.uses(self.dir())
-        })?;
+        let server = running_servers::using(self.dir())
+            .find(|it| it.kind == Kind::Java && !self.task.undo)?;
         let (own, theirs) = (
             Environment::of_process(),
             Environment::of(server.pid.as_raw_nonzero().get()),
@@ -362,10 +358,7 @@ impl<'a> Node<'a> {
         {
             return true;
         }
-        let mut servers = running_servers::all()
-            .into_iter()
-            .filter_map(|it| it.server);
-        servers.any(|server| server.uses(self.dir()))
+        running_servers::using(self.dir()).next().is_some()
     }
 
     /// Fails if the node runs.

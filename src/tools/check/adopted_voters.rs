@@ -2,7 +2,7 @@
 //! old ids, but those of other brokers need the new ones.
 
 use super::{Findings, Node, cluster_rules::sorted};
-use crate::{config::Voter, protocol::NodeId, words::joined};
+use crate::{config::Voter, words::joined};
 
 /// Checks the ids in the files of brokers. It then replaces them by the old ids, so that other rules can compare the
 /// files.
@@ -45,9 +45,5 @@ fn offset(old: &[Voter], new: &[Voter]) -> Option<i32> {
 }
 
 fn raised(voters: &[Voter], offset: i32) -> Vec<Voter> {
-    let raise = |voter: &Voter| Voter {
-        id: NodeId(voter.id.0.saturating_add(offset)),
-        ..voter.clone()
-    };
-    voters.iter().map(raise).collect()
+    voters.iter().map(|it| it.raised(offset)).collect()
 }

@@ -132,8 +132,5 @@ fn is_locked(dir: &Path) -> bool {
 
 /// Java unlocks the directory before its controller has stopped.
 fn is_used_by_java(dir: &Path) -> bool {
-    let mut servers = running_servers::all()
-        .into_iter()
-        .filter_map(|it| it.server);
-    servers.any(|it| it.kind == Kind::Java && it.uses(dir))
+    running_servers::using(dir).any(|it| it.kind == Kind::Java)
 }

@@ -74,6 +74,12 @@ pub fn all() -> Vec<Process> {
     procfs::pids().filter_map(process).collect()
 }
 
+/// Returns the other servers that have files open in this directory, or in its metadata log.
+pub(crate) fn using(dir: &Path) -> impl Iterator<Item = Server> {
+    let servers = all().into_iter().filter_map(|it| it.server);
+    servers.filter(move |it| it.uses(dir))
+}
+
 /// Returns the process with this id, if it exists.
 pub fn process(pid: Pid) -> Option<Process> {
     let Stat {
@@ -254,7 +260,7 @@ impl Server {
     }
 
     /// Returns the id of the node whose log directory the process has locked. The supervisor of a node with both roles
-    /// locks the directory itself (`supervisor/combined.rs`), other servers a file in it.
+    /// locks the directory itself (`supervisor/combined`), other servers a file in it.
     fn id_in_locked_directory(&self) -> Option<NodeId> {
         let open = fs::read_dir(format!("/proc/{}/fd", self.pid.as_raw_nonzero())).ok()?;
         let files = open

@@ -9,7 +9,7 @@ use crate::{
     machine::advice_for_owner,
     protocol::{NodeId, ReplicaKey, Uuid},
     raft::needed_logs,
-    supervisor::combined,
+    supervisor::stored_node,
     words::listed,
 };
 
@@ -139,7 +139,7 @@ impl<'a> Situation<'a> {
     /// Neither kraftd nor Java could start again on such a directory.
     fn broker_of_java(&self) -> Option<String> {
         let mut dirs = self.identity.all_dirs().into_iter();
-        let partition = dirs.find_map(|dir| combined::partition_of_java(&dir))?;
+        let partition = dirs.find_map(|dir| stored_node::partition_of_java(&dir))?;
         Some(format!(
             "{} belongs to a Java broker that runs in one process with this controller. Run this command for another \
              controller, and specify {} as a copy",

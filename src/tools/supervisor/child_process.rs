@@ -147,16 +147,21 @@ fn with_wrapper(command: &Command, options: &[&str]) -> Command {
     tethered.arg0("kraftd").arg("tethered").args(options);
     tethered.args([&process::id().to_string(), "--"]);
     tethered.arg(command.get_program()).args(command.get_args());
-    for (name, value) in command.get_envs() {
+    copy_environment(command, &mut tethered);
+    tethered
+}
+
+/// Gives a command the variables and the working directory that were set for another one.
+pub(super) fn copy_environment(from: &Command, to: &mut Command) {
+    for (name, value) in from.get_envs() {
         match value {
-            Some(value) => tethered.env(name, value),
-            None => tethered.env_remove(name),
+            Some(value) => to.env(name, value),
+            None => to.env_remove(name),
         };
     }
-    if let Some(dir) = command.get_current_dir() {
-        tethered.current_dir(dir);
+    if let Some(dir) = from.get_current_dir() {
+        to.current_dir(dir);
     }
-    tethered
 }
 
 /// Implements `kraftd tethered`: runs the command, and [ends like it](end_like) when all processes below this one have

@@ -8,6 +8,7 @@ use std::{
     process::Command,
 };
 
+use super::child_process::copy_environment;
 use crate::{
     config::{CONTAINER_SWITCH, Environment, JavaCommand, NoJava, RealJava, SERVER_CLASS},
     files,
@@ -250,12 +251,7 @@ pub(super) fn with_option(command: &Command, old: &str, new: &str) -> Command {
     let mut changed = Command::new(command.get_program());
     changed.args(command.get_args().map(replaced));
     changed.envs(env::vars_os().map(|(name, value)| (name, replaced(&value))));
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => changed.env(name, value),
-            None => changed.env_remove(name),
-        };
-    }
+    copy_environment(command, &mut changed);
     changed
 }
 

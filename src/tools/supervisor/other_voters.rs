@@ -81,8 +81,13 @@ impl Others {
             return Others::Adopted { id_offset };
         }
         // A node that has lost its disk must get its broker back, whatever the others are.
+        let state = (listed.is_empty() && has_leader(answers))
+            .then(|| metadata(node))
+            .flatten();
         let had_broker = |id: i32| {
-            listed.is_empty() && has_leader(answers) && knows_broker(node, NodeId(id)) == Some(true)
+            state
+                .as_ref()
+                .is_some_and(|it| knows_broker(it, NodeId(id)))
         };
         if had_broker(node.node_id.0) {
             return Others::Adopted { id_offset: None };
@@ -153,7 +158,7 @@ pub fn refuse_founding(
         _ if !can_fill => {
             "the other voters cannot supply one. A start would found an empty cluster".to_owned()
         }
-        Some(id) if knows_broker(controller, id) == Some(false) => {
+        Some(id) if metadata(controller).is_some_and(|it| !knows_broker(&it, id)) => {
             format!(
                 "the running quorum does not know broker {id}. The other voters may have founded an empty cluster"
             )
@@ -167,11 +172,11 @@ pub fn refuse_founding(
     )))
 }
 
-/// Returns whether the leader's metadata has a broker or a replica with this id, or `None` if it cannot be read.
-fn knows_broker(controller: &Identity, id: NodeId) -> Option<bool> {
-    metadata(controller).map(|it| it.brokers.contains(id) || it.topics.has_replica_on(id))
+fn knows_broker(state: &State, id: NodeId) -> bool {
+    state.brokers.contains(id) || state.topics.has_replica_on(id)
 }
 
+/// Returns the leader's metadata, or `None` if it cannot be read.
 pub(super) fn metadata(controller: &Identity) -> Option<State> {
     let target = Target::of(controller, Connector::of(controller, remote_log::TIMEOUT));
     let replica = Replica::<()>::read(&target, Start::Newest, &|_| ()).ok()?;

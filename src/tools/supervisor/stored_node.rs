@@ -108,6 +108,12 @@ impl StoredNode {
         !matches!(self.kind, NodeKind::Blank | NodeKind::Java)
     }
 
+    /// Whether the node runs from generated files. A controller can run from the file itself only if it has the id and
+    /// the directory of that file.
+    pub fn needs_supervisor(&self) -> bool {
+        self.is_broker || self.adoption().is_some()
+    }
+
     /// Whether the node can still take either layout: it has stored nothing, even if its controller has run.
     pub fn is_undecided(&self) -> bool {
         matches!(self.kind, NodeKind::Blank | NodeKind::Controller)
