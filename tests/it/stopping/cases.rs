@@ -266,7 +266,14 @@ impl Impostor {
         let mut command = new_command("sh");
         command.arg0("kraftd").arg("server").arg(file);
         let command = command.current_dir(dir).stdin(Stdio::piped()).uid(user);
-        Impostor(command.spawn().expect("starts"))
+        let child = command.spawn().expect("starts");
+        // The kernel shows the arguments only a moment after the spawn has returned.
+        let arguments = format!("/proc/{}/cmdline", child.id());
+        let impostor = Impostor(child);
+        wait_until("the arguments of the process", || {
+            fs::read(&arguments).is_ok_and(|it| it.starts_with(b"kraftd\0"))
+        });
+        impostor
     }
 }
 
