@@ -161,7 +161,10 @@ fn explain(error: &clap::Error) -> Failure {
 fn perform(arguments: Arguments) -> Outcome {
     signals::restore().map_err(|error| format!("cannot handle signals: {error}"))?;
     match arguments.command {
-        Command::Server(arguments) => server::run(&arguments),
+        Command::Server(arguments) => {
+            launcher::installed::start_through_kafka(&arguments)?;
+            server::run(&arguments)
+        }
         Command::Check(arguments) => check::run(&arguments),
         Command::Config(arguments) => config::run(&arguments),
         Command::Split(arguments) => split::run(&arguments),

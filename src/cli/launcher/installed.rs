@@ -1,11 +1,7 @@
 //! How the start script of `kraftd install-scripts` reaches the launcher: through Kafka's original script, so that all
 //! options in that script count.
 
-use std::{
-    env,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::process::Command;
 
 use kraftd::{
     config::{Environment, JavaCommand, RealJava},
@@ -13,27 +9,27 @@ use kraftd::{
     machine::ServerArguments,
 };
 
-use super::{exec, node::Node};
+use super::{exec, node::Node, switch::installed_script};
 
-/// The installed script sets this to the path of Kafka's original.
-pub const SCRIPT: &str = "KRAFTD_START_SCRIPT";
 /// The launcher's folder in an installation.
 pub const FOLDER: &str = "libexec/launcher";
 
-/// Returns Kafka's original start script, if an installed script has started this process.
-pub fn script() -> Option<PathBuf> {
-    env::var_os(SCRIPT).map(PathBuf::from)
-}
-
 /// Replaces this process by Kafka's script, if there is one, and if the launcher can do what the arguments ask for.
-pub fn start_through_kafka(arguments: &ServerArguments, file: &Path) -> Outcome {
+pub fn start_through_kafka(arguments: &ServerArguments) -> Outcome {
+    let Some(file) = arguments
+        .file
+        .as_ref()
+        .filter(|_| arguments.words.is_empty())
+    else {
+        return Ok(());
+    };
     let is_plain = arguments.half_of.is_none() && arguments.with_java_broker.is_none();
     let is_launched = JavaCommand::of(&Environment::of_process()).is_some();
     let java = JavaCommand {
         options: Vec::new(),
     };
     let is_node = || Node::read(java, file.to_owned(), arguments.overrides.clone()).is_some();
-    let Some(script) = script().filter(|_| is_plain && !is_launched && is_node()) else {
+    let Some(script) = installed_script().filter(|_| is_plain && !is_launched && is_node()) else {
         return Ok(());
     };
     let launcher = script.ancestors().nth(2).unwrap_or(&script).join(FOLDER);

@@ -26,7 +26,7 @@ use tracing::{info, warn};
 pub use self::node::Node;
 use self::{
     call::{Action, Call},
-    switch::{SWITCH, Switch},
+    switch::{SWITCH, Switch, installed_script},
 };
 use super::{
     server::{Setup, logging::Logging},
@@ -181,7 +181,7 @@ fn fall_back(node: &Node, switch: Switch, reason: &Failure) -> Outcome<String> {
         Err(with_way_back(node, reason))
     } else if switch == Switch::Require {
         fail!("{SWITCH}=require, but kraftd cannot take over the node of {file}: {reason}")
-    } else if installed::script().is_some() && !node.is_of_java_cluster() {
+    } else if installed_script().is_some() && !node.is_of_java_cluster() {
         fail!("{reason}")
     } else {
         node.refuse_founding()?;

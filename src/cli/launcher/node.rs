@@ -23,7 +23,7 @@ use kraftd::{
 use rustix::process::geteuid;
 use tracing::{info, warn};
 
-use super::{installed, switch::SWITCH};
+use super::switch::{SWITCH, installed_script};
 use crate::cli::{
     self,
     server::{Setup, logging::Logging},
@@ -123,7 +123,7 @@ impl Node {
             Others::Adopted { id_offset } => id_offset.is_some(),
             Others::OwnBrokers => true,
             Others::Java => false,
-            Others::Unknown => installed::script().is_some(),
+            Others::Unknown => installed_script().is_some(),
         })
     }
 

@@ -1,6 +1,6 @@
-//! The variable `KRAFTD`, which says which program the operator wants.
+//! The variables that steer the launcher. `KRAFTD` says which program the operator wants.
 
-use std::env;
+use std::{env, path::PathBuf};
 
 use kraftd::failure::{Outcome, fail};
 
@@ -31,4 +31,9 @@ impl Switch {
             _ => fail!("{SWITCH}={value}: expected on, off, check or require"),
         }
     }
+}
+
+/// Returns Kafka's original start script, if an installed script has started this process.
+pub fn installed_script() -> Option<PathBuf> {
+    env::var_os("KRAFTD_START_SCRIPT").map(PathBuf::from)
 }

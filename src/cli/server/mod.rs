@@ -29,7 +29,7 @@ use kraftd::{
 use tracing::{info, warn};
 
 use self::logging::Logging;
-use super::{KAFKA_RELEASE, launcher};
+use super::KAFKA_RELEASE;
 
 /// The settings of a node that kraftd can run.
 pub enum Setup {
@@ -81,7 +81,6 @@ pub fn run(arguments: &ServerArguments) -> Outcome {
         let words = arguments.words.join(",");
         return fail!("Found non argument parameters: {words}");
     }
-    launcher::installed::start_through_kafka(arguments, file)?;
     let startup = (!arguments.check).then(Startup::begin).transpose()?;
     // Errors name the file that the user edits. The file for a single role is generated at each start.
     let edited = arguments.half_of.as_ref().unwrap_or(file);
