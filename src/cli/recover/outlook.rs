@@ -67,6 +67,13 @@ fn by_listings(plan: &Plan) -> String {
             first_of(&plan.later_topics)
         );
     }
+    if !plan.tiered_topics.is_empty() {
+        text += &format!(
+            "These topics have messages in remote storage that this log does not know of: {}.\n\
+             They get remote.storage.enable=true and unlimited retention. Set local.retention.* again, or their disks fill up.\n",
+            first_of(&plan.tiered_topics)
+        );
+    }
     if !plan.missing.is_empty() {
         text += &format!(
             "WARNING: no listing has {}. Such a partition waits for one of its old brokers, and may be empty.\n\

@@ -30,7 +30,9 @@ pub fn run(file: &Path) -> Outcome {
             file.display()
         );
     }
+    let has_tiering = identity.values.text("remote.log.storage.system.enable");
     let (mut owner, mut found) = (None, Found::default());
+    found.has_tiering = has_tiering.is_some_and(|it| it.eq_ignore_ascii_case("true"));
     for dir in &identity.log_dirs {
         let (dir, properties) = broker_dir(dir)?;
         let this = (properties.node_id, properties.cluster_id);
@@ -54,6 +56,18 @@ pub fn run(file: &Path) -> Outcome {
         }
     }
     refuse_metadata_log(&identity)?;
+    if !found.has_tiering
+        && found
+            .folders
+            .keys()
+            .any(|it| it.starts_with("__remote_log_metadata-"))
+    {
+        complain!(
+            "This broker has had tiered storage, but {} does not set remote.log.storage.system.enable=true. If topics still use \
+             it, add that line, and run this command again. Otherwise a restore can lose their remote messages.",
+            file.display()
+        );
+    }
     let (broker, cluster_id) = owner.ok_or("The file names no log directory.")?;
     let partitions = Vec::from_iter(found.folders.into_values().map(|(_, folder)| folder));
     complain!(
@@ -116,6 +130,8 @@ struct Found {
     /// Each folder with its path, by name.
     folders: BTreeMap<String, (PathBuf, Folder)>,
     strays: Vec<PathBuf>,
+    /// Whether the broker has tiered storage. Without it, epochs before the first segment are left from a crash.
+    has_tiering: bool,
 }
 
 impl Found {
@@ -154,6 +170,7 @@ impl Found {
             directory_id,
             last_epoch: end.epoch,
             end_offset: end.offset,
+            is_tiered: Some(self.has_tiering && partition_folder::has_remote_messages(&path)?),
             recoveries: Folder::recoveries_in(&partition_folder::read_epochs(&path)?),
         };
         self.folders.insert(name, (path, folder));

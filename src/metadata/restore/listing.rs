@@ -36,6 +36,9 @@ pub struct Folder {
     /// The first epoch after each earlier recovery, and where it began.
     #[serde(default)]
     pub recoveries: Vec<(Epoch, Offset)>,
+    /// Whether its oldest messages are only in remote storage. `None` in the listings of older releases.
+    #[serde(default)]
+    pub is_tiered: Option<bool>,
 }
 
 impl Folder {

@@ -42,6 +42,17 @@ const MAX_GAPS: usize = 100_000;
 /// The topics that brokers create with compaction.
 const COMPACTED: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
+/// Kafka keeps the index of its remote storage in this topic.
+const REMOTE_INDEX: &str = "__remote_log_metadata";
+const TIERING: &str = "remote.storage.enable";
+
+/// The settings under which a broker deletes no message.
+const KEEP_ALL: &[(&str, &str)] = &[
+    ("cleanup.policy", "delete"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "-1"),
+];
+
 /// What is known of the time after the end of the recovered log.
 #[derive(Clone, Copy)]
 pub enum Evidence<'a> {
@@ -76,6 +87,11 @@ pub enum RestoreError {
         newer: NodeId,
         older: NodeId,
     },
+    #[error(
+        "this cluster has tiered storage, and the listing of broker {0} does not say which topics use it. List that broker \
+         again with this release of kraftd"
+    )]
+    TieringUnknown(NodeId),
 }
 
 /// The records to append to a recovered log, and what they do.
@@ -85,6 +101,8 @@ pub struct Plan {
     pub records: Vec<(MetadataRecord, i16)>,
     /// Topics that only the listings have, and whose settings are lost.
     pub later_topics: Vec<String>,
+    /// Topics that have got tiered storage after the end of the log. The plan turns it on again.
+    pub tiered_topics: Vec<String>,
     /// The number of partitions that have a folder.
     pub found: usize,
     /// Partitions without a folder, as `TOPIC-N`.
@@ -163,10 +181,23 @@ impl Planner {
         );
 
         let names = listing::by_name(listings);
+        let is_silent = |it: &&Listing| it.partitions.iter().any(|it| it.is_tiered.is_none());
+        if names.contains_key(REMOTE_INDEX)
+            && let Some(listing) = listings.iter().find(is_silent)
+        {
+            return Err(RestoreError::TieringUnknown(listing.broker));
+        }
         for (name, namesakes) in &names {
             let id = self.present_id(name, namesakes)?;
             if self.state.topics.id(name) != Some(id) {
                 self.add_topic(name, id)?;
+            }
+            let holders = namesakes.get(&id).into_iter().flat_map(Partitions::values);
+            if holders
+                .flat_map(Holders::values)
+                .any(|it| it.is_tiered == Some(true))
+            {
+                self.keep_remote_messages(name);
             }
         }
         let state = self.state.clone();
@@ -266,31 +297,44 @@ impl Planner {
             }
             .into(),
         );
-        let settings: &[_] = match COMPACTED.contains(&name) {
-            true => &[
-                ("cleanup.policy", "compact"),
-                ("segment.bytes", "104857600"),
-            ],
-            false => &[
-                ("cleanup.policy", "delete"),
-                ("retention.bytes", "-1"),
-                ("retention.ms", "-1"),
-            ],
-        };
-        let resource = ConfigResource::new(ResourceType::TOPIC, name);
-        records.extend(
-            settings
-                .iter()
-                .map(|(key, value)| resource.record(key, Some(value.to_string())).into()),
-        );
         for record in records {
             self.state.advance(&record);
             self.write(record);
+        }
+        let compacted = [
+            ("cleanup.policy", "compact"),
+            ("segment.bytes", "104857600"),
+        ];
+        match COMPACTED.contains(&name) {
+            true => self.set(name, &compacted),
+            false => self.set(name, KEEP_ALL),
         }
         self.plan
             .later_topics
             .extend((!COMPACTED.contains(&name)).then(|| name.to_owned()));
         Ok(())
+    }
+
+    /// Turns tiered storage on for a topic that has remote messages. Without it, a broker forgets them, and deletes
+    /// them once it is turned on. The old retention was not meant for them either.
+    fn keep_remote_messages(&mut self, topic: &str) {
+        let is_on = self.state.configs.of_topic(topic)(TIERING);
+        if !is_on.is_some_and(|it| it.trim().eq_ignore_ascii_case("true")) {
+            self.set(topic, KEEP_ALL);
+            self.set(topic, &[(TIERING, "true")]);
+            self.plan.tiered_topics.push(topic.to_owned());
+        }
+    }
+
+    fn set(&mut self, topic: &str, settings: &[(&str, &str)]) {
+        let resource = ConfigResource::new(ResourceType::TOPIC, topic);
+        for (key, value) in settings {
+            if self.state.configs.get(&resource, key) != Some(value) {
+                let record = resource.record(key, Some(value.to_string())).into();
+                self.state.advance(&record);
+                self.write(record);
+            }
+        }
     }
 
     fn restore_topic(

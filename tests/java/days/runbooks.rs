@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use tempfile::TempDir;
 use testing::{metadata_world::level, repository};
 
 use super::{Day, TIMEOUT};
@@ -30,10 +31,8 @@ fn an_upgraded_cluster_keeps_its_messages() {
     day.expect_messages("orders", 200);
 }
 
-/// Most messages are only in remote storage. One broker loses its volume, and later both do.
-#[test]
-#[ignore = "scripts/test-long.sh runs it"]
-fn brokers_with_tiered_storage_are_replaced() {
+/// Starts two brokers whose remote storage is in a folder.
+fn with_tiered_storage() -> (Day, TempDir) {
     let remote = tempfile::tempdir().expect("a temporary folder");
     let mut compile = new_command("javac");
     compile.args(["-proc:none", "-cp", &kafka::classpath(RELEASE), "-d"]);
@@ -56,15 +55,76 @@ fn brokers_with_tiered_storage_are_replaced() {
          log.initial.task.delay.ms=500\n\
          log.retention.check.interval.ms=500"
     ));
-    let mut day = Day::with(&settings, &["data"]);
-    day.fill(
-        "orders 101:102 remote.storage.enable=true segment.bytes=1048576 local.retention.bytes=1",
-        4_000,
-    );
+    (Day::with(&settings, &["data"]), remote)
+}
+
+/// Creates a topic with 4,000 messages, whose first ones are only in remote storage.
+fn fill_remote_storage(day: &mut Day, topic: &str) {
+    let settings = "remote.storage.enable=true segment.bytes=1048576 local.retention.bytes=1";
+    day.fill(&format!("{topic} 101:102 {settings}"), 4_000);
     wait_for("the first segment to be only remote", TIMEOUT, || {
-        let first = day.disk(101, "data/orders-0/00000000000000000000.log");
+        let first = day.disk(101, &format!("data/{topic}-0/00000000000000000000.log"));
         fs::metadata(first).map_or(Ok(()), |file| Err(format!("{file:?}")))
     });
+}
+
+/// All metadata is lost, and the backup is older than one of two tiered topics.
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn a_restore_keeps_the_messages_in_remote_storage() {
+    let (mut day, _remote) = with_tiered_storage();
+    let (dir, file) = (
+        day.cluster.folder().to_owned(),
+        day.cluster.controllers[0].properties(),
+    );
+    let run = |line: String| {
+        let mut shell = new_command("sh");
+        let kraftd = testing::kraftd().display().to_string();
+        shell
+            .args(["-c", &format!("kraftd() {{ {kraftd} \"$@\"; }}; {line}")])
+            .current_dir(&dir);
+        run_to_end(&line, shell)
+    };
+    fill_remote_storage(&mut day, "before");
+    run(format!("kraftd backup backup -c {}", file.display()));
+    fill_remote_storage(&mut day, "later");
+    day.fill("local 101:102", 10);
+    day.stop(&[102, 101]);
+    let controller = &mut day.cluster.controllers[0];
+    controller.kill();
+    controller.replace_disk(&day.cluster.cluster_id);
+    for broker in &day.cluster.brokers {
+        fs::remove_dir_all(broker.metadata_folder()).expect("the log");
+        run(format!(
+            "kraftd storage list-partitions -c {} > {}.json",
+            broker.properties().display(),
+            broker.id
+        ));
+    }
+    let report = run(format!(
+        "kraftd recover {} backup --partitions 101.json 102.json",
+        file.display()
+    ));
+    assert!(
+        report.contains("that this log does not know of: later."),
+        "{report}"
+    );
+    run(report.lines().last().expect("a command").to_owned());
+    day.cluster.controllers[0].start();
+    day.start(&[101, 102]);
+    day.wait_until_whole();
+    for topic in ["before", "later"] {
+        day.wait_for_answer(&format!("consume {topic} 4000"), "4000");
+    }
+    day.expect_messages("local", 10);
+}
+
+/// Most messages are only in remote storage. One broker loses its volume, and later both do.
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn brokers_with_tiered_storage_are_replaced() {
+    let (mut day, _remote) = with_tiered_storage();
+    fill_remote_storage(&mut day, "orders");
     day.stop(&[102]);
     day.wipe(&[102]);
     day.start(&[102]);

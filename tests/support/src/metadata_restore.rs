@@ -17,6 +17,7 @@ const SKIPPED_EPOCHS: i32 = 1000;
 impl World {
     /// `restore 1=t-0/1a/5/100,... 2=`: the listing of broker 1 has partition t-0 in directory 1a. Its last epoch is 5,
     /// and its end offset 100. With `5@20`, that epoch began at offset 20. `t+` is another topic with the name t.
+    /// A folder that ends with `/tiered` has remote messages, and one with `/old` comes from an older release.
     /// `restore by-log` believes the ISRs.
     pub(crate) fn restore(&mut self, command: &mut Command) -> Result<String, String> {
         let mut listings = Vec::new();
@@ -70,11 +71,19 @@ impl World {
     }
 
     fn folder(&self, text: &str) -> Option<Folder> {
-        let [name, directory, epoch, end] = Vec::from_iter(text.split('/')).try_into().ok()?;
+        let parts = Vec::from_iter(text.split('/'));
+        let ([name, directory, epoch, end], kind) = parts.split_first_chunk()?;
+        let is_tiered = match kind {
+            [] => Some(false),
+            ["tiered"] => Some(true),
+            ["old"] => None,
+            _ => return None,
+        };
         let (topic, partition) = name.split_once('-')?;
         let made_up = Uuid([topic.bytes().fold(0, u8::wrapping_add); 16]);
         let (epoch, start) = epoch.split_once('@').unwrap_or((epoch, "0"));
         Some(Folder {
+            is_tiered,
             topic: topic.trim_end_matches('+').to_owned(),
             topic_id: self.state().topics.id(topic).unwrap_or(made_up),
             partition: partition.parse().ok()?,

@@ -22,6 +22,8 @@ use crate::{
 const HEADER_BYTES: usize = 21;
 const COUNTED_HEADER_BYTES: u64 = 9;
 const MAGIC: u8 = 2;
+/// In all formats, the magic byte is at this position.
+const MAGIC_POSITION: usize = 16;
 /// An entry of an offset index has a relative offset and a position.
 const INDEX_ENTRY_BYTES: u64 = 8;
 
@@ -59,6 +61,13 @@ pub fn end(folder: &Path) -> Result<OffsetAndEpoch, LogError> {
         offset,
         epoch: newest.map_or(Epoch::NONE, |(epoch, _)| epoch),
     })
+}
+
+/// Returns whether the log begins before its first segment. Only tiered storage deletes a segment and keeps its epochs.
+pub fn has_remote_messages(folder: &Path) -> Result<bool, LogError> {
+    let (segments, epochs) = (segments::list(folder)?, read_epochs(folder)?);
+    let firsts = segments.first().zip(epochs.first());
+    Ok(firsts.is_some_and(|(segment, (_, start))| *start < segment.base))
 }
 
 fn end_of(segment: &Segment) -> io::Result<Option<OffsetAndEpoch>> {
@@ -103,6 +112,9 @@ fn last_indexed_position(segment: &Segment) -> io::Result<u64> {
 fn read_batch(file: &mut impl Read) -> io::Result<Option<OffsetAndEpoch>> {
     let mut header = [0; HEADER_BYTES];
     file.read_exact(&mut header)?;
+    if header[MAGIC_POSITION] < MAGIC {
+        return read_old_message(&header, file);
+    }
     let mut header = &header[..];
     let (base_offset, length, epoch) =
         (header.get_i64(), header.get_u32(), Epoch(header.get_i32()));
@@ -116,4 +128,25 @@ fn read_batch(file: &mut impl Read) -> io::Result<Option<OffsetAndEpoch>> {
     let offset =
         Offset(base_offset.saturating_add(i64::from(i32::from_be_bytes(last_offset_delta)) + 1));
     Ok((magic == MAGIC && rest.crc32c() == checksum).then_some(OffsetAndEpoch { offset, epoch }))
+}
+
+/// Does the same for the formats before Kafka 0.11, which have no epoch. A compressed set of messages has the offset of
+/// its last one.
+fn read_old_message(mut header: &[u8], file: &mut impl Read) -> io::Result<Option<OffsetAndEpoch>> {
+    let (last_offset, length, checksum) = (header.get_i64(), header.get_u32(), header.get_u32());
+    let Some(left) = u64::from(length).checked_sub(COUNTED_HEADER_BYTES) else {
+        return Ok(None);
+    };
+    let (mut rest, mut hasher) = (
+        Read::chain(header, file.take(left)),
+        crc32fast::Hasher::new(),
+    );
+    let mut chunk = [0; 4096];
+    while let count @ 1.. = rest.read(&mut chunk)? {
+        hasher.update(&chunk[..count]);
+    }
+    Ok((hasher.finalize() == checksum).then_some(OffsetAndEpoch {
+        offset: Offset(last_offset.saturating_add(1)),
+        epoch: Epoch::NONE,
+    }))
 }

@@ -132,6 +132,51 @@ fn a_listing_has_the_end_of_each_log() {
     );
 }
 
+/// Returns a field of each partition in the broker's listing.
+fn listed(broker: &Broker, field: &str) -> Value {
+    let listing = broker.storage(&["list-partitions"]);
+    let listing: Value = serde_json::from_slice(&listing.stdout).expect("JSON");
+    let partitions = listing["partitions"].as_array().expect("a list").iter();
+    partitions.map(|it| it[field].clone()).collect()
+}
+
+#[test]
+fn messages_of_the_formats_before_kafka_0_11_count() {
+    // One message each, at the offsets 0 and 1.
+    const MAGIC_0: &[u8] =
+        b"\0\0\0\0\0\0\0\0\0\0\0\x0f\x35\xb4\x92\xf2\0\0\xff\xff\xff\xff\0\0\0\x01\x78";
+    const MAGIC_1: &[u8] = b"\0\0\0\0\0\0\0\x01\0\0\0\x17\x6b\x8f\x7a\x5c\x01\0\0\0\x01\x58\x96\xdf\xd0\0\xff\xff\xff\xff\0\0\0\x01\x78";
+    let dir = tempfile::tempdir().expect("a folder");
+    let (broker, old) = (Broker::new(dir.path()), [MAGIC_0, MAGIC_1].concat());
+    let new = messages();
+    broker.add("a/t-0", SEGMENT, &old);
+    broker.add("a/t-1", SEGMENT, &old[..old.len() - 1]);
+    broker.add("a/t-2", SEGMENT, &[&old, &new[new.len() / 3..]].concat());
+    broker.add("a/t-3", SEGMENT, &[&old[..], &[0; 100]].concat());
+    assert_eq!(listed(&broker, "endOffset"), json!([2, 1, 6, 2]));
+    assert_eq!(listed(&broker, "lastEpoch"), json!([-1, -1, 2, -1]));
+}
+
+#[test]
+fn a_log_that_begins_before_its_first_segment_is_tiered() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let broker = Broker::new(dir.path());
+    for (folder, start) in [("a/t-0", 0), ("a/t-1", 500)] {
+        broker.add(folder, "00000000000000000500.log", &[]);
+        broker.write(
+            &format!("{folder}/leader-epoch-checkpoint"),
+            format!("0\n1\n3 {start}\n"),
+        );
+    }
+    assert_eq!(listed(&broker, "isTiered"), json!([false, false]));
+    let file = fs::read_to_string(dir.path().join("broker.properties")).expect("reads");
+    broker.write(
+        "broker.properties",
+        file + "remote.log.storage.system.enable=true\n",
+    );
+    assert_eq!(listed(&broker, "isTiered"), json!([true, false]));
+}
+
 #[test]
 fn a_listing_that_could_mislead_is_refused() {
     let dir = tempfile::tempdir().expect("a folder");
