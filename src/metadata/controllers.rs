@@ -7,8 +7,8 @@ use imbl::OrdMap;
 
 use super::{ApiError, Cx, Outcome, State, brokers::registration::check_listener};
 use crate::protocol::{
-    ErrorCode, NodeId,
-    features::VersionRange,
+    ErrorCode, NodeId, Uuid,
+    features::{self, VersionRange},
     messages::{
         controller_registration::*,
         unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse},
@@ -137,8 +137,20 @@ pub fn unregister_controller(
         let message = "Controller cannot unregister itself while it is active.";
         return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     }
+    let response = UnregisterControllerResponse {
+        error_message: None,
+        ..Default::default()
+    };
     let version = state.metadata_version();
     if !version.is_some_and(|version| version.is_controller_unregistration_supported()) {
+        if state.controllers.contains(controller_id)
+            && !cx.options.voter_ids.contains(&controller_id)
+        {
+            return Ok(Outcome::atomic(
+                vec![retired(controller_id).into()],
+                response,
+            ));
+        }
         let message =
             "The current MetadataVersion is too old to support controller unregistration.";
         return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));
@@ -152,9 +164,26 @@ pub fn unregister_controller(
         controller_id,
         ..Default::default()
     };
-    let response = UnregisterControllerResponse {
-        error_message: None,
+    Ok(Outcome::atomic(vec![record.into()], response))
+}
+
+/// Returns a registration that has no address, and holds up no upgrade. Before metadata.version 4.4, no record removes
+/// a controller. So Kafka cannot leave such a version once an old controller is gone.
+fn retired(controller_id: NodeId) -> RegisterControllerRecord {
+    let any_level = |(name, _): (&str, VersionRange)| ControllerFeature {
+        name: name.to_owned(),
+        min_supported_version: 0,
+        max_supported_version: i16::MAX,
         ..Default::default()
     };
-    Ok(Outcome::atomic(vec![record.into()], response))
+    RegisterControllerRecord {
+        controller_id,
+        // A running controller sees that this is not its own registration, and sends that again.
+        incarnation_id: Uuid::ONE,
+        features: features::supported(true)
+            .into_iter()
+            .map(any_level)
+            .collect(),
+        ..Default::default()
+    }
 }

@@ -389,7 +389,16 @@ fn reason_of_controllers(state: &State, cx: &Cx, name: &str, level: i16) -> Opti
         .supported(name)
         .filter(|(id, _)| others(id) && is_controller(id));
     registered
-        .find_map(|(id, range)| out_of_range(|| format!("Controller {id}"), range, level))
+        .find_map(|(id, range)| {
+            let reason = out_of_range(|| format!("Controller {id}"), range, level)?;
+            Some(match cx.options.voter_ids.contains(&id) {
+                true => reason,
+                false => format!(
+                    "{}. It is no voter. If it is gone for good, remove it with kafka-cluster.sh unregister-controller.",
+                    reason.trim_end_matches('.')
+                ),
+            })
+        })
         .or_else(|| {
             let mut voters = cx.options.voter_ids.iter().filter(|id| others(id));
             let absent = voters.find(|id| !state.controllers.contains(**id))?;
