@@ -280,11 +280,11 @@ impl TopicRules<'_> {
         let system = "remote.log.storage.system.enable";
         let is_on = alteration.options.broker_config(system);
         if !is_on.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-            return invalid_config(
+            // Kafka's message ends before the last sentence.
+            return invalid_config(format!(
                 "Tiered Storage functionality is disabled in the broker. Topic cannot be configured \
-                 with remote log storage."
-                    .to_owned(),
-            );
+                 with remote log storage. The files of the controllers need {system}=true, too."
+            ));
         }
         if let Some(Value::List(policies)) = self.get(CLEANUP_POLICY)
             && policies.iter().any(|policy| policy != "delete")

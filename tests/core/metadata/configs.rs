@@ -167,6 +167,11 @@ fn config_values_are_validated_as_by_kafka() {
         }
         let expected = match outcome.split_once(": ") {
             None => (ErrorCode::NONE, String::new()),
+            Some((exception, message)) if message.starts_with("Tiered Storage functionality") => {
+                let key =
+                    "The files of the controllers need remote.log.storage.system.enable=true, too.";
+                (code_of(exception), format!("{message} {key}"))
+            }
             Some((exception, message)) => (code_of(exception), message.to_owned()),
         };
         assert_eq!(
