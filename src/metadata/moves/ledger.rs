@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{planned_move::Move, survey::Survey, wishes};
+use super::{planned_move::Move, wishes};
 use crate::{
     metadata::{State, partitions::Partition, topics::TopicIdPartition},
     protocol::{NodeId, Uuid, records::MetadataRecord},
@@ -49,7 +49,7 @@ pub(super) struct Rest {
     pub waiting: usize,
     #[serde(skip_serializing_if = "is_default")]
     pub waiting_bytes: u64,
-    /// See [`Survey::unplanned`] and [`Survey::offline`].
+    /// This and the next field are those of the [survey](super::survey::Survey).
     #[serde(rename = "blocked")]
     pub unplanned: usize,
     #[serde(skip_serializing_if = "is_default")]
@@ -60,9 +60,10 @@ pub(super) struct Rest {
 }
 
 /// The capacity that is free for more moves.
-pub(super) struct Slots {
-    /// The brokers that can copy one more partition.
-    open: BTreeSet<NodeId>,
+pub(super) struct Slots<'a> {
+    state: &'a State,
+    /// How many partitions each broker is copying.
+    incoming: BTreeMap<NodeId, usize>,
     /// The space that is left in the ledger, or 0 if enough moves run.
     free_bytes: usize,
     running: BTreeMap<TopicIdPartition, usize>,
@@ -128,26 +129,20 @@ impl Ledger {
     }
 
     /// An offline partition is not being copied, so it keeps no other one waiting.
-    pub fn slots(&self, state: &State) -> Slots {
+    pub fn slots<'a>(&self, state: &'a State) -> Slots<'a> {
         let copied = Vec::from_iter(self.moves.iter().filter(|it| it.has_leader(state)));
         let mut incoming = BTreeMap::new();
         for id in copied.iter().flat_map(|it| it.new_brokers()) {
             *incoming.entry(id).or_insert(0) += 1;
         }
-        let is_open =
-            |id: &NodeId| state.can_take_replicas(*id) && incoming.get(id) < Some(&MAX_INCOMING);
         let running = BTreeMap::from_iter(
             self.moves
                 .iter()
                 .map(|it| (it.key(), max_bytes(&it.as_move()))),
         );
         Slots {
-            open: state
-                .brokers
-                .iter()
-                .map(|(id, _)| id)
-                .filter(is_open)
-                .collect(),
+            state,
+            incoming,
             free_bytes: match copied.len() < MAX_COPIED {
                 true => MAX_MOVE_BYTES.saturating_sub(running.values().sum()),
                 false => 0,
@@ -171,39 +166,30 @@ impl Ledger {
     }
 }
 
-impl Rest {
-    pub fn of(state: &State, survey: &Survey) -> Rest {
-        let mut targets = BTreeSet::new();
-        targets.extend(survey.pending.iter().flat_map(Move::new_brokers));
-        let is_unready = |id: &NodeId| state.may_get_replicas(*id) && !state.can_take_replicas(*id);
-        Rest {
-            waiting: survey.pending.len(),
-            waiting_bytes: survey
-                .pending
-                .iter()
-                .map(Move::bytes_to_copy)
-                .fold(0, u64::saturating_add),
-            unplanned: survey.unplanned,
-            offline: survey.offline,
-            unready: targets
-                .into_iter()
-                .filter(is_unready)
-                .take(MAX_NAMED_BROKERS)
-                .collect(),
-        }
+impl Slots<'_> {
+    /// Whether a broker can copy one more partition.
+    pub fn is_open(&self, id: NodeId) -> bool {
+        self.state.can_take_replicas(id) && self.incoming.get(&id) < Some(&MAX_INCOMING)
     }
-}
 
-impl Slots {
+    /// Whether no further partition can move.
+    pub fn is_full(&self) -> bool {
+        self.free_bytes < max_bytes_of(1)
+    }
+
     pub fn admit(&self, wanted: &Move) -> bool {
         let free_bytes = || self.free_bytes + self.running.get(&wanted.key).unwrap_or(&0);
-        wanted.new_brokers().all(|id| self.open.contains(&id)) && max_bytes(wanted) <= free_bytes()
+        wanted.new_brokers().all(|id| self.is_open(id)) && max_bytes(wanted) <= free_bytes()
     }
 }
 
 /// Returns the most that a move and its throttles can add to the ledger, whichever of its replicas are new.
 fn max_bytes(it: &Move) -> usize {
-    160 + 57 * it.from.len().max(it.to.len())
+    max_bytes_of(it.from.len().max(it.to.len()))
+}
+
+fn max_bytes_of(replicas: usize) -> usize {
+    160 + 57 * replicas
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

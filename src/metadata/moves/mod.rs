@@ -11,6 +11,7 @@ pub mod mover;
 pub mod plan;
 pub mod planned_move;
 pub mod progress;
+mod queue;
 mod stalls;
 pub mod stored_plan;
 pub mod survey;

@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 
 use super::{
-    ledger::{Ledger, MAX_NAMED_BROKERS, Rest},
+    ledger::{Ledger, MAX_NAMED_BROKERS},
     plan::{Constraints, Goal},
-    planned_move::{Move, Status},
+    planned_move::Status,
+    queue::Queue,
     stalls::Stalls,
     stored_plan::{self, Header, StoredPlan},
     survey::Survey,
@@ -61,10 +62,9 @@ struct Basis {
 #[derive(Clone, Debug)]
 enum Work {
     Store(StoredPlan),
-    /// The survey keeps only the moves that are still to begin.
-    Move(Survey),
+    Move(Queue),
     /// No move of the plan is left.
-    End(Survey),
+    End(Queue),
 }
 
 /// Asks for a survey of the stored plan, or for a plan.
@@ -86,8 +86,8 @@ impl PlanJob {
         let survey = Survey::of(&self.state);
         let work = match self.own_plan(&survey) {
             Some(plan) => Work::Store(plan),
-            None if survey.is_exhausted() => Work::End(survey),
-            None => Work::Move(survey),
+            None if survey.is_exhausted() => Work::End(Queue::of(&self.state, survey)),
+            None => Work::Move(Queue::of(&self.state, survey)),
         };
         Planned {
             basis: self.basis,
@@ -206,20 +206,20 @@ impl Mover {
                 plan.records(state, reassigner.options.node_id)
             }
             Work::End(_) if ledger.moves.is_empty() && basis.ends_with_plan() => basis.end(state),
-            Work::End(survey) => {
-                ledger.rest = Rest::of(state, survey);
+            Work::End(queue) => {
+                ledger.rest = queue.rest(state);
                 return Vec::new();
             }
-            Work::Move(survey) => {
+            Work::Move(queue) => {
                 let is_paused = ledger.other_reassignments(state) > 0;
-                if survey.pending.is_empty() && ledger.moves.is_empty() && !is_paused {
+                if queue.is_empty() && ledger.moves.is_empty() && !is_paused {
                     self.next_job_at = None;
                 }
                 let records = match is_paused {
                     true => Vec::new(),
-                    false => begin_some(&mut survey.pending, state, reassigner, ledger),
+                    false => begin_some(queue, state, reassigner, ledger),
                 };
-                ledger.rest = Rest::of(state, survey);
+                ledger.rest = queue.rest(state);
                 return records;
             }
         };
@@ -238,28 +238,30 @@ impl Mover {
     }
 }
 
-/// Begins the first moves that can begin. It takes these out of the list, and those that have become stale.
+/// Begins the first moves that can begin. It takes these out of the queue, and those that have become stale.
 fn begin_some(
-    pending: &mut Vec<Move>,
+    queue: &mut Queue,
     state: &State,
     reassigner: &mut Reassigner,
     ledger: &mut Ledger,
 ) -> Vec<MetadataRecord> {
     let (mut records, minimum) = (Vec::new(), Minimum::stored(state));
-    let (mut slots, mut examined) = (ledger.slots(state), 0);
-    pending.retain(|wanted| {
-        if examined == MOVES_PER_STEP || !slots.admit(wanted) {
-            return true;
-        }
-        examined += 1;
+    let (mut slots, mut position) = (ledger.slots(state), 0);
+    for _ in 0..MOVES_PER_STEP {
+        let Some((found, wanted)) = queue.next(position, &slots) else {
+            break;
+        };
+        position = found;
         let partition = state.topics.partition(wanted.key);
         let Some(partition) =
             partition.filter(|_| wanted.status(state, minimum) == Status::Pending)
         else {
-            return false;
+            queue.remove(position);
+            continue;
         };
         if partition.leader.is_none() {
-            return true;
+            position += 1;
+            continue;
         }
         records.extend(reassigner.reassign(state, wanted.key, &wanted.to));
         if wanted.only_reorders() && !partition.is_reassigning() {
@@ -268,8 +270,8 @@ fn begin_some(
             ledger.add(wanted);
             slots = ledger.slots(state);
         }
-        false
-    });
+        queue.remove(position);
+    }
     records
 }
 
