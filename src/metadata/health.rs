@@ -1,13 +1,16 @@
 //! Problems that an operator should know of: fenced brokers, partitions without a leader, and leaders that may have
 //! started over.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Options, State, overview::Overview, partitions::offline::OfflinePartitions,
-    replaced_leaders::ReplacedLeader, topics::TopicIdPartition,
+    Options, State,
+    overview::Overview,
+    partitions::offline::{MAX_PARTITIONS, OfflinePartitions},
+    replaced_leaders::ReplacedLeader,
+    topics::TopicIdPartition,
 };
 use crate::protocol::{NodeId, Uuid};
 
@@ -23,6 +26,12 @@ pub struct Health {
     /// Absent in reports of older releases.
     #[serde(default)]
     pub replaced_leaders: Vec<ReplacedLeader>,
+    /// The replicas of each running broker that are on record in a log directory which it does not have.
+    #[serde(default)]
+    pub failed_disks: Vec<FailedDisk>,
+    /// The registered controllers, also those that do not vote.
+    #[serde(default)]
+    pub controllers: Vec<NodeId>,
     #[serde(flatten)]
     pub overview: Overview,
 }
@@ -34,9 +43,34 @@ impl State {
             fenced_brokers: fenced.map(|(id, _)| id).collect(),
             offline_partitions: self.explain_offline(self.topics.without_leader()),
             replaced_leaders: self.replaced_leaders.iter().cloned().collect(),
+            failed_disks: self.failed_disks(),
+            controllers: self.controllers.iter().map(|it| it.controller_id).collect(),
             overview: self.overview(options),
         }
     }
+
+    /// Examines at most [`MAX_PARTITIONS`] partitions. Those without a leader have an explanation of their own.
+    fn failed_disks(&self) -> Vec<FailedDisk> {
+        let mut found: BTreeMap<NodeId, Partitions> = BTreeMap::new();
+        let keys = self.topics.out_of_sync().take(MAX_PARTITIONS);
+        for (key, partition) in self.topics.each(keys).filter(|(_, it)| it.leader.is_some()) {
+            for id in partition.replicas {
+                if self.brokers.is_active(*id) && self.missing_directory(&partition, *id).is_some()
+                {
+                    found.entry(*id).or_default().add(self, key);
+                }
+            }
+        }
+        let disk = |(broker, partitions)| FailedDisk { broker, partitions };
+        found.into_iter().map(disk).collect()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedDisk {
+    pub broker: NodeId,
+    #[serde(flatten)]
+    pub partitions: Partitions,
 }
 
 /// The partitions that have one problem.

@@ -9,6 +9,7 @@ use super::{
         Session,
         deaths::{Death, Deaths},
         progress::Progress,
+        refusals::Refusals,
         sessions::Sessions,
     },
     moves::mover::Mover,
@@ -26,6 +27,7 @@ pub struct LeaderState {
     pub(crate) sessions: Sessions,
     pub(crate) deaths: Deaths,
     pub(crate) progress: Progress,
+    pub(crate) refusals: Refusals,
     pub(crate) minimums: MinimumChanges,
     pub(crate) mover: Mover,
     pub(super) notes: Notes,
@@ -76,6 +78,7 @@ impl LeaderState {
     /// times out, because the records of the change may be rejected.
     pub(super) fn forget_reports(&mut self, id: NodeId) {
         self.progress.forget(id);
+        self.refusals.forget(id);
         self.notes.forget_reports(id);
     }
 

@@ -25,6 +25,7 @@ pub mod hosts;
 pub mod ids;
 pub mod json;
 pub mod messages;
+pub mod node_remarks;
 pub mod program;
 pub mod quorum_answer;
 pub mod record_batch;

@@ -12,6 +12,7 @@ use crate::{
             DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, ReplicaState,
             ResponsePartitionData, ResponseTopicData,
         },
+        node_remarks::{NodeRemarks, SnapshotDownload},
         quorum_answer::{LOST_RECORDS, NO_VOTER},
     },
     time::Now,
@@ -58,6 +59,31 @@ impl Raft {
         };
         let response = response.into();
         self.effects.push_back(Effect::Reply { token, response });
+    }
+
+    /// Returns what `kraftd status` needs to know of this node, whatever its role.
+    pub(crate) fn remarks(&self) -> NodeRemarks {
+        let voters = self.voters().iter().filter_map(|(id, voter)| {
+            let endpoint = voter.endpoints.first()?;
+            Some((id, endpoint.host.clone(), endpoint.port))
+        });
+        let download = match &self.role {
+            Role::Follower(follower) => follower.download,
+            Role::Unattached(_)
+            | Role::Prospective(_)
+            | Role::Candidate(_)
+            | Role::Leader(_)
+            | Role::Resigned(_) => None,
+        };
+        NodeRemarks {
+            voters: voters.collect(),
+            has_voters_in_log: !self.has_static_voters(),
+            download: download.map(|it| SnapshotDownload {
+                received_bytes: it.position,
+                total_bytes: it.size,
+            }),
+            ..Default::default()
+        }
     }
 
     fn not_leader(&self) -> ResponsePartitionData {

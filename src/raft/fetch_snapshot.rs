@@ -222,7 +222,7 @@ impl Raft {
             self.requests.back_off(leader, now);
             return;
         }
-        download.position = end;
+        (download.position, download.size) = (end, size);
         self.writing_chunk = true;
         let write = DiskJob::WriteSnapshotChunk {
             id,

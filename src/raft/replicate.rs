@@ -258,7 +258,11 @@ impl Raft {
         tracing::info!(%id, "fetching a snapshot");
         self.save_leaders_claim(claim);
         if let Role::Follower(follower) = &mut self.role {
-            follower.download = Some(Download { id, position: 0 });
+            follower.download = Some(Download {
+                id,
+                position: 0,
+                size: 0,
+            });
         }
         true
     }

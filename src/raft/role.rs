@@ -123,6 +123,8 @@ pub(super) struct Download {
     pub id: OffsetAndEpoch,
     /// Bytes received so far.
     pub position: u64,
+    /// The bytes of the whole snapshot, or 0 before its first chunk.
+    pub size: u64,
 }
 
 /// Appends records and counts acknowledgements.

@@ -55,10 +55,13 @@ impl Controller {
         unfenced.map(|(id, _)| (id, detection(id))).collect()
     }
 
-    /// Adds the crash detections, the colocated broker and the program to the response that raft has just given to a
-    /// DescribeQuorum request.
+    /// Adds the crash detections, the colocated broker, the program and the remarks to the response that raft has just
+    /// given to a DescribeQuorum request.
     pub(super) fn describe_brokers(&mut self, now: Now, asked: Token) {
-        let detections = self.crash_detections(now);
+        let (detections, mut remarks) = (self.crash_detections(now), self.raft.remarks());
+        if let Some(active) = &self.active {
+            remarks.refused_brokers = active.leader.refusals.recent(now.time);
+        }
         for effect in &mut self.effects {
             if let Effect::Raft(raft::Effect::Reply { token, response }) = effect
                 && let Response::DescribeQuorum(response) = response
@@ -68,6 +71,7 @@ impl Controller {
                     colocated::write(response, broker);
                 }
                 Program::write(response);
+                remarks.write(response);
                 if let Some(partition) = response
                     .topics
                     .iter_mut()

@@ -10,6 +10,7 @@ pub mod heartbeats;
 pub mod listeners;
 pub mod processes;
 pub(crate) mod progress;
+pub(crate) mod refusals;
 pub mod registration;
 pub mod sessions;
 

@@ -34,8 +34,13 @@ pub fn register_broker(
         cx.leader.sessions.first.on_successor((id, known.epoch));
     }
     // The response has no field for the message.
-    check(state, cx, request)
-        .inspect_err(|error| tracing::info!("registration of broker {id} refused: {error}"))?;
+    if let Err(error) = check(state, cx, request) {
+        tracing::info!("registration of broker {id} refused: {error}");
+        if error.code == ErrorCode::UNSUPPORTED_VERSION {
+            cx.leader.refusals.note(id, cx.now.time, &error.message);
+        }
+        return Err(error);
+    }
     let version = state.metadata_version().unwrap_or(MetadataVersion::MINIMUM);
     let same_life = existing.filter(|known| known.incarnation_id == request.incarnation_id);
     let log_dirs = match version.is_directory_assignment_supported() {

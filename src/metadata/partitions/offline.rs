@@ -165,7 +165,20 @@ impl OfflinePartitions {
 
     /// Returns sentences that say how to get a leader, one case on each line. What keeps the messages comes first.
     pub fn remedy(&self) -> String {
-        [self.rescues(), self.last_resorts()].concat().join("\n")
+        let awaited = (self.holders.waits_for() == Wait::Broker).then(|| {
+            format!(
+                "Start {}. That loses no message.",
+                any_of(&self.holders.awaited)
+            )
+        });
+        [Vec::from_iter(awaited), self.other_remedies()]
+            .concat()
+            .join("\n")
+    }
+
+    /// Returns the lines of [`OfflinePartitions::remedy`] that do not need the awaited brokers.
+    pub fn other_remedies(&self) -> Vec<String> {
+        [self.rescues(), self.last_resorts()].concat()
     }
 
     /// Returns the ways to get messages back from missing directories.
@@ -200,6 +213,8 @@ impl OfflinePartitions {
     fn last_resorts(&self) -> Vec<String> {
         const START_OVER: &str = "Only if no such disk can be saved, start the broker without that directory. It then leads with the \
                                   messages that it still has, and the other brokers delete theirs.";
+        const ONLY_COPY: &str = "No other broker has a replica. If that disk is lost, so are the messages. Then start an empty \
+                                 broker with the same node.id, or delete the topic.";
         const COMPARE: &str = "Several brokers have an older copy, and an unclean election may not choose the largest. To choose it \
                                yourself, see \"Elect another replica\" in docs/TROUBLESHOOTING.md.";
         let holders = &self.holders;
@@ -208,7 +223,7 @@ impl OfflinePartitions {
             &holders.others_without_directory,
         ];
         let runs = match (&holders.others[..], &without_directory.concat()[..]) {
-            ([], []) => return vec!["No other broker has a replica.".to_owned()],
+            ([], []) => return vec![ONLY_COPY.to_owned()],
             // A broker creates no replacement while a failed directory is in `log.dirs`.
             ([], brokers) => format!("{} runs without its missing directory", any_of(brokers)),
             (others, _) => format!("{} runs", any_of(others)),

@@ -19,6 +19,7 @@ use crate::{
         api::{ApiKey, Call, Request, Response},
         frame,
         header::{COMMAND_CLIENT_ID, ResponseHeader},
+        messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse},
         schema::Message,
         wire::{Malformed, Reader},
     },
@@ -28,6 +29,9 @@ use crate::{
 
 /// Larger than any response that a tool asks for.
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
+
+/// The first version that lists features.
+const API_VERSIONS_VERSION: i16 = 3;
 
 /// Added to the timeout if the connection uses TLS or SASL. Both take several round trips, and
 /// SCRAM hashes the password thousands of times.
@@ -168,6 +172,7 @@ impl Connector {
         let mut client = Client {
             stream,
             received: BytesMut::new(),
+            versions: None,
         };
         if let Some(login) = &self.login {
             let failed = |reason: &String| RequestError::new(PeerError::Authentication, reason);
@@ -195,6 +200,7 @@ impl Connector {
 pub struct Client {
     stream: Stream,
     received: BytesMut,
+    versions: Option<ApiVersionsResponse>,
 }
 
 impl Client {
@@ -211,6 +217,47 @@ impl Client {
     /// Sends a request, and waits for its response.
     pub fn call<C: Call>(&mut self, request: C, version: i16) -> Result<C::Answer, RequestError> {
         self.exchange(&request.into(), version).map(C::answer)
+    }
+
+    /// Like [`Client::call`], but uses an older version if the node lacks this one.
+    pub(super) fn call_up_to<C: Call>(
+        &mut self,
+        request: C,
+        newest: i16,
+    ) -> Result<C::Answer, RequestError> {
+        let request: Request = request.into();
+        let Some(version) = self.version_up_to(request.api_key(), newest)? else {
+            let reason =
+                "the controller is too old for this command. Upgrade it to Kafka 3.9 or later";
+            return Err(RequestError::refused(
+                ErrorCode::UNSUPPORTED_VERSION,
+                reason,
+            ));
+        };
+        self.exchange(&request, version).map(C::answer)
+    }
+
+    /// Returns the newest version of an API that both sides have, or `None` if the node does not serve it.
+    pub(super) fn version_up_to(
+        &mut self,
+        key: ApiKey,
+        newest: i16,
+    ) -> Result<Option<i16>, RequestError> {
+        let api = self
+            .versions()?
+            .api_keys
+            .iter()
+            .find(|it| it.api_key == key.0);
+        Ok(api.map(|it| it.max_version.min(newest)))
+    }
+
+    /// Returns the APIs and features of the node. It asks only once.
+    pub(super) fn versions(&mut self) -> Result<&ApiVersionsResponse, RequestError> {
+        let versions = match self.versions.take() {
+            Some(known) => known,
+            None => self.call(ApiVersionsRequest::of_kraftd(), API_VERSIONS_VERSION)?,
+        };
+        Ok(self.versions.insert(versions))
     }
 
     /// Like [`Client::call`], for a request of any API.

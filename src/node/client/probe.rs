@@ -14,12 +14,12 @@ use crate::{
         Epoch, ErrorCode, NodeId, OffsetAndEpoch,
         api::{ApiKey, Request, Response},
         messages::{
-            api_versions::ApiVersionsRequest,
             describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
             describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
             describe_quorum::ResponsePartitionData,
             fetch::FetchResponse,
         },
+        node_remarks::NodeRemarks,
         program::Program,
         quorum_answer::{LOST_RECORDS, NO_VOTER},
     },
@@ -30,7 +30,6 @@ use crate::{
 /// Supported by kraftd, and by Kafka since version 3.9.
 const DESCRIBE_CLUSTER_VERSION: i16 = 1;
 pub const DESCRIBE_CONFIGS_VERSION: i16 = 4;
-const API_VERSIONS_VERSION: i16 = 3;
 /// The `ConfigResource.Type` of a node's settings.
 const BROKER_RESOURCE: i8 = 4;
 /// The `EndpointType` of controllers.
@@ -63,6 +62,7 @@ pub struct Probe {
     pub program: Option<Program>,
     /// The broker that runs beside it, if the node has both roles. Only kraftd says that.
     pub colocated_broker: Option<NodeId>,
+    pub remarks: NodeRemarks,
 }
 
 pub type Probed = Result<Probe, RequestError>;
@@ -122,7 +122,7 @@ pub fn all(voters: &[Voter], cluster_id: Option<&str>, connector: &Connector) ->
     probed
 }
 
-/// Sends all requests at once, so that they take only one round trip.
+/// Sends all requests that the node serves at once, so that they take only one round trip.
 fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed {
     // There is never a leader in epoch 0. So the response to a Fetch in this epoch contains
     // only the current leader and its epoch.
@@ -133,19 +133,24 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
         ..Default::default()
     };
     Claim::put(Some(&empty), &mut find_leader);
-    let versions = ApiVersionsRequest::of_kraftd();
-    let requests: [(Request, i16); 4] = [
+    let wanted: [(Request, i16); 3] = [
         (find_leader, FETCH_VERSION),
         (quorum::describe_request().into(), quorum::VERSION),
         (describe_cluster_request().into(), DESCRIBE_CLUSTER_VERSION),
-        (versions.into(), API_VERSIONS_VERSION),
     ];
-    for (request, version) in &requests {
-        client.send(request, *version)?;
+    let mut requests = Vec::new();
+    for (request, newest) in wanted {
+        if let Some(version) = client.version_up_to(request.api_key(), newest)? {
+            client.send(&request, version)?;
+            requests.push((request, version));
+        }
     }
     // No other request makes a follower tell its id.
     let ask_for_id = settings_request(id, Some(vec!["node.id".to_owned()]));
-    client.send(&ask_for_id.into(), DESCRIBE_CONFIGS_VERSION)?;
+    let id_version = client.version_up_to(ApiKey::DESCRIBE_CONFIGS, DESCRIBE_CONFIGS_VERSION)?;
+    if let Some(version) = id_version {
+        client.send(&ask_for_id.into(), version)?;
+    }
     let mut probe = Probe::default();
     for (request, version) in &requests {
         match client.receive(request.api_key(), *version)? {
@@ -153,6 +158,7 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
             Response::DescribeQuorum(response) => {
                 probe.program = Program::read(&response);
                 probe.colocated_broker = colocated::read(&response);
+                probe.remarks = NodeRemarks::read(&response);
                 if let Some(topic) = response.topics.first() {
                     probe.refused = RefusedLog::read(&topic.unknown_tagged_fields);
                 }
@@ -165,19 +171,19 @@ fn probe(client: &mut Client, id: NodeId, cluster_id: Option<String>) -> Probed 
             Response::DescribeCluster(response) if response.error_code.is_ok() => {
                 probe.cluster_id = Some(response.cluster_id);
             }
-            Response::ApiVersions(response) => {
-                probe.program.get_or_insert_with(|| match probe.claim {
-                    Some(_) => Program::Kraftd(None),
-                    None => Program::java(&response),
-                });
-            }
             // A controller does not return the cluster id before the metadata has a version
             // in which controllers register.
             _ => {}
         }
     }
-    if let Ok(Response::DescribeConfigs(response)) =
-        client.receive(ApiKey::DESCRIBE_CONFIGS, DESCRIBE_CONFIGS_VERSION)
+    let by_versions = match probe.claim {
+        Some(_) => Program::Kraftd(None),
+        None => Program::java(client.versions()?),
+    };
+    probe.program.get_or_insert(by_versions);
+    if let Some(version) = id_version
+        && let Ok(Response::DescribeConfigs(response)) =
+            client.receive(ApiKey::DESCRIBE_CONFIGS, version)
     {
         let refusal = response
             .results
@@ -203,7 +209,7 @@ fn describe_cluster_request() -> DescribeClusterRequest {
 pub(super) fn describe_cluster(
     client: &mut Client,
 ) -> Result<DescribeClusterResponse, RequestError> {
-    let answer = client.call(describe_cluster_request(), DESCRIBE_CLUSTER_VERSION)?;
+    let answer = client.call_up_to(describe_cluster_request(), DESCRIBE_CLUSTER_VERSION)?;
     RequestError::check(answer.error_code).map(|()| answer)
 }
 

@@ -14,6 +14,7 @@ use crate::{
             },
             fetch::{FetchPartition, FetchRequest, FetchTopic},
         },
+        node_remarks::NodeRemarks,
     },
     raft::RefusedLog,
     transport::PeerError,
@@ -80,6 +81,19 @@ pub fn voters_in_log(servers: &[(String, u16)], connector: &Connector) -> Vec<Vo
     direct
         .or_else(|| servers.iter().find_map(through))
         .unwrap_or_default()
+}
+
+/// Returns the voters that one kraftd knows, also without a leader.
+pub(super) fn known_voters(
+    address: (&str, u16),
+    connector: &Connector,
+) -> Result<Vec<Voter>, RequestError> {
+    let voters = NodeRemarks::read(&ask(address, connector)?).voters;
+    if voters.is_empty() {
+        return Err(RequestError::new(PeerError::Other, "it names no voters"));
+    }
+    let voter = |(id, host, port)| Voter { id, host, port };
+    Ok(voters.into_iter().map(voter).collect())
 }
 
 /// Returns the voters in a response. There are none unless it comes from the leader.

@@ -39,6 +39,8 @@ const CHUNK_BYTES: i32 = 1 << 20;
 /// A connection to the leader.
 pub struct RemoteLog {
     client: Client,
+    /// Where this connection leads to.
+    pub(super) address: (String, u16),
     epoch: Epoch,
     /// Where the log that was read so far ends.
     at: OffsetAndEpoch,
@@ -100,6 +102,17 @@ impl RemoteLog {
             OffsetAndEpoch::default(),
         )?)?;
         let endpoint = endpoints.iter().find(|it| it.node_id == leader.leader_id);
+        let mut address = (address.0.to_owned(), address.1);
+        if endpoint.is_none() && here.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
+            let reason = format!(
+                "controller {} leads, and this one does not tell its address. Before Kafka 3.9, name all controllers, separated by commas",
+                leader.leader_id
+            );
+            return Err(RequestError::refused(
+                ErrorCode::LEADER_NOT_AVAILABLE,
+                reason,
+            ));
+        }
         if let Some(endpoint) = endpoint.filter(|_| !here.error_code.is_ok()) {
             let port = u16::try_from(endpoint.port).unwrap_or_default();
             let (id, host) = (leader.leader_id, &endpoint.host);
@@ -112,9 +125,11 @@ impl RemoteLog {
                     code: ErrorCode::LEADER_NOT_AVAILABLE,
                     ..error
                 })?;
+            address = (host.clone(), port);
         }
         Ok(RemoteLog {
             client,
+            address,
             epoch: leader.leader_epoch,
             at,
             end: at.offset,
@@ -193,7 +208,7 @@ impl RemoteLog {
     /// Asks the leader for the state of its quorum.
     pub fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, RequestError> {
         let request = quorum::describe_request();
-        let response = self.client.call(request, quorum::VERSION)?;
+        let response = self.client.call_up_to(request, quorum::VERSION)?;
         check_error(response.error_code)?;
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.try_for_each(|partition| check_error(partition.error_code))?;
@@ -211,6 +226,15 @@ impl RemoteLog {
 
     pub fn cluster_id(&mut self) -> Result<String, RequestError> {
         Ok(probe::describe_cluster(&mut self.client)?.cluster_id)
+    }
+
+    /// Returns whether the leader has this cluster id. Unlike [`RemoteLog::cluster_id`], this works at any
+    /// metadata.version.
+    pub fn is_in_cluster(&mut self, id: &str) -> Result<bool, RequestError> {
+        let request =
+            quorum::fetch_request(Epoch(0), OffsetAndEpoch::default(), Some(id.to_owned()));
+        let response = self.client.call_up_to(request, FETCH_VERSION)?;
+        Ok(response.error_code != ErrorCode::INCONSISTENT_CLUSTER_ID)
     }
 
     /// Returns the newest snapshot of the leader. The position in the log does not change.
@@ -312,7 +336,7 @@ impl RemoteLog {
             }],
             ..Default::default()
         };
-        let response = self.client.call(request, FETCH_SNAPSHOT_VERSION)?;
+        let response = self.client.call_up_to(request, FETCH_SNAPSHOT_VERSION)?;
         check_error(response.error_code)?;
         let mut partitions = response.topics.into_iter().flat_map(|it| it.partitions);
         let partition = partitions.next().ok_or_else(missing_partition)?;
@@ -335,7 +359,7 @@ fn fetch(
     from: OffsetAndEpoch,
 ) -> Result<FetchResponse, RequestError> {
     let request = quorum::fetch_request(epoch, from, None);
-    client.call(request, FETCH_VERSION)
+    client.call_up_to(request, FETCH_VERSION)
 }
 
 fn snapshot_id(id: &SnapshotId) -> Option<OffsetAndEpoch> {

@@ -35,15 +35,54 @@ impl Target {
         self.first(move |address, connector| RemoteLog::open_at(address, start, connector))
     }
 
-    /// Returns the voters according to the leader or, if there is none, the registered controllers.
+    /// Returns the voters according to the leader. Without one, any kraftd names them, and Java names its registered
+    /// controllers. A voter has an empty host if its address is unknown, as it may be before Kafka 3.7.
     pub fn voters(&self) -> Result<Vec<Voter>, RequestError> {
-        let described = self.leader().and_then(|mut log| log.describe_quorum());
-        let registered = |error| {
-            let controllers = self.first(probe::registered_controllers);
-            controllers.ok().filter(|it| !it.is_empty()).ok_or(error)
+        let registered = || {
+            self.first(probe::registered_controllers)
+                .ok()
+                .filter(|it| !it.is_empty())
         };
-        let voters = described.map(|response| quorum::voters_of(&response));
-        voters.or_else(registered)
+        let described = self
+            .leader()
+            .and_then(|mut log| Ok((log.describe_quorum()?, log.address)));
+        let (response, (host, port)) = match described {
+            Ok(described) => described,
+            Err(error) => return self.known_voters().or_else(registered).ok_or(error),
+        };
+        if !response.nodes.is_empty() {
+            return Ok(quorum::voters_of(&response));
+        }
+        let (quorum, mut known) = (
+            quorum::partition_of(response)?,
+            registered().unwrap_or_default(),
+        );
+        known.push(Voter {
+            id: quorum.leader_id,
+            host,
+            port,
+        });
+        let voter = |id| {
+            let unknown = Voter {
+                id,
+                host: String::new(),
+                port: 0,
+            };
+            known
+                .iter()
+                .find(|it| it.id == id)
+                .cloned()
+                .unwrap_or(unknown)
+        };
+        let mut voters =
+            Vec::from_iter(quorum.current_voters.iter().map(|it| voter(it.replica_id)));
+        voters.sort_by_key(|it| it.id);
+        Ok(voters)
+    }
+
+    /// Returns the voters that the first kraftd to answer knows, also without a leader.
+    pub(crate) fn known_voters(&self) -> Option<Vec<Voter>> {
+        self.first(quorum::known_voters).ok()
     }
 
     /// Asks all servers at once, so that a host that is down delays nothing, and returns the first success. The error

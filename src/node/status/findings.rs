@@ -6,6 +6,7 @@ use rustix::process::Pid;
 
 use super::{
     adoption::{old_ids, unregistered},
+    brokers,
     histories::{
         lost_majority, other_voters, refused_logs, several_leaders, split_voters, two_leaders,
     },
@@ -16,17 +17,10 @@ use super::{
     unreachable::unreachable_voter,
 };
 use crate::{
-    metadata::{
-        health::Health,
-        moves::{progress::Progress, wishes::Mode},
-        overview::{BrokerView, Totals},
-        partitions::offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
-        replaced_leaders::ReplacedLeader,
-    },
     procfs::has_exited,
     protocol::{ErrorCode, NodeId, Offset, program::Program},
     raft::{Recovery, StandingStatus},
-    words::{counted, listed},
+    words::{bytes, counted, joined, listed},
 };
 
 const VOTE: &str = "Vote";
@@ -37,8 +31,9 @@ const MAX_REJECTION_AGE_MS: i64 = 10_000;
 /// A replica that was caught up within this time is not reported as lagging.
 const MAX_LAG_MS: i64 = 5000;
 
-/// Returns the problems in a report. `dir` is the metadata directory of the local node.
-pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
+/// Returns the problems in a report.
+pub fn findings(report: &Report) -> Vec<Finding> {
+    let dir = &report.dir;
     if let Some(cause) = old_ids(report) {
         return vec![cause];
     }
@@ -52,16 +47,7 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
         found.extend(standing(node, report));
         found.extend(slow_disk(node, dir));
     }
-    if let Some(health) = &report.metadata {
-        found.extend(health.offline_partitions.iter().map(offline));
-        found.extend(more_offline(health));
-        found.extend(out_of_sync(&health.overview.counts));
-        found.extend(health.replaced_leaders.iter().map(replaced_leader));
-        found.extend(fenced_brokers(health, report));
-        found.extend(hindered_moves(health));
-        found.extend(health.overview.brokers.iter().filter_map(partly_drained));
-        found.extend(none_in_service(health));
-    }
+    found.extend(brokers::findings(report));
     if report.is_local_only {
         return found;
     }
@@ -72,9 +58,11 @@ pub fn findings(report: &Report, dir: &Path) -> Vec<Finding> {
         found.extend(wrong_node(voter, report));
         found.extend(stale_epoch(voter, report));
         found.extend(rejected_vote(voter, report));
-        found.extend(lagging(voter, report));
+        found.extend(copying(voter, report).or_else(|| lagging(voter, report)));
     }
     found.extend(unregistered(report, dir));
+    found.extend(outdated_file(report));
+    found.extend(never_added(report));
     found.extend(no_redundancy(report));
     found
 }
@@ -89,6 +77,16 @@ fn cannot_commit(report: &Report) -> Option<Finding> {
             "This node knows no voters: its log has kraft.version 0, and its file has no controller.quorum.voters.",
             "Set controller.quorum.voters again, and restart the node. To do without that key, first upgrade kraft.version: \
              see \"Move static voters into the log\" in docs/RUNNING.md.",
+        ));
+    }
+    if report.voters.is_empty() && report.node.is_none() {
+        return Some(Finding::new(
+            format!(
+                "None of the bootstrap servers in {} names a voter.",
+                report.file
+            ),
+            "Start the controllers. If they run, make sure that this machine can reach them, and run kraftd status on one of \
+             them. Format nothing: a controller that has run before may have the only copy of the metadata.",
         ));
     }
     if report.voters.is_empty() {
@@ -284,102 +282,6 @@ fn slow_disk(node: &NodeStatus, dir: &Path) -> Option<Finding> {
     ))
 }
 
-fn offline(partitions: &OfflinePartitions) -> Finding {
-    Finding::new(partitions.reason(), partitions.remedy())
-}
-
-/// Reports that the list of partitions without a leader may be truncated.
-fn more_offline(health: &Health) -> Option<Finding> {
-    let explained: usize = health
-        .offline_partitions
-        .iter()
-        .map(|it| it.partitions.count)
-        .sum();
-    if explained < MAX_PARTITIONS && health.offline_partitions.len() < MAX_REASONS {
-        return None;
-    }
-    Some(Finding::new(
-        format!(
-            "More partitions may have no leader. This report covers at most {MAX_PARTITIONS} partitions and the {MAX_REASONS} \
-             most frequent causes."
-        ),
-        "To list all of them, run: kraftd partition list --offline",
-    ))
-}
-
-/// Reports the partitions that have a leader, but lack replicas.
-fn out_of_sync(totals: &Totals) -> impl Iterator<Item = Finding> {
-    const REMEDY: &str = "Start the brokers that are down, and wait until they have caught up. To list the partitions, run: \
-                          kraftd partition list";
-    let kinds = [
-        (
-            totals.under_min_isr - totals.offline,
-            "below min.insync.replicas, so producers with acks=all cannot write",
-            "--under-min-isr",
-        ),
-        (
-            totals.under_replicated - totals.under_min_isr,
-            "under-replicated",
-            "--under-replicated",
-        ),
-    ];
-    let present = kinds.into_iter().filter(|(count, ..)| *count > 0);
-    present.map(|(count, state, option)| {
-        let verb = if count == 1 { "is" } else { "are" };
-        let what = format!("{} {verb} {state}.", counted(count, "partition"));
-        Finding::new(what, format!("{REMEDY} {option}"))
-    })
-}
-
-fn hindered_moves(health: &Health) -> impl Iterator<Item = Finding> {
-    let hindrances = health.overview.moves.iter().flat_map(Progress::hindrances);
-    hindrances.map(|it| Finding::new(it.what(), it.remedy()))
-}
-
-fn partly_drained(broker: &BrokerView) -> Option<Finding> {
-    let id = broker.id;
-    (broker.mode == Some(Mode::PartlyDrained)).then(|| {
-        Finding::new(
-            format!("The drain of broker {id} has left replicas that were offline, or not in its plan."),
-            format!("Keep its disks. To plan the rest, or to see why it cannot move, run: kraftd broker drain {id}"),
-        )
-    })
-}
-
-fn none_in_service(health: &Health) -> Option<Finding> {
-    let modes = || health.overview.brokers.iter().map(|it| it.mode);
-    (modes().all(|it| it.is_some()) && modes().any(|it| it == Some(Mode::Maintenance))).then(|| {
-        Finding::new(
-            "All brokers are in maintenance or drained, so no broker can take over the leaders of another.",
-            "End each maintenance that is over: kraftd broker resume ID",
-        )
-    })
-}
-
-fn replaced_leader(leader: &ReplacedLeader) -> Finding {
-    Finding::new(leader.warning(), leader.remedy())
-}
-
-fn fenced_brokers(health: &Health, report: &Report) -> Option<Finding> {
-    // A refused broker must not be drained.
-    let mut fenced = health.fenced_brokers.clone();
-    fenced.retain(|id| !report.is_refused(*id));
-    let what = match &fenced[..] {
-        [] => return None,
-        [id] => format!("Broker {id} is fenced and serves no clients."),
-        several => format!(
-            "Brokers {} are fenced and serve no clients.",
-            listed(several)
-        ),
-    };
-    Some(Finding::new(
-        what,
-        "A fenced broker is down, has just started, or cannot reach the active controller. Check its log. If it will not \
-         return, move its replicas with `kraftd broker drain ID --bootstrap-server HOST:PORT --execute`. When no replica is left on it, run: \
-         kafka-cluster.sh unregister --bootstrap-server HOST:PORT --id ID",
-    ))
-}
-
 fn wrong_cluster(voter: &VoterReport, report: &Report) -> Option<Finding> {
     if !voter.is_foreign {
         return None;
@@ -495,6 +397,96 @@ fn rejected_vote(voter: &VoterReport, report: &Report) -> Option<Finding> {
     ))
 }
 
+/// Reports a voter that votes again only when it has the leader's records. The local node has a finding of its own.
+fn copying(voter: &VoterReport, report: &Report) -> Option<Finding> {
+    let leader = report
+        .leader
+        .as_ref()
+        .filter(|_| voter.has_lost_records && !voter.has_new_directory)?;
+    let progress = match (voter.snapshot_download, voter.replica.log_end_offset) {
+        (Some(it), _) if it.total_bytes > 0 => format!(
+            " It has copied {} of a snapshot of {}.",
+            bytes(it.received_bytes),
+            bytes(it.total_bytes)
+        ),
+        _ if report
+            .node
+            .as_ref()
+            .is_some_and(|it| it.node_id == voter.id) =>
+        {
+            return None;
+        }
+        (_, Some(end)) => format!(
+            " Its log ends at offset {end}, and that of the leader at {}.",
+            leader.log_end_offset
+        ),
+        (_, None) => String::new(),
+    };
+    Some(Finding::new(
+        format!(
+            "Controller {} does not vote yet, because its disk is new or has lost records.{progress}",
+            voter.id
+        ),
+        "Keep all other voters running until it has caught up. To wait for that, run: kraftd status --wait",
+    ))
+}
+
+/// Reports a file whose static voters are no longer those in the log.
+fn outdated_file(report: &Report) -> Option<Finding> {
+    let (written, voters) = (
+        &report.listed_voters,
+        Vec::from_iter(report.voters.iter().map(|it| it.id)),
+    );
+    let is_same = written.len() == voters.len() && written.iter().all(|it| voters.contains(it));
+    (report.has_voters_in_log && report.leader.is_some() && !written.is_empty() && !is_same).then(|| {
+        Finding::new(
+            format!("{} is outdated: it lists {}, but the log has {}.", report.file, voter_list(written), voter_list(&voters)),
+            format!(
+                "Replace controller.quorum.voters by this line, and restart the node:\ncontroller.quorum.bootstrap.servers={}",
+                joined(report.voters.iter().map(VoterReport::address))
+            ),
+        )
+    })
+}
+
+/// Reports running controllers that do not vote, if the quorum would survive no failure without them.
+fn never_added(report: &Report) -> Option<Finding> {
+    let controllers = &report.metadata.as_ref()?.controllers;
+    let brokers = &report.metadata.as_ref()?.overview.brokers;
+    let leader = report
+        .voters
+        .iter()
+        .find(|it| Some(it.id) == report.leader.as_ref().map(|it| it.id))?;
+    let since_ms = leader.replica.last_fetch_ms.unwrap_or(report.now_ms) - MAX_LAG_MS;
+    let running = report
+        .observers
+        .iter()
+        .filter(|it| it.last_fetch_ms > Some(since_ms));
+    let mut ids = Vec::from_iter(
+        running
+            .map(|it| it.id)
+            .filter(|id| controllers.contains(id)),
+    );
+    // A broker may have the id of a former controller.
+    ids.retain(|id| {
+        report.voters.iter().all(|it| it.id != *id) && brokers.iter().all(|it| it.id != *id)
+    });
+    let subject = match ids[..] {
+        _ if !report.has_voters_in_log || report.voters.len() > report.majority => return None,
+        [] => return None,
+        [id] => format!("Controller {id} runs, but is no voter"),
+        _ => format!("Controllers {} run, but are no voters", listed(&ids)),
+    };
+    Some(Finding::new(
+        format!("{subject}. If one voter fails, the quorum cannot commit changes."),
+        format!(
+            "On the host of each, one at a time, run this command with the file of that controller:\n\
+             kafka-metadata-quorum.sh --command-config FILE --bootstrap-controller {} add-controller",
+            leader.address()
+        ),
+    ))
+}
+
 fn lagging(voter: &VoterReport, report: &Report) -> Option<Finding> {
     let lag = voter.replica.lag.filter(|lag| *lag > 0)?;
     let caught_up = voter.replica.last_caught_up_ms;
@@ -535,58 +527,4 @@ fn no_redundancy(report: &Report) -> Option<Finding> {
 fn voter_list(ids: &[NodeId]) -> String {
     let ending = if ids.len() == 1 { "" } else { "s" };
     format!("voter{ending} {}", listed(ids))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{
-        metadata::State,
-        protocol::{
-            Uuid,
-            records::{MetadataRecord, PartitionRecord, TopicRecord},
-        },
-    };
-
-    /// The health that a node reports with this many partitions without a leader, whose replicas are on this
-    /// many brokers.
-    fn health(partitions: i32, brokers: i32) -> Health {
-        let mut state = State::default();
-        let mut replay = |record: MetadataRecord| {
-            state.replay(Offset(0), &record).expect("a record");
-        };
-        let topic_id = Uuid([7; 16]);
-        let topic = TopicRecord {
-            name: "topic".to_owned(),
-            topic_id,
-            ..Default::default()
-        };
-        replay(topic.into());
-        for partition_id in 0..partitions {
-            let replicas = vec![NodeId(partition_id % brokers)];
-            let partition = PartitionRecord {
-                partition_id,
-                topic_id,
-                isr: replicas.clone(),
-                directories: vec![Uuid::ZERO],
-                replicas,
-                ..Default::default()
-            };
-            replay(partition.into());
-        }
-        state.health(&Default::default())
-    }
-
-    #[test]
-    fn a_truncated_list_of_offline_partitions_is_reported() {
-        for (partitions, brokers, is_mentioned) in [
-            (999, 1, false),
-            (1_001, 1, true),
-            (9, 9, false),
-            (11, 11, true),
-        ] {
-            let found = more_offline(&health(partitions, brokers));
-            assert_eq!(found.is_some(), is_mentioned, "{partitions}, {brokers}");
-        }
-    }
 }

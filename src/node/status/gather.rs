@@ -1,6 +1,7 @@
 //! Creates a report: queries the local node and all voters, and merges their responses.
 
 use std::{
+    cmp::Reverse,
     collections::BTreeMap,
     io,
     path::{self, Path, PathBuf},
@@ -23,7 +24,7 @@ use crate::{
         target::Target,
     },
     config::{Identity, Voter, WarningKind},
-    log::directory,
+    log::{directory, lost_majority::Survivor},
     metadata::{brokers::detection, health::Health},
     protocol::{
         ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState, program::Program,
@@ -36,6 +37,9 @@ use crate::{
 const MIN_LOCAL_TIMEOUT: Duration = Duration::from_millis(250);
 /// If a voter times out, its last response to the local node is used instead, unless that is older than this.
 const RECENT_MS: i64 = 1000;
+
+/// A voter whose address is unknown counts as down if it has not fetched for Kafka's default fetch timeout.
+const MAX_SILENCE_MS: i64 = 2000;
 
 /// Creates reports from the point of view of one node.
 pub struct Reporter {
@@ -57,24 +61,39 @@ impl Reporter {
 
     /// Queries the voters, and blocks until they have responded or timed out.
     ///
-    /// The voters in the log take precedence over those in the configuration. The local node names them or, if it does
-    /// not respond, a leader among the bootstrap servers.
+    /// The voters in the log take precedence over those in the configuration.
     pub fn report(&self, timeout: Duration) -> Report {
         let identity = &self.identity;
-        let report = self.report_on(&identity.voters, timeout);
-        let voters_in_log = match &report.node {
-            Some(node) => node.voters_in_log(),
-            None if identity.voters.is_empty() => {
-                let connector = Connector::of(identity, timeout);
-                quorum::voters_in_log(&identity.bootstrap_servers, &connector)
+        let mut report = self.report_on(&identity.voters, timeout);
+        let voters_in_log = self.voters_in_log(&report, timeout);
+        if !voters_in_log.is_empty() {
+            if voters_in_log != identity.voters {
+                report = self.report_on(&voters_in_log, timeout);
             }
-            None => Vec::new(),
-        };
-        if voters_in_log.is_empty() || voters_in_log == identity.voters {
-            report
-        } else {
-            self.report_on(&voters_in_log, timeout)
+            report.has_voters_in_log = true;
         }
+        report.findings = findings(&report);
+        report
+    }
+
+    /// Returns the voters of a dynamic quorum. The local node names them, or else the leader, the log on the disk, or
+    /// any other controller. `report` is about the voters in the file.
+    fn voters_in_log(&self, report: &Report, timeout: Duration) -> Vec<Voter> {
+        let identity = &self.identity;
+        match &report.node {
+            Some(node) => return node.voters_in_log(),
+            None if !identity.voters.is_empty() && !report.has_voters_in_log => return Vec::new(),
+            None => {}
+        }
+        let target = Target::of(identity, Connector::of(identity, timeout));
+        let mut voters = quorum::voters_in_log(&target.servers, &target.connector);
+        if voters.is_empty() && report.node_error == Some(NodeError::NotRunning) {
+            voters = stored_voters(&identity.metadata_log_dir).unwrap_or_default();
+        }
+        if voters.is_empty() {
+            voters = target.known_voters().unwrap_or_default();
+        }
+        voters
     }
 
     /// Queries the local node, if it is a controller, and the voters at the same time.
@@ -112,23 +131,23 @@ impl Reporter {
         let has_voters_in_log = match node.as_ref().map(|node| &node.quorum) {
             Some(quorum) if !quorum.voters_in_log.is_empty() => true,
             Some(quorum) if quorum.log_end_offset > Offset(0) => false,
-            Some(_) | None => identity.voters.is_empty(),
+            Some(_) | None => identity.voters.is_empty() || names_voters_in_log(&probes),
         };
         let lacks_secrets = identity
             .values
             .warnings
             .iter()
             .any(|it| it.kind == WarningKind::UnreadSecret);
-        let mut report = Report {
+        Report {
+            dir: dir.clone(),
+            listed_voters: identity.voters.iter().map(|it| it.id).collect(),
             is_local_only: lacks_secrets && node.is_some() && probes.iter().all(Result::is_err),
             file: self.file.display().to_string(),
             has_voters_in_log,
             node_id: identity.is_controller.then_some(identity.node_id),
             node_error,
             ..Report::merge(voters, &asked, probes, node, self.cluster_id.clone())
-        };
-        report.findings = findings(&report, dir);
-        report
+        }
     }
 }
 
@@ -141,7 +160,9 @@ impl Report {
     ) -> Result<Report, RequestError> {
         let voters = target.voters()?;
         let asked = with_servers(&voters, &target.servers);
-        let probes = probe::all(&asked, None, &target.connector);
+        let mut probes = probe::all(&asked, None, &target.connector);
+        judge_without_address(&voters, &mut probes);
+        let has_voters_in_log = names_voters_in_log(&probes);
         let mut answers = probes
             .iter()
             .flatten()
@@ -151,17 +172,16 @@ impl Report {
             .or_else(|| answers.next())
             .and_then(|probe| probe.cluster_id.clone());
         let mut report = Report::merge(&voters, &asked, probes, None, cluster_id);
-        let mut keys = report.leader.iter().flat_map(|leader| &leader.voters);
-        report.has_voters_in_log = keys.any(|(_, directory_id)| directory_id.is_some());
+        report.has_voters_in_log = has_voters_in_log;
         Ok(report.with_metadata(|_| metadata()))
     }
 
-    /// Completes a report without a local controller. If there is a leader, `copy` gets it, and may copy its metadata.
+    /// Completes a report that lacks current metadata. If there is a leader, `copy` gets it, and may copy its metadata.
     pub fn with_metadata(mut self, copy: impl FnOnce(&VoterReport) -> Option<Health>) -> Report {
         let leader = self.leader.as_ref().filter(|_| self.is_committing());
         let leader = leader.and_then(|leader| self.voters.iter().find(|it| it.id == leader.id));
-        self.metadata = leader.and_then(copy);
-        self.findings = findings(&self, Path::new(""));
+        self.metadata = leader.and_then(copy).or(self.metadata);
+        self.findings = findings(&self);
         self
     }
 
@@ -214,7 +234,13 @@ impl Report {
         });
         let reports = reports.collect();
         let (leader, observers) = view.map(|view| (view.leader, view.observers)).unzip();
+        // The leader keeps the former directory of a node for some minutes.
+        let mut observers: Vec<ReplicaReport> = observers.unwrap_or_default();
+        observers.sort_by_key(|it| (it.id, Reverse(it.last_fetch_ms)));
+        observers.dedup_by_key(|it| it.id);
         let mut report = Report {
+            dir: PathBuf::new(),
+            listed_voters: Vec::new(),
             now_ms: now_ms(),
             file: "the configuration of the controllers".to_owned(),
             leader,
@@ -223,7 +249,7 @@ impl Report {
             usable: 0,
             voters: reports,
             has_voters_in_log: false,
-            observers: observers.unwrap_or_default(),
+            observers,
             cluster_id,
             node_id: None,
             metadata: node.as_ref().and_then(|node| node.metadata.clone()),
@@ -234,6 +260,63 @@ impl Report {
         };
         report.usable = report.usable_voters().count();
         report
+    }
+}
+
+/// Whether a node of this cluster says that the voters are in the log.
+fn names_voters_in_log(probes: &[Probed]) -> bool {
+    probes
+        .iter()
+        .flatten()
+        .filter(|it| !it.is_foreign)
+        .any(|probe| {
+            let mut voters = probe.quorum.iter().flat_map(|it| &it.current_voters);
+            probe.remarks.has_voters_in_log && !probe.remarks.voters.is_empty()
+                || voters.any(|it| it.replica_directory_id != Uuid::ZERO)
+        })
+}
+
+/// Returns the voters in the log of a node that does not run.
+fn stored_voters(dir: &Path) -> Option<Vec<Voter>> {
+    let voters = Survivor::read(dir).ok()?.voters?.voters.into_iter();
+    let voters = voters.filter_map(|voter| {
+        let endpoint = voter.endpoints.into_iter().next()?;
+        Some(Voter {
+            id: voter.voter_id,
+            host: endpoint.host,
+            port: endpoint.port,
+        })
+    });
+    Some(voters.collect())
+}
+
+/// Replaces the answers of the voters whose addresses are unknown by what the leader knows of them.
+fn judge_without_address(voters: &[Voter], probes: &mut [Probed]) {
+    let Some(quorum) = probes.iter().flatten().find_map(|it| it.quorum.clone()) else {
+        return;
+    };
+    let fetched_ms = |id| {
+        let replica = quorum.current_voters.iter().find(|it| it.replica_id == id);
+        replica.map_or(0, |it| it.last_fetch_timestamp)
+    };
+    for (voter, probed) in voters
+        .iter()
+        .zip(probes)
+        .filter(|(it, _)| it.host.is_empty())
+    {
+        *probed = match fetched_ms(quorum.leader_id).saturating_sub(fetched_ms(voter.id))
+            <= MAX_SILENCE_MS
+        {
+            true => Ok(Probe {
+                leader: Some(quorum.leader_id),
+                epoch: Some(quorum.leader_epoch),
+                ..Probe::default()
+            }),
+            false => Err(RequestError::new(
+                PeerError::TimedOut,
+                "it does not fetch from the leader",
+            )),
+        };
     }
 }
 
@@ -317,6 +400,7 @@ fn remote_leader(voters: &[Voter], probes: &[Probed]) -> Option<LeaderView> {
     let leader = Leader {
         voters: keys,
         refused_logs: probe.refused.clone(),
+        refused_brokers: probe.remarks.refused_brokers.clone(),
         crash_detection: detection::read(quorum),
         id: quorum.leader_id,
         epoch: quorum.leader_epoch,
@@ -349,6 +433,7 @@ fn local_leader(node: &NodeStatus) -> Option<LeaderView> {
         voters: Vec::new(),
         crash_detection: BTreeMap::new(),
         refused_logs: BTreeMap::new(),
+        refused_brokers: BTreeMap::new(),
     };
     let (voters, observers) = (quorum.voters.iter(), quorum.observers.iter());
     Some(LeaderView::new(leader, voters.cloned(), observers.cloned()))
@@ -411,6 +496,7 @@ impl VoterReport {
             is_foreign,
             has_new_directory: false,
             has_lost_records: false,
+            snapshot_download: probe.remarks.download,
             claim: probe.claim,
             epoch: probe.epoch,
             leader_id: probe.leader,
@@ -567,6 +653,8 @@ mod tests {
     #[test]
     fn the_missing_majority_is_reported_before_its_causes() {
         let report = Report {
+            dir: "data".into(),
+            listed_voters: Vec::new(),
             is_local_only: false,
             now_ms: NOW_MS,
             file: String::new(),
@@ -584,7 +672,7 @@ mod tests {
             node_error: Some(NodeError::NotRunning),
             findings: Vec::new(),
         };
-        let found = findings(&report, Path::new("data"));
+        let found = findings(&report);
         let found = Vec::from_iter(found.iter().map(|finding| &finding.what));
         let expected = [
             "No leader can be elected",

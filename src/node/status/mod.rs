@@ -5,6 +5,7 @@
 //! JSON of `kraftd status --json`; [`text`] formats it for a terminal.
 
 mod adoption;
+mod brokers;
 mod findings;
 mod gather;
 mod histories;

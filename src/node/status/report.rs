@@ -1,6 +1,6 @@
 //! The data of a status report. Scripts read its JSON, so the serialized names and enumerated values must not change.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt, path::PathBuf};
 
 use serde::{Serialize, Serializer};
 
@@ -8,8 +8,8 @@ use super::node::{NodeStatus, PeerStatus};
 use crate::{
     config::listeners::host_port,
     metadata::{brokers::detection::Detections, health::Health},
-    protocol::{Epoch, NodeId, Offset, program::Program},
-    raft::{Claim, RefusedLogs},
+    protocol::{Epoch, NodeId, Offset, node_remarks::SnapshotDownload, program::Program},
+    raft::{Claim, MAX_FETCH_SILENCE_MS, RefusedLogs},
     transport::PeerError,
 };
 
@@ -46,6 +46,12 @@ pub struct Report {
     /// counts.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_local_only: bool,
+    /// The metadata directory of the local node.
+    #[serde(skip)]
+    pub(super) dir: PathBuf,
+    /// The ids in the file's `controller.quorum.voters`.
+    #[serde(skip)]
+    pub(super) listed_voters: Vec<NodeId>,
 }
 
 /// The leader, according to itself.
@@ -61,6 +67,8 @@ pub struct Leader {
     pub crash_detection: Detections,
     /// The nodes that it refuses for their logs.
     pub refused_logs: RefusedLogs,
+    /// The brokers that it has recently refused for their version, each with the reason.
+    pub refused_brokers: BTreeMap<NodeId, String>,
     /// The voters that it counts, in order, with their directory ids if these are in the log. Empty for the local node.
     #[serde(skip)]
     pub voters: Vec<(NodeId, Option<String>)>,
@@ -103,6 +111,8 @@ pub struct VoterReport {
     pub has_new_directory: bool,
     /// Whether the node says that it does not have this voter's records: it has lost some, or has another directory.
     pub has_lost_records: bool,
+    /// How far it has copied the snapshot of the leader, while it does.
+    pub snapshot_download: Option<SnapshotDownload>,
     #[serde(skip)]
     pub claim: Option<Claim>,
     pub epoch: Option<Epoch>,
@@ -205,11 +215,10 @@ impl Report {
             let answers = voter.error.is_none() || works;
             let is_there = voter.impostor.is_none() || works;
             let is_replica = is_there && !voter.is_foreign && !voter.has_new_directory;
-            let cannot_elect = voter.has_lost_records && self.leader.is_none();
             answers
                 && is_replica
                 && !self.is_refused(voter.id)
-                && !cannot_elect
+                && !voter.has_lost_records
                 && Some(voter.id) != impaired
         };
         self.voters.iter().filter(usable)
@@ -232,6 +241,34 @@ impl Report {
         self.is_committing() && !self.findings.iter().any(|it| it.is_split)
     }
 
+    /// Whether the quorum works, and each voter follows the leader, has its records, and can vote.
+    pub fn is_caught_up(&self) -> bool {
+        let Some(leader) = self.leader.as_ref().filter(|_| self.is_working()) else {
+            return false;
+        };
+        let own = self.voters.iter().find(|it| it.id == leader.id);
+        let leader_now_ms = own
+            .and_then(|it| it.replica.last_fetch_ms)
+            .unwrap_or(self.now_ms);
+        let is_caught_up = |voter: &VoterReport| {
+            // Under load, the lag may never be 0.
+            let is_recent = |at_ms| leader_now_ms - at_ms <= MAX_FETCH_SILENCE_MS as i64;
+            (voter.epoch, voter.leader_id) == (Some(leader.epoch), Some(leader.id))
+                && !voter.is_late
+                && (voter.replica.lag == Some(0)
+                    || voter.replica.last_caught_up_ms.is_some_and(is_recent))
+        };
+        self.usable == self.voters.len()
+            && self.voters.iter().all(is_caught_up)
+            && !self.node.as_ref().is_some_and(|it| it.is_stopping)
+    }
+
+    /// Whether the local node has told its metadata, and follows the quorum.
+    pub fn has_current_metadata(&self) -> bool {
+        let is_current = |it: &NodeStatus| it.quorum.hears_leader && !it.must_not_vote();
+        self.metadata.is_some() && self.node.as_ref().is_some_and(is_current)
+    }
+
     /// Whether the leader refuses this node for its log.
     pub(super) fn is_refused(&self, id: NodeId) -> bool {
         self.leader
@@ -251,7 +288,10 @@ impl Report {
 
 impl VoterReport {
     pub fn address(&self) -> String {
-        host_port(&self.host, self.port)
+        match self.host.is_empty() {
+            true => "address unknown".to_owned(),
+            false => host_port(&self.host, self.port),
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Formats the text of `kraftd status`: the leader, a line for each voter and observer, what the local node
 //! reports about itself, and the problems found.
 
-use std::{cmp::Reverse, collections::BTreeMap, fmt::Write};
+use std::{collections::BTreeMap, fmt::Write};
 
 use super::{
     node::{NodeStatus, PeerAnswer, PeerStatus},
@@ -46,7 +46,7 @@ pub fn format(report: &Report) -> String {
         let _ = write!(
             text,
             "\n! {}\n  {}\n",
-            finding.what,
+            finding.what.replace('\n', "\n  "),
             finding.remedy.replace('\n', "\n  ")
         );
     }
@@ -145,9 +145,7 @@ fn table(report: &Report) -> String {
         ..Default::default()
     });
     let mut others: Vec<ReplicaReport> = report.observers.iter().cloned().chain(silent).collect();
-    // The leader keeps a former directory of a broker for some minutes.
-    others.sort_by_key(|it| (it.id, Reverse(it.last_fetch_ms)));
-    others.dedup_by(|older, newer| older.id == newer.id && brokers.contains_key(&older.id));
+    others.sort_by_key(|it| it.id);
     let row = |it: &ReplicaReport| observer_row(it, brokers.get(&it.id).copied(), report.now_ms);
     rows.extend(others.iter().map(row));
     columns(&rows)

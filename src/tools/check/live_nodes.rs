@@ -131,8 +131,7 @@ pub fn unsupported_levels(finalized: &[FinalizedFeatureKey]) -> Vec<String> {
     finalized.iter().filter_map(error).collect()
 }
 
-/// Returns the rest of a sentence about this controller, if its release closes the connection when it is asked for its
-/// log.
+/// Returns the rest of a sentence about this controller, if its release cannot share a quorum with kraftd.
 pub fn too_old(address: (&str, u16), connector: &Connector) -> Option<String> {
     old_release(&api_versions(address, connector)?)
 }

@@ -19,7 +19,7 @@ use crate::{
     inspect::{ReadError, Replica, Start, first_difference},
     metadata::{State, brokers::registration::PREVIEW},
     protocol::{
-        Offset, OffsetAndEpoch,
+        ErrorCode, Offset, OffsetAndEpoch,
         features::{METADATA_VERSION, VersionRange},
     },
     transport::PeerError,
@@ -82,32 +82,37 @@ fn first_that_answers<T>(
 ) -> Outcome<T> {
     let mut errors = Vec::new();
     for (host, port) in &target.servers {
-        match open((host, *port)) {
-            Ok(opened) => return Ok(opened),
-            Err(error) => {
-                let hint = hint((host, *port), error.kind, &target.connector);
-                errors.push(format!("{host}:{port}: {error}{hint}"));
-            }
-        }
+        let opened = open((host, *port));
+        let has_answered = opened
+            .as_ref()
+            .err()
+            .is_none_or(|it| it.code != ErrorCode::NONE || is_refusal(it));
+        let too_old = has_answered.then(|| too_old((host, *port), &target.connector));
+        let reason = match (too_old.flatten(), opened) {
+            (Some(reason), _) => reason,
+            (None, Ok(opened)) => return Ok(opened),
+            (None, Err(error)) if is_refusal(&error) => format!(
+                "{error}. If this listener uses TLS or SASL, add --command-config FILE, or the file of one of its controllers"
+            ),
+            (None, Err(error)) => error.to_string(),
+        };
+        errors.push(format!("{host}:{port}: {reason}"));
     }
     Err(errors.join("\n").into())
 }
 
-fn hint(address: (&str, u16), kind: PeerError, connector: &Connector) -> String {
-    if !matches!(kind, PeerError::NotKafka | PeerError::Closed) {
-        return String::new();
-    }
+fn is_refusal(error: &RequestError) -> bool {
+    matches!(error.kind, PeerError::NotKafka | PeerError::Closed)
+}
+
+/// Returns a sentence if this controller or its leader cannot share a quorum with kraftd.
+fn too_old(address: (&str, u16), connector: &Connector) -> Option<String> {
     if let Some(reason) = live_nodes::too_old(address, connector) {
-        return format!(". This controller {reason}");
+        return Some(format!("This controller {reason}"));
     }
-    let of_leader = quorum::leader(address, connector).and_then(|leader| {
-        let reason = live_nodes::too_old((&leader.host, leader.port), connector)?;
-        Some(format!(". Its leader, controller {}, {reason}", leader.id))
-    });
-    of_leader.unwrap_or_else(|| {
-        ". If this listener uses TLS or SASL, add --command-config FILE, or the file of one of its controllers"
-            .to_owned()
-    })
+    let leader = quorum::leader(address, connector)?;
+    let reason = live_nodes::too_old((&leader.host, leader.port), connector)?;
+    Some(format!("Its leader, controller {}, {reason}", leader.id))
 }
 
 /// The metadata of the quorum as kraftd understands it.

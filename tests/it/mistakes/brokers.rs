@@ -135,15 +135,17 @@ fn status_names_fenced_brokers_and_partitions_without_a_leader() {
     site.set("node.id", "101");
     site.set("listeners", "PLAINTEXT://127.0.0.1:9092");
     let of_broker = status();
-    for told in [
-        "! 1 partition has no leader until broker 101 is back: orders-0.\n  No other broker has a replica.\n",
-        "! Broker 101 is fenced and serves no clients.\n  A fenced broker is down, has just started, or cannot reach the \
-         active controller. Check its log. If it will not return, move its replicas with `kraftd broker drain ID --bootstrap-server HOST:PORT --execute`. \
-         When no replica is left on it, run: kafka-cluster.sh unregister \
-         --bootstrap-server HOST:PORT --id ID",
-    ] {
-        for said in [&of_controller, &of_broker] {
-            assert!(said.contains(told), "{told}\n{said}");
-        }
+    let told = "! Broker 101 is fenced and serves no clients.\n  1 partition has no leader until broker 101 is back: \
+                orders-0.\n  Start broker 101. That loses no message.";
+    for said in [&of_controller, &of_broker] {
+        assert!(
+            said.contains(told) && said.matches("\n! ").count() == 1,
+            "{said}"
+        );
+        // A drain cannot move a partition without a leader.
+        assert!(
+            said.contains("or delete the topic") && !said.contains("drain"),
+            "{said}"
+        );
     }
 }

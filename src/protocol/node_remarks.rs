@@ -1,0 +1,45 @@
+//! What a kraftd tells `kraftd status` besides Kafka's fields. It is JSON in a tagged field of the response to
+//! DescribeQuorum. Other releases read it, so the serialized names must not change.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{NodeId, messages::describe_quorum::DescribeQuorumResponse};
+
+/// Far above the tags that Kafka uses.
+const TAG: u32 = 10_004;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct NodeRemarks {
+    /// The id, host and port of each voter that the node knows. Kafka's fields have them only if it leads.
+    pub voters: Vec<(NodeId, String, u16)>,
+    pub has_voters_in_log: bool,
+    pub download: Option<SnapshotDownload>,
+    /// The brokers that it has recently refused for their version, each with the reason and the remedy.
+    pub refused_brokers: BTreeMap<NodeId, String>,
+}
+
+/// How far a follower has copied the snapshot of its leader.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SnapshotDownload {
+    pub received_bytes: u64,
+    /// 0 until the first chunk has arrived.
+    pub total_bytes: u64,
+}
+
+impl NodeRemarks {
+    pub(crate) fn write(&self, response: &mut DescribeQuorumResponse) {
+        let json = serde_json::json!(self).to_string();
+        response.unknown_tagged_fields.push(TAG, json.into());
+    }
+
+    /// Returns no remarks if the node does not know the field.
+    pub fn read(response: &DescribeQuorumResponse) -> NodeRemarks {
+        let json = response.unknown_tagged_fields.get(TAG);
+        let remarks = json.and_then(|it| serde_json::from_slice(it).ok());
+        remarks.unwrap_or_default()
+    }
+}
