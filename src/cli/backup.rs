@@ -1,9 +1,8 @@
 //! `kraftd backup`: writes the committed metadata of a running quorum to a file.
 
-use std::{env, path::PathBuf};
+use std::path::PathBuf;
 
 use kraftd::{
-    config::ENVIRONMENT_OF,
     console::{complain, say},
     failure::Outcome,
     inspect::{self, Start},
@@ -12,10 +11,7 @@ use kraftd::{
 };
 use serde_json::json;
 
-use super::{progress::Bar, target};
-
-const DELEGATED: &str = "The user that runs the node writes the backup. Specify an absolute path that this user can write to, or \
-                         name the file of the node with -c.";
+use super::{node_file::with_hint_for_root, progress::Bar, target};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -31,11 +27,6 @@ pub struct Arguments {
 
 pub fn run(arguments: &Arguments) -> Outcome {
     let (cluster, file) = (arguments.target.cluster("backup")?, &arguments.file);
-    // Root's command runs as the user of the node, in another directory.
-    let is_delegated = env::var_os(ENVIRONMENT_OF).is_some();
-    if is_delegated && file.is_relative() {
-        return Err(DELEGATED.into());
-    }
     let mut replica = cluster.read::<()>(Start::Newest)?;
     let (cluster_id, condition) = match replica.leader.cluster_id() {
         Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
@@ -51,11 +42,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
         bar.set(part)
     });
     drop(bar);
-    let written = written.map_err(|error| match is_delegated {
-        true => format!("{error}\n{DELEGATED}"),
-        false => error.to_string(),
-    });
-    let (bytes, id) = (written?, replica.content.id);
+    let (bytes, id) = (written.map_err(with_hint_for_root)?, replica.content.id);
     let totals = replica.state().totals(&cluster.options());
     if arguments.json {
         let written = json!({

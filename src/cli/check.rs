@@ -18,22 +18,17 @@ use super::target::Remote;
 
 #[derive(clap::Args)]
 #[command(
-    mut_arg("bootstrap_controller", |it| it.help(OF_QUORUM)),
-    mut_arg("command_config", |it| it.requires("bootstrap_controller"))
+    mut_arg("bootstrap_controller", |it| it.help(OF_QUORUM))
 )]
 pub struct Arguments {
     /// The configuration files of some or all nodes of a cluster. For a running quorum, one controller's file can stand
     /// in for --command-config.
-    #[arg(
-        required_unless_present = "bootstrap_controller",
-        value_name = "FILE",
-        conflicts_with = "command_config"
-    )]
+    #[arg(value_name = "FILE", conflicts_with = "command_config")]
     files: Vec<PathBuf>,
     #[command(flatten)]
     remote: Remote,
     /// Keep running, and compare kraftd's replay of the log with each new snapshot of the quorum.
-    #[arg(long, requires = "bootstrap_controller")]
+    #[arg(long)]
     follow: bool,
 }
 
@@ -47,7 +42,13 @@ pub fn run(
     }: &Arguments,
 ) -> Outcome {
     match &files[..] {
-        _ if remote.bootstrap_controller.is_empty() => check_files(files),
+        [] if remote.servers()?.is_empty() => {
+            fail!("specify the FILE of each node, or --bootstrap-controller HOST:PORT")
+        }
+        [_, ..] if remote.bootstrap_controller.is_empty() && *follow => {
+            fail!("--follow needs --bootstrap-controller HOST:PORT")
+        }
+        [_, ..] if remote.bootstrap_controller.is_empty() => check_files(files),
         [_, _, ..] => fail!("with --cluster, specify at most one FILE"),
         _ => check_quorum(
             &remote.target(files.first().map(PathBuf::as_path), TIMEOUT)?,

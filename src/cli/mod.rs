@@ -10,6 +10,7 @@ mod cluster;
 mod config;
 mod dump;
 mod duration;
+mod file_argument;
 mod history;
 mod install_scripts;
 mod internal;
@@ -129,7 +130,13 @@ pub fn run() -> Outcome {
     let matches = overview::grouped(Arguments::command()).try_get_matches();
     match matches.and_then(|it| Arguments::from_arg_matches(&it)) {
         Ok(arguments) => perform(arguments),
-        Err(error) if error.use_stderr() => Err(explain(&error)),
+        Err(error) if error.use_stderr() => {
+            let mut forms =
+                file_argument::other_forms(&Vec::from_iter(env::args_os()), error.kind())
+                    .into_iter();
+            let parsed = forms.find_map(|words| Arguments::try_parse_from(words).ok());
+            perform(parsed.ok_or_else(|| explain(&error))?)
+        }
         Err(help) => {
             let _ended = help.print();
             Ok(())

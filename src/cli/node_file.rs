@@ -8,7 +8,7 @@ use std::{
 };
 
 use kraftd::{
-    config::{ConfigError, Environment, PROVIDERS, Problem, values::Values},
+    config::{ConfigError, ENVIRONMENT_OF, Environment, PROVIDERS, Problem, values::Values},
     failure::{Failure, Outcome, fail},
     machine::running_servers::{self, Server},
     supervisor::as_owner,
@@ -61,6 +61,19 @@ pub fn named_or_found(named: Option<&Path>, command: &str) -> Outcome<NodeFile> 
     match found.run_as_owner(command) {
         Some(ended) => Err(ended),
         None => Ok(found),
+    }
+}
+
+/// Explains an error about a file that was typed, if root's command runs as the user of the node.
+pub fn with_hint_for_root(error: impl Into<Failure>) -> Failure {
+    let error = error.into();
+    match env::var_os(ENVIRONMENT_OF) {
+        None => error,
+        Some(_) => format!(
+            "{error}\nThe command runs as the user of the node. Use a directory of that user. To run it as root, name the file \
+             of the node with -c."
+        )
+        .into(),
     }
 }
 

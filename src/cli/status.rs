@@ -3,7 +3,8 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    time::Duration,
+    thread,
+    time::{Duration, Instant},
 };
 
 use kraftd::{
@@ -22,36 +23,47 @@ use terminal_size::{Width, terminal_size_of};
 use super::{
     duration,
     node_file::{DEFAULT_FILE, HOW_TO_NAME},
+    progress::Bar,
     target::{self, Cluster},
 };
+
+/// How long a voter may take to respond, unless `--timeout` says so.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
 pub struct Arguments {
     /// The configuration file of a node, like --config.
-    #[arg(value_name = "FILE", conflicts_with_all = ["config", "bootstrap_controller"])]
+    #[arg(value_name = "FILE", conflicts_with_all = ["config", "bootstrap_controller", "command_config"])]
     file: Option<PathBuf>,
     /// Print one JSON object instead of text.
     #[arg(long)]
     json: bool,
-    /// How long to wait for voters that do not respond. A bare number means milliseconds.
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = duration::or_milliseconds)]
-    timeout: Duration,
+    /// Wait until every voter runs and has caught up. Use it between the steps of a rolling restart.
+    #[arg(long)]
+    wait: bool,
+    /// How long to wait for voters that do not respond: 2s by default. With --wait: when to give up, and exit with 1. A
+    /// bare number means milliseconds.
+    #[arg(long, value_name = "TIME", value_parser = duration::or_milliseconds)]
+    timeout: Option<Duration>,
     #[command(flatten)]
     target: target::Arguments,
 }
 
 pub fn run(mut arguments: Arguments) -> Outcome {
-    let timeout = arguments.timeout;
+    let timeout = arguments
+        .timeout
+        .filter(|_| !arguments.wait)
+        .unwrap_or(RESPONSE_TIMEOUT);
     arguments.target.config = arguments.file.or(arguments.target.config);
     let cluster = arguments.target.cluster_with("status", timeout)?;
-    let copy = |leader: &VoterReport| copy_health(cluster.clone(), leader);
-    let report = match &cluster.node {
-        Some((file, node)) if node.is_controller => of_node(file, node, timeout),
-        Some((file, broker)) => of_node(file, broker, timeout).with_metadata(copy),
-        None => Report::remote(&cluster.target, || None)
-            .map_err(ReadError::from)?
-            .with_metadata(copy),
+    let mut report = match arguments.wait {
+        true => wait(&cluster, arguments.timeout)?,
+        false => ask(&cluster, timeout)?,
     };
+    if !report.has_current_metadata() {
+        report = report.with_metadata(|leader| copy_health(cluster.clone(), leader));
+    }
     let is_sample = arguments.target.config.is_none()
         && cluster
             .node
@@ -68,7 +80,44 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         for_terminal(&report)
     };
     say!("{}", output.trim_end());
+    if arguments.wait && !report.is_caught_up() {
+        return fail!("Timed out: not every voter runs and has caught up.");
+    }
     report.is_working().then_some(()).ok_or(Failure::REPORTED)
+}
+
+fn ask(cluster: &Cluster, timeout: Duration) -> Result<Report, ReadError> {
+    match &cluster.node {
+        Some((file, node)) => Ok(of_node(file, node, timeout)),
+        None => Ok(Report::remote(&cluster.target, || None)?),
+    }
+}
+
+/// Returns the first report in which all voters have caught up, or the last one within the limit.
+fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<Report> {
+    let (began, bar) = (Instant::now(), Bar::spinner("Waiting for the voters"));
+    loop {
+        let has_time = limit.is_none_or(|it| began.elapsed() < it);
+        match ask(cluster, RESPONSE_TIMEOUT) {
+            Ok(report) if report.is_local_only => {
+                return fail!(
+                    "--wait must ask all voters, but this command cannot read the Secrets for that."
+                );
+            }
+            Ok(report) if report.is_caught_up() || !has_time => return Ok(report),
+            Ok(report) => bar.describe(
+                report
+                    .findings
+                    .first()
+                    .map_or(String::new(), |it| it.what.clone()),
+            ),
+            // A node that stops closes its connections, but so does one with other security settings.
+            Err(error) if has_time && (error.is_outage() || began.elapsed() < RESPONSE_TIMEOUT) => {
+            }
+            Err(error) => return Err(error.into()),
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
 }
 
 fn of_node(file: &Path, identity: &Identity, timeout: Duration) -> Report {

@@ -1,7 +1,7 @@
 //! The options with which a command names a running quorum, and the copy of its metadata.
 
 use std::{
-    mem,
+    env, mem,
     path::{Path, PathBuf},
     thread,
     time::Duration,
@@ -11,7 +11,7 @@ use kraftd::{
     client::{connection::Connector, remote_log, target::Target},
     config::{ClientSecurity, Identity, WarningKind},
     console::complain,
-    failure::{Failure, Outcome},
+    failure::{Failure, Outcome, fail},
     inspect::{ReadError, Replica, Start, options_of},
     metadata::{self, ReplayHook},
 };
@@ -20,14 +20,20 @@ use super::{node_file, progress::Bar};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The variables that stand in for the two options of [`Remote`].
+const ADDRESSES: &str = "KRAFTD_BOOTSTRAP_CONTROLLER";
+const COMMAND_CONFIG: &str = "KRAFTD_COMMAND_CONFIG";
+
 /// The options of Kafka's own tools. Every command that asks a quorum has them.
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Remote {
-    /// The addresses of one or more controllers, separated by commas.
+    /// The addresses of one or more controllers, separated by commas. Without a file, it defaults to
+    /// KRAFTD_BOOTSTRAP_CONTROLLER.
     #[arg(long, visible_alias = "cluster", value_name = "HOST:PORT", value_delimiter = ',', value_parser = address)]
     pub bootstrap_controller: Vec<(String, u16)>,
-    /// A file with the security settings of Kafka's admin client: security.protocol, ssl.* and sasl.*.
+    /// A file with the security settings of Kafka's admin client: security.protocol, ssl.* and sasl.*. Defaults to
+    /// KRAFTD_COMMAND_CONFIG.
     #[arg(long, value_name = "FILE")]
     pub command_config: Option<PathBuf>,
 }
@@ -37,7 +43,7 @@ pub struct Remote {
 #[command(
     next_help_heading = "Which cluster",
     mut_arg("bootstrap_controller", |it| it.conflicts_with_all(["config", "overrides"])),
-    mut_arg("command_config", |it| it.requires("bootstrap_controller"))
+    mut_arg("command_config", |it| it.conflicts_with_all(["config", "overrides"]))
 )]
 pub struct Arguments {
     #[command(flatten)]
@@ -60,9 +66,23 @@ pub struct Cluster {
 }
 
 impl Remote {
+    /// Returns the addresses that were typed, or else those in the variable.
+    pub fn servers(&self) -> Outcome<Vec<(String, u16)>> {
+        let Some(list) = variable(ADDRESSES).filter(|_| self.bootstrap_controller.is_empty())
+        else {
+            return Ok(self.bootstrap_controller.clone());
+        };
+        let servers = list.split(',').map(address).collect::<Result<_, _>>();
+        Ok(servers.map_err(|error| format!("{ADDRESSES}={list}: {error}"))?)
+    }
+
     /// Returns a connector with the security settings in this file, or else in that of `--command-config`.
     pub fn connector(&self, file: Option<&Path>, timeout: Duration) -> Outcome<Connector> {
-        let Some(file) = file.or(self.command_config.as_deref()) else {
+        let of_variable = variable(COMMAND_CONFIG).map(PathBuf::from);
+        let Some(file) = file
+            .or(self.command_config.as_deref())
+            .or(of_variable.as_deref())
+        else {
             return Ok(Connector::new(timeout));
         };
         let security = ClientSecurity::load(file)?;
@@ -80,7 +100,7 @@ impl Remote {
             None => self.connector(None, timeout)?,
         };
         Ok(Target {
-            servers: self.bootstrap_controller.clone(),
+            servers: self.servers()?,
             connector,
         })
     }
@@ -94,9 +114,15 @@ impl Arguments {
     }
 
     pub fn cluster_with(&self, command: &str, timeout: Duration) -> Outcome<Cluster> {
-        if !self.remote.bootstrap_controller.is_empty() {
+        let names_node = self.config.is_some() || !self.overrides.is_empty();
+        if !names_node && !self.remote.servers()?.is_empty() {
             let target = self.remote.target(None, timeout)?;
             return Ok(Cluster { target, node: None });
+        }
+        if self.remote.command_config.is_some() {
+            return fail!(
+                "--command-config needs --bootstrap-controller HOST:PORT, or {ADDRESSES}"
+            );
         }
         let mut file = node_file::named_or_found(self.config.as_deref(), command)?;
         file.overrides.extend_from_slice(&self.overrides);
@@ -164,6 +190,12 @@ impl Cluster {
     pub fn options(&self) -> metadata::Options {
         options_of(self.node.as_ref().map(|(_, identity)| identity))
     }
+}
+
+/// A file of variables may leave quotes or a line end in the value.
+fn variable(name: &str) -> Option<String> {
+    let value = env::var_os(name)?.to_string_lossy().into_owned();
+    Some(value.trim().trim_matches(['"', '\'']).to_owned()).filter(|it| !it.is_empty())
 }
 
 /// Kafka's tools also accept the name of a listener before the address.

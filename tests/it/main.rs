@@ -17,8 +17,10 @@ mod cli {
     mod plans;
     mod quickstart;
     mod recover;
+    mod scripting;
     mod split;
     pub mod start_stop;
+    mod status_causes;
     mod status_file;
     mod status_health;
     mod status_jq;

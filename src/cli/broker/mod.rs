@@ -16,9 +16,9 @@ pub enum Command {
     CanStop(can_stop::Arguments),
     /// Move the leaders off a broker, and keep them off until `resume`. Its replicas stay.
     Maintain(maintain::Arguments),
-    /// Move all replicas off a broker, and place no new ones there until `resume`.
+    /// Move all replicas off a broker, and place no new ones there until --cancel.
     Drain(moves::Drain),
-    /// End the maintenance of a broker and return its leaders, or let a drained broker get replicas again.
+    /// End the maintenance of a broker, and return its leaders.
     Resume(maintain::Arguments),
 }
 

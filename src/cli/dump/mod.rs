@@ -39,11 +39,7 @@ use super::target::Remote;
 pub struct Arguments {
     /// Metadata log directories of kraftd or a Java controller, .checkpoint files, log segments, or HOST:PORT of a
     /// running controller.
-    #[arg(
-        value_name = "PATH",
-        required_unless_present = "bootstrap_controller",
-        conflicts_with = "bootstrap_controller"
-    )]
+    #[arg(value_name = "PATH", conflicts_with = "bootstrap_controller")]
     paths: Vec<PathBuf>,
     /// Print only the records, without a line for each batch.
     #[arg(long)]
@@ -115,12 +111,22 @@ fn exit_on_signal() -> io::Result<()> {
     Ok(())
 }
 
+/// Returns the address of the quorum as a PATH would name it.
+fn first_address(remote: &Remote) -> Outcome<PathBuf> {
+    match remote.servers()?.first() {
+        Some((host, port)) => Ok(host_port(host, *port).into()),
+        None => fail!("specify a PATH, or --bootstrap-controller HOST:PORT"),
+    }
+}
+
 pub fn run(arguments: &Arguments) -> Outcome {
     if let Err(error) = exit_on_signal() {
         return fail!("cannot listen for signals: {error}");
     }
-    let servers = arguments.remote.bootstrap_controller.first();
-    let quorum = servers.map(|(host, port)| PathBuf::from(host_port(host, *port)));
+    let quorum = match &arguments.paths[..] {
+        [] => Some(first_address(&arguments.remote)?),
+        [..] => None,
+    };
     for path in arguments.paths.iter().chain(&quorum) {
         // raft-engine caches per thread whatever it reads: a thread reads one log.
         let dumped = thread::scope(|scope| scope.spawn(|| dump(path, arguments)).join());
@@ -267,7 +273,11 @@ fn dump_quorum(
     let target = arguments.remote.target(file, remote_log::TIMEOUT);
     let Target { servers, connector } = target.map_err(|error| Ended::Failed(error.to_string()))?;
     let mut opened = RemoteLog::open(address, &connector);
-    for (host, port) in servers.iter().skip(1) {
+    for (host, port) in servers
+        .iter()
+        .skip(1)
+        .filter(|_| arguments.paths.is_empty())
+    {
         opened =
             opened.or_else(|first| RemoteLog::open((host, *port), &connector).map_err(|_| first));
     }

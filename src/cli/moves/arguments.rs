@@ -51,7 +51,7 @@ pub(super) struct Arguments {
     /// Make the moves. Without this option, the command only prints them.
     #[arg(long)]
     pub execute: bool,
-    /// Stop. The moves under way are undone, and those that have ended stay.
+    /// Stop. The moves under way are undone, and those that have ended stay. A drained broker can get replicas again.
     #[arg(long, conflicts_with_all = ["execute", "throttle", "bootstrap_server", "save", "plan", "topics", "targets"])]
     pub cancel: bool,
     /// Move only the partitions of these topics.
@@ -63,6 +63,9 @@ pub(super) struct Arguments {
     /// Write the plan to this file, for --plan.
     #[arg(long, value_name = "FILE")]
     pub save: Option<PathBuf>,
+    /// Write the plan to this file, for kafka-reassign-partitions.sh. That also works with Java's controllers.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["execute", "cancel"])]
+    pub export: Option<PathBuf>,
     /// Use the plan that --save has written, instead of a new one. Fails if it is stale.
     #[arg(long, value_name = "FILE", conflicts_with = "save")]
     pub plan: Option<PathBuf>,

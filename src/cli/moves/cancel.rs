@@ -13,7 +13,7 @@ use kraftd::{
             planned_move::Move,
             stored_plan::StoredPlan,
             survey::Survey,
-            wishes::{DRAIN, Mode, REBALANCE},
+            wishes::{DRAIN, REBALANCE},
         },
     },
     protocol::NodeId,
@@ -28,12 +28,7 @@ pub fn drain(session: &mut Session, ids: &BTreeSet<NodeId>) -> Outcome {
         session.send_plan(Some(&plan), None)?;
     }
     let wishes = &session.state().wishes;
-    let open = ids.iter().filter(|id| {
-        matches!(
-            wishes.mode(**id),
-            Some(Mode::Draining | Mode::PartlyDrained)
-        )
-    });
+    let open = ids.iter().filter(|id| wishes.avoids(**id));
     let mut settings: Vec<Setting> = open.map(|id| (Some(*id), DRAIN, None)).collect();
     let of_some_topics = wishes
         .running_rebalance()

@@ -6,7 +6,7 @@ use kraftd::{
     inspect::Replica,
     metadata::{
         State,
-        moves::wishes::{DRAIN, MAINTENANCE, Mode, ON},
+        moves::wishes::{MAINTENANCE, Mode, ON},
         partitions::Partition,
         topics::{Mark, TopicIdPartition},
     },
@@ -93,15 +93,9 @@ pub fn resume(
 ) -> Outcome {
     let mut session = Session::open(session, "broker resume")?;
     broker_ids::check_known(session.state(), ids)?;
-    // A script that patches all brokers, or that tries again, must not end a drain.
-    let wishes = session.state().wishes.clone();
-    let is_drained = |id| {
-        !wishes.maintains(id)
-            && matches!(wishes.mode(id), Some(Mode::Drained | Mode::PartlyDrained))
-    };
-    let key = |id| if is_drained(id) { DRAIN } else { MAINTENANCE };
+    // A script may patch all brokers, or try again. So this never ends a drain.
     session.send(&Vec::from_iter(
-        ids.iter().map(|id| (Some(*id), key(*id), None)),
+        ids.iter().map(|id| (Some(*id), MAINTENANCE, None)),
     ))?;
     let mut most = 0;
     if !session.arguments.no_wait {
@@ -115,7 +109,7 @@ pub fn resume(
             "Broker {id} has no maintenance now, but is still being drained. To end that, run: kraftd broker drain {id} --cancel"
         ),
         Some(mode) => format!(
-            "Broker {id} has left maintenance, and is still {mode}. To end that, too, run this command again."
+            "Broker {id} has no maintenance now, but is still {mode}. To let it get replicas again, run: kraftd broker drain {id} --cancel"
         ),
         None if !state.brokers.is_active(id) => {
             format!("Broker {id} may lead and get replicas again, but it is down.")

@@ -22,8 +22,8 @@ use kraftd::{
             wishes::UNLIMITED,
         },
     },
-    plans::{PlanFile, Proposal, remarks},
-    protocol::NodeId,
+    plans::{PlanFile, Proposal, reassignment_file, remarks},
+    protocol::{ErrorCode, NodeId},
     words::{brokers, counted, joined},
 };
 
@@ -31,6 +31,7 @@ pub use self::arguments::{Drain, Rebalance};
 use self::{arguments::Arguments, preview::Preview, session::Session, sizes::Gauge, watch::watch};
 use super::{
     broker_ids,
+    node_file::with_hint_for_root,
     output::{self},
     progress::Bar,
 };
@@ -70,14 +71,26 @@ fn run(
     command: Command,
     mut constraints: Constraints,
 ) -> Outcome {
-    let cluster_id = session.replica.leader.cluster_id()?;
-    let gauge = Gauge::open(arguments, &cluster_id)?;
+    let cluster_id = match session.replica.leader.cluster_id() {
+        // Controllers tell it only from metadata.version 3.7 on, and only to users with the permission ALTER.
+        Err(error)
+            if matches!(
+                error.code,
+                ErrorCode::UNSUPPORTED_VERSION | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+            ) =>
+        {
+            String::new()
+        }
+        answer => answer?,
+    };
+    let gauge = Gauge::open(arguments, &mut session.replica.leader)?;
     if let Some(gauge) = &gauge {
         constraints.reported_min_isr = gauge.min_isr();
         constraints.usage = Some(gauge.usage(session, arguments.max_disk_use)?);
     }
     let proposal = match &arguments.plan {
         Some(path) => PlanFile::read(path)
+            .map_err(with_hint_for_root)
             .and_then(|it| it.proposal(session.state(), &cluster_id, &command, constraints)),
         None => {
             let _bar = Bar::spinner("Planning");
@@ -88,7 +101,12 @@ fn run(
     show(session, arguments, &proposal)?;
     if let Some(path) = &arguments.save {
         let file = PlanFile::of(session.state(), cluster_id, &proposal);
-        session.tell(file.write(path, &arguments.options_beside_plan())?);
+        let written = file.write(path, &arguments.options_beside_plan());
+        session.tell(written.map_err(with_hint_for_root)?);
+    }
+    if let Some(path) = &arguments.export {
+        let written = reassignment_file::write(path, session.state(), &proposal.plan.moves);
+        session.tell(written.map_err(with_hint_for_root)?);
     }
     match (arguments.execute, proposal.is_stored) {
         (_, false) if !proposal.changes_anything(session.state()) => {
@@ -209,7 +227,7 @@ fn conclude_drain(session: &Session, ids: &BTreeSet<NodeId>) -> Outcome {
     let state = session.state();
     let Some(id) = ids.iter().find(|id| state.topics.has_replica_on(**id)) else {
         session.tell(format!(
-            "No replica is left on {}, and new topics get none there. To undo that, run: kraftd broker resume {}\n\
+            "No replica is left on {}, and new topics get none there. To undo that, run: kraftd broker drain {} --cancel\n\
              To remove a broker for good, stop it and run: kafka-cluster.sh unregister --bootstrap-server HOST:PORT --id ID",
             brokers(ids),
             joined(ids)

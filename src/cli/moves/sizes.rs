@@ -8,6 +8,7 @@ use std::{
 use kraftd::{
     client::{
         connection::Connector,
+        remote_log::RemoteLog,
         sizes::{Brokers, Sizes},
     },
     console::complain,
@@ -40,7 +41,7 @@ pub struct Gauge {
 
 impl Gauge {
     /// Returns `None` without `--bootstrap-server`.
-    pub fn open(arguments: &Arguments, cluster_id: &str) -> Outcome<Option<Gauge>> {
+    pub fn open(arguments: &Arguments, leader: &mut RemoteLog) -> Outcome<Option<Gauge>> {
         if arguments.bootstrap_server.is_empty() {
             return Ok(None);
         }
@@ -61,7 +62,7 @@ impl Gauge {
         let brokers = arguments.bootstrap_server.iter().find_map(ask).ok_or(
             "Use the address of a broker's listener. If it has other security settings than the controllers, add --broker-config FILE.",
         )?;
-        if brokers.cluster_id != cluster_id {
+        if !leader.is_in_cluster(&brokers.cluster_id)? {
             return fail!(
                 "That broker belongs to another cluster, {}.",
                 brokers.cluster_id

@@ -206,7 +206,7 @@ impl<'a> Placer<'a> {
         let drained = match &self.placement.drained[..] {
             [] => String::new(),
             ids => format!(
-                " kraftd keeps {} empty until `kraftd broker resume`.",
+                " kraftd keeps {} empty until `kraftd broker drain ID --cancel`.",
                 brokers(ids)
             ),
         };

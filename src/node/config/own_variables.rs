@@ -6,7 +6,9 @@ use crate::{keys::own_keys::OWN_KEYS, words::escaped};
 const PREFIX: &str = "KRAFTD_";
 
 /// The variables that do not stand for a key.
-const KNOWN: [&str; 7] = [
+const KNOWN: [&str; 9] = [
+    "KRAFTD_BOOTSTRAP_CONTROLLER",
+    "KRAFTD_COMMAND_CONFIG",
     "KRAFTD_CONTAINER",
     "KRAFTD_JAVA_COMMAND",
     "KRAFTD_JAVA_HOME",

@@ -2,6 +2,7 @@
 
 mod plan_file;
 mod proposal;
+pub mod reassignment_file;
 pub mod remarks;
 
 pub use plan_file::PlanFile;

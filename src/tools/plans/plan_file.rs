@@ -35,6 +35,7 @@ const MAX_BYTES: u64 = 128 << 20;
 #[serde(rename_all = "camelCase")]
 pub struct PlanFile {
     version: u32,
+    /// Empty if the controllers have not told it. The ids of the topics then tell clusters apart.
     cluster_id: String,
     command: Command,
     /// The rack of each broker that a move names.
@@ -123,7 +124,7 @@ impl PlanFile {
         typed: &Command,
         constraints: Constraints,
     ) -> Outcome<Proposal> {
-        if self.cluster_id != cluster_id {
+        if self.cluster_id != cluster_id && !self.cluster_id.is_empty() && !cluster_id.is_empty() {
             return fail!(
                 "The plan is for another cluster, {}.",
                 escaped(&self.cluster_id)

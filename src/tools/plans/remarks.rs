@@ -183,7 +183,7 @@ pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
         .iter()
         .filter(|(id, _)| !members.contains(id) && (targets.is_empty() || targets.contains(id)));
     let lines = others.map(|(id, broker)| match () {
-        () if let Some(mode) = state.wishes.mode(id).filter(|_| state.wishes.avoids(id)) => format!("Broker {id} gets nothing, because it is {mode}. To use it, run: kraftd broker resume {id}"),
+        () if let Some(mode) = state.wishes.mode(id).filter(|_| state.wishes.avoids(id)) => format!("Broker {id} gets nothing, because it is {mode}. To use it, run: kraftd broker drain {id} --cancel"),
         () if !broker.has_uncordoned_directory() => format!("Broker {id} gets nothing, because its log directories are cordoned."),
         () if !broker.is_active() => format!("Broker {id} gets nothing, because it is fenced."),
         () => format!("Broker {id} gets nothing, because it has reported no space below --max-disk-use."),

@@ -4,7 +4,7 @@
 //! root must neither read the file nor run the config providers that it names.
 
 use std::{
-    fs,
+    env, fs,
     io::{self, Read},
     os::unix::{fs::MetadataExt, process::CommandExt},
     process::{Command, ExitCode, Stdio},
@@ -14,9 +14,12 @@ use std::{
 };
 
 use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
-use rustix::process::{Pid, geteuid, setsid};
+use rustix::process::{Pid, Signal, geteuid, getppid, setsid};
 
-use super::{SupervisorError, child_process::OWN_EXECUTABLE};
+use super::{
+    SupervisorError,
+    child_process::{OWN_EXECUTABLE, end_with_parent},
+};
 use crate::{config::ENVIRONMENT_OF, console};
 
 /// How long a command may take if its output is read, and how much of the output is read.
@@ -34,7 +37,7 @@ fn command(pid: Pid, arguments: &[&str]) -> Command {
     let mut command = Command::new(OWN_EXECUTABLE);
     let pid = pid.as_raw_nonzero().to_string();
     command.args(["as-owner-of", &pid]).args(arguments);
-    command.env_clear().current_dir("/").stdin(Stdio::null());
+    command.env_clear().stdin(Stdio::null());
     command
 }
 
@@ -42,6 +45,7 @@ fn command(pid: Pid, arguments: &[&str]) -> Command {
 pub fn output(pid: Pid, arguments: &[&str]) -> io::Result<String> {
     let mut command = command(pid, arguments);
     let mut child = command
+        .current_dir("/")
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()?;
@@ -93,14 +97,20 @@ pub fn exec(pid: i32, arguments: &[String]) -> SupervisorError {
     let Some(owner) = owner.filter(|owner| owner.uid != 0) else {
         return SupervisorError::NoSuchProcess(pid);
     };
-    let uid = owner.uid;
+    let (uid, parent, dir) = (owner.uid, Pid::as_raw(getppid()), env::current_dir());
     // Detach from the terminal. The owner can control processes that run with the same rights, and could type
     // commands into root's terminal through this one.
     if let Err(error) = setsid() {
         return SupervisorError::io("detach from the terminal", error);
     }
-    if let Err(error) = owner.take_rights() {
+    if let Err(error) = env::set_current_dir("/").and_then(|()| Ok(owner.take_rights()?)) {
         return SupervisorError::io(format!("become user {uid}"), error);
+    }
+    // The owner gets root's working directory only if it may enter that by itself.
+    let _stays_outside = dir.and_then(env::set_current_dir);
+    // Ctrl-C now reaches only the parent. The kernel forgets this signal when the user changes.
+    if let Err(error) = end_with_parent(parent, Signal::KILL) {
+        return SupervisorError::io(format!("run as user {uid}"), error);
     }
     let mut command = Command::new(OWN_EXECUTABLE);
     command.args(arguments).env(ENVIRONMENT_OF, pid.to_string());

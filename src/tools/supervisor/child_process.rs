@@ -184,7 +184,7 @@ pub fn exec(parent: i32, command: &[OsString], signal: Signal) -> io::Result<Exi
 }
 
 /// Makes the kernel send a signal to this process when its parent ends.
-fn end_with_parent(parent: i32, signal: Signal) -> io::Result<()> {
+pub(super) fn end_with_parent(parent: i32, signal: Signal) -> io::Result<()> {
     set_parent_process_death_signal(Some(signal))?;
     // The parent may have ended before this call.
     if getppid().map(|parent| parent.as_raw_nonzero().get()) == Some(parent) {

@@ -174,11 +174,13 @@ fn a_script_learns_when_a_rebalance_is_cancelled_or_would_leave_a_broker_out() {
         0,
         "leads no partitions",
     );
-    says(
-        &remote(&cluster, "broker resume 102"),
-        0,
-        "is still drained",
-    );
+    for _repeated in 0..2 {
+        says(
+            &remote(&cluster, "broker resume 102"),
+            0,
+            "is still drained",
+        );
+    }
 }
 
 #[test]
@@ -259,6 +261,11 @@ fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
         &remote(&cluster, "rebalance --execute"),
         0,
         "Nothing to move",
+    );
+    says(
+        &remote(&cluster, "broker drain 101 --cancel"),
+        0,
+        "is cancelled",
     );
     says(&remote(&cluster, "broker resume 101"), 0, "has no replicas");
     says(

@@ -1,0 +1,231 @@
+//! What scripts rely on: `status --wait`, the ways to name a cluster, and commands that work at every metadata.version.
+
+use std::{
+    fs,
+    os::unix::{fs::chown, process::CommandExt},
+    process::{Output, Stdio},
+    thread,
+};
+
+use kraftd::procfs;
+use rustix::process::{Pid, Signal, geteuid, kill_process};
+use serde_json::{Value, json};
+use testing::{
+    cluster::{Cluster, Kind, Settings},
+    kafka::NEWEST_VERSION,
+    limit::{RunInTime, WaitInTime},
+    process::{Process, new_command},
+};
+
+use super::{
+    home::{self, Node, kraftd, wait_until},
+    inspect::{create, remote, start},
+    moves::{says, with_brokers},
+};
+
+fn run(words: &[&str], variables: &[(&str, &str)]) -> Output {
+    let output = kraftd(words)
+        .envs(variables.iter().copied())
+        .output_in_time();
+    output.expect("runs")
+}
+
+#[test]
+fn status_waits_until_every_voter_has_caught_up() {
+    let _peace = home::lock_shared();
+    let (mut cluster, _) = start(3, &[]);
+    says(
+        &remote(&cluster, "status --wait --timeout 60s"),
+        0,
+        "3 of 3 voters",
+    );
+    let file = cluster.controllers[1].properties().display().to_string();
+    cluster.controllers[1].kill();
+    // The leader still shows a lag of 0 for that voter.
+    says(
+        &run(&["status", &file, "--wait", "--timeout", "1s"], &[]),
+        1,
+        "Timed out",
+    );
+    says(
+        &remote(&cluster, "status --wait --timeout 1s"),
+        1,
+        "Timed out",
+    );
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| run(&["status", &file, "--wait", "--timeout", "60s"], &[]));
+        cluster.write("log.retention.ms", "86400000");
+        assert!(!waiting.is_finished());
+        cluster.controllers[1].start();
+        says(&waiting.join().expect("ends"), 0, "3 of 3 voters");
+    });
+}
+
+#[test]
+fn variables_and_both_forms_of_the_file_name_a_cluster() {
+    let _peace = home::lock_shared();
+    let (cluster, _) = start(1, &[]);
+    let (address, file) = (
+        cluster.controllers[0].address().to_string(),
+        cluster.controllers[0].properties(),
+    );
+    let [file, backup, login] = [
+        file,
+        cluster.folder().join("backup"),
+        cluster.folder().join("login"),
+    ]
+    .map(|it| it.display().to_string());
+    let (here, nowhere) = (
+        [("KRAFTD_BOOTSTRAP_CONTROLLER", &*format!("\"{address}\"\r"))],
+        [("KRAFTD_BOOTSTRAP_CONTROLLER", "127.0.0.1:1")],
+    );
+    let _fetching = cluster.keep_fetching(&[101, 102, 103]);
+    let commands: [&[&str]; 8] = [
+        &["status"],
+        &["broker", "list"],
+        &["broker", "can-stop", "101"],
+        &["broker", "drain", "101"],
+        &["partition", "list"],
+        &["history"],
+        &["rebalance"],
+        &["backup", &backup],
+    ];
+    for words in commands {
+        says(&run(words, &here), 0, "");
+        says(&run(&[words, &[&file]].concat(), &nowhere), 0, "");
+        says(&run(&[words, &["-c", &file]].concat(), &nowhere), 0, "");
+    }
+    says(&run(&["check"], &here), 0, "can replace");
+    says(&run(&["dump"], &here), 0, "REGISTER_BROKER");
+    says(&run(&["config", &file], &[]), 0, "node.id=1");
+    says(
+        &run(&["recover", "-c", &file], &[]),
+        0,
+        "No recovery is needed",
+    );
+    says(&run(&["backup", "-c", &file], &[]), 1, "required");
+    says(
+        &run(&["status"], &[("KRAFTD_BOOTSTRAP_CONTROLLER", "host")]),
+        1,
+        "KRAFTD_BOOTSTRAP_CONTROLLER=host: expected",
+    );
+    says(
+        &run(&["status"], &[here[0], ("KRAFTD_COMMAND_CONFIG", &login)]),
+        1,
+        &login,
+    );
+}
+
+#[test]
+fn each_command_works_at_the_oldest_and_the_newest_metadata_version() {
+    let _peace = home::lock_shared();
+    for version in ["3.3-IV3", NEWEST_VERSION] {
+        let settings = Settings::new(Kind::Kraftd, 1, 0).at_version(version);
+        let cluster = Cluster::start(&settings.with("broker.session.timeout.ms=3600000"));
+        (101..=103).for_each(|id| _ = cluster.fake_broker(id));
+        create(&cluster, "orders", &[&[101, 102], &[102, 101]], "1");
+        let _fetching = cluster.keep_fetching(&[101, 102, 103]);
+        for words in [
+            "status --wait",
+            "broker list",
+            "broker can-stop 101",
+            "partition list",
+            "history",
+            "backup backup",
+            "dump",
+            "check",
+            "broker maintain 101",
+            "broker resume 101",
+            "broker drain 101 --save plan --export moves",
+        ] {
+            says(&remote(&cluster, words), 0, "");
+        }
+        let moves = fs::read(cluster.folder().join("moves")).expect("the export");
+        let moves: Value = serde_json::from_slice(&moves).expect("JSON");
+        let moved = |partition, replicas| json!({"topic": "orders", "partition": partition, "replicas": replicas});
+        assert_eq!(
+            moves,
+            json!({"version": 1, "partitions": [moved(0, [103, 102]), moved(1, [102, 103])]})
+        );
+        says(
+            &with_brokers(&cluster, "broker drain 101 --plan plan --execute"),
+            0,
+            "No replica is left",
+        );
+        says(
+            &remote(&cluster, "broker drain 101 --cancel"),
+            0,
+            "is cancelled",
+        );
+        says(
+            &with_brokers(&cluster, "rebalance --execute"),
+            0,
+            "has ended",
+        );
+    }
+}
+
+/// Without a file, root's command runs as the user of the node.
+#[test]
+fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
+    const NOBODY: u32 = 65534;
+    if !testing::can_run(geteuid().is_root(), "it needs root") {
+        return;
+    }
+    let _peace = home::lock_shared();
+    let node = Node::new(83, "config/controller.properties", "controller", "").formatted();
+    let (home, program) = (node.home(), node.home().join("program"));
+    fs::copy(testing::kraftd(), &program).expect("copies");
+    let mut give = new_command("chown");
+    give.arg("-R").arg(NOBODY.to_string()).arg(home);
+    assert!(give.output_in_time().expect("runs").status.success());
+    chown(&program, Some(0), None).expect("changes");
+    let mut server = new_command(&program);
+    server
+        .arg0("kraftd")
+        .args(["server", "config/controller.properties"])
+        .current_dir(home)
+        .uid(NOBODY);
+    let _server = Process::start("the node", server, &home.join("log"));
+    node.wait_until("serves", || node.serves());
+    // Of several running servers, a command takes the one of the sample file in its directory.
+    let typed = |words: &[&str]| {
+        let mut command = kraftd(words);
+        command.current_dir(home);
+        command
+    };
+    says(
+        &typed(&["backup", "relative"])
+            .output_in_time()
+            .expect("runs"),
+        0,
+        "Wrote",
+    );
+    assert!(home.join("relative").exists());
+
+    // The second voter never comes.
+    let voters = format!(
+        "controller.quorum.voters={}@localhost:{},1@127.0.0.1:1",
+        node.id, node.port
+    );
+    let mut waiting = typed(&["status", "--wait", "--override", &voters]);
+    let mut waiting = waiting.stdout(Stdio::null()).spawn().expect("starts");
+    let mut below = Vec::new();
+    wait_until("the command of the node's user", || {
+        below = procfs::running_descendants(Pid::from_child(&waiting))
+            .into_iter()
+            .collect();
+        below.iter().any(|it| {
+            procfs::command_line(*it)
+                .get(1)
+                .is_some_and(|word| word == "status")
+        })
+    });
+    kill_process(Pid::from_child(&waiting), Signal::INT).expect("signals");
+    waiting.wait_in_time().expect("ends");
+    wait_until("its end", || {
+        below
+            .iter()
+            .all(|it| procfs::stat(*it).is_none_or(|it| !it.runs()))
+    });
+}
