@@ -3,17 +3,17 @@
 
 use std::time::Duration;
 
-use kraftd::protocol::NodeId;
 use serde_json::{Value, json};
 use testing::limit::RunInTime;
 
 use super::{
-    cluster::{Cluster, Kind, START_TIMEOUT, Settings, kraftd, turn},
+    cluster::{Cluster, Kind, Node, Settings, kraftd, turn},
     kafka::{NEWEST_VERSION, RELEASE},
     process::wait_for,
-    requests,
     tool_runner::ToolRunner,
 };
+
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a command with the addresses of all controllers. Returns its exit code and its output.
 fn run(cluster: &Cluster, line: &str) -> (Option<i32>, String) {
@@ -44,13 +44,38 @@ fn says(cluster: &Cluster, line: &str, code: i32, words: &str) -> String {
     said
 }
 
+fn json_of(cluster: &Cluster, line: &str) -> Value {
+    serde_json::from_str(&says(cluster, &format!("{line} --json"), 0, "")).expect("JSON")
+}
+
 fn inspect(release: &'static str, version: &str, can_be_replaced: bool) {
     let _turn = turn();
     let mut settings = Settings::new(Kind::Java(release), 3, 0).at_version(version);
     settings.brokers = vec![release; 2];
-    let mut cluster = Cluster::start(&settings);
-    let topic = requests::assigned("orders", &[&[101], &[101]]);
-    cluster.ask_leader(7, &requests::create(vec![topic], false), |_| true);
+    // The helpers that ask a cluster need Kafka 3.9, so the commands themselves do that here.
+    let mut cluster = Cluster::format_quickly(&settings);
+    cluster
+        .controllers
+        .iter_mut()
+        .chain(&mut cluster.brokers)
+        .for_each(Node::start);
+    cluster
+        .brokers
+        .iter()
+        .for_each(|it| it.wait_until_started(1));
+    let (broker, mut tools) = (cluster.brokers[0].endpoint(), ToolRunner::start(RELEASE));
+    let mut run_tool = |class: &str, words: &str| {
+        let line = format!("--bootstrap-server {broker} {words}");
+        let said = tools.run(
+            &format!("org.apache.kafka.tools.{class}"),
+            &Vec::from_iter(line.split(' ').map(str::to_owned)),
+        );
+        assert_eq!(said.code, 0, "{said}");
+    };
+    run_tool(
+        "TopicCommand",
+        "--create --topic orders --replica-assignment 101,101",
+    );
     println!(
         "{}",
         says(&cluster, "status --wait --timeout 60s", 0, "3 of 3 voters")
@@ -62,8 +87,7 @@ fn inspect(release: &'static str, version: &str, can_be_replaced: bool) {
     ]
     .map(|it| it.properties().display().to_string());
     for file in files.iter().map(String::as_str).chain([""]) {
-        let said = says(&cluster, &format!("status --json {file}"), 0, "");
-        let report: Value = serde_json::from_str(&said).expect("JSON");
+        let report = json_of(&cluster, &format!("status {file}"));
         assert_eq!(report["findings"], json!([]), "{report}");
         assert_eq!(report["metadata"]["counts"]["partitions"], 2, "{report}");
     }
@@ -90,9 +114,12 @@ fn inspect(release: &'static str, version: &str, can_be_replaced: bool) {
     ] {
         says(&cluster, line, 1, "is a Java controller");
     }
-    assert!(!cluster.metadata().has_open_wishes());
+    let metadata = &json_of(&cluster, "status")["metadata"];
+    assert!(
+        metadata["moves"].is_null() && metadata["brokers"][0]["mode"].is_null(),
+        "{metadata}"
+    );
 
-    let broker = cluster.brokers[0].endpoint();
     says(
         &cluster,
         &format!("rebalance --export moves --max-disk-use 100 --bootstrap-server {broker}"),
@@ -100,38 +127,30 @@ fn inspect(release: &'static str, version: &str, can_be_replaced: bool) {
         "is exported",
     );
     let moves = cluster.folder().join("moves").display().to_string();
-    let words = [
-        "--bootstrap-server",
-        &broker,
-        "--reassignment-json-file",
-        &moves,
-        "--execute",
-        "--throttle",
-        "50000000",
-    ]
-    .map(str::to_owned);
-    let said = ToolRunner::start(RELEASE).run(
-        "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
-        &words,
+    run_tool(
+        "reassign.ReassignPartitionsCommand",
+        &format!("--reassignment-json-file {moves} --execute --throttle 50000000"),
     );
-    assert_eq!(said.code, 0, "{said}");
-    wait_for("the move", START_TIMEOUT, || {
-        let has_moved = cluster.metadata().topics.led_by(NodeId(102)).count() == 1;
-        has_moved.then_some(()).ok_or(said.to_string())
+    wait_for("the move", TIMEOUT, || {
+        let list = json_of(&cluster, "broker list");
+        (list["brokers"][1]["leaders"] == 1)
+            .then_some(())
+            .ok_or(list.to_string())
     });
 
-    let follower = (cluster.wait_for_leader(START_TIMEOUT).index + 1) % 3;
+    let leader = json_of(&cluster, "status")["leader"]["id"].clone();
+    let follower = cluster
+        .controllers
+        .iter()
+        .position(|it| leader != it.id)
+        .expect("a follower");
     cluster.controllers[follower].kill();
-    wait_for(
-        "a finding about the dead voter",
-        Duration::from_secs(30),
-        || {
-            let (_, said) = run(&cluster, "status");
-            said.contains("Only 2 of 3 voters")
-                .then_some(())
-                .ok_or(said)
-        },
-    );
+    wait_for("a finding about the dead voter", TIMEOUT, || {
+        let (_, said) = run(&cluster, "status");
+        said.contains("Only 2 of 3 voters")
+            .then_some(())
+            .ok_or(said)
+    });
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Day, Partition};
-use crate::releases;
+use super::{Day, Partition, TIMEOUT};
+use crate::{bad_night, process::wait_for, releases, requests};
 
 const THROTTLED: &str = "leader.replication.throttled.replicas=*";
 
@@ -130,4 +130,48 @@ fn a_move_away_from_a_lost_broker_ends_when_it_is_replaced() {
     day.start(&[101]);
     day.wait_until("the new replica", |all| is_on(&[102], &all[0]));
     day.run("produce orders 10");
+}
+
+/// The largest plan is in the settings of a controller, and every broker replays those. The moves are between two
+/// brokers that do not exist, so they never end.
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn brokers_serve_and_restart_beside_a_plan_of_100_000_moves() {
+    let mut settings = Day::settings(2, releases::named());
+    // The cleaner takes an eighth of Kafka's default heap. It would take half of the heap that tests give.
+    settings
+        .broker_properties
+        .push("log.cleaner.dedupe.buffer.size=33554432".to_owned());
+    let mut day = Day::with(
+        &settings.with("broker.session.timeout.ms=3600000"),
+        &["data"],
+    );
+    day.fill("orders 101:102,102:101", 100);
+    (201..=202).for_each(|id| _ = day.cluster.fake_broker(id));
+    for number in 0..20 {
+        let topic = requests::assigned(&format!("large{number}"), &[&[201][..]; 5_000]);
+        day.cluster
+            .ask_leader(7, &requests::create(vec![topic], false), |_| true);
+    }
+    let (code, said) = bad_night::run_quietly(
+        &day.cluster,
+        "broker drain 201 --to 202 --execute --no-wait",
+    );
+    assert_eq!(code, Some(0), "{said}");
+    wait_for("the first moves", TIMEOUT, || {
+        let progress = day.cluster.metadata().progress().ok_or("no plan")?;
+        let has_begun = (progress.moving, progress.total()) == (5, 100_000);
+        has_begun.then_some(()).ok_or(progress.to_string())
+    });
+    for id in [101, 102] {
+        day.run("produce orders 100");
+        day.stop(&[id]);
+        day.start(&[id]);
+        wait_for("its replicas", TIMEOUT, || {
+            let short = day.cluster.metadata().topics.counts().under_replicated;
+            (short == 0).then_some(()).ok_or(short.to_string())
+        });
+    }
+    day.expect_messages("orders", 300);
+    day.expect_status("0 of 100000 moves done, 5 under way");
 }
