@@ -241,6 +241,9 @@ pub const PREVIEW: &str = "it runs Kafka 3.0 to 3.2, in which KRaft was a previe
 fn check_features(state: &State, request: &BrokerRegistrationRequest) -> Result<(), ApiError> {
     let unsupported = |name: &str, level: i16, min: i16, max: i16| {
         let remedy = match level > max {
+            true if name == METADATA_VERSION && state.topics.count() > 0 => {
+                "It is older than this cluster: upgrade it."
+            }
             true if name == METADATA_VERSION => {
                 "It is older than this cluster: upgrade it. If the cluster has no data yet, you can instead empty the \
                  controllers' directories, and format them with --release-version (in kraftd's image, set KRAFTD_RELEASE_VERSION)."

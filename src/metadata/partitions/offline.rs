@@ -167,7 +167,7 @@ impl OfflinePartitions {
     pub fn remedy(&self) -> String {
         let awaited = (self.holders.waits_for() == Wait::Broker).then(|| {
             format!(
-                "Start {}. That loses no message.",
+                "Start {} with its disks. That loses no message.",
                 any_of(&self.holders.awaited)
             )
         });

@@ -92,9 +92,14 @@ fn brokers_down(
         ),
     }];
     what.extend(waiting.iter().map(|it| it.reason()).chain(shortages));
+    // Where unclean elections are allowed, the first replica to start leads.
+    let order = match down.len() > 1 && !waiting.is_empty() {
+        true => ", first those that partitions wait for",
+        false => "",
+    };
     let mut remedy = vec![format!(
-        "Start {}. That loses no message. If a fenced broker runs, it has just started, or its log says why it cannot reach the \
-         active controller.",
+        "Start {}{order}. If a fenced broker runs, it has just started, or its log says why it cannot reach the active \
+         controller.",
         brokers(down)
     )];
     // While all copies are on brokers that are down, an election would only choose the first to start.
@@ -122,7 +127,7 @@ fn brokers_down(
         ));
     } else if remedy.len() == 1 {
         remedy.push(
-            "If a broker will not return, start the others, and run this command again.".to_owned(),
+            "If a broker will not return, see \"Partitions without a leader\" in docs/TROUBLESHOOTING.md.".to_owned(),
         );
     }
     Finding::new(what.join("\n"), remedy.join("\n"))

@@ -119,6 +119,7 @@ fn a_failed_disk_is_the_cause_of_its_partitions() {
 fn a_broker_that_is_too_old_is_a_finding_until_it_registers() {
     let _peace = home::lock_shared();
     let (cluster, _) = start(1, &[]);
+    create(&cluster, "orders", &[&[101]], "1");
     let mut registration = requests::registration(&cluster.cluster_id, 104, 1);
     for feature in registration
         .features
@@ -130,7 +131,10 @@ fn a_broker_that_is_too_old_is_a_finding_until_it_registers() {
     send(&cluster, 4, &registration.into());
     let file = cluster.controllers[0].properties();
     let found = findings(&wait_for_finding(&file, "has refused broker 104"));
-    assert!(found[0].contains("upgrade it"), "{found:?}");
+    assert!(
+        found[0].contains("upgrade it") && !found[0].contains("format"),
+        "{found:?}"
+    );
     cluster.fake_broker(104);
     assert_eq!(findings(&report(&file)), [""; 0]);
 }

@@ -136,7 +136,7 @@ fn status_names_fenced_brokers_and_partitions_without_a_leader() {
     site.set("listeners", "PLAINTEXT://127.0.0.1:9092");
     let of_broker = status();
     let told = "! Broker 101 is fenced and serves no clients.\n  1 partition has no leader until broker 101 is back: \
-                orders-0.\n  Start broker 101. That loses no message.";
+                orders-0.\n  Start broker 101.";
     for said in [&of_controller, &of_broker] {
         assert!(
             said.contains(told) && said.matches("\n! ").count() == 1,
