@@ -9,6 +9,7 @@ mod brokers;
 mod findings;
 mod gather;
 mod histories;
+mod merge;
 mod node;
 mod report;
 mod socket;
