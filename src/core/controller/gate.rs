@@ -4,7 +4,7 @@
 use super::apis::{Api, Right};
 use crate::{
     metadata::{ApiError, access::Rules},
-    protocol::ErrorCode,
+    protocol::{ErrorCode, api::ApiKey},
     security::Sender,
 };
 
@@ -14,6 +14,12 @@ pub fn check(rules: &Rules, api: &Api, sender: &Sender) -> Result<(), ApiError> 
     let operation = match api.right {
         Right::None => return Ok(()),
         Right::Acls(_, message) if !rules.has_authorizer() => {
+            // Consoles read the ACLs all the time.
+            if api.key != ApiKey::DESCRIBE_ACLS {
+                tracing::info!(
+                    "Refused to change ACLs: the file of this controller lacks authorizer.class.name."
+                );
+            }
             return Err(ApiError::new(ErrorCode::SECURITY_DISABLED, message));
         }
         Right::Cluster(operation) | Right::Acls(operation, _) => Some(operation),

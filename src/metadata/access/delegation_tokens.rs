@@ -246,8 +246,12 @@ fn may_use_tokens(sender: &Sender) -> bool {
 }
 
 fn enabled<'a>(state: &State, cx: &Cx<'a>) -> Result<&'a TokenOptions, ErrorCode> {
-    let options = cx.options.tokens.as_ref();
-    let options = options.ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)?;
+    let Some(options) = &cx.options.tokens else {
+        tracing::info!(
+            "Refused to change a delegation token: the file of this controller lacks delegation.token.secret.key."
+        );
+        return Err(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED);
+    };
     let version = state.metadata_version();
     match version.is_some_and(|version| version.is_delegation_token_supported()) {
         true => Ok(options),

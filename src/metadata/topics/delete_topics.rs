@@ -196,6 +196,9 @@ fn result(
 
 /// Returns the response while `delete.topic.enable` is false.
 fn disabled(request: &DeleteTopicsRequest, api_version: i16) -> DeleteTopicsResponse {
+    tracing::info!(
+        "Refused to delete topics: the file of this controller has delete.topic.enable=false."
+    );
     let (code, message) = match api_version < 3 {
         true => (
             ErrorCode::INVALID_REQUEST,

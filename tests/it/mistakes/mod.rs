@@ -17,6 +17,7 @@ mod inherited;
 mod names;
 mod other_nodes;
 mod outputs;
+mod refusals;
 pub mod site;
 mod sockets;
 mod threads;
