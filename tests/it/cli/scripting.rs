@@ -188,7 +188,7 @@ fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
         .uid(NOBODY);
     let _server = Process::start("the node", server, &home.join("log"));
     node.wait_until("serves", || node.serves());
-    // Of several running servers, a command takes the one of the sample file in its directory.
+    // Other tests run servers, too. A command chooses the one whose file is the sample in its directory.
     let typed = |words: &[&str]| {
         let mut command = kraftd(words);
         command.current_dir(home);
