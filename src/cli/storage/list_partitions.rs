@@ -163,6 +163,7 @@ impl Found {
                 other.display()
             );
         }
+        let epochs = partition_folder::read_epochs(&path)?;
         let folder = Folder {
             topic: topic.to_owned(),
             topic_id,
@@ -170,8 +171,10 @@ impl Found {
             directory_id,
             last_epoch: end.epoch,
             end_offset: end.offset,
-            is_tiered: Some(self.has_tiering && partition_folder::has_remote_messages(&path)?),
-            recoveries: Folder::recoveries_in(&partition_folder::read_epochs(&path)?),
+            is_tiered: Some(
+                self.has_tiering && partition_folder::has_remote_messages(&path, &epochs)?,
+            ),
+            recoveries: Folder::recoveries_in(&epochs),
         };
         self.folders.insert(name, (path, folder));
         Ok(())

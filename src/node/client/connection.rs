@@ -252,7 +252,7 @@ impl Client {
     }
 
     /// Returns the APIs and features of the node. It asks only once.
-    pub(super) fn versions(&mut self) -> Result<&ApiVersionsResponse, RequestError> {
+    pub fn versions(&mut self) -> Result<&ApiVersionsResponse, RequestError> {
         let versions = match self.versions.take() {
             Some(known) => known,
             None => self.call(ApiVersionsRequest::of_kraftd(), API_VERSIONS_VERSION)?,

@@ -9,7 +9,7 @@ use super::{
     problem::MAX_MISTAKES,
     values::Values,
 };
-use crate::protocol::NodeId;
+use crate::protocol::{NodeId, control_records};
 
 const KEY: &str = "controller.quorum.voters";
 pub const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
@@ -29,6 +29,16 @@ impl fmt::Display for Voter {
 }
 
 impl Voter {
+    /// Returns a voter of the log with its first address, if it has one.
+    pub fn of_record(voter: &control_records::Voter) -> Option<Voter> {
+        let endpoint = voter.endpoints.first()?;
+        Some(Voter {
+            id: voter.voter_id,
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        })
+    }
+
     /// Returns `host:port`.
     pub fn address(&self) -> String {
         host_port(&self.host, self.port)

@@ -453,11 +453,8 @@ fn outdated_file(report: &Report) -> Option<Finding> {
 fn never_added(report: &Report) -> Option<Finding> {
     let controllers = &report.metadata.as_ref()?.controllers;
     let brokers = &report.metadata.as_ref()?.overview.brokers;
-    let leader = report
-        .voters
-        .iter()
-        .find(|it| Some(it.id) == report.leader.as_ref().map(|it| it.id))?;
-    let since_ms = leader.replica.last_fetch_ms.unwrap_or(report.now_ms) - MAX_LAG_MS;
+    let leader = report.leading_voter()?;
+    let since_ms = report.leader_now_ms() - MAX_LAG_MS;
     let running = report
         .observers
         .iter()

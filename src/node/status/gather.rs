@@ -169,8 +169,7 @@ impl Report {
 
     /// Completes a report that lacks current metadata. If there is a leader, `copy` gets it, and may copy its metadata.
     pub fn with_metadata(mut self, copy: impl FnOnce(&VoterReport) -> Option<Health>) -> Report {
-        let leader = self.leader.as_ref().filter(|_| self.is_committing());
-        let leader = leader.and_then(|leader| self.voters.iter().find(|it| it.id == leader.id));
+        let leader = self.leading_voter().filter(|_| self.is_committing());
         self.metadata = leader.and_then(copy).or(self.metadata);
         self.findings = findings(&self);
         self
@@ -192,16 +191,8 @@ fn names_voters_in_log(probes: &[Probed]) -> bool {
 
 /// Returns the voters in the log of a node that does not run.
 fn stored_voters(dir: &Path) -> Option<Vec<Voter>> {
-    let voters = Survivor::read(dir).ok()?.voters?.voters.into_iter();
-    let voters = voters.filter_map(|voter| {
-        let endpoint = voter.endpoints.into_iter().next()?;
-        Some(Voter {
-            id: voter.voter_id,
-            host: endpoint.host,
-            port: endpoint.port,
-        })
-    });
-    Some(voters.collect())
+    let voters = Survivor::read(dir).ok()?.voters?.voters;
+    Some(voters.iter().filter_map(Voter::of_record).collect())
 }
 
 /// Replaces the answers of the voters whose addresses are unknown by what the leader knows of them.

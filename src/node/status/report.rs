@@ -246,13 +246,9 @@ impl Report {
         let Some(leader) = self.leader.as_ref().filter(|_| self.is_working()) else {
             return false;
         };
-        let own = self.voters.iter().find(|it| it.id == leader.id);
-        let leader_now_ms = own
-            .and_then(|it| it.replica.last_fetch_ms)
-            .unwrap_or(self.now_ms);
         let is_caught_up = |voter: &VoterReport| {
             // Under load, the lag may never be 0.
-            let is_recent = |at_ms| leader_now_ms - at_ms <= MAX_FETCH_SILENCE_MS as i64;
+            let is_recent = |at_ms| self.leader_now_ms() - at_ms <= MAX_FETCH_SILENCE_MS as i64;
             (voter.epoch, voter.leader_id) == (Some(leader.epoch), Some(leader.id))
                 && !voter.is_late
                 && (voter.replica.lag == Some(0)
@@ -261,6 +257,17 @@ impl Report {
         self.usable == self.voters.len()
             && self.voters.iter().all(is_caught_up)
             && !self.node.as_ref().is_some_and(|it| it.is_stopping)
+    }
+
+    pub(super) fn leading_voter(&self) -> Option<&VoterReport> {
+        let leader = self.leader.as_ref()?;
+        self.voters.iter().find(|it| it.id == leader.id)
+    }
+
+    /// Returns the time on the leader's clock, which is that of the times of all replicas.
+    pub(super) fn leader_now_ms(&self) -> i64 {
+        let own = self.leading_voter().and_then(|it| it.replica.last_fetch_ms);
+        own.unwrap_or(self.now_ms)
     }
 
     /// Whether the local node has told its metadata, and follows the quorum.

@@ -16,14 +16,11 @@ use crate::{
         NodeId,
         api::ApiKey,
         features::{self, KRAFT_VERSION, METADATA_VERSION},
-        messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey},
+        messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey},
     },
     supervisor::layout::way_in,
     words::listed,
 };
-
-/// Served by all controllers, even before authentication.
-const API_VERSIONS_VERSION: i16 = 3;
 
 /// Set on controllers of Kafka 3.9 until a migration from ZooKeeper is finalized (KIP-866).
 const MIGRATION: &str = "zookeeper.metadata.migration.enable";
@@ -155,8 +152,7 @@ fn old_release(answer: &ApiVersionsResponse) -> Option<String> {
 }
 
 fn api_versions(address: (&str, u16), connector: &Connector) -> Option<ApiVersionsResponse> {
-    let request = ApiVersionsRequest::of_kraftd();
-    connector.ask(address, request, API_VERSIONS_VERSION).ok()
+    connector.connect(address).ok()?.versions().ok().cloned()
 }
 
 /// Returns the values that are set on a controller, except for secrets.

@@ -37,10 +37,8 @@ impl<'a> Situation<'a> {
             None => static_voters(identity),
             Some(record) => {
                 let voters = record.voters.iter().filter_map(|voter| {
-                    let endpoint = voter.endpoints.first()?;
                     let (id, directory_id) = (voter.voter_id, voter.voter_directory_id);
-                    let (host, port) = (endpoint.host.clone(), endpoint.port);
-                    Some((ReplicaKey { id, directory_id }, Voter { id, host, port }))
+                    Some((ReplicaKey { id, directory_id }, Voter::of_record(voter)?))
                 });
                 voters.collect()
             }

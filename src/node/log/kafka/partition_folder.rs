@@ -64,8 +64,8 @@ pub fn end(folder: &Path) -> Result<OffsetAndEpoch, LogError> {
 }
 
 /// Returns whether the log begins before its first segment. Only tiered storage deletes a segment and keeps its epochs.
-pub fn has_remote_messages(folder: &Path) -> Result<bool, LogError> {
-    let (segments, epochs) = (segments::list(folder)?, read_epochs(folder)?);
+pub fn has_remote_messages(folder: &Path, epochs: &[(Epoch, Offset)]) -> Result<bool, LogError> {
+    let segments = segments::list(folder)?;
     let firsts = segments.first().zip(epochs.first());
     Ok(firsts.is_some_and(|(segment, (_, start))| *start < segment.base))
 }
