@@ -260,6 +260,11 @@ fn place(
                 .and_then(|replicas| assignments::placed(state, replicas))
         })
         .collect::<Result<_, _>>()
+        .inspect_err(|_| {
+            if topic.replication_factor == -1 {
+                tracing::info!("Refused to create a topic: the file of this controller has default.replication.factor={factor}.");
+            }
+        })
         .map_err(|error| ApiError {
             message: format!(
                 "Unable to replicate the partition {factor} time(s): {}",

@@ -1,7 +1,7 @@
 //! Operators often set a key only in the brokers' files. The response is Kafka's, so the log names the key.
 
 use kraftd::protocol::messages::create_delegation_token::CreateDelegationTokenRequest;
-use testing::requests;
+use testing::{broker, requests};
 
 use crate::{
     cli::home::{self, wait_until},
@@ -11,7 +11,11 @@ use crate::{
 #[test]
 fn a_refusal_that_the_file_causes_names_the_key() {
     let _peace = home::lock_shared();
-    let controllers = start_with(&format!("{PLAIN}delete.topic.enable=false\n"), &[], "");
+    let controllers = start_with(
+        &format!("{PLAIN}delete.topic.enable=false\ndefault.replication.factor=3\n"),
+        &[],
+        "",
+    );
     let (voters, connector) = (
         controllers.identity(0, &[]).voters,
         controllers.connector(0),
@@ -21,6 +25,11 @@ fn a_refusal_that_the_file_causes_names_the_key() {
             5,
             requests::delete_by_name(&["orders"]),
             "has delete.topic.enable=false",
+        ),
+        (
+            7,
+            broker::topic("orders", 1, -1).into(),
+            "has default.replication.factor=3",
         ),
         (
             3,
