@@ -144,6 +144,13 @@ pub fn run() -> Outcome {
     }
 }
 
+/// Returns the value of an environment variable, unless it is empty. A file of variables may leave quotes or a line end
+/// in it.
+fn variable(name: &str) -> Option<String> {
+    let value = env::var_os(name)?.to_string_lossy().into_owned();
+    Some(value.trim().trim_matches(['"', '\'']).to_owned()).filter(|it| !it.is_empty())
+}
+
 /// Describes an error in the command line.
 fn explain(error: &clap::Error) -> Failure {
     let mut lines = vec![usage::without_passwords(

@@ -64,6 +64,7 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     if !report.has_current_metadata() {
         report = report.with_metadata(|leader| copy_health(cluster.clone(), leader));
     }
+    let report = report.with_options(&cluster.options);
     let is_sample = arguments.target.config.is_none()
         && cluster
             .node

@@ -1,8 +1,8 @@
 //! The options with which a command names a running quorum, and the copy of its metadata.
 
 use std::{
-    env, mem,
-    path::{Path, PathBuf},
+    mem,
+    path::{self, Path, PathBuf},
     thread,
     time::Duration,
 };
@@ -16,7 +16,7 @@ use kraftd::{
     metadata::{self, ReplayHook},
 };
 
-use super::{node_file, progress::Bar};
+use super::{node_file, progress::Bar, variable};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -63,6 +63,8 @@ pub struct Cluster {
     pub target: Target,
     /// The file that names it, and the node of that file.
     pub node: Option<(PathBuf, Identity)>,
+    /// What another command needs besides that file or the addresses.
+    pub options: Vec<String>,
 }
 
 impl Remote {
@@ -78,19 +80,20 @@ impl Remote {
 
     /// Returns a connector with the security settings in this file, or else in that of `--command-config`.
     pub fn connector(&self, file: Option<&Path>, timeout: Duration) -> Outcome<Connector> {
-        let of_variable = variable(COMMAND_CONFIG).map(PathBuf::from);
-        let Some(file) = file
-            .or(self.command_config.as_deref())
-            .or(of_variable.as_deref())
-        else {
+        let Some(file) = file.map(Path::to_owned).or_else(|| self.login_file()) else {
             return Ok(Connector::new(timeout));
         };
-        let security = ClientSecurity::load(file)?;
+        let security = ClientSecurity::load(&file)?;
         security
             .warning
             .iter()
             .for_each(|it| complain!("{}: {it}", file.display()));
         Ok(Connector::secured(security, timeout))
+    }
+
+    fn login_file(&self) -> Option<PathBuf> {
+        let of_variable = || variable(COMMAND_CONFIG).map(PathBuf::from);
+        self.command_config.clone().or_else(of_variable)
     }
 
     /// Returns the quorum at these addresses. The file of a `node` stands in for `--command-config`.
@@ -117,7 +120,16 @@ impl Arguments {
         let names_node = self.config.is_some() || !self.overrides.is_empty();
         if !names_node && !self.remote.servers()?.is_empty() {
             let target = self.remote.target(None, timeout)?;
-            return Ok(Cluster { target, node: None });
+            let login = self
+                .remote
+                .login_file()
+                .and_then(|it| path::absolute(it).ok());
+            let options = login.map(|it| format!("--command-config={}", it.display()));
+            return Ok(Cluster {
+                target,
+                node: None,
+                options: options.into_iter().collect(),
+            });
         }
         if self.remote.command_config.is_some() {
             return fail!(
@@ -136,7 +148,9 @@ impl Arguments {
                 complain!("{}: {warning}", file.path.display());
             }
         }
+        let overrides = file.overrides.iter().filter(|it| names_the_cluster(it));
         Ok(Cluster {
+            options: overrides.map(|it| format!("--override={it}")).collect(),
             target: Target::of(&identity, Connector::of(&identity, timeout)),
             node: Some((file.path, identity)),
         })
@@ -192,10 +206,17 @@ impl Cluster {
     }
 }
 
-/// A file of variables may leave quotes or a line end in the value.
-fn variable(name: &str) -> Option<String> {
-    let value = env::var_os(name)?.to_string_lossy().into_owned();
-    Some(value.trim().trim_matches(['"', '\'']).to_owned()).filter(|it| !it.is_empty())
+/// Whether an override says which node this is, or where its quorum is. Other overrides may be secrets.
+fn names_the_cluster(assignment: &str) -> bool {
+    let keys = [
+        "controller.",
+        "listeners=",
+        "log.dir",
+        "metadata.log.dir=",
+        "node.id=",
+        "process.roles=",
+    ];
+    keys.iter().any(|it| assignment.starts_with(it))
 }
 
 /// Kafka's tools also accept the name of a listener before the address.

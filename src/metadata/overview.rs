@@ -51,6 +51,9 @@ pub struct BrokerView {
     pub id: NodeId,
     /// The address of its first listener.
     pub address: Option<String>,
+    /// Whether that listener uses TLS or SASL.
+    #[serde(default)]
+    pub is_secured: bool,
     pub rack: Option<String>,
     pub state: BrokerState,
     #[serde(default)]
@@ -161,10 +164,13 @@ impl BrokerView {
     }
 
     pub fn of(state: &State, id: NodeId, broker: &Broker) -> BrokerView {
+        const PLAINTEXT: i16 = 0;
+        let first = broker.endpoints.first();
         BrokerView {
             id,
             mode: state.wishes.mode(id),
-            address: broker.endpoints.first().map(|it| it.address()),
+            address: first.map(|it| it.address()),
+            is_secured: first.is_some_and(|it| it.security_protocol != PLAINTEXT),
             rack: state.brokers.rack(id).map(str::to_owned),
             state: match (broker.fenced, broker.in_controlled_shutdown) {
                 (false, false) => BrokerState::Active,

@@ -16,6 +16,8 @@ pub struct NodeRemarks {
     /// The id, host and port of each voter that the node knows. Kafka's fields have them only if it leads.
     pub voters: Vec<(NodeId, String, u16)>,
     pub has_voters_in_log: bool,
+    /// The directory id of each of those voters, if they are in the log.
+    pub directory_ids: BTreeMap<NodeId, String>,
     pub download: Option<SnapshotDownload>,
     /// The brokers that it has recently refused for their version, each with the reason and the remedy.
     pub refused_brokers: BTreeMap<NodeId, String>,

@@ -78,6 +78,11 @@ impl Raft {
         NodeRemarks {
             voters: voters.collect(),
             has_voters_in_log: !self.has_static_voters(),
+            directory_ids: self
+                .voters_in_log()
+                .into_iter()
+                .map(|it| (it.id, it.directory_id))
+                .collect(),
             download: download.map(|it| SnapshotDownload {
                 received_bytes: it.position,
                 total_bytes: it.size,

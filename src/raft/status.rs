@@ -232,7 +232,7 @@ impl Raft {
 }
 
 impl Raft {
-    fn voters_in_log(&self) -> Vec<VoterAddress> {
+    pub(super) fn voters_in_log(&self) -> Vec<VoterAddress> {
         if self.kraft_version() == 0 {
             return Vec::new();
         }

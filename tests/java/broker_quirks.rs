@@ -178,7 +178,7 @@ fn brokers_accept_their_old_directory_id() {
         day.format_again(&[101]);
         day.start(&[101, 102]);
         day.wait_until_offline(&["orders-0"]);
-        day.expect_status("write the missing directory.id into the meta.properties there");
+        day.expect_status("Write this line into the meta.properties of that directory");
         day.stop(&[101]);
         fs::write(&meta, old).expect("meta.properties");
         day.start(&[101]);

@@ -99,12 +99,13 @@ fn create_topic(servers: &str, replicas: &str, min_insync_replicas: usize) {
 fn run_election_from_status(controller: &Node, servers: &str) {
     let advice = text(&status(controller, PATIENT));
     println!("{advice}");
-    let holder = "Only if these messages are lost for good, make sure that broker 102 runs, and run an unclean election, which \
-                  loses the messages that the new leader lacks: kafka-leader-election.sh --bootstrap-server HOST:PORT ";
-    let arguments = advice.replace("\n  ", " ");
-    let arguments = arguments.split_once(holder).map(|(_, after)| after);
-    let arguments = arguments.unwrap_or_else(|| panic!("no advice in {advice}"));
-    let arguments = arguments.lines().next().unwrap_or_default();
+    let line = advice.lines().find_map(|it| {
+        it.trim()
+            .strip_prefix("kafka-leader-election.sh --bootstrap-server ")
+    });
+    let (_, arguments) = line
+        .and_then(|it| it.split_once(' '))
+        .unwrap_or_else(|| panic!("no advice in {advice}"));
     let mut command = tool("LeaderElectionCommand", servers);
     command.args(arguments.split_whitespace());
     let printed = run_to_end("kafka-leader-election", command);

@@ -146,7 +146,7 @@ fn two_unreachable_voters_are_reported_with_the_reason() {
     assert_eq!(shown.status.code(), Some(1), "there is no leader");
     for told in [
         "no leader; 1 of 3 voters available, 2 needed",
-        "No leader can be elected: 1 of 3 voters available, 2 needed.\n  Bring back at least 1 of voters 2 and 3.",
+        "No leader can be elected: 1 of 3 voters available, 2 needed.\n  Start controller 2.",
         &format!(
             "Controller 2 (127.0.0.1:{}) is unavailable: connection refused",
             cluster.controllers[1].port

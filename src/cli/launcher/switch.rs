@@ -4,6 +4,8 @@ use std::{env, path::PathBuf};
 
 use kraftd::failure::{Outcome, fail};
 
+use crate::cli::variable;
+
 pub const SWITCH: &str = "KRAFTD";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,12 +20,10 @@ pub enum Switch {
 }
 
 impl Switch {
-    /// YAML turns `off` into `false`, and a file of variables may leave quotes or a line end in the value.
+    /// YAML turns `off` into `false`.
     pub fn from_env() -> Outcome<Switch> {
-        let value = env::var_os(SWITCH).unwrap_or_default();
-        let value = value.to_string_lossy();
-        let word = value.trim().trim_matches(['"', '\'']).to_lowercase();
-        match word.as_str() {
+        let value = variable(SWITCH).unwrap_or_default();
+        match value.to_lowercase().as_str() {
             "" | "on" | "true" | "yes" | "1" => Ok(Switch::On),
             "require" => Ok(Switch::Require),
             "check" => Ok(Switch::Check),

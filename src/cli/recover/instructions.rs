@@ -117,7 +117,10 @@ fn share_log(
     let start_others = match id_offset {
         Some(offset) => adopt_others(situation, offset, ""),
         None => format!(
-            "On each other controller, {MOVE_AWAY} Format it with --ignore-formatted, and start the controller."
+            "On each other controller, {MOVE_AWAY} Then run:\n     \
+             kraftd storage format -t {} -c FILE --ignore-formatted\n     \
+             kafka-server-start.sh -daemon FILE",
+            situation.cluster_id().unwrap_or("CLUSTER_ID"),
         ),
     };
     let steps = [

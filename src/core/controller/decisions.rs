@@ -123,11 +123,7 @@ pub(super) fn log_voter_change(sender: &Sender, request: &Request) {
 fn log_offline(state: &State, partitions: &[TopicIdPartition]) {
     let explained = state.explain_offline(partitions.iter().copied());
     for partitions in &explained {
-        tracing::warn!(
-            "{} {}",
-            partitions.reason(),
-            partitions.remedy().replace('\n', " ")
-        );
+        tracing::warn!("{} {}", partitions.reason(), partitions.remedy());
     }
     let count: usize = explained.iter().map(|group| group.partitions.count).sum();
     match partitions.len().saturating_sub(count) {

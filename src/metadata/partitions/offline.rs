@@ -1,4 +1,4 @@
-//! Explains partitions without a leader: what they wait for, and what an operator can do.
+//! Explains partitions without a leader: what they wait for, and which brokers have their messages.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -10,7 +10,6 @@ use super::{
     standing::{Rank, Standing, Standings},
 };
 use crate::{
-    keys::own_keys::ELECT_REPLACED_REPLICAS,
     metadata::{
         State,
         health::{MissingDirectory, Partitions},
@@ -163,88 +162,19 @@ impl OfflinePartitions {
         }
     }
 
-    /// Returns sentences that say how to get a leader, one case on each line. What keeps the messages comes first.
+    /// Returns the advice for a log. It leaves all ways that lose messages to `kraftd status`, which knows the present.
     pub fn remedy(&self) -> String {
-        let awaited = (self.holders.waits_for() == Wait::Broker).then(|| {
-            format!(
-                "Start {} with its disks. That loses no message.",
+        const STATUS: &str = "`kraftd status` prints the steps";
+        match self.holders.waits_for() {
+            Wait::Broker => format!(
+                "Start {} with its disks. That loses no message. If it cannot run, {STATUS}.",
                 any_of(&self.holders.awaited)
-            )
-        });
-        [Vec::from_iter(awaited), self.other_remedies()]
-            .concat()
-            .join("\n")
-    }
-
-    /// Returns the lines of [`OfflinePartitions::remedy`] that do not need the awaited brokers.
-    pub fn other_remedies(&self) -> Vec<String> {
-        [self.rescues(), self.last_resorts()].concat()
-    }
-
-    /// Returns the ways to get messages back from missing directories.
-    fn rescues(&self) -> Vec<String> {
-        const BRING_BACK: &str = "If you can mount or repair that directory, restart its broker with it. If the broker then finds a \
-                                  partition in two directories, keep the copy with the messages.";
-        const RENAME: &str = "If you have copied the messages of all its partitions to another directory of that broker, write the \
-                              missing directory.id into the meta.properties there, and restart the broker. Compare the sizes first: \
-                              the broker creates empty folders itself, and if they lead, the other copies are deleted.";
-        let holders = &self.holders;
-        let mut lines = match holders.waits_for() {
-            _ if holders.without_directory.is_empty() => Vec::new(),
-            Wait::Broker => vec![format!(
-                "The messages were also in {}. {BRING_BACK}",
-                self.missing()
-            )],
-            Wait::Choice if !holders.missing_directories.is_empty() => {
-                vec![BRING_BACK.to_owned(), RENAME.to_owned()]
+            ),
+            Wait::Directory | Wait::Choice => {
+                format!("Keep that disk, even if it has failed. {STATUS}.")
             }
-            _ => vec![BRING_BACK.to_owned()],
-        };
-        if !holders.others_without_directory.is_empty() {
-            lines.push(format!(
-                "An older copy was in a log directory that {} no longer has. Before you accept a loss, try to bring back that disk.",
-                any_of(&holders.others_without_directory)
-            ));
+            Wait::UncleanElection => format!("{STATUS}."),
         }
-        lines
-    }
-
-    /// Returns the ways to get a leader at the price of messages.
-    fn last_resorts(&self) -> Vec<String> {
-        const START_OVER: &str = "Only if no such disk can be saved, start the broker without that directory. It then leads with the \
-                                  messages that it still has, and the other brokers delete theirs.";
-        const ONLY_COPY: &str = "No other broker has a replica. If that disk is lost, so are the messages. Then start an empty \
-                                 broker with the same node.id, or delete the topic.";
-        const COMPARE: &str = "Several brokers have an older copy, and an unclean election may not choose the largest. To choose it \
-                               yourself, see \"Elect another replica\" in docs/TROUBLESHOOTING.md.";
-        let holders = &self.holders;
-        let without_directory = [
-            &holders.without_directory[..],
-            &holders.others_without_directory,
-        ];
-        let runs = match (&holders.others[..], &without_directory.concat()[..]) {
-            ([], []) => return vec![ONLY_COPY.to_owned()],
-            // A broker creates no replacement while a failed directory is in `log.dirs`.
-            ([], brokers) => format!("{} runs without its missing directory", any_of(brokers)),
-            (others, _) => format!("{} runs", any_of(others)),
-        };
-        let elect = format!("make sure that {runs}, and {}", self.election());
-        let mut lines = match holders.waits_for() {
-            Wait::Broker => vec![format!("If that broker is lost for good, {elect}")],
-            Wait::Directory => vec![
-                START_OVER.to_owned(),
-                format!(
-                    "If it does not, because {ELECT_REPLACED_REPLICAS} is false, {}",
-                    self.election()
-                ),
-            ],
-            Wait::Choice => vec![format!("Only if these messages are lost for good, {elect}")],
-            Wait::UncleanElection => vec![format!("To continue without them, {elect}")],
-        };
-        if holders.others.len() > 1 {
-            lines.insert(0, COMPARE.to_owned());
-        }
-        lines
     }
 
     /// Returns the words for the missing directories that had the messages.
@@ -256,26 +186,6 @@ impl OfflinePartitions {
         };
         let brokers = any_of(&self.holders.without_directory);
         format!("a log directory that {brokers} no longer has{ids}")
-    }
-
-    /// Returns the one command that elects leaders for all these partitions, with its price.
-    fn election(&self) -> String {
-        const COMMAND: &str =
-            "kafka-leader-election.sh --bootstrap-server HOST:PORT --election-type unclean";
-        const ELECT: &str =
-            "run an unclean election, which loses the messages that the new leader lacks";
-        let only = self
-            .partitions
-            .names
-            .first()
-            .filter(|_| self.partitions.count == 1);
-        match only.and_then(|name| name.rsplit_once('-')) {
-            Some((topic, id)) => format!("{ELECT}: {COMMAND} --topic {topic} --partition {id}"),
-            None => format!(
-                "{ELECT}. This command acts on every partition without a leader, so first save all that can be saved: \
-                 {COMMAND} --all-topic-partitions"
-            ),
-        }
     }
 }
 

@@ -157,6 +157,11 @@ impl Connector {
         }
     }
 
+    /// Whether the controllers use TLS or SASL.
+    pub(crate) fn is_secured(&self) -> bool {
+        self.tls.is_some() || self.login.is_some()
+    }
+
     /// Connects to the first of a host's addresses that accepts.
     pub fn connect_any(
         &self,

@@ -113,7 +113,7 @@ pub fn voters_of(response: &DescribeQuorumResponse) -> Vec<Voter> {
     voters.collect()
 }
 
-/// Sends DescribeQuorum to one controller.
+/// Sends DescribeQuorum to one controller of Kafka 3.9 or later. Older versions of the response have no addresses.
 pub fn ask(
     address: (&str, u16),
     connector: &Connector,
@@ -156,7 +156,7 @@ pub fn committing_leader(address: (&str, u16), connector: &Connector) -> Option<
     partition.leader_id.known().filter(|_| committed)
 }
 
-/// Returns the leader that this controller knows.
+/// Returns the leader that this controller knows. Before Kafka 3.9, it does not tell the address.
 pub fn leader(address: (&str, u16), connector: &Connector) -> Option<Voter> {
     let request = fetch_request(Epoch(0), OffsetAndEpoch::default(), None);
     let answer = connector.ask(address, request, FETCH_VERSION).ok()?;

@@ -20,11 +20,12 @@ use crate::{
         quorum,
         target::Target,
     },
-    config::{Identity, Voter, WarningKind},
+    config::{Identity, Voter, WarningKind, listeners::host_port},
     log::{directory, lost_majority::Survivor},
     metadata::health::Health,
     protocol::{NodeId, Offset, Uuid},
     transport::PeerError,
+    words::{joined, shell_word},
 };
 
 /// The minimum timeout for the local node. It responds without the network, and knows much about the other voters.
@@ -132,6 +133,9 @@ impl Reporter {
         Report {
             dir: dir.clone(),
             listed_voters: identity.voters.iter().map(|it| it.id).collect(),
+            file_node_id: Some(identity.node_id),
+            options: format!(" -c {}", shell_word(self.file.display())),
+            is_secured: Connector::of(identity, timeout).is_secured(),
             is_local_only: lacks_secrets && node.is_some() && probes.iter().all(Result::is_err),
             file: self.file.display().to_string(),
             has_voters_in_log,
@@ -152,8 +156,6 @@ impl Report {
         let voters = target.voters()?;
         let asked = with_servers(&voters, &target.servers);
         let mut probes = probe::all(&asked, None, &target.connector);
-        judge_without_address(&voters, &mut probes);
-        let has_voters_in_log = names_voters_in_log(&probes);
         let mut answers = probes
             .iter()
             .flatten()
@@ -162,9 +164,29 @@ impl Report {
         let cluster_id = of_leader
             .or_else(|| answers.next())
             .and_then(|probe| probe.cluster_id.clone());
+        // A node without metadata does not tell its cluster id, but it refuses a request with another one.
+        if cluster_id.is_some() && probes.iter().flatten().any(|it| it.cluster_id.is_none()) {
+            probes = probe::all(&asked, cluster_id.as_deref(), &target.connector);
+        }
+        judge_without_address(&voters, &mut probes);
+        let has_voters_in_log = names_voters_in_log(&probes);
         let mut report = Report::merge(&voters, &asked, probes, None, cluster_id);
         report.has_voters_in_log = has_voters_in_log;
+        report.is_secured = target.connector.is_secured();
+        let servers = target
+            .servers
+            .iter()
+            .map(|(host, port)| host_port(host, *port));
+        report.options = format!(" --bootstrap-controller {}", shell_word(joined(servers)));
         Ok(report.with_metadata(|_| metadata()))
+    }
+
+    /// Adds options that the commands of remedies need besides the file or the addresses.
+    pub fn with_options(mut self, options: &[String]) -> Report {
+        self.options
+            .extend(options.iter().map(|it| format!(" {}", shell_word(it))));
+        self.findings = findings(&self);
+        self
     }
 
     /// Completes a report that lacks current metadata. If there is a leader, `copy` gets it, and may copy its metadata.

@@ -8,13 +8,12 @@ use std::{
 };
 
 use super::{
-    histories::other_leaders,
     node::{NodeStatus, PeerStatus},
-    report::{Leader, ReplicaReport, Report, VoterReport, VoterState},
+    report::{Leader, OtherLeader, ReplicaReport, Report, VoterReport, VoterState},
 };
 use crate::{
     client::probe::{Probe, Probed},
-    config::Voter,
+    config::{Voter, listeners::host_port},
     metadata::brokers::detection,
     protocol::{
         ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState, program::Program,
@@ -51,9 +50,10 @@ impl Report {
             .filter_map(|(node, probed)| Some((node, probed.as_ref().ok()?)));
         let answers: Vec<_> = answers.filter(|(_, probe)| !is_foreign(probe)).collect();
         let other_leaders = other_leaders(leader_id, &answers);
+        let directory_ids = directory_ids(node.as_ref(), &answers);
         let reports = voters.iter().zip(probes).map(|(voter, probed)| {
             let is_foreign = probed.as_ref().is_ok_and(&is_foreign);
-            let is_lost = |probe| !is_foreign && has_lost_records(probe, voter.id, node.as_ref());
+            let is_lost = |probe| !is_foreign && has_lost_records(probe, voter.id, &directory_ids);
             let has_lost_records = probed.as_ref().is_ok_and(is_lost);
             let mut report = VoterReport::new(voter, probed, is_foreign, leader_id);
             report.has_lost_records = has_lost_records && report.impostor.is_none();
@@ -83,6 +83,9 @@ impl Report {
         let mut report = Report {
             dir: PathBuf::new(),
             listed_voters: Vec::new(),
+            file_node_id: None,
+            options: String::new(),
+            is_secured: false,
             now_ms: now_ms(),
             file: "the configuration of the controllers".to_owned(),
             leader,
@@ -105,13 +108,50 @@ impl Report {
     }
 }
 
+/// Returns the directory ids of the voters, according to the logs of the local node and of those that have answered.
+fn directory_ids(
+    local: Option<&NodeStatus>,
+    answers: &[(&Voter, &Probe)],
+) -> Vec<(NodeId, String)> {
+    let own = local.iter().flat_map(|node| &node.quorum.voters_in_log);
+    let others = answers
+        .iter()
+        .flat_map(|(_, probe)| probe.remarks.directory_ids.clone());
+    own.map(|it| (it.id, it.directory_id.clone()))
+        .chain(others)
+        .collect()
+}
+
 /// Returns whether the node that has answered lacks the records of voter `id`. One that is no voter by its own account
-/// may only lack the record that adds it, so the directory id in the local node's log decides.
-fn has_lost_records(probe: &Probe, id: NodeId, local: Option<&NodeStatus>) -> bool {
-    let mut voters = local.iter().flat_map(|node| &node.quorum.voters_in_log);
-    let expected = voters.find(|it| it.id == id).map(|it| &it.directory_id);
-    let ids = expected.zip(probe.observer_directory_id.as_ref());
-    probe.has_lost_records || ids.is_some_and(|(expected, found)| expected != found)
+/// may only lack the record that adds it, so the directory ids in the other logs decide.
+fn has_lost_records(probe: &Probe, id: NodeId, directory_ids: &[(NodeId, String)]) -> bool {
+    let expected = Vec::from_iter(directory_ids.iter().filter(|it| it.0 == id).map(|it| &it.1));
+    let is_another = |found| !expected.is_empty() && !expected.contains(&found);
+    probe.has_lost_records || probe.observer_directory_id.as_ref().is_some_and(is_another)
+}
+
+/// Returns the nodes that lead another quorum than `leader` does. A leader that was just deposed is none of them.
+fn other_leaders(leader: Option<NodeId>, answers: &[(&Voter, &Probe)]) -> Vec<OtherLeader> {
+    let leaders = answers
+        .iter()
+        .filter_map(|(node, probe)| Some((node, &probe.claim, probe.quorum.as_ref()?)));
+    let Some((_, own_claim, own)) = leaders.clone().find(|(node, ..)| Some(node.id) == leader)
+    else {
+        return Vec::new();
+    };
+    let key = |it: &ReplicaState| (it.replica_id, it.replica_directory_id);
+    let is_own_voter = |voter| own.current_voters.iter().any(|it| key(it) == key(voter));
+    let others = leaders.filter(|(_, claim, quorum)| {
+        let claims = own_claim.as_ref().zip(claim.as_ref());
+        claims.is_some_and(|(a, b)| a.conflicts_with(b))
+            || !quorum.current_voters.iter().any(is_own_voter)
+    });
+    others
+        .map(|(node, _, quorum)| OtherLeader {
+            id: quorum.leader_id,
+            address: host_port(&node.host, node.port),
+        })
+        .collect()
 }
 
 /// A leader, and what it knows about the replicas.
@@ -365,7 +405,7 @@ mod tests {
     use crate::{
         client::connection::RequestError,
         protocol::Epoch,
-        status::{NodeError, PeerAnswer, findings::findings},
+        status::{Code, NodeError, PeerAnswer, findings::findings},
     };
 
     const NOW_MS: i64 = 1_000_000;
@@ -413,10 +453,13 @@ mod tests {
     }
 
     #[test]
-    fn the_missing_majority_is_reported_before_its_causes() {
+    fn the_missing_majority_is_an_effect_of_the_first_cause() {
         let report = Report {
             dir: "data".into(),
             listed_voters: Vec::new(),
+            file_node_id: None,
+            options: String::new(),
+            is_secured: false,
             is_local_only: false,
             now_ms: NOW_MS,
             file: String::new(),
@@ -435,16 +478,14 @@ mod tests {
             findings: Vec::new(),
         };
         let found = findings(&report);
-        let found = Vec::from_iter(found.iter().map(|finding| &finding.what));
-        let expected = [
-            "No leader can be elected",
-            "is not running",
-            "is unavailable: timed out",
-        ];
-        assert_eq!(found.len(), expected.len(), "{found:?}");
-        for (what, expected) in found.iter().zip(expected) {
-            assert!(what.contains(expected), "{what}");
-        }
+        let codes = Vec::from_iter(found.iter().map(|it| it.code));
+        assert_eq!(codes, [Code::ControllersDown, Code::ControllersUnreachable]);
+        assert!(found[0].what.contains("is not running"));
+        assert!(found[0].what.contains(
+            "
+No leader can be elected"
+        ));
+        assert!(found[1].what.contains("is unavailable: timed out"));
     }
 
     #[test]

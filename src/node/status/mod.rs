@@ -4,20 +4,16 @@
 //! so it also works without a leader. The [`Report`] has their responses, and a [`Finding`] for each problem. It is the
 //! JSON of `kraftd status --json`; [`text`] formats it for a terminal.
 
-mod adoption;
-mod brokers;
 mod findings;
 mod gather;
-mod histories;
 mod merge;
 mod node;
 mod report;
 mod socket;
 pub mod text;
-mod unreachable;
 
-pub use adoption::lines_for_adopted_voters;
+pub use findings::{Code, Finding, Step, findings_in_metadata, lines_for_adopted_voters};
 pub use gather::Reporter;
 pub use node::{NodeStatus, PeerAnswer, PeerFailure, PeerStatus, SLOW_DISK_MS};
-pub use report::{Finding, Leader, NodeError, ReplicaReport, Report, VoterReport, VoterState};
+pub use report::{Leader, NodeError, ReplicaReport, Report, VoterReport, VoterState};
 pub use socket::{SOCKET_NAME, ask, socket_path};

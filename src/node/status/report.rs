@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, fmt, path::PathBuf};
 
 use serde::{Serialize, Serializer};
 
-use super::node::{NodeStatus, PeerStatus};
+use super::{
+    Finding,
+    node::{NodeStatus, PeerStatus},
+};
 use crate::{
     config::listeners::host_port,
     metadata::{brokers::detection::Detections, health::Health},
@@ -52,6 +55,15 @@ pub struct Report {
     /// The ids in the file's `controller.quorum.voters`.
     #[serde(skip)]
     pub(super) listed_voters: Vec<NodeId>,
+    /// The `node.id` of the file, whatever its roles are.
+    #[serde(skip)]
+    pub(super) file_node_id: Option<NodeId>,
+    /// The options with which the commands of remedies name the cluster, each after a space.
+    #[serde(skip)]
+    pub(super) options: String,
+    /// Whether the controllers use TLS or SASL.
+    #[serde(skip)]
+    pub(super) is_secured: bool,
 }
 
 /// The leader, according to itself.
@@ -173,33 +185,6 @@ pub enum VoterState {
     NewDirectory,
 }
 
-/// A problem, and what to do about it.
-#[derive(Serialize)]
-pub struct Finding {
-    /// Whether another log than the leader's may be the right one.
-    #[serde(skip)]
-    pub(super) is_split: bool,
-    pub what: String,
-    pub remedy: String,
-}
-
-impl Finding {
-    pub(super) fn split(what: impl Into<String>, remedy: impl Into<String>) -> Finding {
-        Finding {
-            is_split: true,
-            ..Finding::new(what, remedy)
-        }
-    }
-
-    pub(super) fn new(what: impl Into<String>, remedy: impl Into<String>) -> Finding {
-        Finding {
-            is_split: false,
-            what: what.into(),
-            remedy: remedy.into(),
-        }
-    }
-}
-
 impl Report {
     /// Returns the voters that count towards a majority.
     pub fn usable_voters(&self) -> impl Iterator<Item = &VoterReport> {
@@ -274,6 +259,13 @@ impl Report {
     pub fn has_current_metadata(&self) -> bool {
         let is_current = |it: &NodeStatus| it.quorum.hears_leader && !it.must_not_vote();
         self.metadata.is_some() && self.node.as_ref().is_some_and(is_current)
+    }
+
+    /// Whether a node responds at the address of this voter.
+    pub(super) fn responds(&self, id: NodeId) -> bool {
+        self.voters
+            .iter()
+            .any(|it| it.id == id && it.error.is_none())
     }
 
     /// Whether the leader refuses this node for its log.

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, fmt::Write};
 
 use super::{
+    findings::VERBATIM,
     node::{NodeStatus, PeerAnswer, PeerStatus},
     report::{ReplicaReport, Report, VoterReport},
 };
@@ -43,12 +44,7 @@ pub fn format(report: &Report) -> String {
         let _ = write!(text, "\n{}", local_node(node));
     }
     for finding in &report.findings {
-        let _ = write!(
-            text,
-            "\n! {}\n  {}\n",
-            finding.what.replace('\n', "\n  "),
-            finding.remedy.replace('\n', "\n  ")
-        );
+        let _ = write!(text, "\n{finding}\n");
     }
     text
 }
@@ -59,9 +55,10 @@ pub fn wrap(text: &str, columns: usize) -> String {
     const CELLS: &str = "      ";
     let fill = |line: &str| {
         let indent = match line.chars().next() {
+            _ if line.starts_with(VERBATIM) => return line.to_owned(),
             Some('0'..='9') => CELLS,
-            Some('!' | ' ') => "  ",
-            _ => "",
+            Some('!') => "  ",
+            _ => &line[..line.len() - line.trim_start().len()],
         };
         let options = textwrap::Options::new(columns).subsequent_indent(indent);
         textwrap::fill(line, options)
@@ -376,6 +373,8 @@ mod tests {
                         again soon.";
         assert_eq!(wrap(text, 24), expected);
         assert_eq!(wrap(text, 80), text);
+        let command = format!("{VERBATIM}kraftd broker resume 101 -c controller.properties");
+        assert_eq!(wrap(&command, 24), command);
     }
 
     #[test]

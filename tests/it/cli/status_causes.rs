@@ -105,10 +105,7 @@ fn a_failed_disk_is_the_cause_of_its_partitions() {
     heartbeat.offline_log_dirs = vec![second];
     send(&cluster, 1, &heartbeat.into());
     let file = cluster.controllers[0].properties();
-    let found = findings(&wait_for_finding(
-        &file,
-        "Broker 104 runs without the log directory",
-    ));
+    let found = findings(&wait_for_finding(&file, "Broker 104 lacks a log directory"));
     assert!(
         found.len() == 1 && found[0].contains("1 partition is under-replicated"),
         "{found:?}"
@@ -146,10 +143,7 @@ fn a_stopped_dynamic_quorum_is_to_be_started() {
     cluster.controllers.iter_mut().for_each(|it| it.kill());
     let report = report(&cluster.controllers[0].properties());
     let found = findings(&report).concat();
-    assert!(
-        found.contains("Bring back at least 2 of voters 1, 2 and 3"),
-        "{found}"
-    );
+    assert!(found.contains("Start controllers 1, 2 and 3"), "{found}");
     assert!(
         !found.contains("--standalone") && !found.contains("controller.quorum.voters"),
         "{found}"

@@ -144,7 +144,7 @@ fn status_names_fenced_brokers_and_partitions_without_a_leader() {
         );
         // A drain cannot move a partition without a leader.
         assert!(
-            said.contains("or delete the topic") && !said.contains("drain"),
+            said.contains("This loses all messages of orders-0.") && !said.contains("drain"),
             "{said}"
         );
     }

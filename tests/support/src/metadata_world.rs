@@ -426,15 +426,11 @@ impl World {
         Ok(String::new())
     }
 
-    /// Returns what `kraftd status` says about partitions.
+    /// Returns what `kraftd status` says about brokers and partitions.
     fn status(&self) -> String {
         let health = self.quorum.node(NodeId(CONTROLLER)).health(self.quorum.now);
-        let offline = health.offline_partitions.iter();
-        let offline = offline.map(|it| format!("{}\n{}\n", it.reason(), it.remedy()));
-        let replaced = health.replaced_leaders.iter();
-        offline
-            .chain(replaced.map(|it| it.warning() + "\n"))
-            .collect()
+        let findings = kraftd::status::findings_in_metadata(&health);
+        findings.iter().map(|it| format!("{it}\n")).collect()
     }
 
     /// Returns what `kraftd history` says about the changes since the last call. The first call returns nothing.

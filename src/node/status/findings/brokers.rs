@@ -1,161 +1,294 @@
-//! Findings about brokers and their partitions. Each names a cause, and lists the partitions that suffer as its effect.
+//! Findings about brokers and their disks. The partitions that suffer are the effects of these.
 
-use std::mem;
+use std::{collections::BTreeSet, mem};
 
-use super::report::{Finding, Report};
+use super::{
+    Code, Commands, Finding, Step, moves,
+    offline::{Offline, holders, is_active, is_registered, lost_for_good},
+    plural,
+};
 use crate::{
+    keys::own_keys::ELECT_REPLACED_REPLICAS,
     metadata::{
         health::{FailedDisk, Health},
-        moves::{progress::Progress, wishes::Mode},
-        overview::{BrokerView, Condition, PartitionView, Totals},
-        partitions::{
-            election::Wait,
-            offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
-        },
+        overview::{Condition, PartitionView, Totals},
+        partitions::offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
         replaced_leaders::ReplacedLeader,
     },
     protocol::NodeId,
     words::{brokers, counted, escaped, joined, listed},
 };
 
-pub(super) fn findings(report: &Report) -> Vec<Finding> {
-    let refused = report.leader.iter().flat_map(|it| &it.refused_brokers);
-    let mut found = Vec::from_iter(
-        refused
-            .clone()
-            .map(|(id, reason)| refused_broker(*id, reason)),
-    );
-    let Some(health) = &report.metadata else {
-        return found;
+/// Adds the findings that the metadata shows. The `refused` brokers have theirs already.
+pub(super) fn add_findings(
+    found: &mut Vec<Finding>,
+    health: &Health,
+    refused: &[NodeId],
+    commands: &Commands,
+) {
+    let mut groups = Vec::from_iter(&health.offline_partitions);
+    let mut take = |has_cause: &dyn Fn(&OfflinePartitions) -> bool| Offline {
+        groups: groups.extract_if(.., |it| has_cause(it)).collect(),
+        health,
+    };
+    let has_copy_on = |group: &OfflinePartitions, ids: &[NodeId]| {
+        holders(group, health).iter().any(|id| ids.contains(id))
     };
     // It does not help to start a refused broker, and it must not be drained.
-    let mut down = health.fenced_brokers.clone();
-    down.retain(|id| !report.is_refused(*id) && refused.clone().all(|(other, _)| other != id));
-    let (waiting, others): (Vec<_>, Vec<_>) = health.offline_partitions.iter().partition(|it| {
-        it.holders.waits_for() == Wait::Broker
-            && it.holders.awaited.iter().any(|id| down.contains(id))
-    });
+    let of_refused = take(&|it| has_copy_on(it, refused));
+    let refusals = [Code::BrokerRefused, Code::NewerLog, Code::OtherHistory];
+    if let Some(refusal) = found.iter_mut().find(|it| refusals.contains(&it.code)) {
+        refusal.add_effects(of_refused.reasons());
+    }
+    let waiting = take(&|it| holders(it, health).iter().any(|id| !is_active(*id, health)));
+    let on_missing_disks = take(&|it| !it.holders.without_directory.is_empty());
+    let incomplete = take(&|_| true);
+
+    let first = found.len();
     // The first cause that keeps a replica out of sync gets these lines.
     let mut shortages = shortages(&health.overview.counts);
-    found.extend(
-        others
+    let mut down = BTreeSet::from_iter(
+        health
+            .fenced_brokers
             .iter()
-            .map(|it| Finding::new(it.reason(), it.remedy())),
+            .copied()
+            .chain(waiting.stopped_holders()),
     );
+    down.extend(lacking(health).filter(|id| !is_registered(*id, health)));
+    down.retain(|id| !refused.contains(id));
+    let down = Vec::from_iter(down);
     if !down.is_empty() {
-        let is_cause = !waiting.is_empty() || lacking(health).any(|id| down.contains(&id));
-        let effects = if is_cause {
-            mem::take(&mut shortages)
-        } else {
-            Vec::new()
-        };
-        found.push(brokers_down(&down, &waiting, effects));
+        let mut finding = brokers_down(&down, &waiting, commands);
+        if lacking(health).any(|id| down.contains(&id)) {
+            finding.add_effects(mem::take(&mut shortages));
+        }
+        finding.add_effects(moves::waiting_for(&down, health));
+        found.push(finding);
     }
-    found.extend(more_offline(health));
-    for disk in &health.failed_disks {
-        found.push(failed_disk(disk, mem::take(&mut shortages)));
+    if let Some(mut finding) = missing_disks(&on_missing_disks, commands) {
+        finding.add_effects(mem::take(&mut shortages));
+        found.push(finding);
     }
-    found.extend(out_of_sync(shortages));
-    found.extend(health.replaced_leaders.iter().map(replaced_leader));
-    found.extend(hindered_moves(health));
-    found.extend(health.overview.brokers.iter().filter_map(partly_drained));
-    found.extend(none_in_service(health));
-    found
+    found.extend(no_complete_replica(&incomplete, commands));
+    if let Some(cause) = found.get_mut(first) {
+        cause.add_effects(
+            more_offline(health)
+                .into_iter()
+                .chain(moves::offline(health)),
+        );
+    }
+    found.extend(out_of_sync(&shortages, health, commands));
+    found.extend(moves::findings(health, commands));
+    found.extend(
+        health
+            .replaced_leaders
+            .iter()
+            .map(|it| started_over(it, commands)),
+    );
 }
 
-fn refused_broker(id: NodeId, reason: &str) -> Finding {
+pub(super) fn refused(id: NodeId, reason: &str) -> Finding {
     // The reason comes from the network.
-    let reason = if reason.contains(char::is_control) {
-        escaped(reason)
-    } else {
-        reason.to_owned()
+    let reason = match reason.contains(char::is_control) {
+        true => escaped(reason),
+        false => reason.to_owned(),
     };
-    Finding::new(
-        format!(
-            "The active controller has refused broker {id} for its version within the last five minutes."
-        ),
-        reason,
-    )
+    let what = format!(
+        "The active controller has refused broker {id} for its version within the last five minutes.\n{reason}"
+    );
+    let restart = format!(
+        "Restart broker {id} with a release of Kafka that supports the features of this cluster."
+    );
+    Finding::new(Code::BrokerRefused, what).first([Step::new(restart).on(&[id])])
 }
 
-/// `waiting` are the partitions that have no leader without these brokers.
-fn brokers_down(
-    down: &[NodeId],
-    waiting: &[&OfflinePartitions],
-    shortages: Vec<String>,
-) -> Finding {
-    let mut what = vec![match down {
-        [id] => format!("Broker {id} is fenced and serves no clients."),
-        several => format!(
+/// `waiting` are the partitions without a leader that have a copy on these brokers.
+fn brokers_down(down: &[NodeId], waiting: &Offline, commands: &Commands) -> Finding {
+    let (fenced, gone): (Vec<NodeId>, Vec<NodeId>) = down
+        .iter()
+        .partition(|id| is_registered(**id, waiting.health));
+    let fenced = match fenced[..] {
+        [] => None,
+        [id] => Some(format!("Broker {id} is fenced and serves no clients.")),
+        _ => Some(format!(
             "Brokers {} are fenced and serve no clients.",
-            listed(several)
-        ),
-    }];
-    what.extend(waiting.iter().map(|it| it.reason()).chain(shortages));
+            listed(&fenced)
+        )),
+    };
+    let gone = gone
+        .iter()
+        .map(|id| format!("Broker {id} is not registered."));
+    let what = Vec::from_iter(fenced.into_iter().chain(gone)).join("\n");
     // Where unclean elections are allowed, the first replica to start leads.
-    let order = match down.len() > 1 && !waiting.is_empty() {
+    let order = match down.len() > 1 && !waiting.groups.is_empty() {
         true => ", first those that partitions wait for",
         false => "",
     };
-    let mut remedy = vec![format!(
+    let start = format!(
         "Start {}{order}. If a fenced broker runs, it has just started, or its log says why it cannot reach the active \
          controller.",
         brokers(down)
-    )];
-    // While all copies are on brokers that are down, an election would only choose the first to start.
-    let has_choice = |it: &&&OfflinePartitions| {
-        let holders = &it.holders;
-        let has_all_disks =
-            holders.without_directory.is_empty() && holders.others_without_directory.is_empty();
-        !has_all_disks
-            || holders.others.is_empty()
-            || holders.others.iter().any(|id| !down.contains(id))
+    );
+    let mut finding = Finding::new(Code::BrokersDown, what).first([Step::new(start).on(down)]);
+    finding.add_effects(waiting.reasons());
+    let start_empty = |ids: &[NodeId]| {
+        Step::new(format!(
+            "Start {} with an empty, formatted disk and the same node.id.",
+            brokers(ids)
+        ))
+        .on(ids)
     };
-    for partitions in waiting.iter().filter(has_choice) {
-        remedy.extend((waiting.len() > 1).then(|| format!("For {}:", partitions.partitions)));
-        remedy.extend(partitions.other_remedies());
-    }
-    if waiting.is_empty() {
-        let id = if down.len() == 1 {
-            joined(down)
-        } else {
-            "ID".to_owned()
-        };
-        remedy.push(format!(
-            "If a broker will not return, move its replicas with `kraftd broker drain {id} --bootstrap-server HOST:PORT --execute`. \
-             When no replica is left on it, run: kafka-cluster.sh unregister --bootstrap-server HOST:PORT --id {id}"
-        ));
-    } else if remedy.len() == 1 {
-        remedy.push(
-            "If a broker will not return, see \"Partitions without a leader\" in docs/TROUBLESHOOTING.md.".to_owned(),
+    if waiting.groups.is_empty() {
+        let (its, it) = (
+            plural(down, "its disk is", "their disks are"),
+            plural(down, "it", "they"),
         );
+        return finding
+            .when(&format!("If {its} lost"), [start_empty(down)])
+            .when(
+                &format!("If {it} will not return"),
+                retire(down, waiting.health, commands),
+            );
     }
-    Finding::new(what.join("\n"), remedy.join("\n"))
+    let (lost, without_copy) = (waiting.stopped_holders(), waiting.without_copy());
+    let start_over = (without_copy.count > 0)
+        .then(|| start_empty(&lost).losing(format!("all messages of {without_copy}")));
+    let steps = waiting.elections(commands).into_iter().chain(start_over);
+    waiting
+        .add_rescues(finding)
+        .when(&lost_for_good(&lost), steps)
 }
 
-fn failed_disk(FailedDisk { broker, partitions }: &FailedDisk, shortages: Vec<String>) -> Finding {
-    let cause = format!(
-        "Broker {broker} runs without the log directory that has its replicas of {partitions}. That disk has failed, or was replaced."
+/// Returns the steps that remove brokers, unless too few would remain.
+fn retire(ids: &[NodeId], health: &Health, commands: &Commands) -> Vec<Step> {
+    let overview = &health.overview;
+    let remaining = overview
+        .brokers
+        .iter()
+        .filter(|it| !ids.contains(&it.id))
+        .count();
+    let has_room = |it: &PartitionView| it.replicas.len() - it.adding_replicas.len() <= remaining;
+    let registered = Vec::from_iter(ids.iter().filter(|id| is_registered(**id, health)));
+    let (action, arguments) = (
+        format!("Unregister {}.", brokers(&registered)),
+        registered.iter().map(|id| format!("--id {id}")),
     );
-    Finding::new(
-        [vec![cause], shortages].concat().join("\n"),
-        format!(
-            "If the disk has failed, wait until `kraftd broker can-stop {broker}` agrees, and stop the broker. Repair the disk, or \
-             replace and format it, and start the broker. It then copies these replicas from their leaders.\n\
-             If you have done that, wait until it has caught up."
+    let unregister = commands
+        .kafka(&action, "kafka-cluster.sh unregister", arguments)
+        .filter(|_| !registered.is_empty());
+    // A replica on a fenced broker is out of sync.
+    if overview.counts.under_replicated == 0 {
+        return unregister.into_iter().collect();
+    }
+    if commands.has_java_leader || !overview.troubled_partitions.iter().all(has_room) {
+        return Vec::new();
+    }
+    let drain = Step::new("Move the replicas to other brokers. Continue only if that succeeds.")
+        .run(commands.moves(&format!("broker drain {}", joined(ids))));
+    [drain].into_iter().chain(unregister).collect()
+}
+
+/// Reports the brokers that lack a log directory. `offline` are the partitions whose messages were there.
+fn missing_disks(offline: &Offline, commands: &Commands) -> Option<Finding> {
+    let failed = &offline.health.failed_disks;
+    let ids = BTreeSet::from_iter(
+        failed
+            .iter()
+            .map(|it| it.broker)
+            .chain(offline.without_directory()),
+    );
+    let ids = Vec::from_iter(ids);
+    let what = match ids[..] {
+        [] => return None,
+        [id] => format!(
+            "Broker {id} lacks a log directory. That disk has failed, is not mounted, or was replaced."
         ),
+        _ => format!(
+            "Brokers {} lack log directories. Those disks have failed, are not mounted, or were replaced.",
+            listed(&ids)
+        ),
+    };
+    let mut finding = Finding::new(Code::BrokerDiskMissing, what);
+    finding.add_effects(offline.reasons());
+    finding.add_effects(failed.iter().map(|FailedDisk { broker, partitions }| {
+        format!("Broker {broker} runs without its replicas of {partitions}.")
+    }));
+    let replace = Step::new(format!(
+        "Restart {} with a new, formatted disk in its place, unless you have done so.",
+        brokers(&ids)
+    ))
+    .on(&ids);
+    if offline.groups.is_empty() {
+        let repair = Step::follow("Bring back a disk of a broker", "").on(&ids);
+        let wait = Step::new("Wait until the replicas have been copied from their leaders.");
+        return Some(
+            finding
+                .when("If you can mount or repair the disk", [repair])
+                .when("If the disk is lost", [replace, wait]),
+        );
+    }
+    let (mut steps, without_copy) = (offline.elections(commands), offline.without_copy());
+    if without_copy.count == 0 {
+        steps.push(replace);
+    } else {
+        steps.push(replace.losing(format!("all messages of {without_copy}")));
+        let action = format!(
+            "Hold an unclean election. This is needed only if {ELECT_REPLACED_REPLICAS} is false."
+        );
+        steps.extend(offline.elect(&action, &without_copy, commands));
+    }
+    Some(
+        offline
+            .add_rescues(finding)
+            .when(&lost_for_good(&offline.without_directory()), steps),
     )
 }
 
-/// Reports replicas that are out of sync, although nothing else is wrong with their brokers.
-fn out_of_sync(shortages: Vec<String>) -> Option<Finding> {
-    (!shortages.is_empty()).then(|| {
-        Finding::new(
-            shortages.join("\n"),
-            "If a broker has just started, wait until it has caught up. Otherwise its log says why it cannot copy from the leaders. \
-             To list the partitions and their brokers, run: kraftd partition list --under-replicated",
-        )
+/// Reports partitions of which the metadata does not say which broker had all messages.
+fn no_complete_replica(offline: &Offline, commands: &Commands) -> Option<Finding> {
+    let what = Vec::from_iter(offline.reasons());
+    (!what.is_empty()).then(|| {
+        let start = "Start every broker that has had a replica of these partitions, also one that you have unregistered.";
+        let finding = Finding::new(Code::BrokersDown, what.join("\n")).first([Step::new(start)]);
+        offline.add_rescues(finding).when("Only if no other copy can return", offline.elections(commands))
     })
+}
+
+/// Reports replicas that are out of sync, although nothing else is wrong with their brokers.
+fn out_of_sync(shortages: &[String], health: &Health, commands: &Commands) -> Option<Finding> {
+    let ids = Vec::from_iter(BTreeSet::from_iter(lacking(health)));
+    let check = format!(
+        "Check the log of {}, and the replication throttles. This command lists the partitions.",
+        brokers(&ids)
+    );
+    (!shortages.is_empty()).then(|| {
+        Finding::new(Code::ReplicasOutOfSync, shortages.join("\n"))
+            .first([Step::new("Wait until the replicas have caught up. That takes a while after the start of a broker.")])
+            .when("If they do not catch up", [Step::new(check).run(commands.kraftd("partition list --under-replicated"))])
+    })
+}
+
+fn started_over(leader: &ReplacedLeader, commands: &Commands) -> Finding {
+    let id = leader.broker;
+    let stop = format!(
+        "Stop the other brokers of these partitions, and broker {id} last. In any other order, a leader without the messages \
+         deletes them. This command lists the brokers."
+    );
+    let steps = [
+        Step::new(stop).run(commands.kraftd(&format!("partition list --broker {id}"))),
+        Step::new("Mount their old disks, and back them up."),
+        Step::new("Start those brokers.").losing(format!(
+            "what was written to {} since that election",
+            leader.partitions
+        )),
+    ];
+    let done = "Do nothing. This finding ends 24 hours after the election.";
+    Finding::new(Code::LeaderStartedOver, leader.warning())
+        .when("If that disk is only not mounted", steps)
+        .when(
+            "If you have replaced or retired that disk, or have just brought it back",
+            [Step::new(done)],
+        )
 }
 
 /// Returns sentences about the partitions that have a leader, but lack replicas.
@@ -190,52 +323,16 @@ fn lacking(health: &Health) -> impl Iterator<Item = NodeId> {
     })
 }
 
-/// Reports that the list of partitions without a leader may be truncated.
-fn more_offline(health: &Health) -> Option<Finding> {
-    let explained: usize = health
-        .offline_partitions
-        .iter()
-        .map(|it| it.partitions.count)
-        .sum();
-    if explained < MAX_PARTITIONS && health.offline_partitions.len() < MAX_REASONS {
-        return None;
-    }
-    Some(Finding::new(
+/// Says that the list of partitions without a leader may be truncated.
+fn more_offline(health: &Health) -> Option<String> {
+    let groups = &health.offline_partitions;
+    let explained: usize = groups.iter().map(|it| it.partitions.count).sum();
+    (explained >= MAX_PARTITIONS || groups.len() >= MAX_REASONS).then(|| {
         format!(
             "More partitions may have no leader. This report covers at most {MAX_PARTITIONS} partitions and the {MAX_REASONS} \
-             most frequent causes."
-        ),
-        "To list all of them, run: kraftd partition list --offline",
-    ))
-}
-
-fn hindered_moves(health: &Health) -> impl Iterator<Item = Finding> {
-    let hindrances = health.overview.moves.iter().flat_map(Progress::hindrances);
-    hindrances.map(|it| Finding::new(it.what(), it.remedy()))
-}
-
-fn partly_drained(broker: &BrokerView) -> Option<Finding> {
-    let id = broker.id;
-    (broker.mode == Some(Mode::PartlyDrained)).then(|| {
-        Finding::new(
-            format!("The drain of broker {id} has left replicas that were offline, or not in its plan."),
-            format!("Keep its disks. To plan the rest, or to see why it cannot move, run: kraftd broker drain {id}"),
+             most frequent causes. `kraftd partition list --offline` lists all."
         )
     })
-}
-
-fn none_in_service(health: &Health) -> Option<Finding> {
-    let modes = || health.overview.brokers.iter().map(|it| it.mode);
-    (modes().all(|it| it.is_some()) && modes().any(|it| it == Some(Mode::Maintenance))).then(|| {
-        Finding::new(
-            "All brokers are in maintenance or drained, so no broker can take over the leaders of another.",
-            "End each maintenance that is over: kraftd broker resume ID",
-        )
-    })
-}
-
-fn replaced_leader(leader: &ReplacedLeader) -> Finding {
-    Finding::new(leader.warning(), leader.remedy())
 }
 
 #[cfg(test)]

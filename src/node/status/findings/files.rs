@@ -1,14 +1,13 @@
-//! Finds files that name the static voters by the ids that they had before an adoption.
+//! Findings about files that name the wrong voters.
 
-use std::path::Path;
-
-use super::report::{Finding, Report};
+use super::{Code, Finding, Step, named};
 use crate::{
     client::probe::id_offset,
     config::Voter,
     log::adopted,
     protocol::NodeId,
-    words::{joined, listed},
+    status::{Report, VoterReport},
+    words::{joined, listed, shell_word},
 };
 
 /// Returns sentences that say how to correct the file of a node with one role. `controller` is its id, if it is one.
@@ -17,20 +16,61 @@ pub fn lines_for_adopted_voters(
     offset: i32,
     controller: Option<NodeId>,
 ) -> String {
-    let voters = joined(voters.iter().map(|it| it.raised(offset)));
+    let voters = voters_line(voters, offset);
     match controller {
-        None => {
-            format!("Set this line, and restart the broker:\ncontroller.quorum.voters={voters}")
-        }
+        None => format!("Set this line, and restart the broker:\n{voters}"),
         Some(id) => format!(
-            "Set these lines, format an empty directory, and restart the controller:\nnode.id={}\n\
-             controller.quorum.voters={voters}",
+            "Set these lines, format an empty directory, and restart the controller:\nnode.id={}\n{voters}",
             id.0.saturating_add(offset)
         ),
     }
 }
 
-/// Reports that the voters answer under higher ids than the file has. Most other findings would only be its effects.
+/// Reports static voters that differ from those of the leader.
+pub(super) fn other_voters(report: &Report) -> Option<Finding> {
+    let leader = report.leader.as_ref()?;
+    let theirs = Vec::from_iter(leader.voters.iter().map(|(id, _)| *id));
+    let mut ours = Vec::from_iter(report.voters.iter().map(|it| it.id));
+    ours.sort_unstable();
+    let is_static = leader.voters.iter().all(|(_, id)| id.is_none());
+    (is_static && !theirs.is_empty() && theirs != ours).then(|| {
+        let (id, file) = (leader.id, &report.file);
+        let what = format!(
+            "The voters differ: leader {id} has {}, but {file} lists {}.",
+            listed(&theirs),
+            listed(&ours)
+        );
+        let copy = Step::new(format!(
+            "Copy controller.quorum.voters from the file of node {id} into {file}."
+        ));
+        Finding::new(Code::VotersDiffer, what)
+            .when("Unless you are adding a voter", edit(copy, report))
+    })
+}
+
+/// Reports a file whose static voters are no longer those in the log.
+pub(super) fn outdated(report: &Report) -> Option<Finding> {
+    let (written, file) = (&report.listed_voters, &report.file);
+    let voters = Vec::from_iter(report.voters.iter().map(|it| it.id));
+    let is_same = written.len() == voters.len() && written.iter().all(|it| voters.contains(it));
+    (report.has_voters_in_log && report.leader.is_some() && !written.is_empty() && !is_same).then(
+        || {
+            let what = format!(
+                "{file} is outdated: it lists {}, but the log has {}.",
+                named("voter", written),
+                named("voter", &voters)
+            );
+            let servers = joined(report.voters.iter().map(VoterReport::address));
+            let replace = Step::new(format!(
+                "Replace controller.quorum.voters in {file} by this line."
+            ))
+            .line(format!("controller.quorum.bootstrap.servers={servers}"));
+            Finding::new(Code::OutdatedFile, what).first(edit(replace, report))
+        },
+    )
+}
+
+/// Reports that the voters answer under higher ids than the file has.
 pub(super) fn old_ids(report: &Report) -> Option<Finding> {
     let others = report
         .voters
@@ -43,50 +83,81 @@ pub(super) fn old_ids(report: &Report) -> Option<Finding> {
         .as_ref()
         .is_some_and(|it| it.quorum.log_end_offset.0 > 0);
     let offset = id_offset(ids, &listed).filter(|_| !report.has_voters_in_log && !has_records)?;
-    let mut own = report
-        .voters
-        .iter()
-        .filter(|it| Some(it.id) == report.node_id);
-    let is_adopted = own.any(|it| it.claim.as_ref().is_some_and(|claim| claim.node != it.id));
-    let remedy = match report.node_id {
-        Some(_) if is_adopted => {
-            "The node of this file is adopted, too. Run this command on its host, as its user."
-                .to_owned()
-        }
-        Some(_) => format!(
-            "If this node has both roles and an empty disk, restart it: it then adopts itself. If it has Java's data, stop \
-             it, and run `kraftd adopt FILE`.\nIf it is only a controller: {}",
-            lines_for_adopted_voters(&voters(report), offset, report.node_id)
-        ),
-        None => lines_for_adopted_voters(&voters(report), offset, None),
-    };
-    let what = format!(
-        "The other voters were adopted, so their ids are {offset} above those in {}.",
-        report.file
+    let file = &report.file;
+    let what =
+        format!("The other voters were adopted, so their ids are {offset} above those in {file}.");
+    let (finding, line) = (
+        Finding::new(Code::OldVoterIds, what),
+        voters_line(&voters(report), offset),
     );
-    Some(Finding::new(what, remedy))
+    let Some(id) = report.node_id else {
+        return Some(finding.first(edit(
+            Step::new(format!("Set this line in {file}.")).line(line),
+            report,
+        )));
+    };
+    let mut own = report.voters.iter().filter(|it| it.id == id);
+    if own.any(|it| it.claim.as_ref().is_some_and(|claim| claim.node != id)) {
+        let on_its_host =
+            "Run kraftd status on the host of this node, as its user. The node is adopted, too.";
+        return Some(finding.first([Step::new(on_its_host).on(&[id])]));
+    }
+    let [stop, start] =
+        ["Stop", "Start"].map(|verb| Step::new(format!("{verb} node {id}.")).on(&[id]));
+    let restart = Step::new(format!("Restart node {id}. It then adopts itself.")).on(&[id]);
+    let adopt = Step::new("Adopt it.").run(format!("kraftd adopt {}", shell_word(file)));
+    let set = Step::new(format!("Set these lines in {file}."))
+        .on(&[id])
+        .line(format!("node.id={}", id.0.saturating_add(offset)))
+        .line(line);
+    let format = Step::follow("Replace a disk", " from step 3").on(&[id]);
+    let finding = finding
+        .when("If this node has both roles and an empty disk", [restart])
+        .when(
+            "If it has both roles and Java's data",
+            [stop.clone(), adopt, start],
+        )
+        .when("If it is only a controller", [stop, set, format]);
+    Some(finding)
 }
 
-/// Reports nodes that fetch from an adopted static quorum without a registration. `dir` is the local controller's.
-pub(super) fn unregistered(report: &Report, dir: &Path) -> Option<Finding> {
-    let is_adopted = adopted::is_controller_dir(dir, report.node_id?);
+/// Reports nodes that fetch from an adopted static quorum without a registration.
+pub(super) fn unregistered(report: &Report) -> Option<Finding> {
+    let is_adopted = adopted::is_controller_dir(&report.dir, report.node_id?);
     let brokers = &report.metadata.as_ref()?.overview.brokers;
     let mut ids = Vec::from_iter(report.observers.iter().map(|it| it.id));
     ids.retain(|id| brokers.iter().all(|broker| broker.id != *id));
-    ids.sort_unstable();
-    ids.dedup();
     (is_adopted && !report.has_voters_in_log && !ids.is_empty()).then(|| {
-        Finding::new(
-            format!(
-                "A node that is not a registered broker has fetched the metadata: {}.",
-                listed(&ids)
-            ),
-            format!(
-                "If it is a new broker, it needs the ids that the adoption has given to the voters. {}",
-                lines_for_adopted_voters(&voters(report), 0, None)
-            ),
+        let what = format!(
+            "A node that is not a registered broker has fetched the metadata: {}.",
+            listed(&ids)
+        );
+        let set = Step::new(
+            "Set this line in its file. It has the ids that the adoption has given to the voters.",
+        )
+        .on(&ids)
+        .line(voters_line(&voters(report), 0));
+        Finding::new(Code::UnregisteredNode, what).when(
+            "If it is a new broker",
+            [set, Step::new("Restart it.").on(&ids)],
         )
     })
+}
+
+/// Returns a change of the file of the report, and the restart of its node.
+fn edit(change: Step, report: &Report) -> [Step; 2] {
+    let node = report.file_node_id.as_slice();
+    [
+        change.on(node),
+        Step::new(format!("Restart {}.", named("node", node))).on(node),
+    ]
+}
+
+fn voters_line(voters: &[Voter], offset: i32) -> String {
+    format!(
+        "controller.quorum.voters={}",
+        joined(voters.iter().map(|it| it.raised(offset)))
+    )
 }
 
 fn voters(report: &Report) -> Vec<Voter> {

@@ -1,57 +1,74 @@
-//! Findings about quorums that do not heal: a lost majority, and nodes that disagree about the history or the voters.
+//! Findings about quorums that do not heal: a lost majority, and nodes that disagree about the history.
 
-use super::report::{Finding, OtherLeader, Report, VoterReport};
+use super::{Code, Finding, Step, named, plural};
 use crate::{
-    client::probe::Probe,
-    config::{Voter, listeners::host_port},
-    protocol::{NodeId, Offset, messages::describe_quorum::ReplicaState},
+    protocol::{NodeId, Offset},
     raft::{RefusedLog, needed_logs},
+    status::{Report, VoterReport},
     words::{listed, shell_word},
 };
 
-/// What to do if no leader can be elected. It destroys nothing.
-const RECOVER: &str = "This does not heal. Format nothing. Stop all controllers, and run `kraftd recover FILE DIR...` with \
-     copies of their logs and of the brokers' logs. See \"Recover a lost majority\" in docs/TROUBLESHOOTING.md.";
+const RECOVER: &str = "Recover a lost majority";
 
-/// Lists that differ by one voter have no disjoint majorities. Brokers send heartbeats only to voters that they list.
-const ADD_VOTERS: &str = "To add voters, first restart the brokers with the full controller.quorum.voters. Then add one voter at \
-     a time, or two leaders can be elected: start it with the old list plus itself, wait until it has caught up, and restart the \
-     other voters with that list, one after the other.";
+pub(super) fn findings(report: &Report) -> Vec<Finding> {
+    let mut found = refused_logs(report);
+    found.extend(several_leaders(report).or_else(|| two_leaders(report)));
+    found.extend(other_directory(report));
+    found.extend(lost_majority(report).or_else(|| split_voters(report)));
+    found
+}
+
+pub(super) fn recover() -> Step {
+    Step::follow(RECOVER, ". Format nothing before that")
+        .losing("the changes of the metadata that no remaining log has. It shows what is lost before it changes anything")
+}
 
 /// Reports that so many voters have lost their records that the rest cannot elect a leader.
-pub fn lost_majority(report: &Report) -> Option<Finding> {
+fn lost_majority(report: &Report) -> Option<Finding> {
     let lost = report.voters.iter().filter(|voter| voter.has_lost_records);
     let lost: Vec<NodeId> = lost.map(|voter| voter.id).collect();
     let all = report.voters.len();
     let needed = needed_logs(all, report.has_voters_in_log);
     let what = format!(
-        "No leader can be elected: {} of {all} voters lost their records ({}).",
+        "No leader can be elected: {} of {all} voters lost their records ({}). This does not heal.",
         lost.len(),
         listed(&lost)
     );
     let is_lost = report.leader.is_none() && !lost.is_empty() && all - lost.len() < needed;
-    is_lost.then(|| grown_too_early(report).unwrap_or(Finding::new(what, RECOVER)))
+    is_lost.then(|| {
+        grown_too_early(report)
+            .unwrap_or_else(|| Finding::new(Code::LostMajority, what).first([recover()]))
+    })
 }
 
 /// Reports that the only voter got a longer list of voters before the new ones had copied its log.
 fn grown_too_early(report: &Report) -> Option<Finding> {
-    let claims = report.voters.iter().filter_map(|it| it.claim.as_ref());
-    let [only] = claims.filter(|it| it.has_static_log).collect::<Vec<_>>()[..] else {
+    let has_log = |it: &&VoterReport| it.claim.as_ref().is_some_and(|it| it.has_static_log);
+    let (old, new): (Vec<&VoterReport>, Vec<_>) = report.voters.iter().partition(has_log);
+    let [only] = old[..] else {
         return None;
     };
-    let id = only.origin.is_alone().then_some(only.node)?;
-    Some(Finding::new(
-        format!(
-            "No leader can be elected: node {id} has been the only voter, and the new voters have no records yet."
-        ),
-        format!(
-            "Stop the new voters. Give node {id} its old controller.quorum.voters back, and restart it. {ADD_VOTERS}"
-        ),
-    ))
+    let id = only.claim.as_ref()?.origin.is_alone().then_some(only.id)?;
+    let new = Vec::from_iter(new.iter().map(|it| it.id));
+    let what = format!(
+        "No leader can be elected: node {id} has been the only voter, and the new voters have no records yet."
+    );
+    Some(
+        Finding::new(Code::VotersAddedTooEarly, what).first([
+            Step::new(format!("Stop {}.", named("controller", &new))).on(&new),
+            Step::new(format!("Set this line in the file of node {id}."))
+                .on(&[id])
+                .line(format!("controller.quorum.voters={id}@{}", only.address())),
+            Step::new(format!(
+                "Restart node {id}. Then add one voter at a time, as the manual says."
+            ))
+            .on(&[id]),
+        ]),
+    )
 }
 
 /// Reports the nodes that the leader refuses for their logs.
-pub fn refused_logs(report: &Report) -> Vec<Finding> {
+fn refused_logs(report: &Report) -> Vec<Finding> {
     let overview = report.metadata.as_ref().map(|it| &it.overview);
     let has_topics = overview.is_some_and(|it| it.counts.topics > 0);
     let is_registered = |id| overview.is_some_and(|it| it.brokers.iter().any(|it| it.id == id));
@@ -66,58 +83,82 @@ pub fn refused_logs(report: &Report) -> Vec<Finding> {
             RefusedLog::Newer | RefusedLog::NewerAndSilent => newer.push(*id),
         }
     }
-    let newer = nodes(&newer).map(|nodes| {
+    let mut found = Vec::new();
+    if !newer.is_empty() {
         let what = format!(
-            "The leader refuses {nodes}, whose metadata is newer than its own, or of an older quorum with this cluster id. The \
-             controllers may have been started from a backup, or with empty disks."
+            "The leader refuses {}, whose metadata is newer than its own, or of an older quorum with this cluster id. The \
+             controllers may have been started from a backup, or with empty disks.",
+            named("node", &newer)
         );
-        Finding::split(what, choose_a_log(report, &nodes, has_topics))
-    });
-    let others = nodes(&others).map(|nodes| {
+        found.push(choose_a_log(
+            Finding::new(Code::NewerLog, what).split_if(true),
+            &newer,
+            has_topics,
+            report,
+        ));
+    }
+    if !others.is_empty() {
         let what = format!(
-            "The leader refuses {nodes}, whose log has another history: one side was formatted again, or has run as the only voter."
+            "The leader refuses {}, whose log has another history: one side was formatted again, or has run as the only voter.",
+            named("node", &others)
         );
-        let finding = if has_topics { Finding::new } else { Finding::split };
-        finding(what, choose_a_log(report, &nodes, has_topics))
-    });
-    newer.into_iter().chain(others).collect()
+        let finding = Finding::new(Code::OtherHistory, what).split_if(!has_topics);
+        found.push(choose_a_log(finding, &others, has_topics, report));
+    }
+    found
 }
 
-fn nodes(ids: &[NodeId]) -> Option<String> {
-    match ids {
-        [] => None,
-        [id] => Some(format!("node {id}")),
-        _ => Some(format!("nodes {}", listed(ids))),
+/// Adds the ways to keep the log of the leader, or that of the refused nodes. `has_topics` is about the leader's log.
+fn choose_a_log(
+    mut finding: Finding,
+    ids: &[NodeId],
+    has_topics: bool,
+    report: &Report,
+) -> Finding {
+    let (nodes, its) = (named("node", ids), plural(ids, "its", "their"));
+    let keep = Step::follow(RECOVER, &format!(", and include the log of {nodes}"))
+        .losing("the changes that only the running quorum has");
+    let discard = [
+        Step::new(format!("Stop {nodes}.")).on(ids),
+        Step::new(format!(
+            "Move __cluster_metadata-0 out of {its} log directory, and keep it. A node with both roles has two of them."
+        ))
+        .on(ids),
+        Step::new(format!("Start {nodes}."))
+            .on(ids)
+            .losing("the topics that only the refused log has: brokers drop the partitions that this quorum does not know"),
+    ];
+    if has_topics {
+        let compare =
+            Step::new("Check whether this quorum has your newest changes. Format nothing.")
+                .run(format!("kraftd history{}", report.options));
+        return finding
+            .first([compare])
+            .when("If changes are missing", [keep])
+            .when("If nothing is missing", discard);
     }
-}
-
-/// Returns the advice for refused nodes. `has_topics` is about the leader's log.
-fn choose_a_log(report: &Report, nodes: &str, has_topics: bool) -> String {
-    let file = report
-        .node_id
-        .map_or("FILE".to_owned(), |_| shell_word(&report.file));
-    let recover = format!(
-        "stop all controllers, copy __cluster_metadata-* and meta.properties of {nodes} to this host, and run `kraftd recover \
-         {file} DIR...` with the copies."
-    );
-    let discard = format!(
-        "stop {nodes}, move __cluster_metadata-0 to a safe place (a node with both roles has two), and start again. Brokers \
-         then drop the partitions that this quorum does not know."
-    );
-    match has_topics {
-        true => format!(
-            "Format nothing. If `kraftd partition list` or `kraftd history` lacks any of your newest changes, {recover} If \
-             nothing is missing, {discard}"
-        ),
-        false => format!(
-            "Format nothing: this quorum has no topics, and that log may be the only copy. This does not heal, unless \
-             controllers with the old disks are only down. Start those first. Otherwise {recover} If you do not need that log, {discard}"
-        ),
-    }
+    finding.add_effects([
+        "This quorum has no topics, so the refused log may be the only copy. Format nothing."
+            .to_owned(),
+    ]);
+    let down = report
+        .voters
+        .iter()
+        .filter(|it| it.error.is_some() && !ids.contains(&it.id));
+    let down = Vec::from_iter(down.map(|it| it.id));
+    let start = (!down.is_empty())
+        .then(|| Step::new(format!("Start {}.", named("controller", &down))).on(&down));
+    finding
+        .first(start)
+        .when(
+            "If the cluster had topics or settings that you need",
+            [keep],
+        )
+        .when("If you do not need the refused log", discard)
 }
 
 /// Reports voters without a leader that refuse each other.
-pub fn split_voters(report: &Report) -> Option<Finding> {
+fn split_voters(report: &Report) -> Option<Finding> {
     let voters = report
         .voters
         .iter()
@@ -127,61 +168,81 @@ pub fn split_voters(report: &Report) -> Option<Finding> {
         .clone()
         .flat_map(|a| claims.clone().map(move |b| (a, b)));
     let (a, b) = pairs.find(|(a, b)| a.conflicts_with(b))?;
-    Some(Finding::new(
-        format!(
-            "Nodes {} and {} have different histories, so they do not vote for each other.",
-            a.node, b.node
-        ),
-        "Format nothing. Start the other voters. If they elect no leader, see \"Recover a lost majority\" in \
-         docs/TROUBLESHOOTING.md.",
-    ))
-}
-
-/// Returns the nodes that lead another quorum than `leader` does. A leader that was just deposed is none of them.
-pub fn other_leaders(leader: Option<NodeId>, answers: &[(&Voter, &Probe)]) -> Vec<OtherLeader> {
-    let leaders = answers
-        .iter()
-        .filter_map(|(node, probe)| Some((node, &probe.claim, probe.quorum.as_ref()?)));
-    let Some((_, own_claim, own)) = leaders.clone().find(|(node, ..)| Some(node.id) == leader)
-    else {
-        return Vec::new();
-    };
-    let key = |it: &ReplicaState| (it.replica_id, it.replica_directory_id);
-    let is_own_voter = |voter| own.current_voters.iter().any(|it| key(it) == key(voter));
-    let others = leaders.filter(|(_, claim, quorum)| {
-        let claims = own_claim.as_ref().zip(claim.as_ref());
-        claims.is_some_and(|(a, b)| a.conflicts_with(b))
-            || !quorum.current_voters.iter().any(is_own_voter)
+    let what = format!(
+        "Nodes {} and {} have different histories, so they do not vote for each other.",
+        a.node, b.node
+    );
+    let down = Vec::from_iter(
+        report
+            .voters
+            .iter()
+            .filter(|it| it.error.is_some())
+            .map(|it| it.id),
+    );
+    let start = (!down.is_empty()).then(|| {
+        Step::new(format!(
+            "Start {}. Format nothing.",
+            named("controller", &down)
+        ))
+        .on(&down)
     });
-    others
-        .map(|(node, _, quorum)| OtherLeader {
-            id: quorum.leader_id,
-            address: host_port(&node.host, node.port),
-        })
-        .collect()
+    let finding = Finding::new(Code::SplitHistory, what).first(start);
+    Some(finding.when("If the voters elect no leader", [recover()]))
 }
 
-pub fn several_leaders(report: &Report) -> Option<Finding> {
-    let leader = report
-        .leader
-        .as_ref()
+fn several_leaders(report: &Report) -> Option<Finding> {
+    let own = report
+        .leading_voter()
         .filter(|_| !report.other_leaders.is_empty())?;
     let others = report
         .other_leaders
         .iter()
-        .map(|it| format!("{} ({})", it.id, it.address));
-    Some(Finding::split(
+        .map(|it| (it.id, it.address.clone()));
+    let mut leaders = Vec::from_iter(others.chain([(own.id, own.address())]));
+    leaders.sort();
+    let what = format!(
+        "Several quorums have this cluster id. Their leaders are nodes {}.",
+        listed(
+            leaders
+                .iter()
+                .map(|(id, address)| format!("{id} ({address})"))
+        )
+    );
+    let login = if report.is_secured {
+        " Add --command-config with your login."
+    } else {
+        ""
+    };
+    let list = |(_, address): &(NodeId, String)| {
         format!(
-            "Several quorums have this cluster id. Their leaders are nodes {}.",
-            listed([leader.id.to_string()].into_iter().chain(others))
-        ),
-        "Keep the quorum that has your topics: `kraftd partition list` on each leader shows them. Stop the nodes of the others, \
-         move their directories away, and keep these. Then continue with \"Replace a disk\" in docs/TROUBLESHOOTING.md.",
-    ))
+            "kraftd partition list --bootstrap-controller {}",
+            shell_word(address)
+        )
+    };
+    let compare = Step::new(format!("Check which quorum has your topics.{login}"));
+    let mut finding = Finding::new(Code::SeveralQuorums, what)
+        .split_if(true)
+        .first([leaders.iter().map(list).fold(compare, Step::run)]);
+    for (kept, _) in &leaders {
+        let others = Vec::from_iter(leaders.iter().map(|(id, _)| *id).filter(|id| id != kept));
+        let nodes = named("controller", &others);
+        let steps = [
+            Step::new(format!(
+                "Stop {nodes}, and the other controllers of {} quorum.",
+                plural(&others, "its", "their")
+            ))
+            .on(&others),
+            Step::follow("Replace a disk", " from step 3, for each of them")
+                .on(&others)
+                .losing("the topics and settings that only those quorums have"),
+        ];
+        finding = finding.when(&format!("To keep the quorum of node {kept}"), steps);
+    }
+    Some(finding)
 }
 
 /// Reports a voter that follows another leader than the one of its epoch.
-pub fn two_leaders(report: &Report) -> Option<Finding> {
+fn two_leaders(report: &Report) -> Option<Finding> {
     let leader = report.leader.as_ref()?;
     let is_ours = |voter: &&VoterReport| {
         !voter.is_foreign && !report.is_refused(voter.id) && voter.epoch == Some(leader.epoch)
@@ -193,34 +254,21 @@ pub fn two_leaders(report: &Report) -> Option<Finding> {
         .filter_map(|it| it.leader_id);
     let other = named.find(|other| *other != leader.id)?;
     let what = format!(
-        "Epoch {} has two leaders, {} and {other}. Voters were started from a backup, or with different lists of voters.",
+        "Epoch {} has two leaders, {} and {other}. Voters were started from a backup, or with different lists of voters. This \
+         does not heal.",
         leader.epoch, leader.id
     );
-    Some(Finding::split(what, RECOVER))
+    Some(
+        Finding::new(Code::SplitHistory, what)
+            .split_if(true)
+            .first([recover()]),
+    )
 }
 
-/// Reports a leader that counts other voters than the local node does.
-pub fn other_voters(report: &Report) -> Option<Finding> {
-    let leader = report.leader.as_ref()?;
-    let theirs = leader.voters.iter().map(|(id, _)| *id);
-    let ours = report.voters.iter().map(|voter: &VoterReport| voter.id);
-    let (theirs, mut ours): (Vec<NodeId>, Vec<NodeId>) = (theirs.collect(), ours.collect());
-    ours.sort_unstable();
+/// Reports a leader that is another replica than the log of the local node expects.
+fn other_directory(report: &Report) -> Option<Finding> {
+    let (leader, node) = (report.leader.as_ref()?, report.node.as_ref()?);
     let is_static = leader.voters.iter().all(|(_, id)| id.is_none());
-    if is_static {
-        let what = format!(
-            "The voters differ: leader {} has {}, but {} lists {}.",
-            leader.id,
-            listed(&theirs),
-            report.file,
-            listed(&ours)
-        );
-        let remedy =
-            format!("If you are not changing the voters, use the leader's list. {ADD_VOTERS}");
-        let differ = !theirs.is_empty() && theirs != ours;
-        return differ.then(|| Finding::new(what, remedy));
-    }
-    let node = report.node.as_ref()?;
     let known = node
         .quorum
         .voters_in_log
@@ -228,16 +276,21 @@ pub fn other_voters(report: &Report) -> Option<Finding> {
         .find(|it| it.id == leader.id)?;
     let same = (leader.id, Some(known.directory_id.clone()));
     let follows = node.quorum.hears_leader && node.quorum.leader_id == Some(leader.id);
-    if follows || leader.voters.contains(&same) || node.quorum.log_end_offset == Offset(0) {
+    if is_static
+        || follows
+        || leader.voters.contains(&same)
+        || node.quorum.log_end_offset == Offset(0)
+    {
         return None;
     }
-    Some(Finding::new(
-        format!(
-            "Two quorums may have this cluster id: node {} leads with another directory id than the log of node {} has for \
-             it.",
-            leader.id, node.node_id
-        ),
-        "Format nothing. If the problem persists, stop all controllers, and run `kraftd recover FILE DIR...` with copies of \
-         their logs. It shows whether they have one history, and changes nothing until you confirm.",
-    ))
+    let what = format!(
+        "Two quorums may have this cluster id: node {} leads with another directory id than the log of node {} has for it.",
+        leader.id, node.node_id
+    );
+    let wait = Step::new("Wait a few seconds, and ask again. This node may only be behind.");
+    Some(
+        Finding::new(Code::SplitHistory, what)
+            .first([wait])
+            .when("If it stays so", [recover()]),
+    )
 }

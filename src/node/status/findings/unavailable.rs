@@ -1,109 +1,273 @@
-//! The finding for a voter that does not respond. The remedy depends on where its address comes from:
-//! `controller.quorum.voters`, or the voters in the log.
+//! Findings about controllers that do not respond, and about other nodes that respond in their place.
 
-use super::report::{Finding, NodeError, Report, VoterReport};
-use crate::transport::PeerError;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Reports a voter whose request failed, and says why.
-pub fn unreachable_voter(voter: &VoterReport, report: &Report) -> Option<Finding> {
-    let error = voter.error?;
-    let (id, address) = (voter.id, voter.address());
-    let reason = voter.error_reason.as_deref().unwrap_or_default();
-    let is_local = report.node_id == Some(id);
-    if is_local && report.node.is_some() {
-        return Some(Finding::new(
-            format!(
-                "Node {id} is running, but is unreachable at its own address {address}: {reason}."
-            ),
-            local_remedy(error, report),
-        ));
+use super::{
+    Code, Commands, Finding, Step, histories::recover, named, plural, voters::is_replaced,
+};
+use crate::{
+    protocol::{ErrorCode, NodeId},
+    status::{NodeError, Report, SOCKET_NAME, VoterReport},
+    transport::PeerError,
+};
+
+/// The APIs whose requests name the voter to which they are addressed.
+const APIS_WITH_VOTER_KEY: [&str; 2] = ["Vote", "BeginQuorumEpoch"];
+
+/// Why controllers are unavailable. The last two causes may mean that a disk is lost.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Cause {
+    OtherCluster,
+    Address,
+    Name,
+    Security,
+    Down,
+    Unreachable,
+}
+
+/// Returns one finding for each cause.
+pub(super) fn findings(report: &Report, commands: &Commands) -> Vec<Finding> {
+    let mut causes: BTreeMap<Cause, BTreeMap<NodeId, String>> = BTreeMap::new();
+    let asked = report.voters.iter().filter(|_| !report.is_local_only);
+    for voter in asked.filter(|it| !report.is_refused(it.id) && !is_replaced(it, report)) {
+        if let Some((cause, what)) = failed(voter, report).or_else(|| other_node(voter, report)) {
+            causes.entry(cause).or_default().insert(voter.id, what);
+        }
     }
-    if is_local && report.node_error == Some(NodeError::NotRunning) {
-        // The finding about the local node covers this.
+    if let Some((id, what)) = stopped_here(report) {
+        causes.entry(Cause::Down).or_default().insert(id, what);
+    }
+    let finding = |(cause, sentences): (Cause, BTreeMap<NodeId, String>)| {
+        let (ids, sentences): (Vec<NodeId>, Vec<String>) = sentences.into_iter().unzip();
+        let what = sentences.join("\n");
+        match cause {
+            Cause::OtherCluster => other_cluster(what, &ids, report),
+            Cause::Address => {
+                Finding::new(Code::WrongAddress, what).first([correct_address(&ids, report)])
+            }
+            Cause::Name => unresolved(what, &ids, report),
+            Cause::Security => security(what, &ids),
+            Cause::Down => down(what, &ids, report),
+            Cause::Unreachable => unreachable(what, &ids, report, commands),
+        }
+    };
+    let missing = Vec::from_iter(
+        causes
+            .values()
+            .flat_map(BTreeMap::keys)
+            .copied()
+            .collect::<BTreeSet<_>>(),
+    );
+    let may_be_lost = causes.keys().any(|it| *it >= Cause::Down);
+    let mut found = Vec::from_iter(causes.into_iter().map(finding));
+    // A recovery comes last, because any of these controllers may bring back the majority.
+    if let Some(last) = found.pop_if(|_| may_be_lost && !report.is_committing()) {
+        let condition = match missing[..] {
+            [id] => format!(
+                "Only if controller {id} cannot come back with its disk, and there is still no leader"
+            ),
+            _ => format!(
+                "Only if none of {} can come back with its disk",
+                named("controller", &missing)
+            ),
+        };
+        found.push(last.when(&condition, [recover()]));
+    }
+    found
+}
+
+fn stopped_here(report: &Report) -> Option<(NodeId, String)> {
+    let id = report.node_id?;
+    let is_stopped = report.node_error == Some(NodeError::NotRunning) && !report.responds(id);
+    let socket = report.dir.join(SOCKET_NAME);
+    let what = format!(
+        "Node {id} is not running: no process is listening on {}.",
+        socket.display()
+    );
+    is_stopped.then_some((id, what))
+}
+
+/// Returns why the request to a voter has failed, unless its own host knows better.
+fn failed(voter: &VoterReport, report: &Report) -> Option<(Cause, String)> {
+    let (error, id, address) = (voter.error?, voter.id, voter.address());
+    let is_local = report.node_id == Some(id);
+    if is_local
+        && matches!(
+            report.node_error,
+            Some(NodeError::NotRunning | NodeError::NoSocket { .. })
+        )
+    {
         return None;
     }
-    if voter.slow_lookup {
-        return Some(Finding::new(
-            format!("Controller {id} ({address}) could not be queried: {reason}."),
-            "Find out why the lookup is slow (/etc/resolv.conf, getent hosts NAME), add the name to /etc/hosts, or \
-             increase --timeout.",
-        ));
-    }
-    let details = match error {
-        // The message of the operating system adds nothing to these.
-        PeerError::Refused | PeerError::Closed => String::new(),
-        _ => format!(" ({reason})"),
+    let runs_here = is_local && report.node.is_some();
+    let cause = match error {
+        _ if voter.slow_lookup => Cause::Name,
+        PeerError::UnknownName => Cause::Name,
+        PeerError::Tls | PeerError::Authentication => Cause::Security,
+        PeerError::NotKafka => Cause::Address,
+        PeerError::Refused | PeerError::Closed | PeerError::Unreachable if runs_here => {
+            Cause::Address
+        }
+        PeerError::Refused | PeerError::Closed => Cause::Down,
+        PeerError::Unreachable | PeerError::TimedOut | PeerError::Other => Cause::Unreachable,
     };
-    Some(Finding::new(
-        format!("Controller {id} ({address}) is unavailable: {error}{details}."),
-        remote_remedy(error, report),
+    let reason = voter.error_reason.as_deref().unwrap_or_default();
+    let what = match error {
+        _ if runs_here => format!(
+            "Node {id} is running, but is unreachable at its own address {address}: {reason}."
+        ),
+        _ if voter.slow_lookup => {
+            format!("Controller {id} ({address}) could not be queried: {reason}.")
+        }
+        // The message of the operating system adds nothing to these.
+        PeerError::Refused | PeerError::Closed => {
+            format!("Controller {id} ({address}) is unavailable: {error}.")
+        }
+        _ => format!("Controller {id} ({address}) is unavailable: {error} ({reason})."),
+    };
+    Some((cause, what))
+}
+
+/// Reports that the node at the address of a voter is another one.
+fn other_node(voter: &VoterReport, report: &Report) -> Option<(Cause, String)> {
+    let (id, address) = (voter.id, voter.address());
+    if voter.is_foreign {
+        // A foreign node without metadata reports no cluster id. But its requests to the local node contain it.
+        let mut senders = report.node.iter().flat_map(|it| &it.quorum.foreign_nodes);
+        let sent = senders.find(|it| it.id == id).map(|it| &it.cluster_id);
+        let theirs = voter
+            .cluster_id
+            .as_ref()
+            .or(sent)
+            .map_or("unknown", String::as_str);
+        let whose = report
+            .file_node_id
+            .map_or("the leader's", |_| "this node's");
+        let ours = report.cluster_id.as_deref().unwrap_or("unknown");
+        let what = format!(
+            "Controller {id} ({address}) belongs to another cluster: its cluster id is {theirs}, but {whose} is {ours}."
+        );
+        return Some((Cause::OtherCluster, what));
+    }
+    if !is_wrong_node(voter) || voter.has_new_directory || voter.has_lost_records {
+        return None;
+    }
+    let other = voter
+        .impostor
+        .map_or("A different voter".to_owned(), |it| format!("Node {it}"));
+    Some((
+        Cause::Address,
+        format!("{other} responds at the address of controller {id} ({address})."),
     ))
 }
 
-/// Returns the remedy if the local node is running, but cannot be reached over the network.
-fn local_remedy(error: PeerError, report: &Report) -> String {
-    const COMPARE: &str =
-        "listeners matches controller.quorum.voters, which the other nodes use to connect";
-    match error {
-        PeerError::UnknownName => unknown_name_remedy(report),
-        _ if report.has_voters_in_log => {
-            "Check that listeners matches advertised.listeners, which the other nodes use to connect. If the request only \
-             timed out, increase --timeout."
-                .to_owned()
-        }
-        PeerError::TimedOut => format!("Increase --timeout. If the problem persists, check that {COMPARE}."),
-        _ => format!("Check that {COMPARE}."),
-    }
+/// Whether another voter responds at the address of this one.
+pub(super) fn is_wrong_node(voter: &VoterReport) -> bool {
+    let peer = voter.peer_status.iter();
+    let responses = peer.flat_map(|peer| APIS_WITH_VOTER_KEY.map(|api| peer.last_answers.get(api)));
+    let newest = responses.flatten().max_by_key(|response| response.at_ms);
+    let has_other_key = newest.is_some_and(|it| it.error == ErrorCode::INVALID_VOTER_KEY.name());
+    voter.impostor.is_some() || has_other_key
 }
 
-fn remote_remedy(error: PeerError, report: &Report) -> String {
-    let setting = address_setting(report);
-    match error {
-        PeerError::Refused => format!(
-            "The host is up, but no process is listening on the port. Start the controller, or correct its address in \
-             {setting}."
-        ),
-        PeerError::Unreachable => {
-            "The host is down, or there is no route to it. Check the host and the network.".to_owned()
+fn down(what: String, ids: &[NodeId], report: &Report) -> Finding {
+    let has_only_copy =
+        !report.is_committing() || report.voters.iter().any(|it| it.has_lost_records);
+    let warning = match has_only_copy {
+        true => {
+            " Format nothing: a stopped controller may have the only copy of acknowledged records."
         }
-        PeerError::UnknownName => unknown_name_remedy(report),
-        PeerError::TimedOut => {
-            "The host is down, a firewall is dropping packets, or the process is stalled. If the network is only slow, \
-             increase --timeout."
-                .to_owned()
-        }
-        PeerError::Closed => {
-            "The controller is shutting down, or another program is listening on the port. Check the controller's log."
-                .to_owned()
-        }
-        PeerError::NotKafka => {
-            format!("Another program is listening on the port. Correct the controller's address in {setting}.")
-        }
-        PeerError::Tls => {
-            "Check that the truststore of each controller trusts the certificate of the other.".to_owned()
-        }
-        PeerError::Authentication => {
-            "Compare sasl.jaas.config and sasl.mechanism.controller.protocol in the configuration files of both controllers."
-                .to_owned()
-        }
-        PeerError::Other => "The error in parentheses gives the cause.".to_owned(),
-    }
+        false => "",
+    };
+    let start = format!(
+        "Start {}. If a start fails, the end of the log says why.{warning}",
+        named("controller", ids)
+    );
+    let remote = Vec::from_iter(ids.iter().copied().filter(|id| report.node_id != Some(*id)));
+    let finding = Finding::new(Code::ControllersDown, what)
+        .first([Step::new(start).on(ids)])
+        .when(
+            &format!(
+                "If {} at another address",
+                plural(ids, "it runs", "one runs")
+            ),
+            (!remote.is_empty()).then(|| correct_address(&remote, report)),
+        );
+    if_lost(finding, "disk", ids, report)
 }
 
-/// Returns the setting in which the address of a voter can be corrected.
-fn address_setting(report: &Report) -> &'static str {
-    if report.has_voters_in_log {
-        "its advertised.listeners (the other nodes learn the new address when it restarts)"
-    } else {
-        "controller.quorum.voters"
-    }
+fn unreachable(what: String, ids: &[NodeId], report: &Report, commands: &Commands) -> Finding {
+    let check = format!(
+        "Check the host and the network of {}. A host is down, a firewall is dropping packets, or a process is stalled.",
+        named("controller", ids)
+    );
+    let ask_again = Step::new("Increase --timeout.").run(commands.kraftd("status --timeout 30s"));
+    let finding = Finding::new(Code::ControllersUnreachable, what)
+        .first([Step::new(check).on(ids)])
+        .when("If the network is only slow", [ask_again]);
+    if_lost(finding, "host", ids, report)
 }
 
-fn unknown_name_remedy(report: &Report) -> String {
-    format!(
-        "Make the name resolve on this machine (DNS, /etc/hosts), or correct the controller's address in {}. Running nodes \
-         repeat the lookup at each attempt. In Kubernetes, controllers must resolve each other's names before they are \
-         ready, so set publishNotReadyAddresses: true in the headless service.",
-        address_setting(report)
+/// Adds the way for controllers whose `part`, a disk or a host, is lost. It needs a leader.
+fn if_lost(finding: Finding, part: &str, ids: &[NodeId], report: &Report) -> Finding {
+    if !report.is_committing() {
+        return finding;
+    }
+    let condition = format!("If {} {part} is lost", plural(ids, "its", "a"));
+    finding.when(
+        &condition,
+        [Step::follow(&format!("Replace a {part}"), "").on(ids)],
     )
+}
+
+fn correct_address(ids: &[NodeId], report: &Report) -> Step {
+    let controllers = named("controller", ids);
+    let action = match report.has_voters_in_log {
+        true => format!("Correct listeners or advertised.listeners of {controllers}."),
+        false => format!(
+            "Correct the address of {controllers} in controller.quorum.voters or in listeners."
+        ),
+    };
+    Step::new(format!(
+        "{action} Restart each node whose file you have changed."
+    ))
+    .on(ids)
+}
+
+fn unresolved(what: String, ids: &[NodeId], report: &Report) -> Finding {
+    let resolve = "Make the name resolve quickly on this machine, in DNS or in /etc/hosts. Running nodes repeat the lookup \
+                   by themselves. In Kubernetes, set publishNotReadyAddresses: true in the headless service.";
+    Finding::new(Code::UnresolvedName, what)
+        .first([Step::new(resolve).on(ids)])
+        .when("If the name is wrong", [correct_address(ids, report)])
+}
+
+fn security(what: String, ids: &[NodeId]) -> Finding {
+    let action = format!(
+        "Correct the security settings of {}, or those of this command. For TLS, each truststore must trust the \
+         certificate of the other side. For SASL, sasl.mechanism.controller.protocol and the passwords in sasl.jaas.config \
+         must agree. Restart each node whose file you have changed.",
+        named("controller", ids)
+    );
+    Finding::new(Code::SecurityMismatch, what).first([Step::new(action).on(ids)])
+}
+
+fn other_cluster(what: String, ids: &[NodeId], report: &Report) -> Finding {
+    let finding = Finding::new(Code::WrongCluster, what)
+        .when("If the address is wrong", [correct_address(ids, report)]);
+    // Without a leader on this side, nothing shows which side has the metadata.
+    if !report.is_committing() {
+        let compare = "Compare with cluster.id in the meta.properties of a broker that has your topics. Run `kraftd status` on \
+                       a controller with that id, and follow its steps. Format nothing before that.";
+        return finding.when(
+            "If a node was formatted with the wrong --cluster-id",
+            [Step::new(compare)],
+        );
+    }
+    let condition = format!(
+        "If {} {} formatted with the wrong --cluster-id",
+        named("controller", ids),
+        plural(ids, "was", "were")
+    );
+    finding.when(&condition, [Step::follow("Replace a disk", "").on(ids)])
 }

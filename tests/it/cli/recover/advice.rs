@@ -208,9 +208,12 @@ impl Night {
             "{:#?}",
             self.story
         );
-        if says("This does not heal") {
+        let has = |code: &str| findings.iter().any(|it| it["code"] == code);
+        let steps = findings.iter().map(|it| &it["steps"][0]);
+        let mut first_actions = steps.filter_map(|it| it["action"].as_str());
+        if first_actions.any(|it| it.starts_with("Follow \"Recover a lost majority")) {
             self.recover(at);
-        } else if says("Start it with") || says("Start the controller") {
+        } else if has("controllers-down") || has("no-voters") {
             let stopped: Vec<usize> = (0..3).filter(|at| !self.quorum.is_started(*at)).collect();
             stopped
                 .into_iter()

@@ -84,7 +84,9 @@ fn status_fails_while_a_broker_has_a_newer_log() {
         fetch_from(5000);
         let status = quorum.kraftd(&["status"], 0, &[]);
         let says = |words| text(&status.stdout).contains(words);
-        status.status.code() == Some(1) && says("refuses node 9999") && says("`kraftd recover ")
+        status.status.code() == Some(1)
+            && says("refuses node 9999")
+            && says("Recover a lost majority")
     });
     wait_until("the end of the refusal", || {
         fetch_from(0);
@@ -104,9 +106,10 @@ fn status_names_each_leader_of_a_cluster_id() {
         quorum.kill(at);
     }
     (0..3).for_each(|at| quorum.start_node(at));
-    let [_, two, three] = quorum.ports;
-    let leaders =
-        format!("Their leaders are nodes 1, 2 (localhost:{two}) and 3 (localhost:{three})");
+    let [one, two, three] = quorum.ports;
+    let leaders = format!(
+        "Their leaders are nodes 1 (localhost:{one}), 2 (localhost:{two}) and 3 (localhost:{three})"
+    );
     assert_eq!(quorum.status_says(&leaders), Some(1));
 }
 
@@ -120,10 +123,7 @@ fn status_names_the_order_in_which_the_only_voter_gets_others() {
     quorum.start_node(0);
     quorum.status_says("Node 1, kraftd");
     (1..3).for_each(|at| quorum.start_node(at));
-    assert_eq!(
-        quorum.status_says("Give node 1 its old controller.quorum.voters back"),
-        Some(1)
-    );
+    assert_eq!(quorum.status_says("#voters-added-too-early"), Some(1));
 
     quorum.kill_all();
     quorum.start_alone(0);

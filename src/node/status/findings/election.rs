@@ -1,0 +1,162 @@
+//! Findings about a quorum without a leader, and what missing voters mean for the quorum.
+
+use super::{
+    Code, Finding, Step, commands::status_on, histories::recover, unavailable::is_wrong_node,
+    voters,
+};
+use crate::{
+    protocol::Offset,
+    status::{
+        Report, VoterReport,
+        text::{ago, availability, response_text},
+    },
+    words::shell_word,
+};
+
+const VOTE: &str = "Vote";
+/// A rejected vote that is older than this is not reported.
+const MAX_REJECTION_AGE_MS: i64 = 10_000;
+
+/// Returns sentences that say whether the quorum commits, and whether it would survive another failure.
+pub(super) fn effects(report: &Report) -> Vec<String> {
+    let (usable, all) = (report.usable, report.voters.len());
+    let quorum = match &report.leader {
+        _ if report.is_local_only || all == 0 || usable > report.majority => None,
+        Some(leader) if usable < report.majority => Some(format!(
+            "Node {} is about to lose its leadership: {}.",
+            leader.id,
+            availability(report)
+        )),
+        None if usable < report.majority => Some(format!("No leader can be elected: {}.", availability(report))),
+        Some(_) | None => (report.is_committing() && all > usable).then(|| {
+            format!("Only {usable} of {all} voters are available. If one more fails, the quorum cannot commit changes.")
+        }),
+    };
+    let voteless = match report.leader.is_some() || report.is_local_only {
+        true => Vec::new(),
+        false => voters::without_votes(report),
+    };
+    quorum
+        .into_iter()
+        .chain(voteless.into_iter().map(|(_, what)| what))
+        .collect()
+}
+
+/// Reports a quorum that does not commit, although all its voters respond.
+pub(super) fn no_leader(report: &Report) -> Option<Finding> {
+    if report.is_committing() || report.is_local_only {
+        return None;
+    }
+    let what = match (&report.leader, silent_leader(report)) {
+        (Some(leader), _) => format!(
+            "Node {} was elected leader, but a majority has not fetched from it yet.",
+            leader.id
+        ),
+        (None, Some(what)) => what,
+        (None, None) => "There is no leader, although the voters respond.".to_owned(),
+    };
+    let wait = "Wait a few seconds, and ask again. An election takes a second or two.";
+    let leader = report.leader.as_ref().map(|it| it.id);
+    let ids = report.voters.iter().map(|it| it.id);
+    let others = Vec::from_iter(ids.filter(|id| ![report.node_id, leader].contains(&Some(*id))));
+    let ask = (!others.is_empty())
+        .then(|| status_on(&others, "It shows which voters a controller cannot reach."));
+    let mut finding = Finding::new(Code::NoLeader, what)
+        .first([Step::new(wait)])
+        .when("If there is still no leader", ask);
+    finding.add_effects(
+        report
+            .voters
+            .iter()
+            .filter_map(|it| rejected_vote(it, report)),
+    );
+    Some(finding)
+}
+
+/// Describes a leader that other voters name, but that has not responded itself.
+fn silent_leader(report: &Report) -> Option<String> {
+    let newest = report.newest_epoch()?;
+    let mut voters = report
+        .voters
+        .iter()
+        .filter(|voter| voter.epoch == Some(newest));
+    let leader = voters.find_map(|voter| voter.leader_id)?;
+    report
+        .voters
+        .iter()
+        .find(|it| it.id == leader && it.is_late)?;
+    Some(format!(
+        "Other voters report node {leader} as the leader of epoch {newest}, but it did not respond in time. If it is only \
+         slow, increase --timeout."
+    ))
+}
+
+fn rejected_vote(voter: &VoterReport, report: &Report) -> Option<String> {
+    let node = report.node.as_ref().filter(|_| report.leader.is_none())?;
+    let response = voter.peer_status.as_ref()?.last_answers.get(VOTE)?;
+    let is_stale = report.now_ms - response.at_ms > MAX_REJECTION_AGE_MS
+        || response.leader_epoch < Some(node.quorum.epoch);
+    (response.vote_granted == Some(false) && !is_stale && !is_wrong_node(voter)).then(|| {
+        format!(
+            "Controller {} did not vote for node {}. It responded {} with \"{}\".",
+            voter.id,
+            node.node_id,
+            ago(report.now_ms, response.at_ms),
+            response_text(VOTE, response)
+        )
+    })
+}
+
+pub(super) fn no_voters(report: &Report) -> Option<Finding> {
+    if !report.voters.is_empty() || report.is_local_only {
+        return None;
+    }
+    let start = |which: &str| {
+        Step::new(format!(
+            "Start {which} in controller.quorum.bootstrap.servers, and make sure that this machine can reach them. Format \
+             nothing: a controller that has run before may have the only copy of the metadata."
+        ))
+    };
+    let Some(node) = &report.node else {
+        let what = format!(
+            "None of the bootstrap servers in {} names a voter.",
+            report.file
+        );
+        return Some(Finding::new(Code::NoVoters, what).first([start("the controllers")]));
+    };
+    let (id, file) = (node.node_id, &report.file);
+    let restore = [
+        Step::new(format!(
+            "Copy controller.quorum.voters from the file of another node into {file}."
+        ))
+        .on(&[id]),
+        Step::new(format!("Restart node {id}.")).on(&[id]),
+    ];
+    if node.quorum.log_end_offset > Offset(0) {
+        let what = "This node knows no voters: its log has kraft.version 0, and its file has no controller.quorum.voters.";
+        return Some(Finding::new(Code::NoVoters, what).first(restore));
+    }
+    let format = format!(
+        "kraftd storage format --standalone --cluster-id={} -c {}",
+        shell_word(&node.cluster_id),
+        shell_word(file)
+    );
+    let found = [
+        Step::new(format!("Stop node {id}.")).on(&[id]),
+        Step::new("Move everything in its log directories away.").on(&[id]),
+        Step::new("Format it as the first voter. Do this on one controller only.").run(format),
+        Step::new(format!("Start node {id}.")).on(&[id]),
+    ];
+    let finding = Finding::new(
+        Code::NoVoters,
+        "This node knows no voters, and its log is empty.",
+    )
+    .first([start("the other controllers")])
+    .when("If the other nodes have controller.quorum.voters", restore)
+    .when("If the cluster is new, and has never had a leader", found)
+    .when(
+        "If the cluster has run before, and its voters have lost their disks",
+        [recover()],
+    );
+    Some(finding)
+}
