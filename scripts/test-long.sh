@@ -7,7 +7,7 @@
 #   fuzz            each fuzz target for 20 seconds
 #   dependencies    licences and security advisories (deny.toml)
 #   build-packages  the tarball, the image and the Debian package
-#   java            the ignored tests with real Kafka, and new seeds of random commands and lives
+#   java            the ignored tests with real Kafka, and new seeds of random commands, lives and pairs of faults
 #   faults          new seeds of faults and signals for real processes, and silent leaders
 #   shop            `kraftd chaos` finds the five mistakes of examples/shop
 #   twins           new days with real brokers, under Java's controllers and under kraftd
@@ -56,9 +56,10 @@ dependencies() {
 }
 
 java() {
-    cargo test --locked --test java -- --ignored --skip with_the_tarball
+    cargo test --locked --test java -- --ignored --skip with_the_tarball --skip two_faults
     KRAFTD_SEEDS=$seed..$((seed + 3)) cargo test --locked --test java random_commands
     KRAFTD_SEEDS=$seed..$((seed + 4)) cargo test --locked --test java lives::
+    KRAFTD_SEEDS=$seed..$((seed + 20)) cargo test --locked --test java two_faults -- --ignored
     KRAFTD_SEEDS=244 cargo test --locked --test it follows_an_interrupted
 }
 

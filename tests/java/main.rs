@@ -4,6 +4,7 @@
 
 mod admin_load;
 mod adoption;
+mod advice;
 mod all_java;
 mod bad_night;
 mod broker_quirks;

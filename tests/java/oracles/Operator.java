@@ -69,6 +69,7 @@ public class Operator {
             case "produce" -> produce(words[1], Integer.parseInt(words[2]));
             case "count" -> count(words[1]);
             case "consume" -> consume(words[1], Integer.parseInt(words[2]));
+            case "read" -> read(words[1]);
             case "partitions" -> partitions();
             case "elect" -> elect(ElectionType.valueOf(words[1].toUpperCase()));
             case "reassign" -> reassign(words[1], words[2]);
@@ -121,6 +122,20 @@ public class Operator {
             consumer.subscribe(List.of(topic));
             int count = 0;
             for (long end = System.currentTimeMillis() + 60_000; count < wanted && System.currentTimeMillis() < end; ) {
+                count += consumer.poll(Duration.ofMillis(100)).count();
+            }
+            return count;
+        }
+    }
+
+    /** Reads a topic from its beginning to its end, without a group, and returns the number of its messages. */
+    private static int read(String topic) throws IOException {
+        Map<String, Object> settings = Map.of("bootstrap.servers", servers, "auto.offset.reset", "earliest");
+        try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+            var ends = consumer.endOffsets(forEach(topic, partition -> topic).keySet());
+            consumer.assign(ends.keySet());
+            int count = 0;
+            while (ends.entrySet().stream().anyMatch(end -> consumer.position(end.getKey()) < end.getValue())) {
                 count += consumer.poll(Duration.ofMillis(100)).count();
             }
             return count;

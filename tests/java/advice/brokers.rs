@@ -1,0 +1,277 @@
+//! Stories in which real brokers stop, or lose their disks.
+
+use std::fs;
+
+use kraftd::{log::meta_properties, protocol::NodeId, status::Code};
+use testing::{cluster::Kind, kafka::RELEASE, process::wait_for};
+
+use super::stage::{Quorum, Stage, TIMEOUT};
+
+impl Stage {
+    pub fn lose_broker(&mut self, id: i32) {
+        self.lose(id);
+        self.knows(Code::BrokersDown, "its disk is lost");
+        self.knows(Code::BrokersDown, "lost for good");
+    }
+
+    /// Moves partition 0 of these topics to the second disk of a broker, and waits until the controller knows that.
+    pub fn place_on_second_disk(&mut self, id: i32, topics: &[&str]) {
+        let disk = self.disk(id, "second");
+        let meta = meta_properties::read(&disk).expect("meta.properties");
+        let directory = meta.and_then(|it| it.directory_id).expect("a directory id");
+        for topic in topics {
+            wait_for("the replica to move", TIMEOUT, || {
+                self.try_client(&format!("move {topic} {id} {}", disk.display()))?;
+                let state = self.cluster.metadata();
+                let mut partitions = state.topics.by_name();
+                let is_known = partitions.any(|(name, key, it)| {
+                    name == *topic
+                        && key.partition_id == 0
+                        && it.directory(NodeId(id)) == Some(directory)
+                });
+                (is_known && disk.join(format!("{topic}-0")).is_dir())
+                    .then_some(())
+                    .ok_or_else(String::new)
+            });
+        }
+    }
+
+    /// Takes the second disk from a running broker. It can be repaired.
+    pub fn fail_disk(&mut self, id: i32) {
+        let away = self.move_away(id, "second");
+        self.knows(Code::BrokerDiskMissing, "you can mount or repair");
+        self.at_step("Mount the disk", move |stage| {
+            fs::rename(away, stage.disk(id, "second")).expect("moves")
+        });
+    }
+
+    fn lose_second_disk(&mut self, id: i32) {
+        self.move_away(id, "second");
+        self.knows(Code::BrokerDiskMissing, "is lost");
+        self.at_step("with a new, formatted disk", move |stage| {
+            stage.stop(&[id]);
+            stage.format(id, "");
+            stage.start(&[id]);
+        });
+    }
+
+    /// Writes messages to a topic while these brokers are stopped. They may be lost.
+    fn write_without(&mut self, ids: &[i32], topic: &str) {
+        self.stop(ids);
+        self.client(&format!("produce {topic} 50"));
+    }
+
+    /// Accepts that a topic starts over.
+    fn give_up(&mut self, topic: &str) {
+        self.messages.insert(topic.to_owned(), 0);
+        self.knows(Code::LeaderStartedOver, "replaced or retired that disk");
+    }
+}
+
+pub fn all_brokers_are_stopped() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102,102:101");
+    stage.fill("single", "101");
+    stage.stop(&[101]);
+    stage.produce("orders");
+    stage.stop(&[102]);
+    stage
+}
+
+pub fn a_broker_has_lost_its_disk() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102,102:101");
+    stage.lose_broker(102);
+    stage
+}
+
+pub fn a_broker_will_not_return() -> Stage {
+    retired("101:103,103:102")
+}
+
+pub fn an_empty_broker_will_not_return() -> Stage {
+    retired("101:102")
+}
+
+pub fn a_broker_was_unregistered_before_its_drain() -> Stage {
+    let stage = a_broker_will_not_return();
+    unregister(&stage, 103);
+    stage
+}
+
+fn unregister(stage: &Stage, id: i32) {
+    let server = stage.node(102).endpoint();
+    stage.run(
+        102,
+        &format!("kafka-cluster.sh unregister --bootstrap-server {server} --id {id}"),
+    );
+}
+
+fn retired(replicas: &str) -> Stage {
+    let mut stage = Stage::brokers(3);
+    stage.fill("orders", replicas);
+    stage.lose(103);
+    stage.knows(Code::BrokersDown, "will not return");
+    stage
+}
+
+pub fn the_last_broker_in_sync_is_lost() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102,102:101");
+    stage.fill("single", "101");
+    stage.write_without(&[102], "orders");
+    stage.lose_broker(101);
+    stage.give_up("single");
+    stage
+}
+
+/// The first of the older copies is the smaller one.
+pub fn two_brokers_have_older_copies() -> Stage {
+    let mut stage = Stage::brokers(3);
+    stage.fill("orders", "101:102:103");
+    stage.stop(&[102]);
+    stage.produce("orders");
+    stage.write_without(&[103], "orders");
+    stage.lose_broker(101);
+    stage
+}
+
+pub fn the_last_broker_in_sync_was_unregistered() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102");
+    stage.write_without(&[102], "orders");
+    stage.stop(&[101]);
+    stage.lose_broker(101);
+    stage.start(&[102]);
+    unregister(&stage, 101);
+    stage
+}
+
+pub fn a_failed_disk_can_be_repaired() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102");
+    stage.fill("single", "101");
+    stage.place_on_second_disk(101, &["orders", "single"]);
+    stage.fail_disk(101);
+    stage
+}
+
+pub fn a_disk_with_followers_is_lost() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "102:101");
+    stage.place_on_second_disk(101, &["orders"]);
+    stage.lose_second_disk(101);
+    stage
+}
+
+pub fn a_disk_with_the_newest_messages_is_lost() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102");
+    stage.fill("single", "101");
+    stage.place_on_second_disk(101, &["orders", "single"]);
+    stage.write_without(&[102], "orders");
+    stage.lose_second_disk(101);
+    wait_for("the failure", TIMEOUT, || {
+        let said = stage.run(1, "kraftd partition list --offline -c FILE");
+        (said.contains("orders") && said.contains("single"))
+            .then_some(())
+            .ok_or(said)
+    });
+    stage.start(&[102]);
+    stage.give_up("single");
+    stage
+}
+
+/// The messages were copied to a formatted volume, while the other replica was behind.
+pub fn a_disk_has_another_id() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102");
+    stage.place_on_second_disk(101, &["orders"]);
+    stage.stop(&[102]);
+    stage.produce("orders");
+    stage.kill(&[101]);
+    stage.move_away(101, "second/meta.properties");
+    stage.format(101, "");
+    stage.start(&[101, 102]);
+    stage.knows(
+        Code::BrokerDiskMissing,
+        "has the messages of all partitions",
+    );
+    stage
+}
+
+pub fn a_volume_was_not_mounted() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102,102:101");
+    stage.stop(&[101, 102]);
+    let volumes =
+        [101, 102].map(|id| ["data", "second"].map(|name| (id, name, stage.move_away(id, name))));
+    [101, 102].iter().for_each(|id| stage.format(*id, ""));
+    stage.start(&[101, 102]);
+    // Only a controller knows when the election was.
+    stage.ask_on(1);
+    stage.knows(Code::LeaderStartedOver, "only not mounted");
+    stage.at_step("and broker 102 last", |stage| stage.stop(&[101, 102]));
+    stage.at_step("Mount their old disks", |stage| {
+        for (id, name, volume) in volumes.into_iter().flatten() {
+            stage.move_away(id, name);
+            fs::rename(volume, stage.disk(id, name)).expect("moves");
+        }
+    });
+    stage.at_step("Start those brokers", |stage| {
+        stage.start(&[101, 102]);
+        stage.facts = vec![(Code::LeaderStartedOver, "have just brought it back")];
+    });
+    stage
+}
+
+pub fn a_throttle_was_left_behind() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102 leader.replication.throttled.replicas=*");
+    stage.client("set broker 101 leader.replication.throttled.rate=1");
+    stage.stop(&[102]);
+    (0..30).for_each(|_| stage.produce("orders"));
+    stage.start(&[102]);
+    stage.knows(Code::ReplicasOutOfSync, "do not catch up");
+    stage.at_step("the replication throttles", |stage| {
+        stage.client("set broker 101 leader.replication.throttled.rate=1000000000")
+    });
+    stage
+}
+
+pub fn a_broker_is_too_old() -> Stage {
+    let mut stage = Stage::formatted(&Stage::settings(Quorum::Static, 1, 1));
+    stage.start(&[1]);
+    stage.mark();
+    stage.format_again(101, "--release-version 3.9");
+    stage.node_mut(101).kind = Kind::Java("3.9.2");
+    stage.node_mut(101).start();
+    stage.at_step("with a release of Kafka that supports", |stage| {
+        stage.kill(&[101]);
+        stage.node_mut(101).kind = Kind::Java(RELEASE);
+        stage.start(&[101]);
+    });
+    stage
+}
+
+/// The voter has the id 1, and its directory has the name that an adoption gives it. The broker knows it as voter 0.
+pub fn a_new_broker_has_the_old_ids() -> Stage {
+    let mut stage = Stage::formatted(&Stage::settings(Quorum::Static, 1, 1));
+    let dir = stage.disk(1, "data/__cluster_metadata-1");
+    stage
+        .node(1)
+        .add_property(&format!("log.dirs={}", dir.display()));
+    stage.format_again(1, "");
+    stage.start(&[1]);
+    stage.edit(101, "voters=1@", "voters=0@");
+    stage.node_mut(101).start();
+    stage.ask_on(1);
+    stage.knows(Code::UnregisteredNode, "a new broker");
+    stage
+}
+
+pub fn a_file_has_the_old_ids() -> Stage {
+    let mut stage = a_new_broker_has_the_old_ids();
+    stage.ask_on(101);
+    stage
+}

@@ -1,0 +1,365 @@
+//! Stories in which controllers are down, slow or set up wrongly.
+
+use std::{fs, sync::Arc};
+
+use kraftd::{
+    security::sasl::{Login, Mechanism, Password},
+    status::Code,
+};
+use rustix::process::Signal;
+use testing::{
+    process::{Process, free_port, new_command},
+    requests,
+};
+
+use super::stage::{
+    Quorum::{self, Dynamic, Static},
+    Stage,
+};
+
+impl Stage {
+    /// Returns a controller that is not the leader, and on whose host the operator is not.
+    pub fn follower(&self) -> i32 {
+        if self.leader() == 3 { 2 } else { 3 }
+    }
+
+    pub fn lose_controller(&mut self, id: i32) {
+        self.lose(id);
+        self.knows(Code::ControllersDown, "disk is lost");
+        self.knows(Code::ControllersDown, "come back with its disk");
+    }
+
+    pub fn hang_controller(&mut self, id: i32) {
+        self.node_mut(id).process().signal(Signal::STOP);
+        self.at_step("Check the host and the network", move |stage| {
+            stage.node_mut(id).process().signal(Signal::CONT)
+        });
+    }
+
+    /// Restarts a node with a mistake in its file. The operator corrects it at a step with these words.
+    fn mistype(&mut self, id: i32, (right, wrong): (String, String), words: &'static str) {
+        self.kill(&[id]);
+        self.edit(id, &right, &wrong);
+        self.start(&[id]);
+        self.at_step(words, move |stage| {
+            stage.edit(id, &wrong, &right);
+            stage.restart(&[id]);
+        });
+    }
+
+    /// Delays the syncs of a controller by a minute, until the result is dropped.
+    fn stall_disk(&mut self, id: i32) -> Process {
+        let pid = self.node_mut(id).process().child().id();
+        let mut strace = new_command("strace");
+        strace.args([
+            "-f",
+            "-e",
+            "trace=fdatasync",
+            "-e",
+            "inject=fdatasync:delay_enter=60s",
+        ]);
+        strace.arg(format!("--attach={pid}"));
+        Process::start("strace", strace, &self.disk(id, "strace.log"))
+    }
+}
+
+pub fn a_controller_is_stopped() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    stage.stop(&[2]);
+    stage
+}
+
+pub fn all_dynamic_voters_are_stopped() -> Stage {
+    let mut stage = Stage::controllers(Dynamic);
+    stage.kill(&[1, 2, 3]);
+    let found = stage.findings(&stage.view).expect("a report");
+    assert_eq!(found.len(), 1, "{found:#?}");
+    stage
+}
+
+pub fn a_static_voter_has_lost_its_disk() -> Stage {
+    without_disks(Static, &[2])
+}
+
+pub fn a_dynamic_voter_has_lost_its_disk() -> Stage {
+    without_disks(Dynamic, &[2])
+}
+
+pub fn two_dynamic_voters_have_lost_their_disks() -> Stage {
+    without_disks(Dynamic, &[2, 3])
+}
+
+fn without_disks(quorum: Quorum, ids: &[i32]) -> Stage {
+    let mut stage = Stage::controllers(quorum);
+    ids.iter().for_each(|id| stage.lose_controller(*id));
+    stage
+}
+
+pub fn a_controller_hangs() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    stage.hang_controller(stage.follower());
+    stage
+}
+
+pub fn a_static_host_is_lost() -> Stage {
+    without_host(Static)
+}
+
+pub fn a_dynamic_host_is_lost() -> Stage {
+    without_host(Dynamic)
+}
+
+fn without_host(quorum: Quorum) -> Stage {
+    let mut stage = Stage::controllers(quorum);
+    let id = stage.follower();
+    stage.node_mut(id).process().signal(Signal::STOP);
+    stage.knows(Code::ControllersUnreachable, "its host is lost");
+    stage
+}
+
+/// Controller 1 has this address for controller 3.
+fn with_address(wrong: &str) -> Stage {
+    let mut stage = Stage::controllers(Static);
+    stage.mistype(
+        1,
+        (stage.node(3).endpoint(), wrong.to_owned()),
+        "Correct the address of controller 3",
+    );
+    stage.ask_on(1);
+    stage
+}
+
+pub fn a_file_has_the_wrong_port() -> Stage {
+    let mut stage = with_address(&format!("127.0.0.1:{}", free_port()));
+    stage.knows(Code::ControllersDown, "at another address");
+    stage
+}
+
+pub fn a_file_has_the_wrong_name() -> Stage {
+    let mut stage = with_address("no-such-host.invalid:9093");
+    stage.knows(Code::UnresolvedName, "the name is wrong");
+    stage
+}
+
+pub fn a_file_swaps_two_addresses() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    let [second, third] = [2, 3].map(|id| stage.node(id).endpoint());
+    let lists = (
+        format!("2@{second},3@{third}"),
+        format!("2@{third},3@{second}"),
+    );
+    stage.mistype(1, lists, "Correct the address of controllers 2 and 3");
+    stage.ask_on(1);
+    stage
+}
+
+pub fn the_voters_do_not_reach_each_other() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    let (right, addresses) = (stage.quorum_line(1), stage.node(1).endpoint());
+    stage.kill(&[1, 2, 3]);
+    for id in [2, 3] {
+        let port = |other| {
+            if other == id {
+                stage.node(id).port
+            } else {
+                free_port()
+            }
+        };
+        let wrong = [1, 2, 3].map(|other| format!("{other}@127.0.0.1:{}", port(other)));
+        stage.edit(
+            id,
+            &right,
+            &format!("controller.quorum.voters={}", wrong.join(",")),
+        );
+    }
+    // Only controller 1 could win an election, and it begins none.
+    stage.node(1).add_property(
+        "controller.quorum.election.timeout.ms=3600000\ncontroller.quorum.fetch.timeout.ms=3600000",
+    );
+    stage.start(&[2, 3, 1]);
+    stage.view.1 = format!("kraftd status --bootstrap-controller {addresses}");
+    stage.knows(Code::NoLeader, "still no leader");
+    stage.knows(Code::ControllersDown, "at another address");
+    stage.at_step("Correct the address", move |stage| {
+        [2, 3]
+            .iter()
+            .for_each(|id| stage.edit(*id, &stage.quorum_line(*id), &right));
+        stage.restart(&[2, 3]);
+    });
+    stage
+}
+
+pub fn a_controller_has_another_password() -> Stage {
+    let jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" password=\"right\" \
+                user_admin=\"right\";";
+    let mut settings = Stage::settings(Static, 3, 0)
+        .with("listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT")
+        .with("sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN")
+        .with(&format!(
+            "listener.name.controller.plain.sasl.jaas.config={jaas}"
+        ));
+    settings.login = Some(Arc::new(Login {
+        mechanism: Mechanism::named("PLAIN").expect("a mechanism"),
+        name: "admin".to_owned(),
+        password: Password::new("right"),
+        is_token: false,
+    }));
+    let mut stage = Stage::running(&settings);
+    let passwords = ("\"right\"".to_owned(), "\"wrong\"".to_owned());
+    stage.mistype(
+        3,
+        passwords,
+        "Correct the security settings of controller 3",
+    );
+    stage.ask_on(1);
+    stage
+}
+
+pub fn a_controller_has_another_cluster_id() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    stage.kill(&[3]);
+    stage.mount_empty_disks(3);
+    stage.run(3, "kraftd storage format -t QkM2RDM0MkQ1MDc1QkVFNw -c FILE");
+    stage.start(&[3]);
+    stage.knows(
+        Code::WrongCluster,
+        "controller 3 was formatted with the wrong --cluster-id",
+    );
+    stage
+}
+
+pub fn the_local_disk_stalls() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    let id = stage.follower();
+    let stall = stage.stall_disk(id);
+    stage.at_step("Check the disk", |_| drop(stall));
+    stage.ask_on(id);
+    stage
+}
+
+pub fn a_remote_disk_stalls() -> Stage {
+    let mut stage = the_local_disk_stalls();
+    stage.view = stage.view_of(1);
+    stage.knows(Code::VoterBehind, "does not catch up");
+    stage
+}
+
+pub fn a_voter_copies_slowly() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    let id = stage.follower();
+    let leader = stage.leader();
+    stage.format_again(id, "");
+    // The new voter gets one small batch with each fetch.
+    let mut client = stage.node(leader).connect().expect("connects");
+    for value in 1000..6000 {
+        let value = value.to_string();
+        let change = [(
+            "log.segment.delete.delay.ms",
+            requests::SET,
+            Some(value.as_str()),
+        )];
+        client
+            .exchange(1, &requests::alter((requests::BROKER, ""), &change, false))
+            .expect("a response");
+    }
+    stage
+        .node(id)
+        .add_property("controller.quorum.fetch.max.bytes=1");
+    stage.view = stage.view_of(leader);
+    stage.start(&[id]);
+    stage
+}
+
+pub fn the_file_is_on_another_host() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    let text = fs::read_to_string(stage.node(1).properties()).expect("a file");
+    fs::write(
+        stage.disk(1, "copy.properties"),
+        format!("{text}log.dirs=elsewhere\n"),
+    )
+    .expect("writes");
+    stage.ask_on(1);
+    stage.view.1 = "kraftd status copy.properties".to_owned();
+    stage.knows(Code::LocalNodeSilent, "only want to see the quorum");
+    stage
+}
+
+pub fn a_file_has_lost_its_voters() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    let servers = format!(
+        "controller.quorum.bootstrap.servers={}",
+        stage.node(1).endpoint()
+    );
+    stage.mistype(
+        3,
+        (stage.quorum_line(3), servers),
+        "Copy controller.quorum.voters",
+    );
+    stage.ask_on(3);
+    stage
+}
+
+/// Returns three stopped controllers of a new dynamic quorum, formatted with these options.
+pub fn new_quorum(options: [&str; 3]) -> Stage {
+    let mut stage = Stage::formatted(&Stage::settings(Dynamic, 3, 0));
+    (1..)
+        .zip(options)
+        .for_each(|(id, options)| stage.format_again(id, options));
+    stage
+}
+
+pub fn no_controller_was_formatted_as_a_voter() -> Stage {
+    let mut stage = new_quorum(["--no-initial-controllers"; 3]);
+    stage.start(&[1, 2, 3]);
+    stage.ask_on(1);
+    stage.knows(Code::NoVoters, "the cluster is new");
+    stage
+}
+
+pub fn two_controllers_were_never_added() -> Stage {
+    let mut stage = new_quorum([
+        "--standalone",
+        "--no-initial-controllers",
+        "--no-initial-controllers",
+    ]);
+    stage.start(&[1, 2, 3]);
+    stage
+}
+
+pub fn a_dynamic_voter_was_formatted() -> Stage {
+    let mut stage = Stage::controllers(Dynamic);
+    stage.format_again(2, "--no-initial-controllers");
+    stage.start(&[2]);
+    stage
+}
+
+pub fn a_file_omits_a_voter() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    let (id, leader) = (stage.follower(), stage.leader());
+    let shorter = [id, leader].map(|it| format!("{it}@{}", stage.node(it).endpoint()));
+    let lines = (
+        stage.quorum_line(id),
+        format!("controller.quorum.voters={}", shorter.join(",")),
+    );
+    stage.mistype(id, lines, "Copy controller.quorum.voters");
+    stage.ask_on(id);
+    stage.knows(Code::VotersDiffer, "Unless you are adding a voter");
+    stage
+}
+
+pub fn a_file_lists_a_removed_voter() -> Stage {
+    let mut stage = Stage::controllers(Dynamic);
+    let voters = [1, 2, 3].map(|id| format!("{id}@{}", stage.node(id).endpoint()));
+    stage.edit(
+        1,
+        &stage.quorum_line(1),
+        &format!("controller.quorum.voters={}", voters.join(",")),
+    );
+    let remove = requests::remove_voter(&stage.cluster.cluster_id, 3, stage.node(3).directory_id());
+    stage.cluster.ask_leader(0, &remove, |answer| {
+        format!("{answer:?}").contains("error_code: NONE")
+    });
+    stage.kill(&[3]);
+    stage.ask_on(1);
+    stage
+}

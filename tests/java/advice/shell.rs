@@ -1,0 +1,82 @@
+//! The operator's shell on the host of a node. Each host is the folder of its node, and has kraftd and Kafka's tools.
+
+use std::{env, fs, iter, os::unix::fs::symlink, path::PathBuf};
+
+use kraftd::words::shell_word;
+use testing::{
+    cluster::{Cluster, SMALL_JVM, java},
+    kafka::RELEASE,
+    limit::RunInTime,
+    process::new_command,
+    programs::write_program,
+};
+
+const TOOLS: [(&str, &str); 4] = [
+    ("kafka-cluster.sh", "ClusterTool"),
+    ("kafka-leader-election.sh", "LeaderElectionCommand"),
+    ("kafka-log-dirs.sh", "LogDirsCommand"),
+    ("kafka-metadata-quorum.sh", "MetadataQuorumCommand"),
+];
+
+/// All hosts share one file system, so this drops the host of each path.
+const SCP: &str = "#!/bin/sh\nfor word; do words=\"$words ${word#*:}\"; done\nexec cp $words\n";
+
+pub struct Shell {
+    folder: PathBuf,
+}
+
+pub struct Said {
+    pub has_succeeded: bool,
+    pub stdout: String,
+    pub stderr: String,
+}
+
+impl Shell {
+    pub fn install(cluster: &Cluster) -> Shell {
+        let bin = cluster.folder().join("bin");
+        fs::create_dir(&bin).expect("creates");
+        symlink(testing::kraftd(), bin.join("kraftd")).expect("links");
+        write_program(&bin.join("scp"), SCP);
+        for (name, class) in TOOLS {
+            let tool = java(
+                RELEASE,
+                SMALL_JVM,
+                &format!("org.apache.kafka.tools.{class}"),
+            );
+            let words = Vec::from_iter(tool.get_args().map(|it| shell_word(it.display())));
+            write_program(
+                &bin.join(name),
+                &format!("#!/bin/sh\nexec java {} \"$@\"\n", words.join(" ")),
+            );
+        }
+        // Among several running nodes, a command without a file chooses the one of this path.
+        for node in &cluster.controllers {
+            fs::create_dir(node.folder.join("config")).expect("creates");
+            symlink(
+                node.properties(),
+                node.folder.join("config/controller.properties"),
+            )
+            .expect("links");
+        }
+        Shell {
+            folder: cluster.folder().to_owned(),
+        }
+    }
+
+    pub fn run(&self, host: i32, line: &str) -> Said {
+        let path = env::var_os("PATH").unwrap_or_default();
+        let path =
+            env::join_paths(iter::once(self.folder.join("bin")).chain(env::split_paths(&path)));
+        let mut shell = new_command("sh");
+        shell.args(["-c", line]).env("PATH", path.expect("paths"));
+        let output = shell
+            .current_dir(self.folder.join(format!("node-{host}")))
+            .output_in_time();
+        let output = output.expect("sh runs");
+        Said {
+            has_succeeded: output.status.success(),
+            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+        }
+    }
+}
