@@ -1,24 +1,21 @@
 //! The file `voter-state`, which holds what a voter must not forget. It is kept apart from the log, so that any
 //! loss in the log is noticed (Protocol-Aware Recovery, FAST '18).
 //!
-//! The file has two slots, which are written in turn, so a torn write destroys at most the older one of two states.
-//! A slot has two equal copies of 4 KiB, which are written together, so the vote survives if one copy becomes
-//! corrupt. A copy consists of a magic number, a checksum, a length, and a prost message with a sequence number.
-//! The file is created with both slots filled. So if no copy is valid, the file is corrupt.
-//!
 //! When a loss in the log is detected, it is saved here before anything else is done. Otherwise the next start
 //! would take a truncated log for an intact one. Only raft ends this state, by saving [`Standing::Sound`].
 
+mod slot;
+
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, Read, Write},
+    io::{self, Write},
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
 };
 
-use prost::Message;
 use tracing::debug;
 
+use self::slot::{NewerLog, ParentHistory, Replica, SLOT_BYTES, SLOTS, Slot, encode, read_newest};
 use super::{
     LogError,
     durable::{self, OWNER_ONLY},
@@ -30,13 +27,6 @@ use crate::{
     stored::{Origin, Parent, QuorumState, Standing},
 };
 
-const COPY_BYTES: usize = 4096;
-const COPIES: usize = 2;
-const SLOT_BYTES: u64 = (COPY_BYTES * COPIES) as u64;
-const SLOTS: u64 = 2;
-const MAGIC: [u8; 4] = *b"KVS1";
-/// Magic, checksum, length.
-const COPY_HEADER_BYTES: usize = 12;
 /// Maximum length of the saved reason for a loss.
 const MAX_REASON_CHARS: usize = 500;
 /// Maximum number of saved voters. It matters only whether there are one, two or more.
@@ -45,103 +35,6 @@ const MAX_VOTERS: usize = 16;
 const FOUNDED_AGAIN_IN_FORMAT_4: &str =
     "this node was formatted as the only voter, but an older quorum has the same cluster id";
 pub(super) const NAME: &str = "voter-state";
-
-/// The content of a slot.
-#[derive(Clone, PartialEq, Message)]
-struct Slot {
-    #[prost(uint64, tag = "1")]
-    sequence: u64,
-    #[prost(int32, tag = "2")]
-    node_id: i32,
-    #[prost(bytes = "vec", tag = "3")]
-    directory_id: Vec<u8>,
-    #[prost(int32, tag = "4")]
-    epoch: i32,
-    #[prost(message, optional, tag = "5")]
-    voted: Option<Replica>,
-    #[prost(int32, optional, tag = "6")]
-    leader: Option<i32>,
-    /// End of the log that this voter has acknowledged to a leader, or counted as
-    /// acknowledged while it was the leader.
-    #[prost(int64, tag = "7")]
-    acknowledged_end: i64,
-    /// Whether the log has ever held everything that was committed ([`Standing::Sound`] was reached).
-    #[prost(bool, tag = "8")]
-    was_sound: bool,
-    /// Why the log cannot be trusted ([`Standing::Amnesiac`]), or empty if it can.
-    #[prost(string, tag = "9")]
-    loss: String,
-    /// Epoch of the record before `acknowledged_end`, if known.
-    #[prost(int32, optional, tag = "10")]
-    acknowledged_epoch: Option<i32>,
-    /// The directory id that replaces the present one, because this replica has lost records. Empty if there is none.
-    #[prost(bytes = "vec", tag = "11")]
-    next_directory_id: Vec<u8>,
-    /// The newest voters, if they are in the log.
-    #[prost(message, repeated, tag = "12")]
-    voters: Vec<Replica>,
-    /// Everything before this offset is committed. A leader that lacks some of it cannot make this node delete it.
-    #[prost(int64, tag = "13")]
-    committed_end: i64,
-    /// Empty if it is unknown.
-    #[prost(bytes = "vec", tag = "14")]
-    history_id: Vec<u8>,
-    /// See [`Origin::Alone`].
-    #[prost(bool, tag = "15")]
-    has_run_alone: bool,
-    /// See [`Standing::FoundedAgain`]. `loss` is then set, too.
-    #[prost(bool, tag = "16")]
-    is_founded_again: bool,
-    #[prost(message, repeated, tag = "17")]
-    newer_logs: Vec<NewerLog>,
-    #[prost(message, optional, tag = "18")]
-    parent: Option<ParentHistory>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct ParentHistory {
-    #[prost(bytes = "vec", tag = "1")]
-    id: Vec<u8>,
-    #[prost(int32, tag = "2")]
-    epoch: i32,
-    #[prost(int64, tag = "3")]
-    end: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct NewerLog {
-    #[prost(sfixed32, tag = "1")]
-    node_id: i32,
-    #[prost(sfixed32, tag = "2")]
-    epoch: i32,
-    #[prost(sfixed64, tag = "3")]
-    end: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct Replica {
-    #[prost(int32, tag = "1")]
-    id: i32,
-    #[prost(bytes = "vec", tag = "2")]
-    directory_id: Vec<u8>,
-}
-
-impl Replica {
-    fn of(key: &ReplicaKey) -> Replica {
-        Replica {
-            id: key.id.0,
-            directory_id: key.directory_id.0.to_vec(),
-        }
-    }
-
-    fn key(&self) -> ReplicaKey {
-        let directory_id = self.directory_id.as_slice().try_into();
-        ReplicaKey {
-            id: NodeId(self.id),
-            directory_id: directory_id.map_or(Uuid::ZERO, Uuid),
-        }
-    }
-}
 
 impl Slot {
     /// Fails unless this node wrote the slot in this directory. A directory that has no id yet will
@@ -504,43 +397,13 @@ fn create(path: PathBuf, slot: Slot) -> Result<VoterState, LogError> {
     Ok(VoterState { file, path, slot })
 }
 
-/// Encodes a whole slot, so that the file never changes its size.
-fn encode(slot: &Slot) -> Vec<u8> {
-    let body = slot.encode_to_vec();
-    let mut copy = Vec::with_capacity(COPY_BYTES);
-    copy.extend_from_slice(&MAGIC);
-    copy.extend_from_slice(&crc32c::crc32c(&body).to_be_bytes());
-    copy.extend_from_slice(&(body.len() as u32).to_be_bytes());
-    copy.extend_from_slice(&body);
-    assert!(copy.len() <= COPY_BYTES, "a slot holds any state");
-    copy.resize(COPY_BYTES, 0);
-    copy.repeat(COPIES)
-}
-
 fn shorten(reason: &str) -> String {
     reason.chars().take(MAX_REASON_CHARS).collect()
 }
 
-/// Returns the newest state that is valid, if there is one.
-fn read_newest(file: &File) -> io::Result<Option<Slot>> {
-    let mut bytes = Vec::new();
-    file.take(SLOTS * SLOT_BYTES).read_to_end(&mut bytes)?;
-    let slots = bytes.chunks(COPY_BYTES).filter_map(parse);
-    Ok(slots.max_by_key(|slot| slot.sequence))
-}
-
-fn parse(bytes: &[u8]) -> Option<Slot> {
-    let (header, rest) = bytes.split_at_checked(COPY_HEADER_BYTES)?;
-    let checksum = u32::from_be_bytes(header[4..8].try_into().ok()?);
-    let length = u32::from_be_bytes(header[8..12].try_into().ok()?);
-    let body = rest.get(..length as usize)?;
-    let holds = header.starts_with(&MAGIC) && crc32c::crc32c(body) == checksum;
-    holds.then(|| Slot::decode(body).ok()).flatten()
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{slot::COPY_BYTES, *};
 
     fn open(dir: &Path) -> VoterState {
         VoterState::open(dir, NodeId(1), Uuid([9; 16]), false).expect("opens")
