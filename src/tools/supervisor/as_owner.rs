@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
+use nix::unistd::{Gid, Uid, close, setgid, setgroups, setuid};
 use rustix::process::{Pid, Signal, geteuid, getppid, setsid};
 
 use super::{
@@ -103,6 +103,9 @@ pub fn exec(pid: i32, arguments: &[String]) -> SupervisorError {
     if let Err(error) = setsid() {
         return SupervisorError::io("detach from the terminal", error);
     }
+    if let Err(error) = close_inherited_files() {
+        return SupervisorError::io("close root's files", error);
+    }
     if let Err(error) = env::set_current_dir("/").and_then(|()| Ok(owner.take_rights()?)) {
         return SupervisorError::io(format!("become user {uid}"), error);
     }
@@ -115,6 +118,25 @@ pub fn exec(pid: i32, arguments: &[String]) -> SupervisorError {
     let mut command = Command::new(OWN_EXECUTABLE);
     command.args(arguments).env(ENVIRONMENT_OF, pid.to_string());
     SupervisorError::io(format!("run as user {uid}"), command.exec())
+}
+
+/// Closes every descriptor that root's shell has left open, apart from the three standard ones.
+fn close_inherited_files() -> io::Result<()> {
+    const CLOSED_BY_EXEC: u32 = rustix::fs::OFlags::CLOEXEC.bits();
+    let entries = fs::read_dir("/proc/self/fdinfo")?.collect::<io::Result<Vec<_>>>()?;
+    for entry in entries {
+        let info = fs::read_to_string(entry.path()).unwrap_or_default();
+        let flags = info
+            .lines()
+            .find_map(|it| u32::from_str_radix(it.strip_prefix("flags:")?.trim(), 8).ok());
+        // Each descriptor of this program has that flag.
+        let is_inherited = flags.is_some_and(|it| it & CLOSED_BY_EXEC == 0);
+        match entry.file_name().to_string_lossy().parse() {
+            Ok(descriptor @ 3..) if is_inherited => close(descriptor)?,
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(())
 }
 
 /// Returns the user of a process.
