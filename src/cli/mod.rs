@@ -74,7 +74,7 @@ enum Command {
     Broker(broker::Command),
     /// Spread the partitions over racks and brokers, or change the replication factor of topics.
     Rebalance(moves::Rebalance),
-    /// List partitions, such as those that are offline or under-replicated.
+    /// List partitions, such as those that are offline, or elect leaders after the loss of a disk.
     #[command(subcommand)]
     Partition(partition::Command),
     /// Show what has changed in the cluster, and when.

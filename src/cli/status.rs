@@ -11,10 +11,11 @@ use kraftd::{
     config::Identity,
     console::{complain, say},
     failure::{Failure, Outcome, fail},
-    inspect::{ReadError, Start},
+    inspect::{ReadError, Replica, Start},
     log::meta_properties,
     machine::read_with_timeout,
-    metadata::health::Health,
+    metadata::{health::Health, partitions::Partition},
+    protocol::{NodeId, program::Program},
     status::{Report, Reporter, VoterReport, text},
     supervisor::layout::Layout,
 };
@@ -39,7 +40,7 @@ pub struct Arguments {
     /// Print one JSON object instead of text.
     #[arg(long)]
     json: bool,
-    /// Wait until every voter runs and has caught up. Use it between the steps of a rolling restart.
+    /// Wait until every voter runs and has caught up, and so does the broker of each node with both roles. Use it between the steps of a rolling restart.
     #[arg(long)]
     wait: bool,
     /// How long to wait for voters that do not respond: 2s by default. With --wait: when to give up, and exit with 1. A
@@ -57,14 +58,14 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         .unwrap_or(RESPONSE_TIMEOUT);
     arguments.target.config = arguments.file.or(arguments.target.config);
     let cluster = arguments.target.cluster_with("status", timeout)?;
-    let mut report = match arguments.wait {
+    let (mut report, missing) = match arguments.wait {
         true => wait(&cluster, arguments.timeout)?,
-        false => ask(&cluster, timeout)?,
+        false => (ask(&cluster, timeout)?, None),
     };
     if !report.has_current_metadata() {
         report = report.with_metadata(|leader| copy_health(cluster.clone(), leader));
     }
-    let report = report.with_options(&cluster.options);
+    let report = report.for_this_shell(&cluster.options);
     let is_sample = arguments.target.config.is_none()
         && cluster
             .node
@@ -81,8 +82,8 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         for_terminal(&report)
     };
     say!("{}", output.trim_end());
-    if arguments.wait && !report.is_caught_up() {
-        return fail!("Timed out: not every voter runs and has caught up.");
+    if let Some(missing) = missing {
+        return fail!("Timed out: {missing}.");
     }
     report.is_working().then_some(()).ok_or(Failure::REPORTED)
 }
@@ -94,30 +95,94 @@ fn ask(cluster: &Cluster, timeout: Duration) -> Result<Report, ReadError> {
     }
 }
 
-/// Returns the first report in which all voters have caught up, or the last one within the limit.
-fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<Report> {
+/// Returns the first report in which all voters have caught up, or the last one within the limit with what is missing.
+fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<(Report, Option<String>)> {
     let (began, bar) = (Instant::now(), Bar::spinner("Waiting for the voters"));
+    let mut brokers = ColocatedBrokers::default();
     loop {
         let has_time = limit.is_none_or(|it| began.elapsed() < it);
-        match ask(cluster, RESPONSE_TIMEOUT) {
-            Ok(report) if report.is_local_only => {
+        let asked = ask(cluster, RESPONSE_TIMEOUT).and_then(|report| {
+            let missing = match report.is_caught_up() {
+                true => brokers
+                    .first_behind(cluster, &report)?
+                    .map(|id| format!("broker {id} is not running, or is not in sync")),
+                false => Some("not every voter runs and has caught up".to_owned()),
+            };
+            Ok((report, missing))
+        });
+        match asked {
+            Ok((report, _)) if report.is_local_only => {
                 return fail!(
                     "--wait must ask all voters, but this command cannot read the Secrets for that."
                 );
             }
-            Ok(report) if report.is_caught_up() || !has_time => return Ok(report),
-            Ok(report) => bar.describe(
-                report
+            Ok((report, Some(missing))) if has_time => {
+                let first = report
                     .findings
                     .first()
-                    .map_or(String::new(), |it| it.what.clone()),
-            ),
+                    .and_then(|it| it.what.lines().next());
+                bar.describe(first.map_or(missing, str::to_owned));
+            }
+            // The report is older than the look at the brokers.
+            Ok((_, None)) if brokers.metadata.is_some() => {
+                return Ok((ask(cluster, RESPONSE_TIMEOUT)?, None));
+            }
+            Ok(result) => return Ok(result),
             // A node that stops closes its connections, but so does one with other security settings.
             Err(error) if has_time && (error.is_outage() || began.elapsed() < RESPONSE_TIMEOUT) => {
             }
             Err(error) => return Err(error.into()),
         }
         thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Watches the brokers that share a node with a voter. They restart with it, but take longer.
+#[derive(Default)]
+struct ColocatedBrokers {
+    metadata: Option<Replica<()>>,
+    /// The time of the first look, on the leader's clock. A broker that was just killed is still active, but does not
+    /// fetch after this.
+    since_ms: Option<i64>,
+}
+
+impl ColocatedBrokers {
+    /// Returns such a broker that does not serve, or is out of sync in a partition with a leader.
+    fn first_behind(
+        &mut self,
+        cluster: &Cluster,
+        report: &Report,
+    ) -> Result<Option<NodeId>, ReadError> {
+        let is_java = |it: &&VoterReport| matches!(it.program, Some(Program::Java(_)));
+        let mut ids = Vec::from_iter(report.voters.iter().filter_map(|it| it.colocated_broker));
+        if ids.is_empty() && !report.voters.iter().any(|it| is_java(&it)) {
+            return Ok(None);
+        }
+        let since_ms = *self.since_ms.get_or_insert(report.leader_now_ms());
+        if let Some(id) = ids
+            .iter()
+            .find(|id| report.last_fetch_ms(**id) <= Some(since_ms))
+        {
+            return Ok(Some(*id));
+        }
+        let current = self
+            .metadata
+            .take()
+            .and_then(|mut it| it.refresh().is_ok().then_some(it));
+        let replica = current.map_or_else(|| cluster.try_read(Start::Newest), Ok)?;
+        let state = self.metadata.insert(replica).state();
+        // Under Java, both roles have one id.
+        let of_java = report.voters.iter().filter(is_java).map(|it| it.id);
+        ids.extend(of_java.filter(|id| state.brokers.get(*id).is_some()));
+        let is_behind = |id: &NodeId| {
+            let mut partitions = state.topics.each(state.topics.out_of_sync());
+            let lacks = |it: &Partition| {
+                it.replicas.contains(id) && !it.isr.contains(id) && !it.adding_replicas.contains(id)
+            };
+            !state.brokers.is_active(*id)
+                || partitions.any(|(_, it)| it.leader.is_some() && lacks(&it))
+        };
+        Ok(ids.into_iter().find(is_behind))
     }
 }
 

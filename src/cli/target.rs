@@ -14,6 +14,7 @@ use kraftd::{
     failure::{Failure, Outcome, fail},
     inspect::{ReadError, Replica, Start, options_of},
     metadata::{self, ReplayHook},
+    status::ADDRESS_VARIABLE,
 };
 
 use super::{node_file, progress::Bar, variable};
@@ -21,7 +22,7 @@ use super::{node_file, progress::Bar, variable};
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The variables that stand in for the two options of [`Remote`].
-const ADDRESSES: &str = "KRAFTD_BOOTSTRAP_CONTROLLER";
+const ADDRESSES: &str = ADDRESS_VARIABLE;
 const COMMAND_CONFIG: &str = "KRAFTD_COMMAND_CONFIG";
 
 /// The options of Kafka's own tools. Every command that asks a quorum has them.
@@ -196,7 +197,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn try_read<H: ReplayHook + Default>(&self, start: Start) -> Result<Replica<H>, ReadError> {
+    pub fn try_read<H: ReplayHook + Default>(&self, start: Start) -> Result<Replica<H>, ReadError> {
         let bar = Bar::new("Reading the metadata");
         Replica::read(&self.target, start, &|part| bar.set(part))
     }

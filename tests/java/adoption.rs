@@ -174,7 +174,7 @@ impl Site {
     /// Adds the last of these topics, and checks that all of them have their messages, their committed offsets and
     /// their ACL.
     #[track_caller]
-    fn visit(&self, topics: &[&str]) {
+    pub fn visit(&self, topics: &[&str]) {
         let found = run_to_end(
             "Witness",
             self.witness(&["visit", topics[topics.len() - 1]]),

@@ -61,7 +61,7 @@ fn count_remaining_messages(kind: Kind, min_insync_replicas: usize, lose: Loss) 
     let mut admin = Admin::start(&servers);
     let partitions = wait_for("the topic", TIMEOUT, || admin.topic());
     if partitions[0].leader.is_none() {
-        run_election_from_status(&cluster.controllers[0], &servers);
+        run_election_from_status(&cluster.controllers[0]);
     }
     wait_for("both replicas to be in sync", TIMEOUT, || {
         let partitions = admin.topic()?;
@@ -96,20 +96,20 @@ fn create_topic(servers: &str, replicas: &str, min_insync_replicas: usize) {
 }
 
 /// Runs the command that `kraftd status` gives for the partition.
-fn run_election_from_status(controller: &Node, servers: &str) {
+fn run_election_from_status(controller: &Node) {
     let advice = text(&status(controller, PATIENT));
     println!("{advice}");
-    let line = advice.lines().find_map(|it| {
-        it.trim()
-            .strip_prefix("kafka-leader-election.sh --bootstrap-server ")
-    });
-    let (_, arguments) = line
-        .and_then(|it| it.split_once(' '))
-        .unwrap_or_else(|| panic!("no advice in {advice}"));
-    let mut command = tool("LeaderElectionCommand", servers);
-    command.args(arguments.split_whitespace());
-    let printed = run_to_end("kafka-leader-election", command);
-    assert!(printed.contains("Successfully completed"), "{printed}");
+    let arguments = advice
+        .lines()
+        .find_map(|it| it.trim().strip_prefix("kraftd partition "));
+    let mut command = kraftd("partition");
+    command.args(
+        arguments
+            .unwrap_or_else(|| panic!("no advice in {advice}"))
+            .split(' '),
+    );
+    let printed = run_to_end("kraftd partition elect", command);
+    assert!(printed.contains("1 partition got a leader"), "{printed}");
 }
 
 fn end_offset(servers: &str) -> usize {

@@ -13,25 +13,18 @@ use kraftd::{
         partitions::{Filter, PartitionRow},
     },
     machine::now_ms,
-    metadata::overview::Condition,
+    metadata::{State, overview::Condition},
     protocol::NodeId,
     status::text::assumed_minimum,
     words::{escaped, joined},
 };
 use serde_json::json;
 
-use super::{
+use crate::cli::{
     broker_ids,
     output::{self},
     target,
 };
-
-#[derive(clap::Subcommand)]
-pub enum Command {
-    /// List partitions with their leaders, replicas and problems. Several conditions select the partitions that meet
-    /// any.
-    List(Arguments),
-}
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -60,21 +53,12 @@ pub struct Arguments {
     target: target::Arguments,
 }
 
-pub fn run(Command::List(arguments): &Command) -> Outcome {
+pub fn run(arguments: &Arguments) -> Outcome {
     let cluster = arguments.target.cluster("partition list")?;
     let replica = cluster.read::<Since>(Start::Oldest)?;
     let state = replica.state();
     broker_ids::check_known(state, &arguments.brokers)?;
-    if let Some(topic) = arguments
-        .topics
-        .iter()
-        .find(|it| !state.topics.contains(it))
-    {
-        let topic = escaped(topic);
-        return fail!(
-            "There is no topic {topic}. `kraftd history --topic {topic}` shows whether it was deleted."
-        );
-    }
+    check_topics(state, &arguments.topics)?;
     let conditions = [
         arguments.offline.then_some(Condition::Offline),
         arguments.under_min_isr.then_some(Condition::UnderMinIsr),
@@ -105,6 +89,19 @@ pub fn run(Command::List(arguments): &Command) -> Outcome {
         complain!("`kraftd status` says how offline partitions get a leader.");
     }
     Ok(())
+}
+
+pub(super) fn check_topics(state: &State, topics: &[String]) -> Outcome {
+    match topics
+        .iter()
+        .find(|it| !state.topics.contains(it))
+        .map(|it| escaped(it))
+    {
+        None => Ok(()),
+        Some(topic) => fail!(
+            "There is no topic {topic}. `kraftd history --topic {topic}` shows whether it was deleted."
+        ),
+    }
 }
 
 /// Measures the columns first, so that a million rows need not be in memory.

@@ -1,4 +1,5 @@
-//! `kraftd storage list-partitions`: prints the partition folders of a stopped broker, for `kraftd recover`.
+//! `kraftd storage list-partitions`: prints the partition folders of a stopped broker, for `kraftd recover`. With
+//! `--ends`, it prints where each log ends, for an operator who chooses a leader.
 
 use std::{
     collections::BTreeMap,
@@ -18,11 +19,12 @@ use kraftd::{
     machine::now_ms,
     metadata::restore::{Folder, Listing},
     protocol::{Offset, Uuid},
+    status::text::columns,
     supervisor::{layout::Layout, role_files::BROKER_DIR},
     words::counted,
 };
 
-pub fn run(file: &Path) -> Outcome {
+pub fn run(file: &Path, only_ends: bool) -> Outcome {
     let identity = Identity::load(file, &[])?;
     if !identity.is_broker {
         return fail!(
@@ -42,7 +44,7 @@ pub fn run(file: &Path) -> Outcome {
                 dir.display()
             );
         }
-        if directory::is_in_use(&dir)? {
+        if !only_ends && directory::is_in_use(&dir)? {
             return fail!(
                 "Broker {} is running on {}. Stop it first: its partitions can still change.",
                 this.0,
@@ -54,6 +56,18 @@ pub fn run(file: &Path) -> Outcome {
         for path in paths.map_err(|error| format!("Cannot list {}: {error}.", dir.display()))? {
             found.add(path, properties.directory_id)?;
         }
+    }
+    if only_ends {
+        let titles = ["PARTITION", "LAST EPOCH", "END OFFSET"].map(str::to_owned);
+        let rows = found
+            .folders
+            .into_iter()
+            .map(|(name, (_, it))| [name, it.last_epoch.to_string(), it.end_offset.to_string()]);
+        say!(
+            "{}",
+            columns(&Vec::from_iter([titles].into_iter().chain(rows))).trim_end()
+        );
+        return Ok(());
     }
     refuse_metadata_log(&identity)?;
     if !found.has_tiering

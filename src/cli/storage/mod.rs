@@ -58,7 +58,13 @@ pub enum Command {
     Export(ConfigFile),
     /// Print the partition folders of a stopped broker as JSON, for `kraftd recover --partitions`.
     #[command(infer_long_args = true)]
-    ListPartitions(ConfigFile),
+    ListPartitions {
+        #[command(flatten)]
+        file: ConfigFile,
+        /// Print a table of where each log ends instead. The broker may run.
+        #[arg(long)]
+        ends: bool,
+    },
 }
 
 pub fn run(command: Command) -> Outcome {
@@ -72,7 +78,7 @@ pub fn run(command: Command) -> Outcome {
             Ok(())
         }
         Command::Export(ConfigFile { config }) => export::run(&config),
-        Command::ListPartitions(ConfigFile { config }) => list_partitions::run(&config),
+        Command::ListPartitions { file, ends } => list_partitions::run(&file.config, ends),
     }
 }
 

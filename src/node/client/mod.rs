@@ -1,6 +1,7 @@
 //! Requests that kraftd's commands send to controllers and brokers. Java's controllers answer them as well.
 
 pub mod connection;
+pub mod elections;
 pub mod probe;
 pub mod quorum;
 pub mod remote_log;

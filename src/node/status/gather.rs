@@ -1,16 +1,17 @@
 //! Creates a report: finds the voters, and queries them and the local node.
 
 use std::{
-    io,
+    env, io,
     path::{self, Path, PathBuf},
     thread,
     time::Duration,
 };
 
 use super::{
+    ADDRESS_VARIABLE,
     findings::findings,
     node::NodeStatus,
-    report::{NodeError, Report, VoterReport},
+    report::{BootstrapServer, NodeError, Report, VoterReport},
     socket,
 };
 use crate::{
@@ -130,7 +131,19 @@ impl Reporter {
             .warnings
             .iter()
             .any(|it| it.kind == WarningKind::UnreadSecret);
+        let server = |(host, port): &(String, u16)| {
+            let mut answers = asked.iter().zip(&probes);
+            let probe = answers
+                .find(|(it, _)| it.host == *host && it.port == *port)
+                .and_then(|(_, it)| it.as_ref().ok());
+            BootstrapServer {
+                address: host_port(host, *port),
+                responds: probe.is_some(),
+                node: probe.and_then(Probe::kraftd_id),
+            }
+        };
         Report {
+            bootstrap_servers: identity.bootstrap_servers.iter().map(server).collect(),
             dir: dir.clone(),
             listed_voters: identity.voters.iter().map(|it| it.id).collect(),
             file_node_id: Some(identity.node_id),
@@ -181,8 +194,9 @@ impl Report {
         Ok(report.with_metadata(|_| metadata()))
     }
 
-    /// Adds options that the commands of remedies need besides the file or the addresses.
-    pub fn with_options(mut self, options: &[String]) -> Report {
+    /// Fits the commands of remedies to the shell of this process. They need `options` to reach the cluster.
+    pub fn for_this_shell(mut self, options: &[String]) -> Report {
+        self.has_address_variable = env::var_os(ADDRESS_VARIABLE).is_some();
         self.options
             .extend(options.iter().map(|it| format!(" {}", shell_word(it))));
         self.findings = findings(&self);

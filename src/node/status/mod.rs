@@ -17,3 +17,6 @@ pub use gather::Reporter;
 pub use node::{NodeStatus, PeerAnswer, PeerFailure, PeerStatus, SLOW_DISK_MS};
 pub use report::{Leader, NodeError, ReplicaReport, Report, VoterReport, VoterState};
 pub use socket::{SOCKET_NAME, ask, socket_path};
+
+/// The variable that names a cluster by the addresses of its controllers.
+pub const ADDRESS_VARIABLE: &str = "KRAFTD_BOOTSTRAP_CONTROLLER";

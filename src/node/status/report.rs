@@ -64,6 +64,19 @@ pub struct Report {
     /// Whether the controllers use TLS or SASL.
     #[serde(skip)]
     pub(super) is_secured: bool,
+    /// Whether [`ADDRESS_VARIABLE`](super::ADDRESS_VARIABLE) is set.
+    #[serde(skip)]
+    pub(super) has_address_variable: bool,
+    /// The file's `controller.quorum.bootstrap.servers`.
+    #[serde(skip)]
+    pub(super) bootstrap_servers: Vec<BootstrapServer>,
+}
+
+pub(super) struct BootstrapServer {
+    pub address: String,
+    pub responds: bool,
+    /// The kraftd that responds there.
+    pub node: Option<NodeId>,
 }
 
 /// The leader, according to itself.
@@ -125,6 +138,8 @@ pub struct VoterReport {
     pub has_lost_records: bool,
     /// How far it has copied the snapshot of the leader, while it does.
     pub snapshot_download: Option<SnapshotDownload>,
+    /// The broker that runs beside it, if its node has both roles. Only a kraftd says that.
+    pub colocated_broker: Option<NodeId>,
     #[serde(skip)]
     pub claim: Option<Claim>,
     pub epoch: Option<Epoch>,
@@ -250,7 +265,7 @@ impl Report {
     }
 
     /// Returns the time on the leader's clock, which is that of the times of all replicas.
-    pub(super) fn leader_now_ms(&self) -> i64 {
+    pub fn leader_now_ms(&self) -> i64 {
         let own = self.leading_voter().and_then(|it| it.replica.last_fetch_ms);
         own.unwrap_or(self.now_ms)
     }
@@ -259,6 +274,25 @@ impl Report {
     pub fn has_current_metadata(&self) -> bool {
         let is_current = |it: &NodeStatus| it.quorum.hears_leader && !it.must_not_vote();
         self.metadata.is_some() && self.node.as_ref().is_some_and(is_current)
+    }
+
+    /// Whether this controller runs from the file of the report, on this host.
+    pub(super) fn runs_here(&self, id: NodeId) -> bool {
+        let has_process =
+            self.node.is_some() || matches!(self.node_error, Some(NodeError::NoSocket { .. }));
+        self.node_id == Some(id) && has_process
+    }
+
+    /// Whether a voter is known to share its node with a broker.
+    pub(super) fn has_nodes_with_both_roles(&self) -> bool {
+        let mut brokers = self.metadata.iter().flat_map(|it| &it.overview.brokers);
+        self.voters.iter().any(|it| it.colocated_broker.is_some())
+            || brokers.any(|broker| self.voters.iter().any(|it| it.id == broker.id))
+    }
+
+    /// Returns when an observer has last fetched, on the leader's clock.
+    pub fn last_fetch_ms(&self, id: NodeId) -> Option<i64> {
+        self.observers.iter().find(|it| it.id == id)?.last_fetch_ms
     }
 
     /// Whether a node responds at the address of this voter.

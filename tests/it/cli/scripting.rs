@@ -15,11 +15,12 @@ use testing::{
     kafka::NEWEST_VERSION,
     limit::{RunInTime, WaitInTime},
     process::{Process, new_command},
+    requests,
 };
 
 use super::{
     home::{self, Node, kraftd, wait_until},
-    inspect::{create, remote, start},
+    inspect::{create, fence, remote, send, start},
     moves::{says, with_brokers},
 };
 
@@ -165,6 +166,26 @@ fn each_command_works_at_the_oldest_and_the_newest_metadata_version() {
     }
 }
 
+#[test]
+fn wait_includes_the_broker_of_a_node_with_both_roles() {
+    let _peace = home::lock_shared();
+    let (cluster, epochs) = start(1, &["kraftd.colocated.broker.id=101"]);
+    create(&cluster, "orders", &[&[102, 101]], "1");
+    let wait = |seconds: u32| remote(&cluster, &format!("status --wait --timeout {seconds}s"));
+    // It is active, but does not fetch, as if it had just been killed.
+    says(&wait(1), 1, "broker 101 is not running");
+    let _fetching = cluster.keep_fetching(&[101]);
+    says(&wait(60), 0, "1 of 1 voter available");
+    fence(&cluster, (101, epochs[0]));
+    says(&wait(1), 1, "broker 101 is not running");
+    send(
+        &cluster,
+        1,
+        &requests::heartbeat((101, epochs[0]), i64::MAX, false, false).into(),
+    );
+    says(&wait(1), 1, "or is not in sync");
+}
+
 /// Without a file, root's command runs as the user of the node.
 #[test]
 fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
@@ -208,7 +229,13 @@ fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
         "controller.quorum.voters={}@localhost:{},1@127.0.0.1:1",
         node.id, node.port
     );
-    let mut waiting = typed(&["status", "--wait", "--override", &voters]);
+    let mut waiting = new_command("sh");
+    waiting
+        .args(["-c", "exec \"$0\" \"$@\" 9<log"])
+        .arg(testing::kraftd());
+    waiting
+        .args(["status", "--wait", "--override", &voters])
+        .current_dir(home);
     let mut waiting = waiting.stdout(Stdio::null()).spawn().expect("starts");
     let mut below = Vec::new();
     wait_until("the command of the node's user", || {
@@ -221,6 +248,11 @@ fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
                 .is_some_and(|word| word == "status")
         })
     });
+    let has_file = |pid: &Pid| {
+        let file = fs::read_link(format!("/proc/{}/fd/9", pid.as_raw_nonzero()));
+        file.is_ok_and(|it| it.ends_with("log"))
+    };
+    assert!(has_file(&Pid::from_child(&waiting)) && !below.iter().any(has_file));
     kill_process(Pid::from_child(&waiting), Signal::INT).expect("signals");
     waiting.wait_in_time().expect("ends");
     wait_until("its end", || {

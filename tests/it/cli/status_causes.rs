@@ -175,7 +175,7 @@ fn removed_voters_do_not_count() {
     });
     let running = wait_for_finding(
         &file,
-        &format!("Controller {} runs, but is no voter", node.id),
+        &format!("Controller {} runs, but is not a voter", node.id),
     );
     assert!(
         findings(&running)

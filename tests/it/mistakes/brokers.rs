@@ -135,8 +135,8 @@ fn status_names_fenced_brokers_and_partitions_without_a_leader() {
     site.set("node.id", "101");
     site.set("listeners", "PLAINTEXT://127.0.0.1:9092");
     let of_broker = status();
-    let told = "! Broker 101 is fenced and serves no clients.\n  1 partition has no leader until broker 101 is back: \
-                orders-0.\n  Start broker 101.";
+    let told = "! Broker 101 is fenced.\n  1 partition has no leader until broker 101 is back: \
+                orders-0.\n  Start broker 101 with its disks.";
     for said in [&of_controller, &of_broker] {
         assert!(
             said.contains(told) && said.matches("\n! ").count() == 1,

@@ -3,7 +3,11 @@
 use std::fs;
 
 use kraftd::{log::meta_properties, protocol::NodeId, status::Code};
-use testing::{cluster::Kind, kafka::RELEASE, process::wait_for};
+use testing::{
+    cluster::{Kind, Settings},
+    kafka::RELEASE,
+    process::{free_port, wait_for},
+};
 
 use super::stage::{Quorum, Stage, TIMEOUT};
 
@@ -48,11 +52,6 @@ impl Stage {
     fn lose_second_disk(&mut self, id: i32) {
         self.move_away(id, "second");
         self.knows(Code::BrokerDiskMissing, "is lost");
-        self.at_step("with a new, formatted disk", move |stage| {
-            stage.stop(&[id]);
-            stage.format(id, "");
-            stage.start(&[id]);
-        });
     }
 
     /// Writes messages to a topic while these brokers are stopped. They may be lost.
@@ -125,7 +124,92 @@ pub fn the_last_broker_in_sync_is_lost() -> Stage {
     stage
 }
 
-/// The first of the older copies is the smaller one.
+/// Fills a cluster in which broker 101 is the last in sync, and has the only copy of a topic. Then loses its disk.
+fn many_older_copies(settings: &Settings) -> Stage {
+    let mut stage = Stage::running(settings);
+    stage.fill("orders", &["101:102"; 25].join(","));
+    stage.fill("single", "101");
+    stage.write_without(&[102], "orders");
+    stage.stop(&[101]);
+    stage.lose_broker(101);
+    stage.start(&[102]);
+    stage.give_up("single");
+    stage
+}
+
+/// Below metadata.version 3.7, the controller cannot tell an empty disk from the old one.
+pub fn a_disk_is_lost_at_an_old_metadata_version() -> Stage {
+    many_older_copies(&Stage::settings(Quorum::Static, 1, 2).at_version("3.6-IV2"))
+}
+
+/// A broker of Kafka 3.9 reports its new directory after it was unfenced. A later one would lead at once.
+pub fn an_empty_broker_runs_under_java() -> Stage {
+    let mut settings = Stage::settings(Quorum::Static, 1, 2).at_version("3.9-IV0");
+    (settings.voters, settings.brokers) = (vec![Kind::Java("3.9.2")], vec!["3.9.2"; 2]);
+    let mut stage = many_older_copies(&settings);
+    stage.format_again(101, "--release-version 3.9");
+    stage.start(&[101]);
+    wait_for("the new directory", TIMEOUT, || {
+        let said = stage.run(1, "kraftd status FILE");
+        (said.contains("The messages of 26 partitions were on broker 101"))
+            .then_some(())
+            .ok_or(said)
+    });
+    stage.facts = vec![(Code::BrokerDiskMissing, "lost for good")];
+    stage
+}
+
+pub fn a_broker_has_another_cluster_id() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102");
+    stage.kill(&[102]);
+    stage.mount_empty_disks(102);
+    stage.run(
+        102,
+        "kraftd storage format -t QkM2RDM0MkQ1MDc1QkVFNw -c FILE",
+    );
+    stage.node_mut(102).start();
+    stage.knows(Code::BrokersDown, "already running");
+    stage.at_step("its meta.properties the cluster id", |stage| {
+        stage.kill(&[102]);
+        stage.at_step("Mount the empty disk", |stage| stage.mount_empty_disks(102));
+        stage.follow_manual("Follow \"Give a broker an empty disk\"", &[102]);
+    });
+    stage
+}
+
+pub fn a_reassignment_waits_for_a_lost_broker() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101");
+    stage.stop(&[102]);
+    stage.lose(102);
+    stage.client("reassign orders 102");
+    stage.knows(Code::BrokersDown, "will not return");
+    stage.at_step("Cancel these reassignments", |stage| {
+        stage.client("reassign orders cancel")
+    });
+    stage
+}
+
+pub fn a_leader_advertises_the_wrong_address() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101:102");
+    stage.stop(&[102]);
+    stage.produce("orders");
+    let advertised = |address| format!("advertised.listeners=PLAINTEXT://{address}");
+    let lines = (
+        advertised(stage.node(101).endpoint()),
+        advertised(format!("127.0.0.1:{}", free_port())),
+    );
+    stage.stop(&[101]);
+    stage.node(101).add_property(&lines.0);
+    stage.mistype(101, lines, "advertised.listeners: broker 101 at");
+    stage.start(&[102]);
+    stage.knows(Code::ReplicasOutOfSync, "do not catch up");
+    stage
+}
+
+/// The first of the older copies lacks more messages.
 pub fn two_brokers_have_older_copies() -> Stage {
     let mut stage = Stage::brokers(3);
     stage.fill("orders", "101:102:103");
@@ -133,6 +217,14 @@ pub fn two_brokers_have_older_copies() -> Stage {
     stage.produce("orders");
     stage.write_without(&[103], "orders");
     stage.lose_broker(101);
+    stage.start(&[102, 103]);
+    wait_for("a refusal to guess", TIMEOUT, || {
+        let said = stage
+            .shell
+            .run(1, "kraftd partition elect --lost 101 --execute");
+        let has_refused = !said.has_succeeded && said.stdout.contains("choose one with --leader");
+        has_refused.then_some(()).ok_or(said.stdout)
+    });
     stage
 }
 

@@ -26,7 +26,8 @@ impl Stage {
     pub fn lose_controller(&mut self, id: i32) {
         self.lose(id);
         self.knows(Code::ControllersDown, "disk is lost");
-        self.knows(Code::ControllersDown, "come back with its disk");
+        self.knows(Code::ControllersDown, "lost its disk");
+        self.knows(Code::ControllersDown, "lost their disks");
     }
 
     pub fn hang_controller(&mut self, id: i32) {
@@ -37,7 +38,7 @@ impl Stage {
     }
 
     /// Restarts a node with a mistake in its file. The operator corrects it at a step with these words.
-    fn mistype(&mut self, id: i32, (right, wrong): (String, String), words: &'static str) {
+    pub fn mistype(&mut self, id: i32, (right, wrong): (String, String), words: &'static str) {
         self.kill(&[id]);
         self.edit(id, &right, &wrong);
         self.start(&[id]);
@@ -330,6 +331,45 @@ pub fn a_dynamic_voter_was_formatted() -> Stage {
     let mut stage = Stage::controllers(Dynamic);
     stage.format_again(2, "--no-initial-controllers");
     stage.start(&[2]);
+    stage
+}
+
+/// The variable would win over the node that runs on a host.
+pub fn a_variable_names_the_cluster() -> Stage {
+    let mut stage = a_dynamic_voter_was_formatted();
+    stage.shell.profile = vec![("KRAFTD_BOOTSTRAP_CONTROLLER", stage.node(1).endpoint())];
+    stage
+}
+
+pub fn a_voter_has_moved() -> Stage {
+    let mut stage = Stage::controllers(Dynamic);
+    let old = format!("://{}", stage.node(3).endpoint());
+    stage.stop(&[3]);
+    stage.node_mut(3).port = free_port();
+    stage.edit(3, &old, &format!("://{}", stage.node(3).endpoint()));
+    stage.start(&[3]);
+    stage.ask_on(1);
+    stage
+}
+
+pub fn a_new_controller_has_the_wrong_servers() -> Stage {
+    let mut stage = new_quorum([
+        "--standalone",
+        "--no-initial-controllers",
+        "--no-initial-controllers",
+    ]);
+    stage.start(&[1, 3]);
+    let wrong = format!(
+        "controller.quorum.bootstrap.servers=127.0.0.1:{}",
+        free_port()
+    );
+    stage.mistype(
+        2,
+        (stage.quorum_line(2), wrong),
+        "Correct controller.quorum.bootstrap.servers",
+    );
+    stage.ask_on(2);
+    stage.knows(Code::NoVoters, "runs at other addresses");
     stage
 }
 

@@ -57,10 +57,11 @@ stories! {
     SlowDisk: controllers::the_local_disk_stalls;
     LocalNodeSilent: controllers::the_file_is_on_another_host;
     NoLeader: controllers::the_voters_do_not_reach_each_other;
-    NoVoters: controllers::a_file_has_lost_its_voters, controllers::no_controller_was_formatted_as_a_voter;
+    NoVoters: controllers::a_file_has_lost_its_voters, controllers::no_controller_was_formatted_as_a_voter
+        [controllers::a_new_controller_has_the_wrong_servers];
     VoterCopying: controllers::a_voter_copies_slowly;
     VoterBehind: controllers::a_remote_disk_stalls;
-    NewDirectory: controllers::a_dynamic_voter_was_formatted;
+    NewDirectory: controllers::a_dynamic_voter_was_formatted [controllers::a_variable_names_the_cluster];
     NotAVoter: controllers::two_controllers_were_never_added;
     LostMajority: histories::two_static_voters_were_formatted [histories::two_dynamic_voters_were_formatted];
     SplitHistory: histories::two_voters_have_different_histories;
@@ -69,7 +70,7 @@ stories! {
     SeveralQuorums: histories::all_controllers_were_formatted_as_standalone;
     VotersAddedTooEarly: histories::the_only_voter_got_two_more;
     VotersDiffer: controllers::a_file_omits_a_voter;
-    OutdatedFile: controllers::a_file_lists_a_removed_voter;
+    OutdatedFile: controllers::a_file_lists_a_removed_voter, controllers::a_voter_has_moved;
     OldVoterIds: brokers::a_file_has_the_old_ids;
     UnregisteredNode: brokers::a_new_broker_has_the_old_ids;
     BrokersDown:
@@ -80,15 +81,19 @@ stories! {
         brokers::a_broker_was_unregistered_before_its_drain,
         brokers::an_empty_broker_will_not_return,
         brokers::two_brokers_have_older_copies,
+        brokers::a_disk_is_lost_at_an_old_metadata_version,
+        brokers::a_broker_has_another_cluster_id,
+        brokers::a_reassignment_waits_for_a_lost_broker,
         brokers::the_last_broker_in_sync_was_unregistered];
     BrokerRefused: brokers::a_broker_is_too_old;
     BrokerDiskMissing:
         brokers::a_failed_disk_can_be_repaired
         [brokers::a_disk_with_followers_is_lost,
         brokers::a_disk_with_the_newest_messages_is_lost,
-        brokers::a_disk_has_another_id];
+        brokers::a_disk_has_another_id,
+        brokers::an_empty_broker_runs_under_java];
     LeaderStartedOver: brokers::a_volume_was_not_mounted;
-    ReplicasOutOfSync: brokers::a_throttle_was_left_behind;
+    ReplicasOutOfSync: brokers::a_leader_advertises_the_wrong_address [brokers::a_throttle_was_left_behind];
     MovesBlocked: moves::a_target_is_in_maintenance [moves::a_plan_is_given_up, moves::another_tool_reassigns];
     MovesStalled: [moves::the_throttle_is_too_low];
     DrainIncomplete: moves::a_drain_has_left_an_offline_replica;

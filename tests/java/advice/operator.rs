@@ -184,7 +184,7 @@ impl Stage {
                     host,
                     &format!("timeout -s INT {} {command}", PATIENCE.as_secs()),
                 );
-            } else if command.starts_with("kraftd status") {
+            } else if command.contains("kraftd status") {
                 self.view = (host, command.clone());
             } else {
                 self.run(host, command);
@@ -211,10 +211,6 @@ impl Stage {
         }: &Step,
     ) {
         match action.split(' ').next().unwrap_or_default() {
-            "Start" if action.contains("with an empty, formatted disk") => {
-                nodes.iter().for_each(|id| self.format_again(*id, ""));
-                self.start(nodes);
-            }
             "Start" if action.contains("bootstrap.servers") => self.start(&self.controller_ids()),
             "Start" => self.start(nodes),
             "Stop" => self.stop(nodes),

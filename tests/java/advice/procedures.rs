@@ -2,13 +2,20 @@
 
 use std::fs;
 
-use kraftd::status::Code;
-use serde_json::Value;
-use testing::process::{free_port, wait_for};
+use kraftd::{status::Code, words::joined};
+use testing::{
+    cluster::shared_turn,
+    kafka::RELEASE,
+    process::{free_port, wait_for},
+};
 
 use super::{
     manual::{self, Instruction, RUNNING, TROUBLESHOOTING},
     stage::{Quorum, Stage, TIMEOUT},
+};
+use crate::{
+    lesson::HOSTS,
+    site::{FILE, KRAFTD, Site},
 };
 
 #[test]
@@ -18,6 +25,36 @@ fn controllers_are_restarted_one_at_a_time() {
         stage.restart_one_at_a_time(stage.controller_ids());
         stage.heal(&[]);
     }
+}
+
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn nodes_with_both_roles_are_restarted_one_at_a_time() {
+    let _turn = shared_turn();
+    let site = Site::start(RELEASE, &HOSTS, "");
+    site.visit(&["java"]);
+    site.cluster("adopt");
+    let steps = manual::procedure(RUNNING, "Rolling restart");
+    let wait = steps
+        .iter()
+        .find(|it| it.title == "Wait until it has caught up")
+        .expect("a step");
+    let wait = wait.commands[0]
+        .replace("kraftd", KRAFTD)
+        .replace("FILE", FILE);
+    for host in HOSTS {
+        let start = KRAFTD.replace("bin/kraftd", "bin/kafka-server-start.sh");
+        site.hosts.ssh(
+            host,
+            &format!("{KRAFTD} stop {FILE} --wait && {start} -daemon {FILE}"),
+        );
+        let report = site.hosts.ssh(host, &wait);
+        assert!(
+            report.contains(" 0 under-replicated") && !report.contains("\n! "),
+            "{report}"
+        );
+    }
+    site.visit(&["java", "kraftd"]);
 }
 
 #[test]
@@ -64,10 +101,11 @@ impl Stage {
             "Bring back a disk of a broker" => {
                 nodes.iter().for_each(|id| self.bring_back_disk(*id))
             }
+            "Give a broker an empty disk" => nodes.iter().for_each(|id| self.give_empty_disk(*id)),
             "Elect another replica" => {
-                let (_, partitions) = action.split_once(" for ").expect("partitions");
-                let partitions = partitions.split(", ").filter(|it| !it.contains(' '));
-                partitions.for_each(|it| self.elect_largest(it));
+                let (_, partitions) = action.split_once("copy of ").expect("partitions");
+                let partitions = partitions.split([',', ' ']).filter(|it| it.contains('-'));
+                partitions.for_each(|it| self.elect_newest(it.trim_end_matches('.')));
             }
             _ => panic!("the operator does not know {heading}"),
         }
@@ -301,25 +339,54 @@ impl Stage {
         }
     }
 
-    fn elect_largest(&mut self, partition: &str) {
+    fn give_empty_disk(&mut self, id: i32) {
+        for step in &manual::procedure(TROUBLESHOOTING, "Give a broker an empty disk") {
+            match step.title.as_str() {
+                "Stop the broker" => self.stop(&[id]),
+                "Mount the empty disk" => {
+                    self.lost.remove(&id);
+                    self.repair(&step.title);
+                }
+                "Format it" => drop(self.type_all(id, step, &[])),
+                "Start the broker" => self.start(&[id]),
+                _ => unknown(step),
+            }
+        }
+    }
+
+    fn elect_newest(&mut self, partition: &str) {
         let (topic, index) = partition.rsplit_once('-').expect("a partition");
-        let mut smaller = Vec::new();
+        let (lost, mut copies) = (joined(&self.lost), Vec::new());
         for step in &manual::procedure(TROUBLESHOOTING, "Elect another replica") {
-            let running = self.running_among(self.broker_ids())[0];
-            let server = self.node(running).endpoint();
-            let values = [
-                ("HOST:9092", &*server),
-                ("TOPIC", topic),
-                ("PARTITION", index),
-            ];
             match step.title.as_str() {
                 "Compare the copies" => {
-                    smaller = by_size(&self.type_all(running, step, &values), partition);
-                    smaller.pop();
+                    for id in self.running_among(self.broker_ids()) {
+                        let table = self.type_all(id, step, &[]);
+                        let row = table
+                            .lines()
+                            .find_map(|it| it.strip_prefix(&format!("{partition} ")));
+                        let end = |row: &str| {
+                            Vec::from_iter(
+                                row.split_whitespace()
+                                    .map(|it| it.parse::<i64>().expect("a number")),
+                            )
+                        };
+                        copies.extend(row.map(|row| (end(row), id)));
+                    }
                 }
-                "Stop the other brokers" => self.stop(&smaller),
-                "Hold the election" => drop(self.type_all(running, step, &values)),
-                "Start the brokers" => self.start(&smaller),
+                "Elect the newest copy" => {
+                    let newest = copies.iter().max().expect("a copy").1.to_string();
+                    self.type_all(
+                        1,
+                        step,
+                        &[
+                            ("LOST", &lost),
+                            ("NEWEST", &newest),
+                            ("TOPIC", topic),
+                            ("PARTITION", index),
+                        ],
+                    );
+                }
                 _ => unknown(step),
             }
         }
@@ -335,24 +402,6 @@ fn with_value(word: &str, (placeholder, value): (&str, &str)) -> String {
         }
         _ => word.to_owned(),
     }
-}
-
-/// Returns the brokers with a copy of a partition, the largest last. `printed` is the output of `kafka-log-dirs.sh`.
-fn by_size(printed: &str, partition: &str) -> Vec<i32> {
-    let json: Value = serde_json::from_str(printed.lines().last().expect("a line")).expect("JSON");
-    let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-    let mut copies = Vec::new();
-    for broker in list(&json["brokers"]) {
-        let replicas = list(&broker["logDirs"])
-            .into_iter()
-            .flat_map(|it| list(&it["partitions"]));
-        let sizes = replicas
-            .filter(|it| it["partition"] == partition)
-            .map(|it| it["size"].as_i64());
-        copies.extend(sizes.map(|size| (size, broker["broker"].as_i64().expect("an id") as i32)));
-    }
-    copies.sort_unstable();
-    copies.into_iter().map(|(_, id)| id).collect()
 }
 
 fn unknown(step: &Instruction) -> ! {

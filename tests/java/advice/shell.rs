@@ -11,11 +11,13 @@ use testing::{
     programs::write_program,
 };
 
-const TOOLS: [(&str, &str); 4] = [
-    ("kafka-cluster.sh", "ClusterTool"),
-    ("kafka-leader-election.sh", "LeaderElectionCommand"),
-    ("kafka-log-dirs.sh", "LogDirsCommand"),
-    ("kafka-metadata-quorum.sh", "MetadataQuorumCommand"),
+const TOOLS: [(&str, &str); 3] = [
+    ("kafka-cluster.sh", "org.apache.kafka.tools.ClusterTool"),
+    (
+        "kafka-metadata-quorum.sh",
+        "org.apache.kafka.tools.MetadataQuorumCommand",
+    ),
+    ("kafka-storage.sh", "kafka.tools.StorageTool"),
 ];
 
 /// All hosts share one file system, so this drops the host of each path.
@@ -23,6 +25,8 @@ const SCP: &str = "#!/bin/sh\nfor word; do words=\"$words ${word#*:}\"; done\nex
 
 pub struct Shell {
     folder: PathBuf,
+    /// The variables in the profile of every host.
+    pub profile: Vec<(&'static str, String)>,
 }
 
 pub struct Said {
@@ -38,11 +42,7 @@ impl Shell {
         symlink(testing::kraftd(), bin.join("kraftd")).expect("links");
         write_program(&bin.join("scp"), SCP);
         for (name, class) in TOOLS {
-            let tool = java(
-                RELEASE,
-                SMALL_JVM,
-                &format!("org.apache.kafka.tools.{class}"),
-            );
+            let tool = java(RELEASE, SMALL_JVM, class);
             let words = Vec::from_iter(tool.get_args().map(|it| shell_word(it.display())));
             write_program(
                 &bin.join(name),
@@ -60,6 +60,7 @@ impl Shell {
         }
         Shell {
             folder: cluster.folder().to_owned(),
+            profile: Vec::new(),
         }
     }
 
@@ -69,6 +70,7 @@ impl Shell {
             env::join_paths(iter::once(self.folder.join("bin")).chain(env::split_paths(&path)));
         let mut shell = new_command("sh");
         shell.args(["-c", line]).env("PATH", path.expect("paths"));
+        shell.envs(self.profile.clone());
         let output = shell
             .current_dir(self.folder.join(format!("node-{host}")))
             .output_in_time();

@@ -1,19 +1,20 @@
-//! Findings about brokers and their disks. The partitions that suffer are the effects of these.
+//! Findings about brokers that are down, refused or behind. The partitions that suffer are their effects.
 
 use std::{collections::BTreeSet, mem};
 
 use super::{
-    Code, Commands, Finding, Step, moves,
-    offline::{Offline, holders, is_active, is_registered, lost_for_good},
+    Code, Commands, Finding, Step,
+    broker_disks::{self, empty_disk, give_up},
+    moves,
+    offline::{Offline, holders, is_active, is_registered, is_truncated, lost_for_good},
     plural,
 };
 use crate::{
-    keys::own_keys::ELECT_REPLACED_REPLICAS,
     metadata::{
-        health::{FailedDisk, Health},
-        overview::{Condition, PartitionView, Totals},
+        health::Health,
+        moves::progress::Hindrance,
+        overview::{BrokerView, Condition, PartitionView, Totals},
         partitions::offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
-        replaced_leaders::ReplacedLeader,
     },
     protocol::NodeId,
     words::{brokers, counted, escaped, joined, listed},
@@ -31,30 +32,29 @@ pub(super) fn add_findings(
         groups: groups.extract_if(.., |it| has_cause(it)).collect(),
         health,
     };
-    let has_copy_on = |group: &OfflinePartitions, ids: &[NodeId]| {
-        holders(group, health).iter().any(|id| ids.contains(id))
-    };
     // It does not help to start a refused broker, and it must not be drained.
-    let of_refused = take(&|it| has_copy_on(it, refused));
+    let of_refused = take(&|it| holders(it, health).iter().any(|id| refused.contains(id)));
     let refusals = [Code::BrokerRefused, Code::NewerLog, Code::OtherHistory];
     if let Some(refusal) = found.iter_mut().find(|it| refusals.contains(&it.code)) {
         refusal.add_effects(of_refused.reasons());
     }
     let waiting = take(&|it| holders(it, health).iter().any(|id| !is_active(*id, health)));
+    let emptied = take(&|it| !it.holders.awaited.is_empty());
     let on_missing_disks = take(&|it| !it.holders.without_directory.is_empty());
     let incomplete = take(&|_| true);
 
     let first = found.len();
+    found.extend(broker_disks::emptied(&emptied, commands));
     // The first cause that keeps a replica out of sync gets these lines.
     let mut shortages = shortages(&health.overview.counts);
-    let mut down = BTreeSet::from_iter(
-        health
-            .fenced_brokers
-            .iter()
-            .copied()
-            .chain(waiting.stopped_holders()),
-    );
-    down.extend(lacking(health).filter(|id| !is_registered(*id, health)));
+    let mut down = BTreeSet::from_iter(waiting.stopped_holders());
+    down.extend(&health.fenced_brokers);
+    let replicas = health
+        .overview
+        .troubled_partitions
+        .iter()
+        .flat_map(|it| &it.replicas);
+    down.extend(replicas.filter(|id| !is_registered(**id, health)));
     down.retain(|id| !refused.contains(id));
     let down = Vec::from_iter(down);
     if !down.is_empty() {
@@ -62,10 +62,13 @@ pub(super) fn add_findings(
         if lacking(health).any(|id| down.contains(&id)) {
             finding.add_effects(mem::take(&mut shortages));
         }
-        finding.add_effects(moves::waiting_for(&down, health));
+        finding.add_effects(moves::waiting_for(&down, health).or_else(|| {
+            is_reassigned_to(&down, health)
+                .then(|| format!("A reassignment waits for {}.", plural(&down, "it", "them")))
+        }));
         found.push(finding);
     }
-    if let Some(mut finding) = missing_disks(&on_missing_disks, commands) {
+    if let Some(mut finding) = broker_disks::missing(&on_missing_disks, commands) {
         finding.add_effects(mem::take(&mut shortages));
         found.push(finding);
     }
@@ -79,12 +82,8 @@ pub(super) fn add_findings(
     }
     found.extend(out_of_sync(&shortages, health, commands));
     found.extend(moves::findings(health, commands));
-    found.extend(
-        health
-            .replaced_leaders
-            .iter()
-            .map(|it| started_over(it, commands)),
-    );
+    let replaced = health.replaced_leaders.iter();
+    found.extend(replaced.map(|it| broker_disks::started_over(it, commands)));
 }
 
 pub(super) fn refused(id: NodeId, reason: &str) -> Finding {
@@ -109,54 +108,70 @@ fn brokers_down(down: &[NodeId], waiting: &Offline, commands: &Commands) -> Find
         .partition(|id| is_registered(**id, waiting.health));
     let fenced = match fenced[..] {
         [] => None,
-        [id] => Some(format!("Broker {id} is fenced and serves no clients.")),
-        _ => Some(format!(
-            "Brokers {} are fenced and serve no clients.",
-            listed(&fenced)
-        )),
+        [id] => Some(format!("Broker {id} is fenced.")),
+        _ => Some(format!("Brokers {} are fenced.", listed(&fenced))),
     };
     let gone = gone
         .iter()
         .map(|id| format!("Broker {id} is not registered."));
-    let what = Vec::from_iter(fenced.into_iter().chain(gone)).join("\n");
+    let mut finding = Finding::new(
+        Code::BrokersDown,
+        Vec::from_iter(fenced.into_iter().chain(gone)).join("\n"),
+    );
+    finding.add_effects(waiting.reasons());
     // Where unclean elections are allowed, the first replica to start leads.
-    let order = match down.len() > 1 && !waiting.groups.is_empty() {
-        true => ", first those that partitions wait for",
-        false => "",
+    let awaited = waiting.awaited();
+    let order = match awaited.is_empty() || awaited == down {
+        true => String::new(),
+        false => format!(" Begin with {}.", brokers(&awaited)),
     };
     let start = format!(
-        "Start {}{order}. If a fenced broker runs, it has just started, or its log says why it cannot reach the active \
-         controller.",
-        brokers(down)
+        "Start {} with {} disks.{order}",
+        brokers(down),
+        plural(down, "its", "their")
     );
-    let mut finding = Finding::new(Code::BrokersDown, what).first([Step::new(start).on(down)]);
-    finding.add_effects(waiting.reasons());
-    let start_empty = |ids: &[NodeId]| {
-        Step::new(format!(
-            "Start {} with an empty, formatted disk and the same node.id.",
-            brokers(ids)
-        ))
-        .on(ids)
-    };
+    let cluster_id = commands
+        .cluster_id
+        .map_or("of this cluster".to_owned(), escaped);
+    let check = format!(
+        "Check its log, unless it has just started. Its file must have the addresses of the controllers, and its \
+         meta.properties the cluster id {cluster_id}."
+    );
+    let finding = finding.first([Step::new(start).on(down)]).when(
+        &format!("If {} is already running", plural(down, "it", "one")),
+        [Step::new(check).on(down)],
+    );
     if waiting.groups.is_empty() {
         let (its, it) = (
             plural(down, "its disk is", "their disks are"),
             plural(down, "it", "they"),
         );
         return finding
-            .when(&format!("If {its} lost"), [start_empty(down)])
+            .when(&format!("If {its} lost"), [empty_disk(down)])
             .when(
                 &format!("If {it} will not return"),
                 retire(down, waiting.health, commands),
             );
     }
-    let (lost, without_copy) = (waiting.stopped_holders(), waiting.without_copy());
-    let start_over = (without_copy.count > 0)
-        .then(|| start_empty(&lost).losing(format!("all messages of {without_copy}")));
-    let steps = waiting.elections(commands).into_iter().chain(start_over);
+    let lost = waiting.stopped_holders();
     waiting
         .add_rescues(finding)
-        .when(&lost_for_good(&lost), steps)
+        .when(&lost_for_good(&lost), give_up(waiting, &lost, commands))
+}
+
+/// Whether another tool has begun a reassignment to one of these brokers.
+fn is_reassigned_to(ids: &[NodeId], health: &Health) -> bool {
+    let overview = &health.overview;
+    let is_of_other_tool = |it: &Hindrance| matches!(it, Hindrance::OtherReassignments { .. });
+    let mut targets = overview
+        .troubled_partitions
+        .iter()
+        .flat_map(|it| &it.adding_replicas);
+    overview
+        .moves
+        .as_ref()
+        .is_none_or(|it| it.hindrances().any(is_of_other_tool))
+        && targets.any(|id| ids.contains(id))
 }
 
 /// Returns the steps that remove brokers, unless too few would remain.
@@ -167,86 +182,38 @@ fn retire(ids: &[NodeId], health: &Health, commands: &Commands) -> Vec<Step> {
         .iter()
         .filter(|it| !ids.contains(&it.id))
         .count();
-    let has_room = |it: &PartitionView| it.replicas.len() - it.adding_replicas.len() <= remaining;
-    let registered = Vec::from_iter(ids.iter().filter(|id| is_registered(**id, health)));
-    let (action, arguments) = (
-        format!("Unregister {}.", brokers(&registered)),
-        registered.iter().map(|id| format!("--id {id}")),
-    );
-    let unregister = commands
-        .kafka(&action, "kafka-cluster.sh unregister", arguments)
-        .filter(|_| !registered.is_empty());
+    let has_room = |it: &PartitionView| {
+        it.replicas.len().saturating_sub(it.adding_replicas.len()) <= remaining
+    };
     // A replica on a fenced broker is out of sync.
-    if overview.counts.under_replicated == 0 {
-        return unregister.into_iter().collect();
-    }
-    if commands.has_java_leader || !overview.troubled_partitions.iter().all(has_room) {
+    let may_have_replicas = overview.counts.under_replicated > 0 || overview.moves.is_some();
+    if may_have_replicas
+        && (commands.has_java_leader || !overview.troubled_partitions.iter().all(has_room))
+    {
         return Vec::new();
     }
-    let drain = Step::new("Move the replicas to other brokers. Continue only if that succeeds.")
-        .run(commands.moves(&format!("broker drain {}", joined(ids))));
-    [drain].into_iter().chain(unregister).collect()
-}
-
-/// Reports the brokers that lack a log directory. `offline` are the partitions whose messages were there.
-fn missing_disks(offline: &Offline, commands: &Commands) -> Option<Finding> {
-    let failed = &offline.health.failed_disks;
-    let ids = BTreeSet::from_iter(
-        failed
-            .iter()
-            .map(|it| it.broker)
-            .chain(offline.without_directory()),
-    );
-    let ids = Vec::from_iter(ids);
-    let what = match ids[..] {
-        [] => return None,
-        [id] => format!(
-            "Broker {id} lacks a log directory. That disk has failed, is not mounted, or was replaced."
-        ),
-        _ => format!(
-            "Brokers {} lack log directories. Those disks have failed, are not mounted, or were replaced.",
-            listed(&ids)
-        ),
-    };
-    let mut finding = Finding::new(Code::BrokerDiskMissing, what);
-    finding.add_effects(offline.reasons());
-    finding.add_effects(failed.iter().map(|FailedDisk { broker, partitions }| {
-        format!("Broker {broker} runs without its replicas of {partitions}.")
-    }));
-    let replace = Step::new(format!(
-        "Restart {} with a new, formatted disk in its place, unless you have done so.",
-        brokers(&ids)
-    ))
-    .on(&ids);
-    if offline.groups.is_empty() {
-        let repair = Step::follow("Bring back a disk of a broker", "").on(&ids);
-        let wait = Step::new("Wait until the replicas have been copied from their leaders.");
-        return Some(
-            finding
-                .when("If you can mount or repair the disk", [repair])
-                .when("If the disk is lost", [replace, wait]),
-        );
-    }
-    let (mut steps, without_copy) = (offline.elections(commands), offline.without_copy());
-    if without_copy.count == 0 {
-        steps.push(replace);
-    } else {
-        steps.push(replace.losing(format!("all messages of {without_copy}")));
-        let action = format!(
-            "Hold an unclean election. This is needed only if {ELECT_REPLACED_REPLICAS} is false."
-        );
-        steps.extend(offline.elect(&action, &without_copy, commands));
-    }
-    Some(
-        offline
-            .add_rescues(finding)
-            .when(&lost_for_good(&offline.without_directory()), steps),
-    )
+    let cancel = is_reassigned_to(ids, health).then(|| {
+        Step::new("Cancel these reassignments with the tool that has begun them.").run(
+            commands.kraftd(&format!(
+                "partition list --reassigning --broker {}",
+                joined(ids)
+            )),
+        )
+    });
+    let drain = may_have_replicas.then(|| {
+        Step::new("Move the replicas to other brokers. Continue only if that succeeds.")
+            .run(commands.moves(&format!("broker drain {}", joined(ids))))
+    });
+    let registered = Vec::from_iter(ids.iter().copied().filter(|id| is_registered(*id, health)));
+    [cancel, drain, commands.unregister(&registered)]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Reports partitions of which the metadata does not say which broker had all messages.
 fn no_complete_replica(offline: &Offline, commands: &Commands) -> Option<Finding> {
-    let what = Vec::from_iter(offline.reasons());
+    let what = offline.reasons();
     (!what.is_empty()).then(|| {
         let start = "Start every broker that has had a replica of these partitions, also one that you have unregistered.";
         let finding = Finding::new(Code::BrokersDown, what.join("\n")).first([Step::new(start)]);
@@ -256,39 +223,36 @@ fn no_complete_replica(offline: &Offline, commands: &Commands) -> Option<Finding
 
 /// Reports replicas that are out of sync, although nothing else is wrong with their brokers.
 fn out_of_sync(shortages: &[String], health: &Health, commands: &Commands) -> Option<Finding> {
-    let ids = Vec::from_iter(BTreeSet::from_iter(lacking(health)));
-    let check = format!(
-        "Check the log of {}, and the replication throttles. This command lists the partitions.",
-        brokers(&ids)
+    let leaders = BTreeSet::from_iter(short_partitions(health).filter_map(|it| it.leader));
+    let leaders = health
+        .overview
+        .brokers
+        .iter()
+        .filter(|it| leaders.contains(&it.id));
+    let address = |it: &BrokerView| {
+        format!(
+            "broker {} at {}",
+            it.id,
+            escaped(it.address.as_deref().unwrap_or_default())
+        )
+    };
+    let reach = format!(
+        "Check that the followers can reach their leaders, at the addresses in advertised.listeners: {}.",
+        listed(leaders.map(address))
     );
+    let look = format!(
+        "Check the log of {}, and the replication throttles. This command lists the partitions.",
+        brokers(BTreeSet::from_iter(lacking(health)))
+    );
+    let checks = [
+        Step::new(reach),
+        Step::new(look).run(commands.kraftd("partition list --under-replicated")),
+    ];
     (!shortages.is_empty()).then(|| {
         Finding::new(Code::ReplicasOutOfSync, shortages.join("\n"))
             .first([Step::new("Wait until the replicas have caught up. That takes a while after the start of a broker.")])
-            .when("If they do not catch up", [Step::new(check).run(commands.kraftd("partition list --under-replicated"))])
+            .when("If they do not catch up", checks)
     })
-}
-
-fn started_over(leader: &ReplacedLeader, commands: &Commands) -> Finding {
-    let id = leader.broker;
-    let stop = format!(
-        "Stop the other brokers of these partitions, and broker {id} last. In any other order, a leader without the messages \
-         deletes them. This command lists the brokers."
-    );
-    let steps = [
-        Step::new(stop).run(commands.kraftd(&format!("partition list --broker {id}"))),
-        Step::new("Mount their old disks, and back them up."),
-        Step::new("Start those brokers.").losing(format!(
-            "what was written to {} since that election",
-            leader.partitions
-        )),
-    ];
-    let done = "Do nothing. This finding ends 24 hours after the election.";
-    Finding::new(Code::LeaderStartedOver, leader.warning())
-        .when("If that disk is only not mounted", steps)
-        .when(
-            "If you have replaced or retired that disk, or have just brought it back",
-            [Step::new(done)],
-        )
 }
 
 /// Returns sentences about the partitions that have a leader, but lack replicas.
@@ -311,11 +275,15 @@ fn shortages(totals: &Totals) -> Vec<String> {
     present.map(sentence).collect()
 }
 
-/// Returns the brokers that are out of sync in the worst partitions.
+/// Returns the worst partitions that lack replicas.
+fn short_partitions(health: &Health) -> impl Iterator<Item = &PartitionView> {
+    let partitions = health.overview.troubled_partitions.iter();
+    partitions.filter(|it| it.state <= Condition::UnderReplicated)
+}
+
+/// Returns the brokers that are out of sync in those partitions.
 fn lacking(health: &Health) -> impl Iterator<Item = NodeId> {
-    let is_short = |it: &&PartitionView| it.state <= Condition::UnderReplicated;
-    let partitions = health.overview.troubled_partitions.iter().filter(is_short);
-    partitions.flat_map(|it| {
+    short_partitions(health).flat_map(|it| {
         it.replicas
             .iter()
             .copied()
@@ -325,9 +293,7 @@ fn lacking(health: &Health) -> impl Iterator<Item = NodeId> {
 
 /// Says that the list of partitions without a leader may be truncated.
 fn more_offline(health: &Health) -> Option<String> {
-    let groups = &health.offline_partitions;
-    let explained: usize = groups.iter().map(|it| it.partitions.count).sum();
-    (explained >= MAX_PARTITIONS || groups.len() >= MAX_REASONS).then(|| {
+    is_truncated(health).then(|| {
         format!(
             "More partitions may have no leader. This report covers at most {MAX_PARTITIONS} partitions and the {MAX_REASONS} \
              most frequent causes. `kraftd partition list --offline` lists all."

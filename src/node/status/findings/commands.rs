@@ -4,8 +4,8 @@ use super::{Step, named, plural};
 use crate::{
     metadata::overview::{BrokerState, BrokerView},
     protocol::{NodeId, program::Program},
-    status::Report,
-    words::{escaped, shell_word},
+    status::{ADDRESS_VARIABLE, Report},
+    words::{brokers, escaped, shell_word},
 };
 
 #[derive(Default)]
@@ -18,6 +18,9 @@ pub(super) struct Commands<'a> {
     broker: Option<&'a BrokerView>,
     /// Whether the leader is Java's controller, which makes no moves for kraftd's commands.
     pub has_java_leader: bool,
+    pub cluster_id: Option<&'a str>,
+    /// Whether a variable names the cluster. It would win over the node that runs on a host.
+    has_address_variable: bool,
 }
 
 impl<'a> Commands<'a> {
@@ -27,6 +30,8 @@ impl<'a> Commands<'a> {
         Commands {
             options: &report.options,
             is_secured: report.is_secured,
+            cluster_id: report.cluster_id.as_deref(),
+            has_address_variable: report.has_address_variable,
             has_java_leader: matches!(program, Some(Program::Java(_))),
             ..Commands::of_brokers(brokers.unwrap_or_default())
         }
@@ -58,38 +63,41 @@ impl<'a> Commands<'a> {
         self.kraftd(&format!("{words} --execute{server}"))
     }
 
-    /// Returns a step that runs one of Kafka's tools against a broker, once for each of the `arguments`. Returns `None`
-    /// if no broker runs.
-    pub fn kafka(
-        &self,
-        action: &str,
-        tool: &str,
-        arguments: impl IntoIterator<Item = String>,
-    ) -> Option<Step> {
-        let broker = self.broker?;
+    /// Returns the step that unregisters these brokers, or `None` if there is none, or if no broker runs.
+    pub fn unregister(&self, ids: &[NodeId]) -> Option<Step> {
+        let broker = self.broker.filter(|_| !ids.is_empty())?;
         let login = match broker.is_secured {
             true => " The listener uses TLS or SASL, so add the option for your client settings.",
             false => "",
         };
-        let command = |it| format!("{tool}{} {it}", bootstrap_server(broker));
-        let commands = arguments.into_iter().map(command);
-        Some(commands.fold(Step::new(format!("{action}{login}")), Step::run))
+        let command = |id| {
+            format!(
+                "kafka-cluster.sh unregister{} --id {id}",
+                bootstrap_server(broker)
+            )
+        };
+        let step = Step::new(format!("Unregister {}.{login}", brokers(ids)));
+        Some(ids.iter().map(command).fold(step, Step::run))
+    }
+
+    /// Returns the step that asks controllers on their own hosts. Only there does kraftd know a file and a disk.
+    pub fn status_on(&self, ids: &[NodeId], reason: &str) -> Step {
+        let (hosts, controllers) = (plural(ids, "host", "hosts"), named("controller", ids));
+        let command = match self.has_address_variable {
+            true => format!("env -u {ADDRESS_VARIABLE} kraftd status"),
+            false => "kraftd status".to_owned(),
+        };
+        Step::new(format!(
+            "Run this command on the {hosts} of {controllers}. {reason}"
+        ))
+        .on(ids)
+        .run(command)
     }
 
     pub fn wait_for_voters(&self) -> Step {
         Step::new("Wait until it has caught up. Keep all other voters running until then.")
             .run(self.kraftd("status --wait --timeout 5m"))
     }
-}
-
-/// Returns the step that asks controllers on their own hosts. Only there does kraftd know a file and a disk.
-pub(super) fn status_on(ids: &[NodeId], reason: &str) -> Step {
-    let (hosts, controllers) = (plural(ids, "host", "hosts"), named("controller", ids));
-    Step::new(format!(
-        "Run this command on the {hosts} of {controllers}. {reason}"
-    ))
-    .on(ids)
-    .run("kraftd status".to_owned())
 }
 
 fn bootstrap_server(broker: &BrokerView) -> String {

@@ -1,7 +1,7 @@
 //! Findings about a quorum without a leader, and what missing voters mean for the quorum.
 
 use super::{
-    Code, Finding, Step, commands::status_on, histories::recover, unavailable::is_wrong_node,
+    Code, Commands, Finding, Step, files::edit, histories::recover, unavailable::is_wrong_node,
     voters,
 };
 use crate::{
@@ -10,7 +10,7 @@ use crate::{
         Report, VoterReport,
         text::{ago, availability, response_text},
     },
-    words::shell_word,
+    words::{listed, shell_word},
 };
 
 const VOTE: &str = "Vote";
@@ -43,7 +43,7 @@ pub(super) fn effects(report: &Report) -> Vec<String> {
 }
 
 /// Reports a quorum that does not commit, although all its voters respond.
-pub(super) fn no_leader(report: &Report) -> Option<Finding> {
+pub(super) fn no_leader(report: &Report, commands: &Commands) -> Option<Finding> {
     if report.is_committing() || report.is_local_only {
         return None;
     }
@@ -60,7 +60,7 @@ pub(super) fn no_leader(report: &Report) -> Option<Finding> {
     let ids = report.voters.iter().map(|it| it.id);
     let others = Vec::from_iter(ids.filter(|id| ![report.node_id, leader].contains(&Some(*id))));
     let ask = (!others.is_empty())
-        .then(|| status_on(&others, "It shows which voters a controller cannot reach."));
+        .then(|| commands.status_on(&others, "It shows which voters a controller cannot reach."));
     let mut finding = Finding::new(Code::NoLeader, what)
         .first([Step::new(wait)])
         .when("If there is still no leader", ask);
@@ -111,18 +111,29 @@ pub(super) fn no_voters(report: &Report) -> Option<Finding> {
     if !report.voters.is_empty() || report.is_local_only {
         return None;
     }
-    let start = |which: &str| {
-        Step::new(format!(
-            "Start {which} in controller.quorum.bootstrap.servers, and make sure that this machine can reach them. Format \
-             nothing: a controller that has run before may have the only copy of the metadata."
-        ))
-    };
+    let servers = listed(report.bootstrap_servers.iter().map(|it| &it.address));
+    let start = Step::new(format!(
+        "Start the controllers in controller.quorum.bootstrap.servers, and make sure that this machine can reach them: {servers}. \
+         Format nothing: a controller that has run before may have the only copy of the metadata."
+    ));
+    let correct = Step::new(format!(
+        "Correct controller.quorum.bootstrap.servers in {}.",
+        report.file
+    ));
+    let (elsewhere, correct) = (
+        "If the quorum runs at other addresses",
+        edit(correct, report),
+    );
     let Some(node) = &report.node else {
         let what = format!(
             "None of the bootstrap servers in {} names a voter.",
             report.file
         );
-        return Some(Finding::new(Code::NoVoters, what).first([start("the controllers")]));
+        return Some(
+            Finding::new(Code::NoVoters, what)
+                .first([start])
+                .when(elsewhere, correct),
+        );
     };
     let (id, file) = (node.node_id, &report.file);
     let restore = [
@@ -151,7 +162,8 @@ pub(super) fn no_voters(report: &Report) -> Option<Finding> {
         Code::NoVoters,
         "This node knows no voters, and its log is empty.",
     )
-    .first([start("the other controllers")])
+    .first([start])
+    .when(elsewhere, correct)
     .when("If the other nodes have controller.quorum.voters", restore)
     .when("If the cluster is new, and has never had a leader", found)
     .when(

@@ -60,14 +60,53 @@ pub(super) fn outdated(report: &Report) -> Option<Finding> {
                 named("voter", written),
                 named("voter", &voters)
             );
-            let servers = joined(report.voters.iter().map(VoterReport::address));
             let replace = Step::new(format!(
                 "Replace controller.quorum.voters in {file} by this line."
             ))
-            .line(format!("controller.quorum.bootstrap.servers={servers}"));
+            .line(servers_line(report));
             Finding::new(Code::OutdatedFile, what).first(edit(replace, report))
         },
     )
+}
+
+/// Reports a file that lists a bootstrap server which is gone, and lacks a voter. After the failure of the other
+/// servers, its node would not find the quorum.
+pub(super) fn outdated_servers(report: &Report) -> Option<Finding> {
+    let servers = &report.bootstrap_servers;
+    let gone = Vec::from_iter(
+        servers
+            .iter()
+            .filter(|it| !it.responds)
+            .map(|it| &it.address),
+    );
+    // Only a kraftd tells its id, so a Java controller may be listed under another name.
+    let is_missing = |voter: &&VoterReport| {
+        voter.claim.is_some()
+            && servers
+                .iter()
+                .all(|it| it.address != voter.address() && it.node != Some(voter.id))
+    };
+    let missing = Vec::from_iter(report.voters.iter().filter(is_missing).map(|it| it.id));
+    let is_whole =
+        report.has_voters_in_log && report.is_committing() && report.usable == report.voters.len();
+    (is_whole && !gone.is_empty() && !missing.is_empty()).then(|| {
+        let file = &report.file;
+        let what = format!(
+            "{file} is outdated: its bootstrap servers lack {}, and no controller responds at {}.",
+            named("voter", &missing),
+            listed(&gone)
+        );
+        let set = Step::new(format!(
+            "Set this line in {file}, and in the files of the other nodes."
+        ))
+        .line(servers_line(report));
+        Finding::new(Code::OutdatedFile, what).first(edit(set, report))
+    })
+}
+
+fn servers_line(report: &Report) -> String {
+    let servers = joined(report.voters.iter().map(VoterReport::address));
+    format!("controller.quorum.bootstrap.servers={servers}")
 }
 
 /// Reports that the voters answer under higher ids than the file has.
@@ -145,7 +184,7 @@ pub(super) fn unregistered(report: &Report) -> Option<Finding> {
 }
 
 /// Returns a change of the file of the report, and the restart of its node.
-fn edit(change: Step, report: &Report) -> [Step; 2] {
+pub(super) fn edit(change: Step, report: &Report) -> [Step; 2] {
     let node = report.file_node_id.as_slice();
     [
         change.on(node),

@@ -64,6 +64,14 @@ impl Finding {
         }
     }
 
+    /// Replaces the steps, because they rest on metadata that may be stale, and need an active controller.
+    pub(super) fn postpone(&mut self) {
+        self.steps = vec![Step::new(
+            "Wait until the quorum has a leader, and ask again. Until then, this finding may be out of date.",
+        )];
+        self.remedy = remedy(self.code, &self.steps);
+    }
+
     /// Adds the way to try first.
     pub(super) fn first(mut self, steps: impl IntoIterator<Item = Step>) -> Finding {
         self.steps.extend(steps);

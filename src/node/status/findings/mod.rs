@@ -1,8 +1,9 @@
 //! Finds the causes of the problems in a report, and says what to do about each.
 //!
 //! A cause is one [`Finding`], however many nodes and partitions suffer from it. The findings come in the order in
-//! which to work on them. Those that only need time come last.
+//! which to work on them. Those that only need time come later, and notices last.
 
+mod broker_disks;
 mod brokers;
 mod code;
 mod commands;
@@ -42,24 +43,29 @@ pub(super) fn findings(report: &Report) -> Vec<Finding> {
         let refused = report.leader.iter();
         let refused =
             refused.flat_map(|it| it.refused_brokers.keys().chain(it.refused_logs.keys()));
+        let first = found.len();
         brokers::add_findings(
             &mut found,
             health,
             &Vec::from_iter(refused.copied()),
             commands,
         );
+        if !report.is_committing() {
+            found[first..].iter_mut().for_each(Finding::postpone);
+        }
     }
     if !report.is_local_only {
         found.extend(files::unregistered(report));
-        found.extend(files::outdated(report));
-        found.extend(voters::never_added(report));
+        found.extend(files::outdated(report).or_else(|| files::outdated_servers(report)));
+        found.extend(voters::never_added(report, commands));
     }
     let waits = [
         Code::VoterCopying,
         Code::VoterBehind,
         Code::ReplicasOutOfSync,
     ];
-    found.sort_by_key(|it| (it.code == Code::LocalNodeSilent, waits.contains(&it.code)));
+    let notices = [Code::LeaderStartedOver, Code::LocalNodeSilent];
+    found.sort_by_key(|it| (notices.contains(&it.code), waits.contains(&it.code)));
     found
 }
 
@@ -79,7 +85,7 @@ fn add_missing_voters(found: &mut Vec<Finding>, report: &Report, commands: &Comm
     found.extend(voters::new_directories(report, commands));
     found.extend(voters::copying(report, commands));
     if found.is_empty() {
-        found.extend(election::no_leader(report));
+        found.extend(election::no_leader(report, commands));
     }
     // These say it themselves.
     let without_majority = [Code::LostMajority, Code::VotersAddedTooEarly];

@@ -1,4 +1,4 @@
-//! The steps that give partitions a leader at the price of messages, and those that bring their messages back.
+//! The steps that bring back the messages of partitions without a leader, and those that give them up.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +7,15 @@ use crate::{
     metadata::{
         health::{Health, Partitions},
         overview::BrokerState,
-        partitions::{election::Wait, offline::OfflinePartitions},
+        partitions::{
+            election::Wait,
+            offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
+        },
     },
     protocol::NodeId,
-    words::{brokers, listed, shell_word},
+    words::{brokers, joined, listed},
 };
 
-/// Up to this many partitions get a command each, even if one command would do for all.
-const MAX_COMMANDS: usize = 3;
 /// Maximum number of partitions that a sentence names.
 const MAX_NAMES: usize = 10;
 
@@ -49,27 +50,64 @@ pub(super) fn is_active(id: NodeId, health: &Health) -> bool {
     brokers.any(|it| it.id == id && it.state == BrokerState::Active)
 }
 
+/// Whether the report may lack some partitions without a leader.
+pub(super) fn is_truncated(health: &Health) -> bool {
+    let groups = &health.offline_partitions;
+    let explained: usize = groups.iter().map(|it| it.partitions.count).sum();
+    explained >= MAX_PARTITIONS || groups.len() >= MAX_REASONS
+}
+
 impl Offline<'_> {
-    pub fn reasons(&self) -> impl Iterator<Item = String> {
-        self.groups.iter().map(|it| it.reason())
+    /// Returns why the partitions have no leader. Those that wait for the same brokers share a sentence.
+    pub fn reasons(&self) -> Vec<String> {
+        let mut merged: Vec<OfflinePartitions> = Vec::new();
+        for group in &self.groups {
+            let awaited = &group.holders.awaited;
+            let is_alike =
+                |it: &&mut OfflinePartitions| !awaited.is_empty() && it.holders.awaited == *awaited;
+            match merged.iter_mut().find(is_alike) {
+                Some(alike) => add(&mut alike.partitions, &group.partitions),
+                None => merged.push((*group).clone()),
+            }
+        }
+        merged.iter().map(OfflinePartitions::reason).collect()
+    }
+
+    pub fn partitions(&self) -> Partitions {
+        self.with_running_copies(|_| true)
+    }
+
+    /// Returns the brokers that can lead some of the partitions as soon as they are back.
+    pub fn awaited(&self) -> Vec<NodeId> {
+        self.brokers(|it| it.holders.awaited.clone())
     }
 
     /// Returns the brokers that have a copy, and do not run.
     pub fn stopped_holders(&self) -> Vec<NodeId> {
-        let all = self.groups.iter().flat_map(|it| holders(it, self.health));
-        let stopped: BTreeSet<NodeId> = all.filter(|id| !is_active(*id, self.health)).collect();
-        stopped.into_iter().collect()
+        let mut ids = self.brokers(|it| holders(it, self.health));
+        ids.retain(|id| !is_active(*id, self.health));
+        ids
     }
 
     /// Returns the brokers that had a copy in a directory that is missing.
     pub fn without_directory(&self) -> Vec<NodeId> {
-        let holders = self.groups.iter().map(|it| &it.holders);
-        let ids = holders.flat_map(|it| {
-            it.without_directory
-                .iter()
-                .chain(&it.others_without_directory)
-        });
-        BTreeSet::from_iter(ids.copied()).into_iter().collect()
+        self.brokers(|it| {
+            [
+                &it.holders.without_directory[..],
+                &it.holders.others_without_directory,
+            ]
+            .concat()
+        })
+    }
+
+    /// Returns the partitions of which no running broker has a copy.
+    pub fn without_copy(&self) -> Partitions {
+        self.with_running_copies(|count| count == 0)
+    }
+
+    /// Whether a running broker has an older copy of some partition.
+    pub fn has_copies(&self) -> bool {
+        self.with_running_copies(|count| count > 0).count > 0
     }
 
     /// Adds the ways to get the messages back from missing directories.
@@ -78,14 +116,11 @@ impl Offline<'_> {
         if ids.is_empty() {
             return finding;
         }
-        let repair = Step::follow("Bring back a disk of a broker", "").on(&ids);
-        let finding = finding.when(
-            &format!(
-                "If you can mount or repair the missing disk of {}",
-                brokers(&ids)
-            ),
-            [repair],
+        let condition = format!(
+            "If you can mount or repair the missing disk of {}",
+            brokers(&ids)
         );
+        let finding = finding.when(&condition, [bring_back(&ids)]);
         // Unless another copy competes, a replacement leads without the old id.
         let choices = self
             .groups
@@ -98,8 +133,8 @@ impl Offline<'_> {
             return finding;
         };
         let (id, node) = (missing.broker, &[missing.broker]);
-        let write = "Write this line into the meta.properties of that directory. Compare the sizes first: the broker creates \
-                     empty folders itself, and if they lead, the other copies are deleted.";
+        let write = "Write this line into the meta.properties of that directory. First make sure that its folders are not \
+                     empty. If empty folders lead, the other brokers delete their copies.";
         finding.when(
             &format!("If another directory of broker {id} has the messages of all partitions of that disk"),
             [
@@ -110,80 +145,70 @@ impl Offline<'_> {
         )
     }
 
-    /// Returns the steps that elect the best copy on a running broker.
+    /// Returns the steps that let the older copies on running brokers lead.
     pub fn elections(&self, commands: &Commands) -> Vec<Step> {
-        let mut steps = Vec::new();
-        let only = self.with_running_copies(|count| count == 1);
-        if only.count > 0 {
-            let action = "Hold an unclean election.";
-            let loss = format!("the newest messages of {only}, if the remaining copy lacks them");
-            steps.extend(
-                self.elect(action, &only, commands)
-                    .map(|it| it.losing(loss)),
-            );
-        }
         let several = self.with_running_copies(|count| count > 1);
-        if several.count > 0 {
-            let choose = Step::follow(
-                "Elect another replica",
-                &format!(" for {several}, because several brokers have an older copy"),
-            );
-            steps.push(
-                choose.losing(
-                    "the newest messages of these partitions, if the largest copy lacks them",
-                ),
-            );
-        }
-        steps
-    }
-
-    /// Returns the partitions of which no running broker has a copy.
-    pub fn without_copy(&self) -> Partitions {
-        self.with_running_copies(|count| count == 0)
-    }
-
-    /// Returns the step that holds an unclean election in these partitions, and in no other.
-    pub fn elect(
-        &self,
-        action: &str,
-        partitions: &Partitions,
-        commands: &Commands,
-    ) -> Option<Step> {
-        const TOOL: &str = "kafka-leader-election.sh";
-        let are_all = partitions.count as u64 == self.health.overview.counts.offline;
-        if are_all && partitions.count > MAX_COMMANDS {
-            return commands.kafka(
-                action,
-                TOOL,
-                ["--election-type unclean --all-topic-partitions".to_owned()],
-            );
-        }
-        let rest = match partitions.count > partitions.names.len() {
-            true => " Then `kraftd status` prints the commands for the other partitions.",
-            false => "",
+        let detail = format!(". Several brokers have an older copy of {several}");
+        let choose = Step::follow("Elect another replica", &detail)
+            .losing("the messages of these partitions that the newest copy lacks");
+        let only = self.with_running_copies(|count| count == 1);
+        let loss = match only.count {
+            0 => "the messages that the older copies lack".to_owned(),
+            _ => format!("the messages of {only} that the older copy lacks"),
         };
-        let names = partitions.names.iter().filter_map(|it| it.rsplit_once('-'));
-        let arguments = names.map(|(topic, id)| {
-            format!(
-                "--election-type unclean --topic={} --partition {id}",
-                shell_word(topic)
-            )
-        });
-        commands.kafka(&format!("{action}{rest}"), TOOL, arguments)
+        let elect = Step::new(
+            "Let the older copies lead. Continue only if this unclean election succeeds.",
+        )
+        .run(self.elect("", commands))
+        .losing(loss);
+        let is_needed = [
+            several.count > 0,
+            only.count > 0 || is_truncated(self.health),
+        ];
+        let steps = [choose, elect].into_iter().zip(is_needed);
+        steps
+            .filter_map(|(step, is_needed)| is_needed.then_some(step))
+            .collect()
+    }
+
+    /// Returns the command that gives up the disks that these partitions wait for.
+    pub fn elect(&self, options: &str, commands: &Commands) -> String {
+        let mut lost = BTreeSet::from_iter(self.stopped_holders());
+        lost.extend(
+            self.brokers(|it| [&it.holders.awaited[..], &it.holders.without_directory].concat()),
+        );
+        let lost = match lost.is_empty() {
+            true => String::new(),
+            false => format!(" --lost {}", joined(lost)),
+        };
+        commands.kraftd(&format!("partition elect{lost}{options} --execute"))
+    }
+
+    fn brokers(&self, of_group: impl Fn(&OfflinePartitions) -> Vec<NodeId>) -> Vec<NodeId> {
+        let ids = BTreeSet::from_iter(self.groups.iter().flat_map(|it| of_group(it)));
+        ids.into_iter().collect()
     }
 
     fn with_running_copies(&self, is_wanted: impl Fn(usize) -> bool) -> Partitions {
         let mut all = Partitions::default();
         for group in &self.groups {
-            let holders = holders(group, self.health).into_iter();
-            if is_wanted(holders.filter(|id| is_active(*id, self.health)).count()) {
-                all.count += group.partitions.count;
-                all.names.extend(group.partitions.names.iter().cloned());
+            let others = group.holders.others.iter();
+            if is_wanted(others.filter(|id| is_active(**id, self.health)).count()) {
+                add(&mut all, &group.partitions);
             }
         }
-        all.names.truncate(MAX_NAMES);
         all
     }
+}
+
+fn add(all: &mut Partitions, more: &Partitions) {
+    all.count += more.count;
+    all.names.extend(more.names.iter().cloned());
+    all.names.truncate(MAX_NAMES);
+}
+
+pub(super) fn bring_back(ids: &[NodeId]) -> Step {
+    Step::follow("Bring back a disk of a broker", "").on(ids)
 }
 
 /// Returns the condition of a way that gives up the disks of these brokers.
@@ -191,7 +216,7 @@ pub(super) fn lost_for_good(ids: &[NodeId]) -> String {
     match ids {
         [id] => format!("Only if the disk of broker {id} is lost for good"),
         _ => format!(
-            "Only if the disks of all of brokers {} are lost for good",
+            "Only if brokers {} have all lost their disks for good",
             listed(ids)
         ),
     }

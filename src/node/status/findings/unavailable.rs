@@ -63,11 +63,11 @@ pub(super) fn findings(report: &Report, commands: &Commands) -> Vec<Finding> {
     // A recovery comes last, because any of these controllers may bring back the majority.
     if let Some(last) = found.pop_if(|_| may_be_lost && !report.is_committing()) {
         let condition = match missing[..] {
-            [id] => format!(
-                "Only if controller {id} cannot come back with its disk, and there is still no leader"
-            ),
+            [id] => {
+                format!("Only if controller {id} has lost its disk, and there is still no leader")
+            }
             _ => format!(
-                "Only if none of {} can come back with its disk",
+                "Only if {} have all lost their disks",
                 named("controller", &missing)
             ),
         };
@@ -198,7 +198,7 @@ fn down(what: String, ids: &[NodeId], report: &Report) -> Finding {
 
 fn unreachable(what: String, ids: &[NodeId], report: &Report, commands: &Commands) -> Finding {
     let check = format!(
-        "Check the host and the network of {}. A host is down, a firewall is dropping packets, or a process is stalled.",
+        "Check the host and the network of {}. A host is down, a firewall is dropping packets, or a process is stalled. Restart a stalled process.",
         named("controller", ids)
     );
     let ask_again = Step::new("Increase --timeout.").run(commands.kraftd("status --timeout 30s"));
@@ -214,10 +214,18 @@ fn if_lost(finding: Finding, part: &str, ids: &[NodeId], report: &Report) -> Fin
         return finding;
     }
     let condition = format!("If {} {part} is lost", plural(ids, "its", "a"));
-    finding.when(
-        &condition,
-        [Step::follow(&format!("Replace a {part}"), "").on(ids)],
-    )
+    finding.when(&condition, [replace(part, "", ids, report)])
+}
+
+/// Returns the step that replaces the `part` of controllers, a disk or a host. `detail` continues its sentence.
+pub(super) fn replace(part: &str, detail: &str, ids: &[NodeId], report: &Report) -> Step {
+    let step = Step::follow(&format!("Replace a {part}"), detail).on(ids);
+    match report.has_nodes_with_both_roles() {
+        true => step.losing(
+            "the messages that only the broker of that node has, if the node has both roles",
+        ),
+        false => step,
+    }
 }
 
 fn correct_address(ids: &[NodeId], report: &Report) -> Step {
@@ -269,5 +277,5 @@ fn other_cluster(what: String, ids: &[NodeId], report: &Report) -> Finding {
         named("controller", ids),
         plural(ids, "was", "were")
     );
-    finding.when(&condition, [Step::follow("Replace a disk", "").on(ids)])
+    finding.when(&condition, [replace("disk", "", ids, report)])
 }

@@ -1,6 +1,6 @@
 //! Findings about running controllers that do not count as voters yet, or that are behind.
 
-use super::{Code, Commands, Finding, Step, commands::status_on, named};
+use super::{Code, Commands, Finding, Step, named};
 use crate::{
     log::adopted,
     protocol::NodeId,
@@ -46,8 +46,8 @@ pub(super) fn new_directories(report: &Report, commands: &Commands) -> Vec<Findi
 fn replace_voter(id: NodeId, report: &Report, commands: &Commands) -> Vec<Step> {
     let mut keys = report.leader.iter().flat_map(|it| &it.voters);
     let old = keys.find_map(|(voter, directory)| directory.as_ref().filter(|_| *voter == id));
-    match old.filter(|_| report.node.is_some() && report.node_id == Some(id)) {
-        None => vec![status_on(&[id], PRINTS_THE_COMMANDS)],
+    match old.filter(|_| report.runs_here(id)) {
+        None => vec![commands.status_on(&[id], PRINTS_THE_COMMANDS)],
         // An adopted node replaces its voter by itself.
         Some(_) if adopted::is_controller_dir(&report.dir, id) => vec![commands.wait_for_voters()],
         Some(old) => {
@@ -79,15 +79,27 @@ fn change_voters(action: &str, arguments: &str, report: &Report) -> Step {
         false => "",
     };
     let leader = report.leading_voter().map(VoterReport::address);
+    // The file of an adopted node has the id of its broker.
+    let file = match report
+        .node_id
+        .is_some_and(|id| adopted::is_controller_dir(&report.dir, id))
+    {
+        true => report
+            .dir
+            .join("controller.properties")
+            .display()
+            .to_string(),
+        false => report.file.clone(),
+    };
     Step::new(format!("{action}{login}")).run(format!(
         "kafka-metadata-quorum.sh --command-config {} --bootstrap-controller {} {arguments}",
-        shell_word(&report.file),
+        shell_word(file),
         shell_word(leader.unwrap_or_default())
     ))
 }
 
 /// Reports running controllers that do not vote, if the quorum would survive no failure without them.
-pub(super) fn never_added(report: &Report) -> Option<Finding> {
+pub(super) fn never_added(report: &Report, commands: &Commands) -> Option<Finding> {
     let health = report.metadata.as_ref()?;
     report.leading_voter()?;
     let mut ids =
@@ -100,12 +112,12 @@ pub(super) fn never_added(report: &Report) -> Option<Finding> {
     let subject = match ids[..] {
         _ if !report.has_voters_in_log || report.voters.len() > report.majority => return None,
         [] => return None,
-        [id] => format!("Controller {id} runs, but is no voter"),
-        _ => format!("Controllers {} run, but are no voters", listed(&ids)),
+        [id] => format!("Controller {id} runs, but is not a voter"),
+        _ => format!("Controllers {} run, but are not voters", listed(&ids)),
     };
-    let step = |id: &NodeId| match report.node.as_ref().is_some_and(|it| it.node_id == *id) {
+    let step = |id: &NodeId| match report.runs_here(*id) {
         true => add_controller(report),
-        false => status_on(&[*id], PRINTS_THE_COMMANDS),
+        false => commands.status_on(&[*id], PRINTS_THE_COMMANDS),
     };
     let what = format!("{subject}. If one voter fails, the quorum cannot commit changes.");
     Some(Finding::new(Code::NotAVoter, what).first(ids.iter().map(step)))
@@ -196,7 +208,7 @@ pub(super) fn behind(report: &Report, commands: &Commands) -> Vec<Finding> {
             true => Step::new(
                 "Check its log, its disk, and the network to the leader in both directions.",
             ),
-            false => status_on(
+            false => commands.status_on(
                 &[voter.id],
                 "It shows whether that controller waits for its disk, or cannot reach the leader.",
             ),
