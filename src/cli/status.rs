@@ -40,7 +40,8 @@ pub struct Arguments {
     /// Print one JSON object instead of text.
     #[arg(long)]
     json: bool,
-    /// Wait until every voter runs and has caught up, and so does the broker of each node with both roles. Use it between the steps of a rolling restart.
+    /// Wait until every voter runs and has caught up, and so has the broker of each node with both roles. Use it
+    /// between the steps of a rolling restart.
     #[arg(long)]
     wait: bool,
     /// How long to wait for voters that do not respond: 2s by default. With --wait: when to give up, and exit with 1. A

@@ -8,6 +8,7 @@ mod cli {
     mod combined;
     pub mod config_commands;
     mod dump;
+    mod elect;
     pub mod home;
     mod inspect;
     mod install_scripts;

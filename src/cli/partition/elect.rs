@@ -9,10 +9,15 @@ use kraftd::{
     console::say,
     failure::{Outcome, fail},
     inspect::Start,
-    metadata::{State, partitions::offline::Holders, topics::TopicIdPartition},
+    metadata::{
+        State,
+        moves::wishes::Mode,
+        partitions::{Partition, offline::Holders},
+        topics::TopicIdPartition,
+    },
     protocol::NodeId,
     status::text::columns,
-    words::{brokers, counted, listed},
+    words::{brokers, counted},
 };
 
 use crate::cli::{broker_ids, target};
@@ -40,7 +45,8 @@ pub struct Arguments {
 
 /// What the command does with a partition that waits for the lost disks.
 enum Choice {
-    Elect(NodeId),
+    /// With the order of the replicas that makes this broker win, if it is not the present one.
+    Elect(NodeId, Option<Vec<NodeId>>),
     NoCopy,
     /// It has a copy, but the operator must act first.
     Refuse(String),
@@ -57,8 +63,19 @@ pub fn run(arguments: &Arguments) -> Outcome {
     for key in state.topics.without_leader() {
         let result = match choose(&state, key, arguments) {
             None => continue,
-            Some(Choice::Elect(id)) => {
-                elections.extend(election(&state, key, id).map(|it| (key, it)));
+            Some(Choice::Elect(id, new_order)) => {
+                let topic = state
+                    .topics
+                    .name(key.topic_id)
+                    .map_or_else(String::new, ToString::to_string);
+                elections.push((
+                    (key, id),
+                    Election {
+                        topic,
+                        partition: key.partition_id,
+                        new_order,
+                    },
+                ));
                 id.to_string()
             }
             Some(Choice::NoCopy) => "none: no running broker has a copy".to_owned(),
@@ -80,21 +97,27 @@ pub fn run(arguments: &Arguments) -> Outcome {
         );
         return Ok(());
     }
-    let (keys, elections): (Vec<TopicIdPartition>, Vec<Election>) = elections.into_iter().unzip();
+    let (chosen, elections): (Vec<(TopicIdPartition, NodeId)>, Vec<Election>) =
+        elections.into_iter().unzip();
     elections::hold(&mut replica.leader, &elections)?;
     cluster.refresh(&mut replica, &|| false)?;
-    let failed = keys
+    let topics = &replica.state().topics;
+    let failed = chosen
         .iter()
-        .filter(|key| replica.state().holders(**key).is_some())
+        .filter(|(key, id)| {
+            topics
+                .partition(*key)
+                .is_some_and(|it| it.leader != Some(*id))
+        })
         .count();
     say!(
         "{} got a leader.",
-        counted(keys.len() - failed, "partition")
+        counted(chosen.len() - failed, "partition")
     );
     match refused + failed {
         0 => Ok(()),
         left => fail!(
-            "{} with a copy got no leader. Start no broker with an empty disk yet. `kraftd status` says what to do.",
+            "{} with a copy did not get the chosen leader. Start no broker with an empty disk yet. `kraftd status` says what to do.",
             counted(left, "partition")
         ),
     }
@@ -121,60 +144,71 @@ fn choose(state: &State, key: TopicIdPartition, arguments: &Arguments) -> Option
     );
     let is_named = (topics.is_empty() || topics.iter().any(|it| **it == **topic))
         && partition.is_none_or(|it| it == key.partition_id);
-    if !is_named
-        || needed.is_empty() != lost.is_empty()
-        || !needed.iter().all(|id| lost.contains(id))
-    {
+    let waits_for_lost =
+        needed.iter().any(|id| lost.contains(id)) || needed.is_empty() && lost.is_empty();
+    if !is_named || !waits_for_lost {
         return None;
     }
     let runs = |id: &&NodeId| state.brokers.is_active(**id);
-    let down = others
+    let stopped = others
         .iter()
-        .find(|id| !runs(id) && !lost.contains(id) && state.brokers.get(**id).is_some());
-    if let Some(id) = down {
+        .filter(|id| !runs(id) && state.brokers.get(**id).is_some());
+    if let Some(id) = needed.iter().chain(stopped).find(|id| !lost.contains(id)) {
         return Some(Choice::Refuse(format!(
-            "broker {id} has a copy, so start it first"
+            "broker {id} has a copy. Bring it back, or add it to --lost"
         )));
     }
     others.retain(|id| runs(&id));
     Some(match (&others[..], *leader, awaited.iter().find(runs)) {
         // A replacement of the lost directory is all that is left.
-        ([], Some(id), _) if without_directory.contains(&id) => Choice::Elect(id),
+        ([], Some(id), _) if without_directory.contains(&id) => Choice::Elect(id, None),
         ([], ..) => Choice::NoCopy,
         (_, _, Some(id)) => Choice::Refuse(format!(
-            "the election would choose the lost copy, so stop broker {id} first"
+            "the election would choose the lost copy. Stop broker {id} first"
         )),
-        (_, Some(id), _) if !others.contains(&id) => return None,
-        ([only], ..) => Choice::Elect(*only),
-        (_, Some(_), _) if state.topics.partition(key)?.is_reassigning() => {
-            Choice::Refuse(format!(
-                "cancel its reassignment, to choose among {}",
-                listed(&others)
-            ))
+        (_, Some(id), _) if !others.contains(&id) => {
+            Choice::Refuse(format!("broker {id} has no copy, or does not run"))
         }
-        (_, Some(id), _) => Choice::Elect(id),
+        ([only], ..) => Choice::Elect(*only, None),
+        (_, Some(id), _) => among_several(state, &state.topics.partition(key)?, &others, id),
         (_, None, _) => Choice::Refuse(format!(
-            "{} have copies, so choose one with --leader",
+            "{} have copies. Choose one with --leader",
             brokers(&others)
         )),
     })
 }
 
-/// An unclean election takes the first of several equal replicas.
-fn election(state: &State, key: TopicIdPartition, leader: NodeId) -> Option<Election> {
-    let (replicas, others) = (
-        state.topics.partition(key)?.replicas,
-        state.holders(key)?.others,
+/// An unclean election takes the first of several equal replicas. If `leader` might not win, the others must stop.
+fn among_several(
+    state: &State,
+    partition: &Partition,
+    running: &[NodeId],
+    leader: NodeId,
+) -> Choice {
+    if state.wishes.mode(leader) == Some(Mode::Maintenance) {
+        return Choice::Refuse(format!(
+            "broker {leader} is in maintenance. Resume it first"
+        ));
+    }
+    let (replicas, rivals) = (
+        partition.replicas,
+        Vec::from_iter(running.iter().filter(|id| **id != leader)),
     );
-    let first = replicas
-        .iter()
-        .find(|id| others.contains(id) && state.brokers.is_active(**id));
+    let is_first = replicas.iter().find(|id| running.contains(id)) == Some(&leader);
+    let can_reorder = replicas.iter().all(|id| state.brokers.get(*id).is_some());
+    let are_equal = !partition.is_reassigning()
+        && !rivals
+            .iter()
+            .any(|id| partition.last_leader() == Some(**id));
+    if !are_equal || !is_first && !can_reorder {
+        return Choice::Refuse(format!(
+            "another copy might win. Stop {} for the election, and add it to --lost",
+            brokers(rivals)
+        ));
+    }
     let rest = replicas.iter().copied().filter(|id| *id != leader);
-    Some(Election {
-        topic: state.topics.name(key.topic_id)?.to_string(),
-        partition: key.partition_id,
-        new_order: first
-            .filter(|id| **id != leader)
-            .map(|_| iter::once(leader).chain(rest).collect()),
-    })
+    Choice::Elect(
+        leader,
+        (!is_first).then(|| iter::once(leader).chain(rest).collect()),
+    )
 }

@@ -148,7 +148,7 @@ fn add_others(file: &Path, situation: &Situation, id_offset: Option<i32>) -> Str
     };
     format!(
         "1. Start node {}. It is now the only voter. `kraftd status {}` shows when it is the leader. All nodes, brokers \
-         included, must have its address in controller.quorum.bootstrap.servers.\n\
+         included, must have its address in controller.quorum.bootstrap.servers. Restart those that were started without it.\n\
          2. Add the other controllers one at a time. {others}\n",
         situation.node_id(),
         shell_word(file.display()),

@@ -7,6 +7,7 @@ use testing::{
     cluster::{Kind, Settings},
     kafka::RELEASE,
     process::{free_port, wait_for},
+    requests,
 };
 
 use super::stage::{Quorum, Stage, TIMEOUT};
@@ -58,6 +59,18 @@ impl Stage {
     fn write_without(&mut self, ids: &[i32], topic: &str) {
         self.stop(ids);
         self.client(&format!("produce {topic} 50"));
+    }
+
+    /// Restarts a broker with a wrong port. The operator corrects it at a step with these words.
+    fn advertise_wrongly(&mut self, id: i32, words: &'static str) {
+        let advertised = |address| format!("advertised.listeners=PLAINTEXT://{address}");
+        let lines = (
+            advertised(self.node(id).endpoint()),
+            advertised(format!("127.0.0.1:{}", free_port())),
+        );
+        self.stop(&[id]);
+        self.node(id).add_property(&lines.0);
+        self.mistype(id, lines, words);
     }
 
     /// Accepts that a topic starts over.
@@ -142,20 +155,39 @@ pub fn a_disk_is_lost_at_an_old_metadata_version() -> Stage {
     many_older_copies(&Stage::settings(Quorum::Static, 1, 2).at_version("3.6-IV2"))
 }
 
-/// A broker of Kafka 3.9 reports its new directory after it was unfenced. A later one would lead at once.
+/// Java's controller leaves the partitions without a leader if the new disk is reported after the unfencing, and
+/// otherwise elects the empty replicas at once. That is a race, so the story plays this one life of broker 101 itself.
 pub fn an_empty_broker_runs_under_java() -> Stage {
-    let mut settings = Stage::settings(Quorum::Static, 1, 2).at_version("3.9-IV0");
-    (settings.voters, settings.brokers) = (vec![Kind::Java("3.9.2")], vec!["3.9.2"; 2]);
+    let mut settings = Stage::settings(Quorum::Static, 1, 2)
+        .at_version("3.9-IV0")
+        .with("broker.session.timeout.ms=3600000");
+    settings.voters = vec![Kind::Java("3.9.2")];
     let mut stage = many_older_copies(&settings);
-    stage.format_again(101, "--release-version 3.9");
-    stage.start(&[101]);
-    wait_for("the new directory", TIMEOUT, || {
-        let said = stage.run(1, "kraftd status FILE");
-        (said.contains("The messages of 26 partitions were on broker 101"))
-            .then_some(())
-            .ok_or(said)
+    let broker = (101, stage.cluster.fake_broker(101));
+    let disk = requests::registration(&stage.cluster.cluster_id, 101, 1).log_dirs[0];
+    for (_, key, _) in stage.cluster.metadata().topics.by_name() {
+        let report = requests::assign_dirs(broker, disk, key.topic_id, key.partition_id);
+        stage.cluster.ask_leader(0, &report, |_| true);
+    }
+    stage.knows(Code::BrokerDiskMissing, "lost for good");
+    stage.at_step("Stop broker 101", move |stage| {
+        let heartbeat = requests::heartbeat(broker, i64::MAX, true, false);
+        stage.cluster.ask_leader(1, &heartbeat.into(), |_| true);
     });
-    stage.facts = vec![(Code::BrokerDiskMissing, "lost for good")];
+    stage
+}
+
+pub fn an_empty_broker_runs_under_java_while_the_other_is_stopped() -> Stage {
+    let mut stage = an_empty_broker_runs_under_java();
+    stage.stop(&[102]);
+    stage
+}
+
+pub fn a_broker_advertises_the_wrong_address() -> Stage {
+    let mut stage = Stage::brokers(3);
+    stage.fill("orders", "101");
+    stage.advertise_wrongly(101, "Correct advertised.listeners of broker 101");
+    stage.knows(Code::BrokerUnreachable, "Unless a broker has just started");
     stage
 }
 
@@ -196,14 +228,7 @@ pub fn a_leader_advertises_the_wrong_address() -> Stage {
     stage.fill("orders", "101:102");
     stage.stop(&[102]);
     stage.produce("orders");
-    let advertised = |address| format!("advertised.listeners=PLAINTEXT://{address}");
-    let lines = (
-        advertised(stage.node(101).endpoint()),
-        advertised(format!("127.0.0.1:{}", free_port())),
-    );
-    stage.stop(&[101]);
-    stage.node(101).add_property(&lines.0);
-    stage.mistype(101, lines, "advertised.listeners: broker 101 at");
+    stage.advertise_wrongly(101, "advertised.listeners: broker 101 at");
     stage.start(&[102]);
     stage.knows(Code::ReplicasOutOfSync, "do not catch up");
     stage
@@ -222,7 +247,7 @@ pub fn two_brokers_have_older_copies() -> Stage {
         let said = stage
             .shell
             .run(1, "kraftd partition elect --lost 101 --execute");
-        let has_refused = !said.has_succeeded && said.stdout.contains("choose one with --leader");
+        let has_refused = !said.has_succeeded && said.stdout.contains("Choose one with --leader");
         has_refused.then_some(()).ok_or(said.stdout)
     });
     stage

@@ -85,13 +85,15 @@ stories! {
         brokers::a_broker_has_another_cluster_id,
         brokers::a_reassignment_waits_for_a_lost_broker,
         brokers::the_last_broker_in_sync_was_unregistered];
+    BrokerUnreachable: brokers::a_broker_advertises_the_wrong_address;
     BrokerRefused: brokers::a_broker_is_too_old;
     BrokerDiskMissing:
         brokers::a_failed_disk_can_be_repaired
         [brokers::a_disk_with_followers_is_lost,
         brokers::a_disk_with_the_newest_messages_is_lost,
         brokers::a_disk_has_another_id,
-        brokers::an_empty_broker_runs_under_java];
+        brokers::an_empty_broker_runs_under_java,
+        brokers::an_empty_broker_runs_under_java_while_the_other_is_stopped];
     LeaderStartedOver: brokers::a_volume_was_not_mounted;
     ReplicasOutOfSync: brokers::a_leader_advertises_the_wrong_address [brokers::a_throttle_was_left_behind];
     MovesBlocked: moves::a_target_is_in_maintenance [moves::a_plan_is_given_up, moves::another_tool_reassigns];

@@ -112,6 +112,10 @@ impl Stage {
 
     /// Returns the findings. If there are none, it also asks on `first_host`, and on each running controller.
     fn open_findings(&mut self, first_host: i32) -> Option<Vec<Finding>> {
+        // The node on another host may have stopped just before the operator was sent there.
+        if self.findings(&self.view).is_err() {
+            self.view = self.view_of(first_host);
+        }
         let hosts = [vec![first_host], self.running_among(self.controller_ids())].concat();
         let views = Vec::from_iter(
             [self.view.clone()]

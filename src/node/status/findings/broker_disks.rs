@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     Code, Commands, Finding, Step,
-    offline::{Offline, bring_back, lost_for_good},
+    offline::{Offline, bring_back, is_active, is_truncated, lost_for_good},
     plural,
 };
 use crate::{
@@ -55,9 +55,10 @@ pub(super) fn missing(offline: &Offline, commands: &Commands) -> Option<Finding>
         return Some(finding);
     }
     let lost = offline.without_directory();
-    let finding = offline
-        .add_rescues(finding)
-        .when(&lost_for_good(&lost), give_up(offline, &lost, commands));
+    let finding = offline.add_rescues(finding).when(
+        &lost_for_good(&offline.lost()),
+        give_up(offline, &lost, commands),
+    );
     if offline.has_copies() || commands.has_java_leader {
         return Some(finding);
     }
@@ -86,20 +87,42 @@ pub(super) fn give_up(offline: &Offline, lost: &[NodeId], commands: &Commands) -
 /// Reports running brokers that do not lead the partitions that wait for them. Java's controller leaves them so when
 /// they report a new directory.
 pub(super) fn emptied(offline: &Offline, commands: &Commands) -> Option<Finding> {
-    let (ids, partitions) = (offline.awaited(), offline.partitions());
+    let (mut ids, partitions) = (offline.awaited(), offline.partitions());
+    ids.retain(|id| is_active(*id, offline.health));
     let (subject, it) = (brokers(&ids), plural(&ids, "it", "them"));
     let what = format!(
         "The messages of {} were on {subject}, which probably came back with an empty disk: {partitions}.\n\
-         Do not restart {it} yet. Java's controller would elect the empty replicas, and the other brokers would delete their \
-         copies.",
+         Do not restart {it} yet. Java's controller would elect the empty replicas, and any other copies would be \
+         deleted.",
         counted(partitions.count, "partition")
     );
-    let mut start = Step::new(format!("Start {subject}.")).on(&ids);
-    let without_copy = offline.without_copy();
-    start.loses = (without_copy.count > 0).then(|| format!("all messages of {without_copy}"));
     let restart = Step::new(format!("Restart {subject}.")).on(&ids);
     let stop = Step::new(format!("Stop {subject}.")).on(&ids);
-    let steps = [vec![stop], offline.elections(commands), vec![start]].concat();
+    let others = offline.stopped_holders();
+    let start = (!others.is_empty()).then(|| {
+        Step::new(format!(
+            "Start {}, for the older copies there.",
+            brokers(&others)
+        ))
+        .on(&others)
+    });
+    let ask = Step::new(format!(
+        "Run kraftd status again, and take its steps for a lost disk. Do not start {subject} before they say so."
+    ));
+    let steps = match others.is_empty() && !offline.has_copies() && !is_truncated(offline.health) {
+        true => vec![Some(
+            restart
+                .clone()
+                .losing(format!("all messages of {partitions}")),
+        )],
+        false => vec![
+            start,
+            Some(stop),
+            offline.choice(),
+            Some(offline.election(commands)),
+            Some(ask),
+        ],
+    };
     (!ids.is_empty()).then(|| {
         Finding::new(Code::BrokerDiskMissing, what)
             .when(
@@ -107,7 +130,7 @@ pub(super) fn emptied(offline: &Offline, commands: &Commands) -> Option<Finding>
                 [bring_back(&ids)],
             )
             .when("If you have copied all messages to the new disk", [restart])
-            .when(&lost_for_good(&ids), steps)
+            .when(&lost_for_good(&ids), steps.into_iter().flatten())
     })
 }
 

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     metadata::{
+        brokers::detection::{Detection, Detections},
         health::Health,
         moves::progress::Hindrance,
         overview::{BrokerView, Condition, PartitionView, Totals},
@@ -38,8 +39,8 @@ pub(super) fn add_findings(
     if let Some(refusal) = found.iter_mut().find(|it| refusals.contains(&it.code)) {
         refusal.add_effects(of_refused.reasons());
     }
+    let emptied = take(&|it| it.holders.awaited.iter().any(|id| is_active(*id, health)));
     let waiting = take(&|it| holders(it, health).iter().any(|id| !is_active(*id, health)));
-    let emptied = take(&|it| !it.holders.awaited.is_empty());
     let on_missing_disks = take(&|it| !it.holders.without_directory.is_empty());
     let incomplete = take(&|_| true);
 
@@ -101,6 +102,33 @@ pub(super) fn refused(id: NodeId, reason: &str) -> Finding {
     Finding::new(Code::BrokerRefused, what).first([Step::new(restart).on(&[id])])
 }
 
+/// Reports the few running brokers that the active controller cannot reach. If it reaches no majority of them, a
+/// firewall in front of the controllers is more likely, and that harms no client.
+pub(super) fn unreachable(detections: &Detections, health: &Health) -> Option<Finding> {
+    let is_cut_off = |it: &&BrokerView| detections.get(&it.id) == Some(&Detection::Unreachable);
+    let found = Vec::from_iter(health.overview.brokers.iter().filter(is_cut_off));
+    let ids = Vec::from_iter(found.iter().map(|it| it.id));
+    (!ids.is_empty() && 2 * ids.len() < detections.len()).then(|| {
+        let what = format!(
+            "The active controller reaches the other brokers, but not {}. Clients and followers may be cut off, too.",
+            listed(found.into_iter().map(with_address))
+        );
+        let correct = format!(
+            "Correct advertised.listeners of {}, or the DNS or the firewall. Restart each broker whose file you have changed.",
+            brokers(&ids)
+        );
+        Finding::new(Code::BrokerUnreachable, what).when("Unless a broker has just started", [Step::new(correct).on(&ids)])
+    })
+}
+
+fn with_address(broker: &BrokerView) -> String {
+    format!(
+        "broker {} at {}",
+        broker.id,
+        escaped(broker.address.as_deref().unwrap_or_default())
+    )
+}
+
 /// `waiting` are the partitions without a leader that have a copy on these brokers.
 fn brokers_down(down: &[NodeId], waiting: &Offline, commands: &Commands) -> Finding {
     let (fenced, gone): (Vec<NodeId>, Vec<NodeId>) = down
@@ -154,9 +182,10 @@ fn brokers_down(down: &[NodeId], waiting: &Offline, commands: &Commands) -> Find
             );
     }
     let lost = waiting.stopped_holders();
-    waiting
-        .add_rescues(finding)
-        .when(&lost_for_good(&lost), give_up(waiting, &lost, commands))
+    waiting.add_rescues(finding).when(
+        &lost_for_good(&waiting.lost()),
+        give_up(waiting, &lost, commands),
+    )
 }
 
 /// Whether another tool has begun a reassignment to one of these brokers.
@@ -229,16 +258,9 @@ fn out_of_sync(shortages: &[String], health: &Health, commands: &Commands) -> Op
         .brokers
         .iter()
         .filter(|it| leaders.contains(&it.id));
-    let address = |it: &BrokerView| {
-        format!(
-            "broker {} at {}",
-            it.id,
-            escaped(it.address.as_deref().unwrap_or_default())
-        )
-    };
     let reach = format!(
         "Check that the followers can reach their leaders, at the addresses in advertised.listeners: {}.",
-        listed(leaders.map(address))
+        listed(leaders.map(with_address))
     );
     let look = format!(
         "Check the log of {}, and the replication throttles. This command lists the partitions.",

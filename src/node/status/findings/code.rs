@@ -51,6 +51,7 @@ codes! {
     OldVoterIds "old-voter-ids",
     UnregisteredNode "unregistered-node",
     BrokersDown "brokers-down",
+    BrokerUnreachable "broker-unreachable",
     BrokerRefused "broker-refused",
     BrokerDiskMissing "broker-disk-missing",
     LeaderStartedOver "leader-started-over",

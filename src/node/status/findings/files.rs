@@ -100,7 +100,10 @@ pub(super) fn outdated_servers(report: &Report) -> Option<Finding> {
             "Set this line in {file}, and in the files of the other nodes."
         ))
         .line(servers_line(report));
-        Finding::new(Code::OutdatedFile, what).first(edit(set, report))
+        let restart =
+            Step::new("Restart those nodes, one at a time. Until then, they use the old list.");
+        let node = report.file_node_id.as_slice();
+        Finding::new(Code::OutdatedFile, what).first([set.on(node), restart.on(node)])
     })
 }
 

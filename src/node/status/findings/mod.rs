@@ -37,23 +37,7 @@ pub(super) fn findings(report: &Report) -> Vec<Finding> {
     add_missing_voters(&mut found, report, commands);
     found.extend(voters::behind(report, commands));
     found.extend(local_node::silent(report));
-    let refused = report.leader.iter().flat_map(|it| &it.refused_brokers);
-    found.extend(refused.map(|(id, reason)| brokers::refused(*id, reason)));
-    if let Some(health) = &report.metadata {
-        let refused = report.leader.iter();
-        let refused =
-            refused.flat_map(|it| it.refused_brokers.keys().chain(it.refused_logs.keys()));
-        let first = found.len();
-        brokers::add_findings(
-            &mut found,
-            health,
-            &Vec::from_iter(refused.copied()),
-            commands,
-        );
-        if !report.is_committing() {
-            found[first..].iter_mut().for_each(Finding::postpone);
-        }
-    }
+    add_brokers(&mut found, report, commands);
     if !report.is_local_only {
         found.extend(files::unregistered(report));
         found.extend(files::outdated(report).or_else(|| files::outdated_servers(report)));
@@ -94,6 +78,28 @@ fn add_missing_voters(found: &mut Vec<Finding>, report: &Report, commands: &Comm
         .filter(|it| !without_majority.contains(&it.code))
     {
         first.add_effects(election::effects(report));
+    }
+}
+
+fn add_brokers(found: &mut Vec<Finding>, report: &Report, commands: &Commands) {
+    let too_old = report.leader.iter().flat_map(|it| &it.refused_brokers);
+    found.extend(too_old.map(|(id, reason)| brokers::refused(*id, reason)));
+    let Some(health) = &report.metadata else {
+        return;
+    };
+    let (first, mut refused) = (found.len(), Vec::new());
+    if let Some(leader) = &report.leader {
+        refused.extend(
+            leader
+                .refused_brokers
+                .keys()
+                .chain(leader.refused_logs.keys()),
+        );
+        found.extend(brokers::unreachable(&leader.crash_detection, health));
+    }
+    brokers::add_findings(found, health, &refused, commands);
+    if !report.is_committing() {
+        found[first..].iter_mut().for_each(Finding::postpone);
     }
 }
 

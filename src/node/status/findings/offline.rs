@@ -147,39 +147,52 @@ impl Offline<'_> {
 
     /// Returns the steps that let the older copies on running brokers lead.
     pub fn elections(&self, commands: &Commands) -> Vec<Step> {
+        let is_needed =
+            self.with_running_copies(|count| count == 1).count > 0 || is_truncated(self.health);
+        self.choice()
+            .into_iter()
+            .chain(is_needed.then(|| self.election(commands)))
+            .collect()
+    }
+
+    /// Returns the step for the partitions with several older copies, if there are any.
+    pub fn choice(&self) -> Option<Step> {
         let several = self.with_running_copies(|count| count > 1);
-        let detail = format!(". Several brokers have an older copy of {several}");
-        let choose = Step::follow("Elect another replica", &detail)
-            .losing("the messages of these partitions that the newest copy lacks");
+        let detail = format!(
+            ", with {} for LOST. Several brokers have an older copy of {several}",
+            joined(self.lost())
+        );
+        let choose = Step::follow("Elect another replica", &detail);
+        (several.count > 0)
+            .then(|| choose.losing("the messages of these partitions that the newest copy lacks"))
+    }
+
+    /// Returns the step for the partitions with one older copy.
+    pub fn election(&self, commands: &Commands) -> Step {
         let only = self.with_running_copies(|count| count == 1);
         let loss = match only.count {
             0 => "the messages that the older copies lack".to_owned(),
             _ => format!("the messages of {only} that the older copy lacks"),
         };
-        let elect = Step::new(
-            "Let the older copies lead. Continue only if this unclean election succeeds.",
-        )
-        .run(self.elect("", commands))
-        .losing(loss);
-        let is_needed = [
-            several.count > 0,
-            only.count > 0 || is_truncated(self.health),
-        ];
-        let steps = [choose, elect].into_iter().zip(is_needed);
-        steps
-            .filter_map(|(step, is_needed)| is_needed.then_some(step))
-            .collect()
+        Step::new("Let the older copies lead. Continue only if this unclean election succeeds.")
+            .run(self.elect("", commands))
+            .losing(loss)
     }
 
-    /// Returns the command that gives up the disks that these partitions wait for.
-    pub fn elect(&self, options: &str, commands: &Commands) -> String {
+    /// Returns the brokers whose disks must be given up before older copies can lead.
+    pub fn lost(&self) -> Vec<NodeId> {
         let mut lost = BTreeSet::from_iter(self.stopped_holders());
         lost.extend(
             self.brokers(|it| [&it.holders.awaited[..], &it.holders.without_directory].concat()),
         );
-        let lost = match lost.is_empty() {
-            true => String::new(),
-            false => format!(" --lost {}", joined(lost)),
+        lost.into_iter().collect()
+    }
+
+    /// Returns the command that gives up those disks.
+    pub fn elect(&self, options: &str, commands: &Commands) -> String {
+        let lost = match &self.lost()[..] {
+            [] => String::new(),
+            ids => format!(" --lost {}", joined(ids)),
         };
         commands.kraftd(&format!("partition elect{lost}{options} --execute"))
     }
