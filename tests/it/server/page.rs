@@ -115,7 +115,7 @@ fn the_page_shows_brokers_partitions_and_moves() {
     assert!(
         browser
             .text("#findings")
-            .contains("kraftd broker drain ID --bootstrap-server")
+            .contains("This loses all messages of scratch-0")
     );
     // The long name of a topic does not squeeze the other columns.
     let tallest = "return Math.max(...[...document.querySelectorAll('#partitions .state')].map((it) => it.offsetHeight))";
