@@ -68,7 +68,8 @@ fn assert_status_explains_missing_leader(cluster: &Cluster) {
         "no leader; 1 of 3 voters available, 2 needed",
         "Node 1 does not vote, because it may have lost records that it acknowledged: ",
         "To vote again, it must hear from voter 2, and then catch up with a leader of epoch ",
-        "Start voter 2, which may have the only copy of acknowledged records.",
+        "Start controller 2. ",
+        "Format nothing: a stopped controller may have the only copy of acknowledged records.",
         &format!(
             "Controller 2 (127.0.0.1:{}) is unavailable: connection refused",
             away.port
