@@ -59,6 +59,7 @@ java() {
     cargo test --locked --test java -- --ignored --skip with_the_tarball --skip two_faults
     KRAFTD_SEEDS=$seed..$((seed + 3)) cargo test --locked --test java random_commands
     KRAFTD_SEEDS=$seed..$((seed + 4)) cargo test --locked --test java lives::
+    KRAFTD_SEEDS=$seed..$((seed + 4)) cargo test --locked --test java a_runbook_ends -- --ignored
     KRAFTD_SEEDS=$seed..$((seed + 20)) cargo test --locked --test java two_faults -- --ignored
     KRAFTD_SEEDS=244 cargo test --locked --test it follows_an_interrupted
 }
@@ -76,6 +77,7 @@ shop() {
 }
 
 twins() {
+    cargo test --locked --test faults never_worse_than_java -- --ignored
     # shellcheck disable=SC2046 # a list of seeds
     scripts/twins.sh $(seq "$seed" $((seed + 4)))
     # shellcheck disable=SC2046 # a list of seeds

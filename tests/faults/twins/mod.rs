@@ -47,6 +47,7 @@ struct Outcome {
 }
 
 #[test]
+#[ignore = "scripts/test-long.sh runs it"]
 fn kraftd_is_never_worse_than_java() {
     let seeds = env::var("KRAFTD_TWINS").unwrap_or(USUAL_SEEDS.to_owned());
     let (theme, seeds) = match seeds.strip_prefix("--brokers") {

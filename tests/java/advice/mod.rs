@@ -44,12 +44,12 @@ macro_rules! stories {
 stories! {
     ControllersDown:
         controllers::a_controller_is_stopped,
-        controllers::all_dynamic_voters_are_stopped,
+        controllers::a_dynamic_voter_has_lost_its_disk
+        [controllers::all_dynamic_voters_are_stopped,
         controllers::a_file_has_the_wrong_port,
         controllers::a_static_voter_has_lost_its_disk,
-        controllers::a_dynamic_voter_has_lost_its_disk,
-        controllers::two_dynamic_voters_have_lost_their_disks;
-    ControllersUnreachable: controllers::a_controller_hangs, controllers::a_static_host_is_lost, controllers::a_dynamic_host_is_lost;
+        controllers::two_dynamic_voters_have_lost_their_disks];
+    ControllersUnreachable: controllers::a_controller_hangs [controllers::a_static_host_is_lost, controllers::a_dynamic_host_is_lost];
     UnresolvedName: controllers::a_file_has_the_wrong_name;
     WrongAddress: controllers::a_file_swaps_two_addresses;
     SecurityMismatch: controllers::a_controller_has_another_password;
@@ -57,8 +57,8 @@ stories! {
     SlowDisk: controllers::the_local_disk_stalls;
     LocalNodeSilent: controllers::the_file_is_on_another_host;
     NoLeader: controllers::the_voters_do_not_reach_each_other;
-    NoVoters: controllers::a_file_has_lost_its_voters, controllers::no_controller_was_formatted_as_a_voter
-        [controllers::a_new_controller_has_the_wrong_servers];
+    NoVoters: controllers::a_file_has_lost_its_voters
+        [controllers::no_controller_was_formatted_as_a_voter, controllers::a_new_controller_has_the_wrong_servers];
     VoterCopying: controllers::a_voter_copies_slowly;
     VoterBehind: controllers::a_remote_disk_stalls;
     NewDirectory: controllers::a_dynamic_voter_was_formatted [controllers::a_variable_names_the_cluster];
@@ -70,7 +70,7 @@ stories! {
     SeveralQuorums: histories::all_controllers_were_formatted_as_standalone;
     VotersAddedTooEarly: histories::the_only_voter_got_two_more;
     VotersDiffer: controllers::a_file_omits_a_voter;
-    OutdatedFile: controllers::a_file_lists_a_removed_voter, controllers::a_voter_has_moved;
+    OutdatedFile: controllers::a_file_lists_a_removed_voter [controllers::a_voter_has_moved];
     OldVoterIds: brokers::a_file_has_the_old_ids;
     UnregisteredNode: brokers::a_new_broker_has_the_old_ids;
     BrokersDown:

@@ -47,6 +47,7 @@ log.cleaner.dedupe.buffer.size=2097152
 ";
 
 #[test]
+#[ignore = "scripts/test-long.sh runs it"]
 fn all_controller_pods_switch_at_once_to_kraftd_and_back() {
     let _turn = turn();
     let (api, issuer) = (SecretsApi::start("127.0.0.1"), Issuer::with_authority());

@@ -54,6 +54,7 @@ const DIFFERENCES: [(&str, &str, &str); 4] = [
 ];
 
 #[test]
+#[ignore = "scripts/test-long.sh runs it"]
 fn a_runbook_ends_as_it_does_on_java() {
     let _turn = shared_turn();
     let manual = fs::read_to_string(repository("docs/BOTH-ROLES.md")).expect("the manual");
