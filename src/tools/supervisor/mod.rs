@@ -20,6 +20,7 @@ pub mod quorum;
 
 pub mod nodes;
 
+pub(crate) mod file_changes;
 pub mod java_kafka;
 
 pub mod layout;

@@ -10,7 +10,11 @@ use std::{
 };
 
 pub use super::layout::BROKER_DIR;
-use super::{SupervisorError, layout::Layout};
+use super::{
+    SupervisorError,
+    file_changes::{Change, leave_out, rewrite, set},
+    layout::Layout,
+};
 use crate::{
     config::{
         COLOCATED_BROKER, ConfigError, Endpoints, Environment, Identity, OWN_KEYS, Problem, Voter,
@@ -58,13 +62,6 @@ impl RoleFile {
         });
         written.map_err(|error| SupervisorError::io(format!("write {}", path.display()), error))
     }
-}
-
-/// A property that differs from the original file. If `value` is `None`, the property is left out.
-struct Change {
-    key: &'static str,
-    value: Option<String>,
-    why: String,
 }
 
 const CORDONED: &str = "cordoned.log.dirs";
@@ -160,7 +157,7 @@ impl RoleFiles {
                     "# {what}. Made from {} {made}.\n# A comment stands above each line that was changed.\n\n",
                     properties::escape(&path.file_name().unwrap_or_default().to_string_lossy())
                 ),
-                identity,
+                &identity.values,
                 changes,
             ),
         };
@@ -383,22 +380,6 @@ fn early_start(identity: &Identity, listeners: &[Listener]) -> Result<Option<Cha
     }))
 }
 
-fn set(key: &'static str, value: &str, why: &str) -> Change {
-    Change {
-        key,
-        value: Some(value.to_owned()),
-        why: why.to_owned(),
-    }
-}
-
-fn leave_out(key: &'static str, why: &str) -> Change {
-    Change {
-        key,
-        value: None,
-        why: why.to_owned(),
-    }
-}
-
 /// Returns the change of `advertised.listeners`: only the listeners of this role remain.
 fn advertised(
     identity: &Identity,
@@ -408,7 +389,7 @@ fn advertised(
     let mut all = Endpoints::of(identity)?.advertised;
     all.retain(|listener| listeners.iter().any(|own| own.name == listener.name));
     Ok(Change {
-        key: "advertised.listeners",
+        key: "advertised.listeners".to_owned(),
         value: (!all.is_empty()).then(|| join(&all)),
         why: why.to_owned(),
     })
@@ -443,71 +424,4 @@ fn log_dirs(identity: &Identity, changes: &[Change]) -> Vec<String> {
 fn metadata_log_dir(identity: &Identity, changes: &[Change]) -> PathBuf {
     let own = changed("metadata.log.dir", changes).map(PathBuf::from);
     own.unwrap_or_else(|| log_dirs(identity, changes).into_iter().take(1).collect())
-}
-
-/// Rewrites the file with the changes. In Java, the last line of a key counts. So the first line of a changed
-/// key gets the new value, and its other lines are removed.
-fn rewrite(text: &str, header: &str, identity: &Identity, changes: &[Change]) -> Vec<u8> {
-    let values = identity.values.all_set();
-    let differs = |change: &&Change| values.get(change.key) != change.value.as_ref();
-    let mut pending: Vec<&Change> = changes.iter().filter(differs).collect();
-    let changed: Vec<&str> = pending.iter().map(|change| change.key).collect();
-    let mut written = header.to_owned();
-    for line in logical_lines(text) {
-        let key = key(line);
-        let Some(key) = key.filter(|key| changed.contains(&key.as_str())) else {
-            written.push_str(line);
-            continue;
-        };
-        let Some(at) = pending.iter().position(|change| change.key == key) else {
-            continue;
-        };
-        let Change { value, why, .. } = pending.remove(at);
-        let was = values.get(&key).map_or("", String::as_str);
-        match value {
-            Some(value) => {
-                let (was, value) = (properties::escape(was), properties::escape(value));
-                written.push_str(&format!("# Was {was}: {why}.\n{key}={value}\n"));
-            }
-            None => written.push_str(&format!("# Without {key}: {why}.\n")),
-        }
-    }
-    if !written.ends_with('\n') {
-        written.push('\n');
-    }
-    for Change { key, value, why } in pending {
-        if let Some(value) = value {
-            written.push_str(&format!(
-                "# Added: {why}.\n{key}={}\n",
-                properties::escape(value)
-            ));
-        }
-    }
-    // Each character stands for one byte or is ASCII.
-    written.chars().map(|char| char as u8).collect()
-}
-
-/// Splits a properties file into logical lines: a line that ends with a backslash includes its continuation.
-fn logical_lines(text: &str) -> Vec<&str> {
-    let (mut lines, mut start, mut end) = (Vec::new(), 0, 0);
-    for line in text.split_inclusive('\n') {
-        end += line.len();
-        let whole = &text[start..end];
-        let is_comment = whole.trim_start().starts_with(['#', '!']);
-        let content = line.trim_end_matches(['\r', '\n']);
-        let backslashes = content.len() - content.trim_end_matches('\\').len();
-        if is_comment || backslashes % 2 == 0 {
-            lines.push(whole);
-            start = end;
-        }
-    }
-    if start < end {
-        lines.push(&text[start..end]);
-    }
-    lines
-}
-
-/// Returns the key that a line sets.
-fn key(line: &str) -> Option<String> {
-    properties::parse(line).ok()?.into_keys().next()
 }
