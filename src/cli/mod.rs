@@ -12,6 +12,7 @@ mod dump;
 mod duration;
 mod file_argument;
 mod history;
+mod import_zookeeper;
 mod install_scripts;
 mod internal;
 mod launcher;
@@ -90,6 +91,8 @@ enum Command {
     Recover(recover::Arguments),
     /// Take over a stopped Java node with process.roles=broker,controller and its partitions, or give it back.
     Adopt(adopt::Arguments),
+    /// Move a cluster from ZooKeeper to kraftd, with one stop of all brokers.
+    ImportZookeeper(import_zookeeper::Arguments),
     /// Format, start and stop the controllers on several hosts over ssh.
     Cluster(cluster::Arguments),
     /// Run three controllers on this machine to try kraftd.
@@ -193,6 +196,7 @@ fn perform(arguments: Arguments) -> Outcome {
         Command::Storage(command) => storage::run(command),
         Command::Recover(arguments) => recover::run(&arguments),
         Command::Adopt(arguments) => adopt::run(arguments),
+        Command::ImportZookeeper(arguments) => import_zookeeper::run(&arguments),
         Command::Cluster(arguments) => cluster::run(&arguments),
         Command::Quickstart(arguments) => quickstart::run(&arguments),
         Command::Chaos(arguments) => chaos::run(arguments),

@@ -9,10 +9,10 @@ const TASKS: [(&str, &[&str]); 7] = [
     ("Inspect a cluster", &["status", "partition", "history", "dump"]),
     ("Maintain brokers", &["broker", "rebalance"]),
     ("Back up and recover", &["backup", "recover"]),
-    ("Move from Java", &["adopt", "split", "install-scripts"]),
+    ("Move from Java", &["adopt", "import-zookeeper", "split", "install-scripts"]),
     ("Get help", &["manual"]),
 ];
-const NAME_WIDTH: usize = 17;
+const NAME_WIDTH: usize = 18;
 const WIDTH: usize = 80;
 
 /// Replaces clap's flat list of commands.

@@ -71,7 +71,7 @@ impl MetadataVersion {
     const V3_7_IV0: MetadataVersion = MetadataVersion(15);
     const V3_7_IV2: MetadataVersion = MetadataVersion(17);
     pub const V3_8_IV0: MetadataVersion = MetadataVersion(20);
-    const V3_9_IV0: MetadataVersion = MetadataVersion(21);
+    pub const V3_9_IV0: MetadataVersion = MetadataVersion(21);
     pub const V4_0_IV0: MetadataVersion = MetadataVersion(22);
     const V4_0_IV1: MetadataVersion = MetadataVersion(23);
     const V4_0_IV2: MetadataVersion = MetadataVersion(24);

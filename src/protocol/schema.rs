@@ -218,7 +218,7 @@ impl UnknownTaggedFields {
     }
 
     /// Adds a field. Its tag must be above all others.
-    pub(crate) fn push(&mut self, tag: u32, bytes: Bytes) {
+    pub fn push(&mut self, tag: u32, bytes: Bytes) {
         assert!(self.0.last().is_none_or(|(last, _)| *last < tag));
         self.0.push((tag, bytes));
     }

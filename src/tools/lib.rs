@@ -23,4 +23,6 @@ pub mod adopt;
 
 pub mod recover;
 
+pub mod zookeeper;
+
 pub mod chaos;

@@ -26,6 +26,7 @@ mod cli {
     mod status_health;
     mod status_jq;
     mod storage_tool;
+    mod zookeeper;
 }
 
 mod config {

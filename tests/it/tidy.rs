@@ -23,8 +23,8 @@ const ROOTS: [&str; 2] = ["lib", "main"];
 /// The folders that hold several modules.
 const CRATES: [&str; 3] = ["core", "node", "tools"];
 
-/// Files outside of the pure modules that the simulation runs, and that are pure, too.
-const PURE_FILES: [&str; 2] = ["log/recovery.rs", "log/loss.rs"];
+/// Files and folders outside of the pure modules that are pure, too.
+const PURE_FILES: [&str; 3] = ["/log/recovery.rs", "/log/loss.rs", "/zookeeper/convert/"];
 
 fn modules() -> Vec<Module> {
     let page = fs::read_to_string(repository("docs/ARCHITECTURE.md")).expect("a readable page");
@@ -280,7 +280,9 @@ fn the_core_has_no_io_clock_or_randomness() {
     let is_pure = |source: &&Source| {
         let mut pure = modules.iter().filter(|module| module.is_pure);
         pure.any(|module| module.name == source.module)
-            || PURE_FILES.iter().any(|file| source.path.ends_with(file))
+            || PURE_FILES
+                .iter()
+                .any(|file| source.path.to_string_lossy().contains(file))
     };
     let sources = sources();
     assert!(

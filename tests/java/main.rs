@@ -42,6 +42,7 @@ mod storage_tool;
 mod tls;
 mod tool_runner;
 mod tools;
+mod zookeeper;
 
 use testing::{client, cluster, helpers, kafka, load, metadata_log, process, requests};
 

@@ -45,6 +45,11 @@ impl Oracle {
         Oracle::running("Operator", kafka::RELEASE)
     }
 
+    /// Starts the clients of a cluster that leaves ZooKeeper: oracles/Applications.java.
+    pub fn of_applications() -> Oracle {
+        Oracle::running("Applications", kafka::RELEASE)
+    }
+
     fn running(name: &str, release: &str) -> Oracle {
         let oracles = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/java/oracles");
         let source = format!("{oracles}/{name}.java");

@@ -65,6 +65,14 @@ pub fn after(
     restarted: &Restarted,
     id_offset: Option<i32>,
 ) -> String {
+    if restarted.end == situation.best.end {
+        return format!(
+            "Node {} now has the import. Before you start a node, run this on each other controller and on each broker:\n  \
+             kraftd import-zookeeper FILE --prepare {}",
+            situation.node_id(),
+            shell_word(situation.best.dir.display())
+        );
+    }
     let controllers = if situation.has_voters_in_log() {
         add_others(file, situation, id_offset)
     } else {

@@ -20,6 +20,12 @@ sync, the partition may lose the newer ones. Brokers set aside the folders of la
 - If some have lost it, stop all brokers, run `kraftd storage list-partitions -c FILE > LISTING` on each, and add --partitions LISTING...
 ";
 
+const OF_IMPORT: &str = "
+This is an exact copy from ZooKeeper, so all partitions and settings stay as they are.
+WARNING: that is safe only if no broker has run since the import. Otherwise stop all brokers, run
+`kraftd storage list-partitions -c FILE > LISTING` on each, and add --partitions LISTING...
+";
+
 const OLD_BROKERS: &str = "
 Warning: brokers up to Kafka 3.7.0 DELETE each partition that the recovered metadata does not assign to them.
 If topics were created or replicas moved after the end of this log, first copy the brokers' log directories.
@@ -31,6 +37,7 @@ pub fn describe(situation: &Situation, listings: &[Listing], plan: &Plan) -> Str
     let mut text = match listings {
         // The operator has accepted the risk on the voter from which this log comes.
         [] if best.is_recovered => return String::new(),
+        [] if best.is_import => return OF_IMPORT.to_owned(),
         [] if best.is_backup => format!(
             "\nWARNING: nothing here shows what the brokers have on their disks.\n{WITHOUT_EVIDENCE}"
         ),

@@ -415,6 +415,7 @@ fn unformatted(
     keeps_log: bool,
 ) -> Outcome<Vec<PathBuf>> {
     let mut ensemble = Ensemble::load(&identity.metadata_log_dir, &identity.log_dirs);
+    ensemble.refuse_zookeeper()?;
     ensemble
         .verify_identity(Some(&arguments.cluster_id), identity.node_id)
         .map_err(|error| format!("{error}{}", of_another_cluster(&ensemble, arguments)))?;

@@ -40,6 +40,7 @@ pub mod tls;
 mod unknown;
 pub mod values;
 pub mod voters;
+mod zookeeper;
 
 use std::{
     iter,
@@ -67,6 +68,7 @@ pub use store::Store;
 pub use unknown::is_removed;
 use values::Values;
 pub use voters::Voter;
+pub use zookeeper::ZooKeeper;
 
 pub use crate::keys::own_keys::{
     COLOCATED_BROKER, ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, OWN_KEYS,

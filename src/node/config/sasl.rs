@@ -198,7 +198,7 @@ fn credentials(mechanism: Mechanism, modules: &[LoginModule]) -> Option<Login> {
 }
 
 /// Returns the sections of the JAAS file, if Java's options name one.
-fn jaas_file(values: &Values) -> Result<BTreeMap<String, Vec<LoginModule>>, Problem> {
+pub(super) fn jaas_file(values: &Values) -> Result<BTreeMap<String, Vec<LoginModule>>, Problem> {
     let java = &values.java;
     let Some(file) = java.get(JAAS_FILE) else {
         return Ok(BTreeMap::new());

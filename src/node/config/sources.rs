@@ -35,6 +35,18 @@ impl Values {
         Values::read(path, overrides, environment)?.resolve(environment, Need::Optional)
     }
 
+    /// Returns the values of a file that is not written yet.
+    pub fn resolved(
+        set: BTreeMap<String, String>,
+        environment: &Environment,
+    ) -> Result<Values, ConfigError> {
+        let values = Values {
+            java: Arc::new(JavaOptions::of(environment)),
+            ..Values::of(set)
+        };
+        values.resolve(environment, Need::Required)
+    }
+
     fn resolve(mut self, environment: &Environment, need: Need) -> Result<Values, ConfigError> {
         let set = Arc::make_mut(&mut self.set);
         self.secret = providers::resolve(set, environment, need, &mut self.warnings)?;

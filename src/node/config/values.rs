@@ -290,8 +290,12 @@ impl Values {
         match self.why_missing(key) {
             Some(cause) => problem.hint(cause),
             None if key == "process.roles" && self.is_set("zookeeper.connect") => problem.hint(
-                "this file configures Kafka with ZooKeeper. To keep that cluster, first migrate it with the Java controllers of \
-                 Kafka 3.9, and then switch. For a new cluster, start from config/controller.properties",
+                "this file configures Kafka with ZooKeeper. To keep that cluster, begin with `kraftd import-zookeeper --check \
+                 FILE`. For a new cluster, start from config/controller.properties",
+            ),
+            None if key == "process.roles" && self.is_set("dataDir") => problem.hint(
+                "this file configures ZooKeeper itself. To keep its cluster, run `kraftd import-zookeeper --check FILE` with the \
+                 file of a broker. For a new cluster, start from config/controller.properties",
             ),
             None => problem,
         }

@@ -19,6 +19,8 @@ use crate::protocol::{
 
 /// Far from the tags that Kafka assigns, which count from 0.
 const LABEL_TAG: u32 = 9093;
+/// An empty field that marks an import from ZooKeeper.
+const IMPORT_TAG: u32 = 9094;
 
 /// Which state a backup holds. It is stored as the text `OFFSET EPOCH CLUSTER_ID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,19 +37,19 @@ impl Label {
         UnknownTaggedFields::of(LABEL_TAG, text.into())
     }
 
+    /// Does the same for an import from ZooKeeper.
+    pub fn encode_as_import(&self) -> UnknownTaggedFields {
+        let mut fields = self.encode();
+        fields.push(IMPORT_TAG, Bytes::new());
+        fields
+    }
+
     /// Returns the label of a file, or `None` if it is no backup.
     pub fn read(path: &Path) -> Result<Option<Label>, LogError> {
-        let first = snapshot_file::batches_of(path)?.next().and_then(Result::ok);
-        let records = first
-            .filter(|it| it.is_control())
-            .map(|it| it.control_records());
-        Ok(match records.and_then(Result::ok).as_deref() {
-            Some([ControlRecord::SnapshotHeader(header), ..]) => {
-                let field = header.unknown_tagged_fields.get(LABEL_TAG);
-                field.and_then(|bytes| Label::parse(str::from_utf8(bytes).ok()?))
-            }
-            _ => None,
-        })
+        let fields = header_fields(path)?;
+        Ok(fields
+            .get(LABEL_TAG)
+            .and_then(|bytes| Label::parse(str::from_utf8(bytes).ok()?)))
     }
 
     fn parse(text: &str) -> Option<Label> {
@@ -59,6 +61,21 @@ impl Label {
             cluster_id: words.next().filter(|id| !id.is_empty()).map(str::to_owned),
         })
     }
+}
+
+pub(super) fn is_import(path: &Path) -> Result<bool, LogError> {
+    Ok(header_fields(path)?.get(IMPORT_TAG).is_some())
+}
+
+fn header_fields(path: &Path) -> Result<UnknownTaggedFields, LogError> {
+    let first = snapshot_file::batches_of(path)?.next().and_then(Result::ok);
+    let records = first
+        .filter(|it| it.is_control())
+        .map(|it| it.control_records());
+    Ok(match records.and_then(Result::ok).as_deref() {
+        Some([ControlRecord::SnapshotHeader(header), ..]) => header.unknown_tagged_fields.clone(),
+        _ => UnknownTaggedFields::default(),
+    })
 }
 
 /// Refuses a path that holds anything but an empty file, or a backup of the same cluster that is not newer.

@@ -12,6 +12,7 @@ use tracing::{info, warn};
 use super::{
     LogError, adopted, directory,
     meta_properties::{self, MetaProperties},
+    zookeeper,
 };
 use crate::protocol::{NodeId, Uuid};
 
@@ -41,6 +42,12 @@ impl Ensemble {
             }
         }
         ensemble
+    }
+
+    /// Fails if a directory still belongs to ZooKeeper, or to a broker that runs on it.
+    pub fn refuse_zookeeper(&self) -> Result<(), LogError> {
+        let dirs = self.formatted.keys().chain(self.unreadable.keys());
+        zookeeper::refuse(&self.metadata_log_dir, dirs.chain(&self.unformatted))
     }
 
     /// Fails unless all formatted directories belong to node `node_id` of the same cluster, and have different
@@ -97,6 +104,7 @@ impl Ensemble {
     /// whether this is a controller of a quorum that keeps its voters in the log.
     pub fn verify(&self, node_id: NodeId, joins: bool) -> Result<MetaProperties, LogError> {
         let (dir, shown) = (&self.metadata_log_dir, self.metadata_log_dir.display());
+        self.refuse_zookeeper()?;
         if self.formatted.is_empty() {
             let unreadable = self.unreadable.values().next();
             let why = match (unreadable, directory::refuse_leftovers(dir)) {

@@ -31,6 +31,7 @@ pub mod recovery;
 pub mod snapshot_file;
 mod switch;
 mod voter_state;
+pub mod zookeeper;
 
 use std::{
     io,

@@ -20,6 +20,8 @@ pub fn begin(file: &Path, log: &Survivor, id_offset: Option<i32>) -> Outcome<Han
     node.check_is_of_java()?;
     let mut handover = node.lock()?;
     handover.take()?;
-    advise_on_brokers(&node);
+    if !log.is_import {
+        advise_on_brokers(&node);
+    }
     Ok(handover)
 }

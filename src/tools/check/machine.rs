@@ -183,6 +183,9 @@ fn directories<'a>(
         return;
     };
     let ensemble = Ensemble::load(metadata_log_dir, &node.log_dirs);
+    if let Err(error) = ensemble.refuse_zookeeper() {
+        return findings.error(node.file, error.to_string());
+    }
     let mut leftovers = false;
     for dir in &ensemble.unformatted {
         if let Some(name) = first_entry(dir) {

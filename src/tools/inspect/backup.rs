@@ -12,6 +12,7 @@ use crate::{
         backup::{self, Label},
         snapshot_file::Batches,
     },
+    protocol::schema::UnknownTaggedFields,
 };
 
 /// Writes the backup and returns its size. An older backup at `path` is replaced only when the new one is verified.
@@ -21,18 +22,43 @@ pub fn write(
     cluster_id: Option<String>,
     progress: Progress,
 ) -> Result<u64, LogError> {
-    let (id, state) = (content.id, &content.state);
-    let label = Label { id, cluster_id };
-    let batches = SnapshotBatches::new(content.clone(), label.encode());
+    let label = Label {
+        id: content.id,
+        cluster_id,
+    };
+    write_with(path, content, (&label, label.encode()), progress)
+}
+
+/// Does the same for an import from ZooKeeper.
+pub fn write_import(
+    path: &Path,
+    content: &LoadedSnapshot,
+    cluster_id: &str,
+    progress: Progress,
+) -> Result<u64, LogError> {
+    let label = Label {
+        id: content.id,
+        cluster_id: Some(cluster_id.to_owned()),
+    };
+    write_with(path, content, (&label, label.encode_as_import()), progress)
+}
+
+fn write_with(
+    path: &Path,
+    content: &LoadedSnapshot,
+    (label, header_fields): (&Label, UnknownTaggedFields),
+    progress: Progress,
+) -> Result<u64, LogError> {
+    let batches = SnapshotBatches::new(content.clone(), header_fields);
     // A batch has up to 1024 records, and most records are partitions.
-    let expected = (state.topics.counts().partitions / 1024 + 3) as f64;
+    let expected = (content.state.topics.counts().partitions / 1024 + 3) as f64;
     let checksums = RefCell::new(Vec::new());
     let batches = batches.enumerate().map(|(index, batch)| {
         progress((index as f64 / expected).min(1.0));
         checksums.borrow_mut().push(crc32c(&batch));
         batch
     });
-    backup::write(path, &label, batches, |written| {
+    backup::write(path, label, batches, |written| {
         verify(written, &checksums.borrow())
     })
 }

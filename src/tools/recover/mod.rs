@@ -113,7 +113,11 @@ fn new_quorum(situation: &Situation, plan: Plan, now_ms: i64) -> Outcome<NewQuor
         id: identity.node_id,
         directory_id,
     };
-    let epoch = lost_majority::next_epoch(logs, now_ms);
+    // No quorum has continued an import yet, so there is nothing to skip, and all voters get equal logs.
+    let epoch = match situation.best.is_import && plan.records.is_empty() {
+        true => Some(situation.best.end.epoch),
+        false => lost_majority::next_epoch(logs, now_ms),
+    };
     let first_records = if let Some(before) = &situation.best.voters {
         FirstVoters::recovered(identity, own.directory_id, &before.voters)?.with_leader(own.id)
     } else {

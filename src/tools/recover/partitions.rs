@@ -51,6 +51,9 @@ pub fn read_listings(paths: &[PathBuf], logs: &[&Survivor]) -> Outcome<Vec<Listi
 
 /// Returns the changes that follow the log.
 pub fn plan(situation: &Situation, listings: &[Listing], now_ms: i64) -> Outcome<Plan> {
+    if situation.best.is_import && listings.is_empty() {
+        return Ok(Plan::default());
+    }
     let (log, in_file) = (
         situation.best,
         situation
@@ -75,7 +78,7 @@ pub fn plan(situation: &Situation, listings: &[Listing], now_ms: i64) -> Outcome
 }
 
 /// Returns the metadata without an open transaction, which the recovery aborts.
-fn stable_state(log: &Survivor) -> Outcome<State> {
+pub(crate) fn stable_state(log: &Survivor) -> Outcome<State> {
     let (mut state, mut outcome) = (State::default(), Ok(()));
     let each = |batch| {
         if outcome.is_ok() {

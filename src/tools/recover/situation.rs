@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, path::Path, time::Duration};
 use crate::{
     client::{connection::Connector, probe},
     config::{Identity, Voter},
-    log::{directory, ensemble::Ensemble, lost_majority::Survivor},
+    log::{adopted, directory, ensemble::Ensemble, lost_majority::Survivor},
     machine::advice_for_owner,
     protocol::{NodeId, ReplicaKey, Uuid},
     raft::needed_logs,
@@ -106,9 +106,13 @@ impl<'a> Situation<'a> {
         brokers.iter().copied().filter(|id| !has_log(id)).collect()
     }
 
-    /// Returns whether a broker in the log has the id of this node. Its controller then needs another one.
+    /// Returns whether a broker has the id of this node. Its controller then needs another one. An import knows only
+    /// the brokers with replicas, but all nodes with both roles must change their ids alike.
     pub fn needs_adoption(&self) -> bool {
-        self.identity.is_broker && self.best.brokers.contains(&self.node_id())
+        let has_second_id =
+            || adopted::node_dir(self.metadata_log_dir()) != self.metadata_log_dir();
+        let is_known = self.best.brokers.contains(&self.node_id());
+        self.identity.is_broker && (is_known || self.best.is_import && !has_second_id())
     }
 
     /// Returns why the quorum must not be recovered now, and what to do instead.

@@ -28,7 +28,8 @@ const COPY_DEPENDENCIES: &str =
 
 /// Returns the class path with all jars of a release. The first call makes Maven download them.
 pub fn classpath(release: &str) -> String {
-    downloaded("kafka-jars", release)
+    let is_old = release.starts_with("2.");
+    downloaded(if is_old { "broker-jars" } else { "kafka-jars" }, release)
 }
 
 /// Returns the class path of [`RELEASE`], with Strimzi's plugins after it.

@@ -48,6 +48,7 @@ pub mod stopwatch;
 pub mod tokens;
 pub mod voters;
 pub mod watcher;
+pub mod zookeeper;
 
 /// Returns the path of a file or folder in the repository.
 pub fn repository(path: &str) -> PathBuf {

@@ -18,6 +18,8 @@ use crate::{
     protocol::{Epoch, Offset, OffsetAndEpoch, Uuid},
 };
 
+pub(crate) const TOPIC_ID_FILE: &str = "partition.metadata";
+
 /// The bytes of a batch up to its checksum, and those of them that its length counts.
 const HEADER_BYTES: usize = 21;
 const COUNTED_HEADER_BYTES: u64 = 9;
@@ -36,7 +38,7 @@ pub fn parse_name(name: &str) -> Option<(&str, i32)> {
 
 /// Returns the topic id of a folder. A broker writes it before the first message.
 pub fn topic_id(folder: &Path) -> Result<Option<Uuid>, LogError> {
-    let path = folder.join("partition.metadata");
+    let path = folder.join(TOPIC_ID_FILE);
     let text = match files::read_text(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         read => read.map_err(LogError::io("cannot read", &path))?,
@@ -68,6 +70,20 @@ pub fn has_remote_messages(folder: &Path, epochs: &[(Epoch, Offset)]) -> Result<
     let segments = segments::list(folder)?;
     let firsts = segments.first().zip(epochs.first());
     Ok(firsts.is_some_and(|(segment, (_, start))| *start < segment.base))
+}
+
+/// Returns whether the log begins with a message in a format before Kafka 0.11. A running broker may delete it.
+pub fn has_old_format(folder: &Path) -> bool {
+    let segments = segments::list(folder).unwrap_or_default();
+    segments
+        .iter()
+        .find(|it| it.bytes > 0)
+        .is_some_and(|first| {
+            let mut header = [0; HEADER_BYTES];
+            let read = File::open(&first.path).and_then(|mut it| it.read_exact(&mut header));
+            // A preallocated segment has only zeros.
+            read.is_ok() && header[MAGIC_POSITION] < MAGIC && header != [0; HEADER_BYTES]
+        })
 }
 
 fn end_of(segment: &Segment) -> io::Result<Option<OffsetAndEpoch>> {

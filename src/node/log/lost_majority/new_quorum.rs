@@ -44,6 +44,7 @@ const SKIPPED_PRODUCER_IDS_PER_SECOND: i64 = 1_000_000;
 pub struct NewQuorum {
     /// The node that gets the log.
     pub own: ReplicaKey,
+    /// If it is that of the last record, the log stays as it is.
     pub epoch: Epoch,
     /// The first records of the epoch. They make this node the only voter. Empty if the voters are static.
     pub first_records: Vec<ControlRecord>,
@@ -110,6 +111,9 @@ pub fn restart_quorum(
 fn added_batches(survivor: &Survivor, quorum: &NewQuorum) -> Vec<RecordBatch> {
     let (mut next, epoch, now_ms) = (survivor.end.offset, quorum.epoch, quorum.now_ms);
     let mut added = Vec::new();
+    if epoch == survivor.end.epoch {
+        return added;
+    }
     if !quorum.first_records.is_empty() {
         let records = &quorum.first_records;
         let batch = RecordBatch::of_control_records(next, epoch, now_ms, records);

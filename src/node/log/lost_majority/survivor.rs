@@ -11,7 +11,7 @@ use std::{
 use crate::{
     log::{
         LogError,
-        backup::Label,
+        backup::{self, Label},
         kafka::{
             is_java_log,
             java_log::{self, JavaLog},
@@ -42,6 +42,8 @@ pub struct Survivor {
     /// The directory with the log and its snapshots, or the file of a backup.
     pub dir: PathBuf,
     pub is_backup: bool,
+    /// Whether that backup is an exact copy of a stopped cluster on ZooKeeper.
+    pub is_import: bool,
     /// The replica that has written the directory, if a file there names it.
     pub owner: Option<ReplicaKey>,
     pub cluster_id: Option<String>,
@@ -295,6 +297,7 @@ impl Survivor {
         let mut survivor = Survivor {
             dir: path.to_owned(),
             is_backup: true,
+            is_import: backup::is_import(path)?,
             cluster_id: label.cluster_id,
             epoch: label.id.epoch,
             start: label.id,

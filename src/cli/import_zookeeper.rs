@@ -1,0 +1,367 @@
+//! `kraftd import-zookeeper`: moves a cluster from ZooKeeper to kraftd in one stop.
+
+use std::{
+    fs::{self, File},
+    io::Write,
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+use clap::ArgGroup;
+use kraftd::{
+    config::{CheckedFile, Environment, Voter, ZooKeeper, values::Values, voters},
+    console::say,
+    failure::{Outcome, fail},
+    inspect,
+    log::zookeeper::{Format, Note},
+    protocol::NodeId,
+    security::Secret,
+    words::{bytes, counted, listed, shell_word},
+    zookeeper::{self, Findings, Import, Kind, NewFile, NewFiles, Options, folders, prepare::Node},
+};
+
+use super::progress::Bar;
+
+const STEPS: &str = "\
+The steps, which docs/ZOOKEEPER.md explains:
+  1. On each broker, while the cluster runs:
+       kraftd import-zookeeper --check FILE --voters VOTERS --new-files DIR
+  2. Stop all brokers. Then, on one of them:
+       kraftd import-zookeeper FILE --output BACKUP
+  3. On each broker and each controller:
+       kraftd import-zookeeper NEW_FILE --prepare BACKUP
+  4. Start the controllers, and then the brokers, with Kafka 3.9 or later.
+Until a broker starts, --undo brings the old cluster back.";
+
+const KAFKA_4: &str = "\
+Kafka 4 refuses clients before Kafka 2.1, and by default also messages whose timestamps are over an hour ahead.
+ZooKeeper does not know your clients, so check them yourself.";
+
+const POINT_OF_NO_RETURN: &str = "\
+Point of no return: the first start of a broker in KRaft mode. Until then, --undo on each broker brings the old
+cluster back. Prepare all nodes before you start one.";
+
+#[derive(clap::Args)]
+#[command(after_help = STEPS, group = ArgGroup::new("step").required(true))]
+pub struct Arguments {
+    /// The old file of a broker. Add the files of brokers that have another password.encoder.secret. With --prepare and
+    /// --undo: the new file of this node.
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+    /// List what will move, the obstacles, and the new files. The cluster may be running.
+    #[arg(long, group = "step")]
+    check: bool,
+    /// Write the metadata to this file. All brokers must have stopped.
+    #[arg(long, value_name = "BACKUP", group = "step")]
+    output: Option<PathBuf>,
+    /// Prepare this stopped broker or controller with the file of --output.
+    #[arg(long, value_name = "BACKUP", group = "step")]
+    prepare: Option<PathBuf>,
+    /// Let this prepared broker run on ZooKeeper again.
+    #[arg(long, group = "step")]
+    undo: bool,
+    /// With --check: the future controllers, as ID@HOST:PORT,... The ids of brokers make nodes with both roles.
+    #[arg(long, value_name = "VOTERS", conflicts_with_all = ["output", "prepare", "undo"])]
+    voters: Option<String>,
+    /// With --check: write the new files into this directory.
+    #[arg(long, value_name = "DIR", requires = "voters", conflicts_with_all = ["output", "prepare", "undo"])]
+    new_files: Option<PathBuf>,
+    /// The brokers will run Kafka 3.9, so accept settings that Kafka 4 refuses.
+    #[arg(long = "keep-kafka-3", conflicts_with_all = ["prepare", "undo"])]
+    keeps_kafka_3: bool,
+    /// With --prepare: accept folders that are not replicas of this broker. Kafka renames them to *-stray.
+    #[arg(long, conflicts_with_all = ["check", "output", "undo"])]
+    accept_strays: bool,
+}
+
+pub fn run(arguments: &Arguments) -> Outcome {
+    match (&arguments.output, &arguments.files[..]) {
+        (Some(output), _) => write(arguments, output),
+        (None, _) if arguments.check => check(arguments),
+        (None, [file]) => change_node(arguments, file),
+        (None, _) => fail!("Specify one FILE: the new file of this node."),
+    }
+}
+
+/// A cluster on ZooKeeper, as the first file names it.
+struct Cluster {
+    values: Values,
+    /// The address of ZooKeeper in commands.
+    address: String,
+    import: Import,
+    /// Whether a broker has started or stopped while ZooKeeper was read.
+    has_changed: bool,
+}
+
+impl Cluster {
+    fn read(arguments: &Arguments) -> Outcome<Cluster> {
+        let load = |file: &PathBuf| {
+            Values::load(file, &[], &Environment::of_process()).map_err(|it| it.in_file(file))
+        };
+        let mut all: Vec<Values> = arguments.files.iter().map(load).collect::<Result<_, _>>()?;
+        let keys = ["password.encoder.secret", "password.encoder.old.secret"];
+        let options = Options {
+            secrets: all
+                .iter()
+                .flat_map(|it| keys.map(|key| it.text(key)))
+                .flatten()
+                .map(Secret::new)
+                .collect(),
+            keeps_kafka_3: arguments.keeps_kafka_3,
+        };
+        let values = all.swap_remove(0);
+        let settings = ZooKeeper::of(&values).map_err(|it| it.in_file(&arguments.files[0]))?;
+        let bar = Bar::new("Reading ZooKeeper");
+        let (tree, has_changed) = zookeeper::read(&settings, &|part| bar.set(part))?;
+        let mut import = zookeeper::convert(tree, &options);
+        let key = "authorizer.zookeeper.url";
+        if values.text(key).is_some_and(|it| it != settings.connect) {
+            import.findings.add(Kind::OtherAclStore, key);
+        }
+        Ok(Cluster {
+            values,
+            address: shell_word(&settings.connect),
+            import,
+            has_changed,
+        })
+    }
+
+    fn summary(&self) -> String {
+        let Import {
+            cluster_id,
+            counts,
+            content,
+            ..
+        } = &self.import;
+        let count = |record, noun| counted(counts.get(record).copied().unwrap_or_default(), noun);
+        format!(
+            "Cluster {cluster_id} has:\n  {} with {} on {}\n  {}, {}, {}, {} and {}\n  producer ids below {}",
+            count("Topic", "topic"),
+            count("Partition", "partition"),
+            count("RegisterBroker", "broker"),
+            count("Config", "dynamic setting"),
+            count("ClientQuota", "quota"),
+            count("UserScramCredential", "SCRAM credential"),
+            count("AccessControlEntry", "ACL"),
+            count("DelegationToken", "delegation token"),
+            content.state.producer_ids.next()
+        )
+    }
+}
+
+fn check(arguments: &Arguments) -> Outcome {
+    let typed = arguments.voters.as_deref().map(parse_voters).transpose()?;
+    let mut cluster = Cluster::read(arguments)?;
+    say!("{}", cluster.summary());
+    let Import {
+        content,
+        running_brokers,
+        findings,
+        ..
+    } = &mut cluster.import;
+    let (dirs, state) = (cluster.values.log_dirs()?, &content.state);
+    let broker_id = broker_id(&cluster.values, &dirs)?;
+    if dirs.iter().any(|it| it.exists()) {
+        let kept = folders::examine(&dirs, broker_id, state, findings)?
+            .kept
+            .len();
+        say!(
+            "Broker {broker_id} will keep {}.",
+            counted(kept, "partition folder")
+        );
+    } else {
+        say!(
+            "The directories of broker {broker_id} are not on this host, so its folders were not checked."
+        );
+    }
+    let highest = state
+        .brokers
+        .iter()
+        .map(|(id, _)| id)
+        .chain(running_brokers.iter().copied())
+        .max();
+    let voters =
+        typed.unwrap_or_else(|| example_voters(highest.unwrap_or(broker_id).max(broker_id)));
+    let files = NewFiles {
+        file: &arguments.files[0],
+        values: &cluster.values,
+        broker_id,
+        voters: &voters,
+        running_brokers,
+        state,
+        keeps_kafka_3: arguments.keeps_kafka_3,
+    };
+    let files = files.make(findings)?;
+    say!(
+        "\nChanges to the file of broker {broker_id}:\n  {}",
+        files[0].summary.join("\n  ")
+    );
+    if let Some(first) = files.get(1) {
+        say!(
+            "\nThe file of controller {}:\n  {}",
+            voters[0].id,
+            first.summary.join("\n  ")
+        );
+    }
+    match &arguments.new_files {
+        Some(dir) => write_files(dir, &files)?,
+        None => say!(
+            "\nTo write these files, name your controllers with --voters, and add --new-files DIR."
+        ),
+    }
+    say!("{}", findings.text(&cluster.address));
+    if !arguments.keeps_kafka_3 {
+        say!("{KAFKA_4}\n");
+    }
+    match findings.obstacles() {
+        0 => say!("No obstacle was found. The cluster was not changed."),
+        count => {
+            return fail!(
+                "Found {}. The cluster was not changed.",
+                counted(count, "obstacle")
+            );
+        }
+    }
+    Ok(())
+}
+
+fn parse_voters(text: &str) -> Outcome<Vec<Voter>> {
+    let values = Values::of([("controller.quorum.voters".to_owned(), text.to_owned())].into());
+    let voters = voters::parse(&values).map_err(|it| it.within("--voters"))?;
+    Ok(Some(voters)
+        .filter(|it| !it.is_empty())
+        .ok_or("--voters is empty. Specify ID@HOST:PORT,...")?)
+}
+
+/// Returns three voters whose ids leave room for further brokers.
+fn example_voters(highest: NodeId) -> Vec<Voter> {
+    let first = (highest.0 / 1000).saturating_add(3).saturating_mul(1000);
+    let voter = |number: i32| Voter {
+        id: NodeId(first.saturating_add(number)),
+        host: format!("controller-{number}"),
+        port: 9093,
+    };
+    (1..=3).map(voter).collect()
+}
+
+/// Returns the id in the file, or the one that the broker has generated.
+fn broker_id(values: &Values, dirs: &[PathBuf]) -> Outcome<NodeId> {
+    let in_file = values
+        .set_text("broker.id")
+        .and_then(|it| NodeId(it.parse().ok()?).known());
+    let stored = || {
+        dirs.iter().find_map(|dir| match Note::first_format(dir) {
+            Ok(Format::ZooKeeper { broker_id, .. }) => Some(broker_id),
+            _ => None,
+        })
+    };
+    let id = in_file.or_else(stored);
+    Ok(id.ok_or(
+        "The file has no valid broker.id. Run this command on the host of the broker, as its user.",
+    )?)
+}
+
+/// Keeps a file that exists, because the operator may have edited it.
+fn write_files(dir: &Path, files: &[NewFile]) -> Outcome {
+    const OWNER_ONLY: u32 = 0o600;
+    say!("");
+    for NewFile { name, text, .. } in files {
+        let path = dir.join(name);
+        if fs::read(&path).is_ok_and(|found| found != *text) {
+            say!(
+                "Kept {}, which has other content. Delete it to get the new one.",
+                path.display()
+            );
+            continue;
+        }
+        let mut options = File::options();
+        options
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(OWNER_ONLY);
+        let written = fs::create_dir_all(dir).and_then(|()| options.open(&path)?.write_all(text));
+        written.map_err(|error| format!("Cannot write {}: {error}.", path.display()))?;
+        say!("Wrote {}.", path.display());
+    }
+    Ok(())
+}
+
+fn write(arguments: &Arguments, output: &Path) -> Outcome {
+    const NOT_WRITTEN: &str = "No file was written.";
+    let mut cluster = Cluster::read(arguments).map_err(|it| format!("{it}\n{NOT_WRITTEN}"))?;
+    say!("{}", cluster.summary());
+    let Import {
+        cluster_id,
+        content,
+        running_brokers,
+        findings,
+        ..
+    } = &mut cluster.import;
+    if !running_brokers.is_empty() {
+        findings.add(Kind::RunningBrokers, listed(&*running_brokers));
+    } else if cluster.has_changed {
+        findings.add(
+            Kind::RunningBrokers,
+            "one that has started or stopped while ZooKeeper was read",
+        );
+    }
+    say!("{}", findings.text(&cluster.address));
+    if let count @ 1.. = findings.obstacles() {
+        return fail!("Found {}. {NOT_WRITTEN}", counted(count, "obstacle"));
+    }
+    let bar = Bar::new("Writing and verifying");
+    let size = inspect::backup::write_import(output, content, cluster_id, &|part| bar.set(part))?;
+    drop(bar);
+    say!(
+        "Wrote and verified {} ({}). It can hold passwords. Start no broker on ZooKeeper from now on.\n\
+         Copy it to each broker and controller, and run there:\n  kraftd import-zookeeper NEW_FILE --prepare {}",
+        output.display(),
+        bytes(size),
+        shell_word(output.display())
+    );
+    Ok(())
+}
+
+fn change_node(arguments: &Arguments, file: &Path) -> Outcome {
+    let values =
+        Values::load(file, &[], &Environment::of_process()).map_err(|it| it.in_file(file))?;
+    if !values.is_set("process.roles") && values.is_set("zookeeper.connect") {
+        return fail!(
+            "{} is the old file. Specify the new one, which `--check --voters VOTERS --new-files DIR` writes.",
+            file.display()
+        );
+    }
+    let identity = CheckedFile::load(file)?.identity;
+    let id = identity.node_id;
+    let node = Node::open(file, &identity).map_err(|it| format!("Nothing was changed. {it}"))?;
+    let Some(backup) = &arguments.prepare else {
+        match identity.is_broker && node.undo()? {
+            true => say!(
+                "Broker {id} is as it was on ZooKeeper. When --undo has succeeded on all prepared brokers, start them \
+                 with their old files and their old release."
+            ),
+            false => say!("Node {id} has nothing to undo."),
+        }
+        return Ok(());
+    };
+    let mut findings = Findings::default();
+    let prepared = node.prepare(backup, arguments.accept_strays, &mut findings)?;
+    if let Some(text) = findings.text("ZOOKEEPER").strip_prefix('\n') {
+        say!("{text}");
+    }
+    let prepared =
+        prepared.ok_or_else(|| format!("Broker {id} was not prepared. Nothing was changed."))?;
+    if identity.is_broker {
+        say!(
+            "Prepared broker {id}. It keeps {}, of which {} got a topic id.",
+            counted(prepared.kept_folders, "partition folder"),
+            prepared.added_topic_ids
+        );
+    }
+    if let Some(id) = prepared.controller_id {
+        say!("Prepared controller {id}. Start this node with kraftd.");
+    }
+    say!("{POINT_OF_NO_RETURN}");
+    Ok(())
+}

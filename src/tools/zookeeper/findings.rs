@@ -1,0 +1,221 @@
+//! The obstacles and warnings of an import, each with its remedy.
+
+use std::{collections::BTreeMap, fmt::Write};
+
+/// Further subjects of a finding are only counted.
+const MAX_SUBJECTS: usize = 50;
+
+/// In the order of the report. The warnings follow the obstacles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    RunningBrokers,
+    Migration,
+    OtherAclStore,
+    Moves,
+    Deletions,
+    NoState,
+    NoSettings,
+    Missing,
+    Broken,
+    Unknown,
+    Passwords,
+    DynamicListeners,
+    RefusedByKafka4,
+    InvalidFiles,
+    MissingFolders,
+    NewerFolders,
+    OtherTopicIds,
+    FutureFolders,
+    DuplicateFolders,
+
+    Strays,
+    UncleanElections,
+    OnlyKafka3,
+    IgnoredSettings,
+    ListenerSettings,
+    UnusedAcls,
+    OldConsumers,
+    OldFormats,
+}
+
+impl Kind {
+    pub(super) fn refused_by_kafka_4(keeps_kafka_3: bool) -> Kind {
+        if keeps_kafka_3 {
+            Kind::OnlyKafka3
+        } else {
+            Kind::RefusedByKafka4
+        }
+    }
+
+    fn is_obstacle(self) -> bool {
+        self < Kind::Strays
+    }
+
+    /// Returns what is wrong, and what to do. `ZOOKEEPER` stands for the value of `zookeeper.connect`.
+    fn texts(self) -> (&'static str, &'static str) {
+        match self {
+            Kind::RunningBrokers => (
+                "These brokers are running",
+                "Stop all brokers. ZooKeeper forgets a killed one after zookeeper.session.timeout.ms.",
+            ),
+            Kind::Migration => (
+                "Kafka's own migration to KRaft has begun, so ZooKeeper may be out of date",
+                "Finish that migration, and then replace Java's controllers. If you have reverted it, remove its znode:\n\
+                 zookeeper-shell.sh ZOOKEEPER delete /migration",
+            ),
+            Kind::OtherAclStore => (
+                "The authorizer keeps its ACLs in another place",
+                "Save them with `kafka-acls.sh --list`. Restart the brokers without that key, and add the ACLs again.",
+            ),
+            Kind::Moves => (
+                "Partitions are being moved",
+                "Let the brokers finish. If a move waits for a broker that is gone, cancel it with\n\
+                 `kafka-reassign-partitions.sh --cancel`.",
+            ),
+            Kind::Deletions => (
+                "Topics are being deleted",
+                "Let the brokers finish. If a deletion waits for a broker that is gone, stop all brokers, and run:\n\
+                 zookeeper-shell.sh ZOOKEEPER deleteall /brokers/topics/TOPIC\n\
+                 zookeeper-shell.sh ZOOKEEPER delete /admin/delete_topics/TOPIC",
+            ),
+            Kind::NoState => (
+                "ZooKeeper does not say which replicas of these partitions are in sync",
+                "Run the brokers until these partitions have leaders. If the brokers of a topic are gone, delete it.",
+            ),
+            Kind::NoSettings => (
+                "The znodes with the settings of these topics are missing",
+                "Give each topic its settings again with kafka-configs.sh. For a topic that has none, run:\n\
+                 zookeeper-shell.sh ZOOKEEPER create /config/topics/TOPIC",
+            ),
+            Kind::Missing => (
+                "These znodes are missing",
+                "Restore them from a backup of ZooKeeper. Brokers before Kafka 0.11 lack them: upgrade those first.",
+            ),
+            Kind::Broken => (
+                "These znodes are not as Apache Kafka writes them",
+                "Look at each with `zookeeper-shell.sh ZOOKEEPER get PATH`, and correct it with `set`.",
+            ),
+            Kind::Unknown => (
+                "kraftd does not know these znodes, so their content would be lost",
+                "If neither the brokers nor their plugins need one, delete it:\n\
+                 zookeeper-shell.sh ZOOKEEPER deleteall PATH",
+            ),
+            Kind::Passwords => (
+                "Cannot decrypt these dynamic settings",
+                "Add the file of each such broker to the command, for its password.encoder.secret. If a broker is gone, run:\n\
+                 zookeeper-shell.sh ZOOKEEPER delete /config/brokers/ID",
+            ),
+            Kind::DynamicListeners => (
+                "In KRaft mode, these settings must not be dynamic",
+                "Put their values into the brokers' files, and restart these brokers. Then delete the dynamic settings with\n\
+                 `kafka-configs.sh --alter --delete-config`.",
+            ),
+            Kind::RefusedByKafka4 => (
+                "Brokers of Kafka 4 would refuse these settings",
+                "Change them, the dynamic ones with kafka-configs.sh. If the brokers will run Kafka 3.9, add --keep-kafka-3.",
+            ),
+            Kind::InvalidFiles => (
+                "A node could not start with its new file",
+                "Write the files with --new-files, and edit them until `kraftd check` accepts their settings.",
+            ),
+            Kind::MissingFolders => (
+                "This broker is in sync for these partitions, but has no folder of them",
+                "It could lead with an empty log, and the other replicas would then drop their messages. Check log.dirs, and\n\
+                 mount all disks. If the folders are lost, repair that while the cluster runs on ZooKeeper.",
+            ),
+            Kind::NewerFolders => (
+                "These folders have had a later leader than the import knows",
+                "If a broker has run since the import, import again, and prepare all nodes with the new file. Otherwise such\n\
+                 a folder is left from a deleted topic of that name: move it out of the log directory.",
+            ),
+            Kind::OtherTopicIds => (
+                "These folders have another topic id than ZooKeeper, although this broker is in sync",
+                "If the topic was not deleted and created again, delete the file partition.metadata in these folders. Old\n\
+                 admin tools change the ids of topics. Otherwise import again, and prepare all nodes with the new file.",
+            ),
+            Kind::FutureFolders => (
+                "This broker is copying partitions between its disks",
+                "Let the broker finish. If it has stopped, move these partial copies out of the log directories.",
+            ),
+            Kind::DuplicateFolders => (
+                "These partitions have two folders",
+                "Move the one with fewer messages out of its log directory.",
+            ),
+            Kind::Strays => (
+                "These folders are not replicas of this broker",
+                "They are left from moves or deleted topics. In KRaft mode, the broker renames them to *-stray, and does not\n\
+                 serve them. Move them out of the log directories, or add --accept-strays to --prepare.",
+            ),
+            Kind::UncleanElections => (
+                "Unclean elections are on, so the first broker to start leads, even if it lacks messages",
+                "Set unclean.leader.election.enable=false before the stop, or stop the producers before the brokers.",
+            ),
+            Kind::OnlyKafka3 => (
+                "Brokers of Kafka 4 would refuse these settings",
+                "Change them before you upgrade the brokers.",
+            ),
+            Kind::IgnoredSettings => (
+                "Kafka 4 ignores these settings",
+                "Make sure that you can do without them. Dynamic ones move all the same.",
+            ),
+            Kind::ListenerSettings => (
+                "Listeners have dynamic settings",
+                "In KRaft mode, a broker opens its listeners with the values in its file. Put valid ones there.",
+            ),
+            Kind::UnusedAcls => (
+                "The cluster has ACLs, but this file lets every client do everything",
+                "To enforce them, set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer.",
+            ),
+            Kind::OldConsumers => (
+                "These groups have kept their offsets in ZooKeeper, as consumers did before Kafka 0.9",
+                "Those offsets do not move. If a group is still in use, give it a newer consumer first.",
+            ),
+            Kind::OldFormats => (
+                "These folders begin with messages in a format before Kafka 0.11",
+                "Kafka 4 still serves those, but writes only the present format, and converts nothing for old clients.",
+            ),
+        }
+    }
+}
+
+/// The subjects of each kind of finding, such as the names of topics. They are safe to print.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Findings(BTreeMap<Kind, Vec<String>>);
+
+impl Findings {
+    pub fn add(&mut self, kind: Kind, subject: impl Into<String>) {
+        self.0.entry(kind).or_default().push(subject.into());
+    }
+
+    pub fn has(&self, kind: Kind) -> bool {
+        self.0.contains_key(&kind)
+    }
+
+    pub fn obstacles(&self) -> usize {
+        self.0.keys().filter(|it| it.is_obstacle()).count()
+    }
+
+    /// Returns a paragraph for each kind, after an empty line. `zookeeper` is the address for commands.
+    pub fn text(&self, zookeeper: &str) -> String {
+        let mut text = String::new();
+        for (kind, subjects) in &self.0 {
+            let (what, remedy) = kind.texts();
+            let label = if kind.is_obstacle() {
+                "Obstacle"
+            } else {
+                "Warning"
+            };
+            let _infallible = write!(text, "\n{label}: {what}:\n");
+            let more = subjects
+                .len()
+                .checked_sub(MAX_SUBJECTS + 1)
+                .map(|it| format!("and {} more", it + 1));
+            for subject in subjects.iter().take(MAX_SUBJECTS).chain(&more) {
+                let _infallible = writeln!(text, "    {subject}");
+            }
+            text += &textwrap::indent(&remedy.replace("ZOOKEEPER", zookeeper), "  ");
+            text.push('\n');
+        }
+        text
+    }
+}

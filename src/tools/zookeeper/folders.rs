@@ -1,0 +1,121 @@
+//! Compares the folders of a broker with the import. In KRaft mode, a broker keeps a folder only if the metadata has
+//! its topic id, and assigns its partition to this broker (`LogManager.isStrayKraftReplica`).
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
+
+use super::{Findings, Kind};
+use crate::{
+    failure::{Outcome, fail},
+    log::{kafka::partition_folder, zookeeper::Note},
+    metadata::{State, topics::TopicIdPartition},
+    protocol::{NodeId, Uuid},
+    words::shell_word,
+};
+
+#[derive(Default)]
+pub struct Folders {
+    /// The folders that the broker will keep.
+    pub kept: BTreeMap<TopicIdPartition, PathBuf>,
+    /// Those of them that need a topic id for that, each with its id.
+    pub(super) without_id: Vec<(PathBuf, Uuid)>,
+}
+
+/// Changes nothing. The broker may be running.
+pub fn examine(
+    dirs: &[PathBuf],
+    broker: NodeId,
+    state: &State,
+    findings: &mut Findings,
+) -> Outcome<Folders> {
+    let mut folders = Folders::default();
+    for dir in dirs {
+        let added = Note::read(dir)?
+            .map(|it| it.added_topic_ids)
+            .unwrap_or_default();
+        for (name, path) in list(dir)? {
+            let shown = shell_word(path.display()).escape_debug().to_string();
+            if name.ends_with("-future") {
+                findings.add(Kind::FutureFolders, shown);
+                continue;
+            }
+            let Some((topic, partition_id)) = partition_folder::parse_name(&name) else {
+                continue;
+            };
+            let key = state.topics.id(topic).map(|topic_id| TopicIdPartition {
+                topic_id,
+                partition_id,
+            });
+            let assigned = key.and_then(|key| Some((key, state.topics.partition(key)?)));
+            let Some((key, partition)) = assigned.filter(|(_, it)| it.replicas.contains(&broker))
+            else {
+                findings.add(Kind::Strays, shown);
+                continue;
+            };
+            // An earlier preparation may have written only a part of its id.
+            let own_id = if added.contains(&name) {
+                None
+            } else {
+                partition_folder::topic_id(&path)?
+            };
+            let last_epoch = partition_folder::read_epochs(&path)?
+                .pop()
+                .map(|(epoch, _)| epoch);
+            match own_id {
+                Some(id) if id != key.topic_id && !partition.isr.contains(&broker) => {
+                    findings.add(Kind::Strays, shown);
+                    continue;
+                }
+                Some(id) if id != key.topic_id => findings.add(Kind::OtherTopicIds, shown),
+                _ if last_epoch > Some(partition.leader_epoch) => {
+                    findings.add(Kind::NewerFolders, shown)
+                }
+                _ if partition_folder::has_old_format(&path) => {
+                    findings.add(Kind::OldFormats, shown)
+                }
+                _ => {}
+            }
+            folders
+                .without_id
+                .extend(own_id.is_none().then(|| (path.clone(), key.topic_id)));
+            if let Some(other) = folders.kept.insert(key, path.clone()) {
+                findings.add(
+                    Kind::DuplicateFolders,
+                    format!("{} and {}", other.display(), path.display()),
+                );
+            }
+        }
+    }
+    for (topic, key, partition) in state.topics.by_name() {
+        if partition.isr.contains(&broker) && !folders.kept.contains_key(&key) {
+            findings.add(
+                Kind::MissingFolders,
+                format!("{topic}-{}", key.partition_id),
+            );
+        }
+    }
+    Ok(folders)
+}
+
+/// Returns the folders in a log directory, by name.
+fn list(dir: &Path) -> Outcome<BTreeMap<String, PathBuf>> {
+    let entries = fs::read_dir(dir).and_then(|all| all.collect::<Result<Vec<_>, _>>());
+    match entries {
+        Ok(entries) => {
+            let named = entries
+                .iter()
+                .map(|it| (it.file_name().to_string_lossy().into_owned(), it.path()));
+            Ok(named.filter(|(_, path)| path.is_dir()).collect())
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(BTreeMap::new()),
+        Err(error) => fail!(
+            "Cannot list {}: {error}. Run this command as the user of the broker. If the disk has failed, remove it \
+             from log.dirs.",
+            dir.display()
+        ),
+    }
+}

@@ -1,0 +1,384 @@
+//! Makes the files of a broker and of the controllers from the broker's old file. The controllers' listener is secured
+//! like the one on which the brokers reach each other.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+use super::{Findings, Kind};
+use crate::{
+    config::{
+        CheckedFile, Environment, PROVIDERS, Voter, is_removed,
+        listeners::{Protocols, host_port, own_key},
+        values::Values,
+    },
+    failure::{Outcome, fail},
+    files,
+    keys::{
+        broker_keys::{BrokerKey, Usage},
+        config_defs::UNCLEAN_LEADER_ELECTION_ENABLE,
+    },
+    metadata::State,
+    properties,
+    protocol::NodeId,
+    supervisor::file_changes::{Change, leave_out, rewrite, set},
+    words::joined,
+};
+
+const AUTHORIZER: &str = "authorizer.class.name";
+const OLD_AUTHORIZERS: [&str; 2] = [
+    "kafka.security.auth.SimpleAclAuthorizer",
+    "kafka.security.authorizer.AclAuthorizer",
+];
+const NEW_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const PROTOCOLS: &str = "listener.security.protocol.map";
+
+/// Keys of Kafka 3, each with a key of Kafka 4 that takes its value.
+const RENAMED: [(&str, &str); 3] = [
+    ("delegation.token.master.key", "delegation.token.secret.key"),
+    (
+        "log.message.timestamp.difference.max.ms",
+        "log.message.timestamp.after.max.ms",
+    ),
+    (
+        "log.message.timestamp.difference.max.ms",
+        "log.message.timestamp.before.max.ms",
+    ),
+];
+/// Removed keys whose effect on clients ends with them.
+const WITHOUT_SUCCESSOR: [&str; 4] = [
+    "log.message.downconversion.enable",
+    "log.message.format.version",
+    "quota.consumer.default",
+    "quota.producer.default",
+];
+
+/// Whether the voters are nodes of their own, or brokers.
+pub(super) enum Roles {
+    Separate,
+    Both,
+}
+
+impl Roles {
+    pub(super) fn of(voters: &[Voter], brokers: &BTreeSet<NodeId>) -> Roles {
+        match voters.iter().any(|it| brokers.contains(&it.id)) {
+            true => Roles::Both,
+            false => Roles::Separate,
+        }
+    }
+}
+
+/// Returns what the controllers of nodes with both roles add to their ids.
+pub(super) fn id_offset(voters: &[Voter], brokers: &BTreeSet<NodeId>) -> Outcome<i32> {
+    let is_free = |id: NodeId| !brokers.contains(&id) && voters.iter().all(|it| it.id != id);
+    let mut offsets = (100..=1_000_000).step_by(100);
+    let offset = offsets.find(|offset| voters.iter().all(|it| is_free(it.raised(*offset).id)));
+    Ok(offset.ok_or(
+        "No multiple of 100 leads from the ids of the voters to free ids. Choose other voters.",
+    )?)
+}
+
+pub(super) fn check_authorizer(values: &Values, state: &State, findings: &mut Findings) {
+    if values.text(AUTHORIZER).is_none() && !state.acls.is_empty() {
+        findings.add(Kind::UnusedAcls, format!("{AUTHORIZER} is not set"));
+    }
+}
+
+pub struct NewFile {
+    /// Such as `broker-1.properties`.
+    pub name: String,
+    /// In Java's encoding ISO 8859-1.
+    pub text: Vec<u8>,
+    /// What may be printed: the changes to the broker's file, or the settings of a controller.
+    pub summary: Vec<String>,
+}
+
+/// What the new files are made from.
+pub struct NewFiles<'a> {
+    pub file: &'a Path,
+    /// The values of that file, after its config providers have filled them in.
+    pub values: &'a Values,
+    pub broker_id: NodeId,
+    pub voters: &'a [Voter],
+    pub running_brokers: &'a BTreeSet<NodeId>,
+    pub state: &'a State,
+    pub keeps_kafka_3: bool,
+}
+
+impl NewFiles<'_> {
+    /// Returns the file of the broker, and then those of the controllers that are nodes of their own.
+    pub fn make(&self, findings: &mut Findings) -> Outcome<Vec<NewFile>> {
+        self.warn(findings);
+        // The new files name the config providers, as the old one does.
+        let old = Values::read(self.file, &[], &Environment::of_process())?;
+        let with_replicas = BTreeSet::from_iter(self.state.brokers.iter().map(|(id, _)| id));
+        let brokers = &with_replicas | self.running_brokers;
+        let (mut voters, roles) = (self.voters.to_vec(), Roles::of(self.voters, &brokers));
+        let own = self.voters.iter().find(|it| it.id == self.broker_id);
+        if let Roles::Both = roles {
+            let offset = id_offset(self.voters, &with_replicas)?;
+            let raised = Vec::from_iter(self.voters.iter().map(|it| it.raised(offset)));
+            if voters.iter().any(|it| !brokers.contains(&it.id))
+                || raised.iter().any(|it| brokers.contains(&it.id))
+            {
+                return fail!(
+                    "The voters must all be brokers, or all have ids of their own. If they are brokers, their ids plus \
+                     {offset} must be free. The brokers are {}.",
+                    joined(&brokers)
+                );
+            }
+            if own.is_none() {
+                voters = raised;
+            }
+        }
+        let (listener, changes) = self.changes(&old, &voters, own)?;
+        let mut values = BTreeMap::clone(old.all_set());
+        let mut summary = Vec::new();
+        for Change { key, value, .. } in &changes {
+            let before = match value {
+                Some(value) => values.insert(key.clone(), value.clone()),
+                None => values.remove(key),
+            };
+            if before != *value {
+                summary.extend(before.map(|_| format!("- {key}")));
+                summary.extend(
+                    value
+                        .as_ref()
+                        .map(|it| format!("+ {}", self.shown(key, it))),
+                );
+            }
+        }
+        let text = properties::latin_1(&files::read(self.file)?);
+        let mut made = vec![NewFile {
+            name: format!("broker-{}.properties", self.broker_id),
+            text: rewrite(&text, "", &old, &changes),
+            summary,
+        }];
+        self.check(&made[0].name, &values, findings);
+        if let Roles::Separate = roles {
+            made.extend(
+                voters
+                    .iter()
+                    .map(|it| self.controller(it, &listener, &values, findings)),
+            );
+        }
+        Ok(made)
+    }
+
+    fn warn(&self, findings: &mut Findings) {
+        let (values, file) = (self.values, self.file.display());
+        for key in WITHOUT_SUCCESSOR.iter().filter(|it| values.is_set(it)) {
+            findings.add(Kind::IgnoredSettings, format!("{file}: {key}"));
+        }
+        for key in values.only_for_kafka_3() {
+            findings.add(
+                Kind::refused_by_kafka_4(self.keeps_kafka_3),
+                format!("{file}: {key}"),
+            );
+        }
+        if values
+            .boolean(UNCLEAN_LEADER_ELECTION_ENABLE)
+            .is_ok_and(|it| it)
+        {
+            findings.add(
+                Kind::UncleanElections,
+                format!("{file}: {UNCLEAN_LEADER_ELECTION_ENABLE}"),
+            );
+        }
+        check_authorizer(values, self.state, findings);
+    }
+
+    /// Returns the name of the controllers' listener, and the changes to the file. `own` is the broker's voter.
+    fn changes(
+        &self,
+        old: &Values,
+        voters: &[Voter],
+        own: Option<&Voter>,
+    ) -> Outcome<(String, Vec<Change>)> {
+        const KRAFT: &str = "KRaft mode needs it";
+        let mut changes = Vec::new();
+        for key in old.all_set().keys() {
+            if is_removed(key) || key == "broker.id" || key.starts_with("authorizer.zookeeper.") {
+                changes.push(leave_out(key, "KRaft mode or Kafka 4 does not use it"));
+            }
+        }
+        for (from, to) in RENAMED.into_iter().filter(|(_, to)| !old.is_set(to)) {
+            changes.extend(
+                old.text(from)
+                    .map(|it| set(to, it, &format!("it replaces {from}"))),
+            );
+        }
+        if old
+            .text(AUTHORIZER)
+            .is_some_and(|it| OLD_AUTHORIZERS.contains(&it))
+        {
+            changes.push(set(
+                AUTHORIZER,
+                NEW_AUTHORIZER,
+                "this one reads the ACLs in the metadata",
+            ));
+        }
+        let protocols = Protocols::of(self.values)?;
+        let name = ["CONTROLLER", "KRAFT"]
+            .into_iter()
+            .find(|it| protocols.get(it).is_none());
+        let name =
+            name.ok_or("The broker has listeners named CONTROLLER and KRAFT. Rename one of them.")?;
+        let roles = if own.is_some() {
+            "broker,controller"
+        } else {
+            "broker"
+        };
+        changes.extend([
+            set("process.roles", roles, KRAFT),
+            set(
+                "node.id",
+                &self.broker_id.to_string(),
+                "the id of the broker",
+            ),
+            set("controller.quorum.voters", &joined(voters), KRAFT),
+            set("controller.listener.names", name, KRAFT),
+        ]);
+        changes.extend(listeners(
+            old,
+            own.map(|it| format!("{name}://{}", it.address())),
+        ));
+
+        let between_brokers = self.values.text("inter.broker.listener.name");
+        let between_brokers =
+            between_brokers.or(self.values.text("security.inter.broker.protocol"));
+        let between_brokers = between_brokers.unwrap_or("PLAINTEXT").to_uppercase();
+        let protocol = protocols.get(&between_brokers);
+        let protocol =
+            protocol.ok_or_else(|| format!("{PROTOCOLS} lacks the listener {between_brokers}."))?;
+        let (map, same) = (
+            old.text(PROTOCOLS).unwrap_or_default(),
+            "as between the brokers",
+        );
+        changes.push(set(
+            PROTOCOLS,
+            &format!("{},{name}:{protocol}", map.trim_end_matches([',', ' '])),
+            same,
+        ));
+        let mut copied = BTreeMap::new();
+        for (key, value) in old.all_set().iter() {
+            let end = key.strip_prefix(&own_key(&between_brokers, ""));
+            copied.extend(end.map(|end| (own_key(name, end), value.as_str())));
+        }
+        if protocol.starts_with("SASL") {
+            let mechanism = old
+                .text("sasl.mechanism.inter.broker.protocol")
+                .unwrap_or("GSSAPI");
+            copied.insert(own_key(name, "sasl.enabled.mechanisms"), mechanism);
+            copied.insert("sasl.mechanism.controller.protocol".to_owned(), mechanism);
+        }
+        changes.extend(copied.iter().map(|(key, value)| set(key, value, same)));
+        Ok((name.to_owned(), changes))
+    }
+
+    /// Returns the file of a controller, with those values of the broker's new file that a controller uses.
+    fn controller(
+        &self,
+        voter: &Voter,
+        listener: &str,
+        of_broker: &BTreeMap<String, String>,
+        findings: &mut Findings,
+    ) -> NewFile {
+        let refused = Vec::from_iter(self.values.only_for_kafka_3());
+        let mut values = of_broker.clone();
+        values.retain(|key, _| match BrokerKey::named(key) {
+            _ if ["advertised.listeners", "log.dir", "metadata.log.dir"]
+                .contains(&key.as_str()) =>
+            {
+                false
+            }
+            // Its limits are meant for clients.
+            _ if key.starts_with("max.connection") || refused.contains(&key.as_str()) => false,
+            Some(known) => matches!(
+                known.usage,
+                Usage::Controller | Usage::JavaClass | Usage::JavaSecurity
+            ),
+            None => [
+                PROVIDERS,
+                &own_key(listener, ""),
+                "super.users",
+                "allow.everyone.if.no.acl.found",
+            ]
+            .iter()
+            .any(|start| key.starts_with(start)),
+        });
+        let own = [
+            ("process.roles", "controller".to_owned()),
+            ("node.id", voter.id.to_string()),
+            ("listeners", format!("{listener}://{}", voter.address())),
+            ("log.dirs", "/var/lib/kraftd".to_owned()),
+        ];
+        values.extend(own.map(|(key, value)| (key.to_owned(), value)));
+        let name = format!("controller-{}.properties", voter.id);
+        if Some(voter) == self.voters.first() {
+            self.check(&name, &values, findings);
+        }
+        let line = |(key, value): (&String, &String)| {
+            format!(
+                "{}={}\n",
+                properties::escape(key),
+                properties::escape(value)
+            )
+        };
+        NewFile {
+            name,
+            text: values.iter().map(line).collect::<String>().into_bytes(),
+            summary: values
+                .iter()
+                .map(|(key, value)| self.shown(key, value))
+                .collect(),
+        }
+    }
+
+    fn check(&self, name: &str, values: &BTreeMap<String, String>, findings: &mut Findings) {
+        let checked =
+            Values::resolved(values.clone(), &Environment::of_process()).and_then(CheckedFile::of);
+        for problem in checked.err().into_iter().flat_map(|it| it.problems) {
+            findings.add(
+                Kind::InvalidFiles,
+                format!("{name}: {}", problem.on_one_line()),
+            );
+        }
+    }
+
+    fn shown(&self, key: &str, value: &str) -> String {
+        let value = match key {
+            "super.users" | "allow.everyone.if.no.acl.found" => value.to_owned(),
+            _ => self.values.safe_to_print(key, value),
+        };
+        format!("{}={}", properties::escape(key), properties::escape(&value))
+    }
+}
+
+/// Returns the changes of `listeners` and `advertised.listeners`. Before Kafka 3, other keys could stand in for them.
+fn listeners(old: &Values, of_controller: Option<String>) -> Vec<Change> {
+    let plaintext = |host: Option<&str>, port: Option<&str>| {
+        let port = port.and_then(|it| it.parse().ok()).unwrap_or(9092);
+        format!("PLAINTEXT://{}", host_port(host.unwrap_or_default(), port))
+    };
+    let (host, port) = (old.text("host.name"), old.text("port"));
+    let own = old
+        .set_text("listeners")
+        .map_or_else(|| plaintext(host, port), str::to_owned);
+    let all = joined([own].into_iter().chain(of_controller));
+    let mut changes = vec![set("listeners", &all, "all listeners of this node")];
+    let (told_host, told_port) = (
+        old.text("advertised.host.name"),
+        old.text("advertised.port"),
+    );
+    if !old.is_set("advertised.listeners") && told_host.or(told_port).is_some() {
+        let told = plaintext(told_host.or(host), told_port.or(port));
+        changes.push(set(
+            "advertised.listeners",
+            &told,
+            "it replaces advertised.host.name and advertised.port",
+        ));
+    }
+    changes
+}

@@ -1,0 +1,183 @@
+//! The files that `--check` makes from the old file of a broker.
+
+use std::{collections::BTreeMap, fs};
+
+use kraftd::{
+    config::{Environment, values::Values, voters},
+    properties,
+    protocol::NodeId,
+    zookeeper::{Findings, Kind, NewFiles, Options},
+};
+use testing::certificates;
+
+use super::import_with;
+
+const SEPARATE: &str = "11@c1:9093,12@c2:9093,13@c3:9093";
+
+struct Made {
+    /// The values of the broker's file, and then of the controllers' files.
+    files: Vec<BTreeMap<String, String>>,
+    printed: String,
+    findings: Findings,
+}
+
+fn make(lines: &str, listed: &str) -> Result<Made, String> {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    fs::write(
+        &file,
+        format!("broker.id=1\r\nzookeeper.connect=zk\r\n{lines}"),
+    )
+    .expect("writes");
+    let voters = voters::parse(&Values::of(
+        [("controller.quorum.voters".into(), listed.into())].into(),
+    ));
+    let mut import = import_with(&[], &Options::default());
+    let files = NewFiles {
+        file: file.path(),
+        values: &Values::load(file.path(), &[], &Environment::default()).expect("loads"),
+        broker_id: NodeId(1),
+        voters: &voters.expect("voters"),
+        running_brokers: &import.running_brokers,
+        state: &import.content.state,
+        keeps_kafka_3: false,
+    };
+    let files = files
+        .make(&mut import.findings)
+        .map_err(|it| it.to_string())?;
+    Ok(Made {
+        printed: files.iter().flat_map(|it| it.summary.clone()).collect(),
+        files: files
+            .iter()
+            .map(|it| properties::parse(&properties::latin_1(&it.text)).expect("parses"))
+            .collect(),
+        findings: import.findings,
+    })
+}
+
+#[track_caller]
+fn assert_has(values: &BTreeMap<String, String>, lines: &[&str]) {
+    for line in lines {
+        let (key, value) = line
+            .split_once('=')
+            .map_or((*line, None), |(key, it)| (key, Some(it)));
+        assert_eq!(
+            values.get(key).map(String::as_str),
+            value,
+            "{key} in {values:#?}"
+        );
+    }
+}
+
+#[test]
+fn old_keys_give_way_to_their_successors() {
+    let lines = "port=9000\nadvertised.host.name=k1\nlog.message.format.version=1.0\nnum.partitions=6\nnum.io.threads=3\n\
+                 log.message.timestamp.difference.max.ms=5\nauthorizer.class.name=kafka.security.auth.SimpleAclAuthorizer\n\
+                 super.users=User:ANONYMOUS";
+    let made = make(lines, SEPARATE).expect("files");
+    let both = [
+        "zookeeper.connect",
+        "broker.id",
+        "num.partitions=6",
+        "super.users=User:ANONYMOUS",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "log.message.timestamp.after.max.ms=5",
+    ];
+    made.files.iter().for_each(|it| assert_has(it, &both));
+    assert_has(
+        &made.files[0],
+        &[
+            "node.id=1",
+            "listeners=PLAINTEXT://:9000",
+            "advertised.listeners=PLAINTEXT://k1:9000",
+        ],
+    );
+    assert_has(
+        &made.files[3],
+        &[
+            "node.id=13",
+            "listeners=CONTROLLER://c3:9093",
+            "advertised.listeners",
+            "num.io.threads",
+        ],
+    );
+    assert!(
+        made.findings.has(Kind::IgnoredSettings) && made.findings.obstacles() == 0,
+        "{:?}",
+        made.findings
+    );
+}
+
+#[test]
+fn the_controllers_are_secured_like_the_brokers_and_no_secret_is_printed() {
+    let stores = certificates::stores("node.jks")
+        .into_iter()
+        .map(|it| format!("listener.name.inner.{it}\n"));
+    let lines = "listeners=INNER://:9092,CONTROLLER://:9091\ncontrol.plane.listener.name=CONTROLLER\n\
+                 inter.broker.listener.name=inner\nlistener.security.protocol.map=INNER:SSL,CONTROLLER:PLAINTEXT\n\
+                 listener.name.inner.ssl.client.auth=required\nconfig.providers=env\n\
+                 config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
+                 delegation.token.master.key=${env:PATH}\n";
+    let made = make(&(lines.to_owned() + &String::from_iter(stores)), SEPARATE).expect("files");
+    let expected = [
+        "controller.listener.names=KRAFT",
+        "listener.security.protocol.map=INNER:SSL,CONTROLLER:PLAINTEXT,KRAFT:SSL",
+        "listener.name.kraft.ssl.client.auth=required",
+        "listener.name.kraft.ssl.keystore.password=secret",
+        "delegation.token.secret.key=${env:PATH}",
+    ];
+    made.files.iter().for_each(|it| assert_has(it, &expected));
+    assert!(
+        !made.printed.contains("=secret") && made.findings.obstacles() == 0,
+        "{} {:?}",
+        made.printed,
+        made.findings
+    );
+}
+
+#[test]
+fn voters_with_the_ids_of_brokers_have_both_roles() {
+    let own = make("", "1@k1:9093,2@k2:9093,3@k3:9093")
+        .expect("a file")
+        .files;
+    assert_eq!(own.len(), 1);
+    assert_has(
+        &own[0],
+        &[
+            "process.roles=broker,controller",
+            "listeners=PLAINTEXT://:9092,CONTROLLER://k1:9093",
+        ],
+    );
+    let other = make("", "2@k2:9093").expect("a file").files;
+    assert_has(
+        &other[0],
+        &[
+            "process.roles=broker",
+            "controller.quorum.voters=102@k2:9093",
+        ],
+    );
+    assert!(make("", "1@k1:9093,12@c2:9093").is_err_and(|it| it.contains("must all be brokers")));
+}
+
+#[test]
+fn what_a_controller_cannot_do_is_an_obstacle() {
+    for (lines, voters, cause) in [
+        (
+            "listeners=SASL_PLAINTEXT://:9092\nsecurity.inter.broker.protocol=SASL_PLAINTEXT",
+            SEPARATE,
+            "Kerberos",
+        ),
+        (
+            "authorizer.class.name=com.example.Ranger",
+            SEPARATE,
+            "com.example.Ranger",
+        ),
+        ("listeners=PLAINTEXT://:9093", "1@k1:9093", "port"),
+        ("log.segment.bytes=1000", SEPARATE, "log.segment.bytes"),
+    ] {
+        let findings = make(lines, voters).expect("files").findings;
+        assert!(
+            findings.obstacles() == 1 && findings.text("").contains(cause),
+            "{lines}: {findings:?}"
+        );
+    }
+}

@@ -1,0 +1,218 @@
+//! Untidy clusters move, and their clients find everything as it was.
+
+use serde_json::Value;
+use testing::{
+    cluster::{START_TIMEOUT, shared_turn},
+    kafka::RELEASE,
+    process::wait_for,
+    zookeeper::LAST_RELEASE,
+};
+
+use super::{
+    records::assert_equal_to_kafkas,
+    site::{BACKUP, Site, new_file, old_file},
+};
+
+const BROKERS: [i32; 3] = [1, 2, 3];
+const CONTROLLERS: [i32; 3] = [3001, 3002, 3003];
+const SEND_ALL: &str = "send orders prices single wide again";
+
+#[test]
+fn from_3_9_to_4_4() {
+    move_cluster(LAST_RELEASE, RELEASE, CONTROLLERS, false);
+}
+
+#[test]
+#[ignore = "takes two minutes"]
+fn from_2_4_to_4_4_after_a_return() {
+    move_cluster("2.4.1", RELEASE, CONTROLLERS, true);
+}
+
+#[test]
+#[ignore = "takes two minutes"]
+fn from_2_8_to_4_4_with_both_roles_after_a_return() {
+    move_cluster("2.8.2", RELEASE, BROKERS, true);
+}
+
+#[test]
+#[ignore = "takes two minutes"]
+fn from_3_9_to_3_9_after_a_return() {
+    move_cluster(LAST_RELEASE, LAST_RELEASE, CONTROLLERS, true);
+}
+
+fn move_cluster(from: &'static str, to: &str, voters: [i32; 3], returns_first: bool) {
+    let _turn = shared_turn();
+    let mut site = Site::start(from, 4);
+    let has_topic_ids = from >= "2.8";
+    live(&mut site);
+    let (facts, quotas) = (
+        site.ask("describe"),
+        has_topic_ids.then(|| site.ask("quotas")),
+    );
+    for fact in [
+        "alice sees [orders]",
+        "token sees [orders]",
+        "mallory gets SaslAuthenticationException",
+        "offset=7",
+    ] {
+        assert!(facts.contains(fact), "{fact}: {facts}");
+    }
+    let controllers = site.write_new_files(&BROKERS, &voters);
+    let refusal = site.refusal(&format!(
+        "import-zookeeper old-1.properties --output {BACKUP}"
+    ));
+    assert!(refusal.contains("1, 2 and 3") && !site.path(BACKUP).exists());
+
+    stop_untidily(&mut site);
+    if returns_first {
+        let disks = site.disks();
+        import_and_prepare(&site, &controllers);
+        BROKERS
+            .iter()
+            .for_each(|id| _ = site.kraftd(&format!("import-zookeeper {} --undo", new_file(*id))));
+        assert!(site.disks() == disks, "the disks are not as they were");
+        site.start_old(&BROKERS);
+        site.wait_for_answer("out-of-sync", "[4]");
+        assert_eq!(
+            (site.ask("describe"), site.ask("differences")),
+            (facts.clone(), "[]".to_owned())
+        );
+        stop_untidily(&mut site);
+    }
+    let znodes = site.zookeeper.versions();
+    import_and_prepare(&site, &controllers);
+    assert_eq!(site.zookeeper.versions(), znodes);
+    if has_topic_ids {
+        let equal = assert_equal_to_kafkas(
+            &site.zookeeper,
+            &site.path(&old_file(1)),
+            &site.path(BACKUP),
+        );
+        assert!(equal > 40, "only {equal} records");
+    }
+
+    controllers
+        .iter()
+        .for_each(|file| site.launch_kraftd(to, file));
+    for file in BROKERS.map(new_file) {
+        match controllers.is_empty() {
+            true => site.launch_kraftd(to, &file),
+            false => site.launch_java(to, &file),
+        }
+    }
+    BROKERS
+        .map(new_file)
+        .iter()
+        .for_each(|file| site.wait_for_log(file, "Kafka Server started"));
+    site.wait_for_answer("out-of-sync", "[4]");
+    assert_eq!(site.ask("describe"), facts);
+    match quotas {
+        Some(before) => assert_eq!(site.ask("quotas"), before),
+        None => assert_eq!(
+            site.ask("quotas"),
+            "[ClientQuotaEntity(entries={user=alice})={producer_byte_rate=5.0E7}]"
+        ),
+    }
+    assert_eq!(site.ask("differences"), "[]");
+    site.tell(&[
+        SEND_ALL,
+        "commit",
+        "send-anew orders",
+        "create later 1,2,3",
+        "send later",
+    ]);
+    site.wait_for_answer("differences", "[]");
+    assert_only_leftovers_are_strays(&site);
+    finish(&mut site, to, controllers.first().unwrap_or(&new_file(1)));
+}
+
+/// Gives the cluster a past. Broker 4 is dead afterwards.
+fn live(site: &mut Site) {
+    site.tell(&[
+        "create orders 1,2,3/2,3,1/3,1,2 min.insync.replicas=2",
+        "create prices 1,2/3,2 cleanup.policy=compact",
+        "create single 2 message.format.version=2.3",
+        "create wide 4,2,3",
+        "create again 1,2",
+        "create books 3,1,2",
+        "create moved 3,2",
+        SEND_ALL,
+        "send moved",
+        "secure",
+        "delete again",
+        "set BROKER * log.cleaner.threads=2",
+        "set BROKER 2 listener.name.internal.ssl.key.password=päss num.io.threads=9",
+    ]);
+    match site.release {
+        "2.4.1" => site.configure(&[
+            "--entity-type=users",
+            "--entity-name=alice",
+            "--add-config=producer_byte_rate=50000000",
+        ]),
+        _ => site.tell(&["limit"]),
+    }
+    site.stop(&old_file(4));
+    site.wait_for_answer("create again 2,3/3,1", "done");
+    site.tell(&["save-offset 7", "begin books"]);
+    // Broker 3 never learns that it has lost this replica.
+    site.stop(&old_file(3));
+    site.tell(&["move moved 1,2", "send orders"]);
+    site.wait_for_answer("moving", "[]");
+    site.start_old(&[3]);
+    site.wait_for_answer("out-of-sync", "[4]");
+    site.tell(&[SEND_ALL]);
+}
+
+/// Broker 1 misses the last messages, and broker 3 is killed. Returns when ZooKeeper has noticed that.
+fn stop_untidily(site: &mut Site) {
+    site.stop(&old_file(1));
+    site.tell(&[SEND_ALL]);
+    site.stop(&old_file(2));
+    site.kill(&old_file(3));
+    site.import();
+}
+
+fn import_and_prepare(site: &Site, controllers: &[String]) {
+    site.import();
+    for file in BROKERS.map(new_file).iter().chain(controllers) {
+        let command = format!("import-zookeeper {file} --prepare {BACKUP}");
+        if let (false, text) = site.try_kraftd(&command) {
+            assert!(
+                text.contains("--accept-strays") && !text.contains("Obstacle"),
+                "{text}"
+            );
+            site.kraftd(&format!("{command} --accept-strays"));
+        }
+    }
+}
+
+fn assert_only_leftovers_are_strays(site: &Site) {
+    let disks = site.disks();
+    let strays = disks
+        .keys()
+        .map(|it| it.to_string_lossy())
+        .filter(|it| it.ends_with("-stray"));
+    let wrong = Vec::from_iter(strays.filter(|it| !it.contains("/moved-0.")));
+    assert!(wrong.is_empty(), "{wrong:?}");
+}
+
+/// Takes the last steps of the manual.
+fn finish(site: &mut Site, release: &str, controller: &str) {
+    site.tell(&["move wide 1,2,3"]);
+    site.wait_for_answer("out-of-sync", "[]");
+    site.tell(&["unregister 4"]);
+    if release == RELEASE {
+        site.tell(&["upgrade 33"]);
+    }
+    site.tell(&[SEND_ALL]);
+    assert_eq!(site.ask("differences"), "[]");
+    wait_for("a status without findings", START_TIMEOUT, || {
+        let (_, text) = site.try_kraftd(&format!("status {controller} --json"));
+        let report: Value = serde_json::from_str(&text).map_err(|_| text.clone())?;
+        if report["findings"].as_array().is_some_and(Vec::is_empty) {
+            Ok(())
+        } else {
+            Err(text)
+        }
+    });
+}
