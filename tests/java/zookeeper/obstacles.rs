@@ -30,8 +30,9 @@ fn each_remedy_removes_its_obstacle() {
         "set BROKER 3 listener.name.internal.ssl.key.password=a",
         "set BROKER 4 listener.name.internal.ssl.key.password=b",
     ]);
-    site.stop(&old_file(4));
-    site.tell(&["delete doomed", "move orders 1,4"]);
+    // ZooKeeper lists a killed broker for some seconds, so a move to it begins.
+    site.kill(&old_file(4));
+    site.tell(&["move orders 1,4", "delete doomed"]);
     let address = format!("127.0.0.1:{}/kafka", site.zookeeper.port);
     site.zookeeper_shell(&format!("{address} delete /config/topics/bare"));
 
