@@ -28,7 +28,7 @@ The steps, which docs/ZOOKEEPER.md explains:
        kraftd import-zookeeper --check FILE --voters VOTERS --new-files DIR
   2. Stop all brokers. Then, on one of them:
        kraftd import-zookeeper FILE --output BACKUP
-  3. On each broker and each controller:
+  3. Stop ZooKeeper. On each broker and each controller:
        kraftd import-zookeeper NEW_FILE --prepare BACKUP
   4. Start the controllers, and then the brokers, with Kafka 3.9 or later.
 Until a broker starts, --undo brings the old cluster back.";
@@ -39,7 +39,7 @@ ZooKeeper does not know your clients, so check them yourself.";
 
 const POINT_OF_NO_RETURN: &str = "\
 Point of no return: the first start of a broker in KRaft mode. Until then, --undo on each broker brings the old
-cluster back. Prepare all nodes before you start one.";
+cluster back. Prepare all nodes with this import before you start one.";
 
 #[derive(clap::Args)]
 #[command(after_help = STEPS, group = ArgGroup::new("step").required(true))]
@@ -162,12 +162,14 @@ fn check(arguments: &Arguments) -> Outcome {
     let (dirs, state) = (cluster.values.log_dirs()?, &content.state);
     let broker_id = broker_id(&cluster.values, &dirs)?;
     if dirs.iter().any(|it| it.exists()) {
-        let kept = folders::examine(&dirs, broker_id, state, findings)?
-            .kept
-            .len();
+        let folders = folders::examine(&dirs, broker_id, state, findings)?;
+        folders
+            .strays
+            .iter()
+            .for_each(|it| findings.add(Kind::Strays, it));
         say!(
             "Broker {broker_id} will keep {}.",
-            counted(kept, "partition folder")
+            counted(folders.kept.len(), "partition folder")
         );
     } else {
         say!(
@@ -190,6 +192,7 @@ fn check(arguments: &Arguments) -> Outcome {
         running_brokers,
         state,
         keeps_kafka_3: arguments.keeps_kafka_3,
+        edited_dir: arguments.new_files.as_deref(),
     };
     let files = files.make(findings)?;
     say!(
@@ -314,8 +317,10 @@ fn write(arguments: &Arguments, output: &Path) -> Outcome {
     let size = inspect::backup::write_import(output, content, cluster_id, &|part| bar.set(part))?;
     drop(bar);
     say!(
-        "Wrote and verified {} ({}). It can hold passwords. Start no broker on ZooKeeper from now on.\n\
-         Copy it to each broker and controller, and run there:\n  kraftd import-zookeeper NEW_FILE --prepare {}",
+        "Wrote and verified import {} as {} ({}). It can hold passwords.\n\
+         Stop ZooKeeper now: a broker that runs on it again would outdate this file.\n\
+         Then copy the file to each broker and controller, and run there:\n  kraftd import-zookeeper NEW_FILE --prepare {}",
+        content.id.offset,
         output.display(),
         bytes(size),
         shell_word(output.display())
@@ -336,12 +341,15 @@ fn change_node(arguments: &Arguments, file: &Path) -> Outcome {
     let id = identity.node_id;
     let node = Node::open(file, &identity).map_err(|it| format!("Nothing was changed. {it}"))?;
     let Some(backup) = &arguments.prepare else {
-        match identity.is_broker && node.undo()? {
-            true => say!(
-                "Broker {id} is as it was on ZooKeeper. When --undo has succeeded on all prepared brokers, start them \
-                 with their old files and their old release."
+        match identity.is_broker {
+            true if node.undo()? => say!(
+                "Broker {id} is as it was on ZooKeeper. When --undo has succeeded on all prepared brokers, start ZooKeeper.\n\
+                 Then start the brokers with their old files and their old release."
             ),
-            false => say!("Node {id} has nothing to undo."),
+            true => say!("Broker {id} is not prepared, so there is nothing to undo."),
+            false => say!(
+                "Controller {id} keeps its import. Leave it stopped. For a second attempt, prepare it again."
+            ),
         }
         return Ok(());
     };
@@ -352,15 +360,19 @@ fn change_node(arguments: &Arguments, file: &Path) -> Outcome {
     }
     let prepared =
         prepared.ok_or_else(|| format!("Broker {id} was not prepared. Nothing was changed."))?;
+    let number = prepared.number;
     if identity.is_broker {
+        let kept = counted(prepared.kept_folders, "partition folder");
+        say!("Prepared broker {id} with import {number}. It keeps {kept}.");
+    }
+    if prepared.added_topic_ids > 0 {
         say!(
-            "Prepared broker {id}. It keeps {}, of which {} got a topic id.",
-            counted(prepared.kept_folders, "partition folder"),
-            prepared.added_topic_ids
+            "Added the topic id to {}.",
+            counted(prepared.added_topic_ids, "folder")
         );
     }
     if let Some(id) = prepared.controller_id {
-        say!("Prepared controller {id}. Start this node with kraftd.");
+        say!("Prepared controller {id} with import {number}. This node needs kraftd to start.");
     }
     say!("{POINT_OF_NO_RETURN}");
     Ok(())

@@ -104,8 +104,8 @@ pub(super) fn refuse<'a>(
                     .to_owned()
             }
             Ok(Format::ZooKeeper { .. }) if !has_log && kafka::partition_of_java(dir).is_some() => format!(
-                "belongs to a broker that runs on ZooKeeper. {WAY}. If it has already left ZooKeeper, set version=1 in \
-                 meta.properties, and rename broker.id to node.id"
+                "belongs to a broker that runs on ZooKeeper, and must not start in KRaft mode before --prepare. {WAY}. \
+                 Only if Kafka has migrated this broker itself, set version=1 in meta.properties, and rename broker.id to node.id"
             ),
             Ok(Format::None) if dir.join("version-2").is_dir() => {
                 format!("holds the data of ZooKeeper. {WAY}. For a new cluster, choose another directory")

@@ -27,8 +27,11 @@ pub enum Kind {
     OtherTopicIds,
     FutureFolders,
     DuplicateFolders,
+    UnacceptedStrays,
 
     Strays,
+    StoppedBrokers,
+    OpenListener,
     UncleanElections,
     OnlyKafka3,
     IgnoredSettings,
@@ -116,7 +119,7 @@ impl Kind {
             ),
             Kind::InvalidFiles => (
                 "A node could not start with its new file",
-                "Write the files with --new-files, and edit them until `kraftd check` accepts their settings.",
+                "Write the files with --new-files, and edit them. Then run the same command again.",
             ),
             Kind::MissingFolders => (
                 "This broker is in sync for these partitions, but has no folder of them",
@@ -141,14 +144,27 @@ impl Kind {
                 "These partitions have two folders",
                 "Move the one with fewer messages out of its log directory.",
             ),
-            Kind::Strays => (
-                "These folders are not replicas of this broker",
-                "They are left from moves or deleted topics. In KRaft mode, the broker renames them to *-stray, and does not\n\
-                 serve them. Move them out of the log directories, or add --accept-strays to --prepare.",
+            Kind::UnacceptedStrays | Kind::Strays => (
+                "These folders are not replicas of this broker, so in KRaft mode it renames them to *-stray",
+                "If a broker has run on ZooKeeper since the import, they may be new topics: import again, and prepare all\n\
+                 nodes with the new file. If they are left from moves or deleted topics, move them out of the log\n\
+                 directories, or add --accept-strays to --prepare.",
+            ),
+            Kind::StoppedBrokers => (
+                "These brokers have replicas, but are not running",
+                "Partitions that only they have stay offline after the move. If such a broker will return, keep the import,\n\
+                 and prepare it then. If it is gone, delete those topics and drain it after the move.",
+            ),
+            Kind::OpenListener => (
+                "The controllers' listener would ask for no login, and the metadata holds passwords",
+                "Let only brokers and controllers reach its port, or secure it in all new files, as docs/SECURITY.md says.",
             ),
             Kind::UncleanElections => (
-                "Unclean elections are on, so the first broker to start leads, even if it lacks messages",
-                "Set unclean.leader.election.enable=false before the stop, or stop the producers before the brokers.",
+                "Unclean elections are on, so the first broker to start leads, and messages that it lacks are lost",
+                "Set unclean.leader.election.enable=false until all replicas are in sync again. If the brokers have stopped,\n\
+                 change the controllers' files, or start the controllers and run this before you start a broker:\n\
+                 kafka-configs.sh --bootstrap-controller HOST:PORT --alter --topic TOPIC --add-config unclean.leader.election.enable=false\n\
+                 For all brokers, replace --topic TOPIC with --broker-defaults.",
             ),
             Kind::OnlyKafka3 => (
                 "Brokers of Kafka 4 would refuse these settings",

@@ -23,6 +23,8 @@ pub struct Folders {
     pub kept: BTreeMap<TopicIdPartition, PathBuf>,
     /// Those of them that need a topic id for that, each with its id.
     pub(super) without_id: Vec<(PathBuf, Uuid)>,
+    /// The folders that it will set aside, as they may be printed.
+    pub strays: Vec<String>,
 }
 
 /// Changes nothing. The broker may be running.
@@ -53,7 +55,7 @@ pub fn examine(
             let assigned = key.and_then(|key| Some((key, state.topics.partition(key)?)));
             let Some((key, partition)) = assigned.filter(|(_, it)| it.replicas.contains(&broker))
             else {
-                findings.add(Kind::Strays, shown);
+                folders.strays.push(shown);
                 continue;
             };
             // An earlier preparation may have written only a part of its id.
@@ -67,7 +69,7 @@ pub fn examine(
                 .map(|(epoch, _)| epoch);
             match own_id {
                 Some(id) if id != key.topic_id && !partition.isr.contains(&broker) => {
-                    findings.add(Kind::Strays, shown);
+                    folders.strays.push(shown);
                     continue;
                 }
                 Some(id) if id != key.topic_id => findings.add(Kind::OtherTopicIds, shown),

@@ -1,5 +1,5 @@
 //! Makes the files of a broker and of the controllers from the broker's old file. The controllers' listener is secured
-//! like the one on which the brokers reach each other.
+//! like the one on which the old controller reaches the brokers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -104,6 +104,8 @@ pub struct NewFiles<'a> {
     pub running_brokers: &'a BTreeSet<NodeId>,
     pub state: &'a State,
     pub keeps_kafka_3: bool,
+    /// Where the operator may have edited the files of an earlier check.
+    pub edited_dir: Option<&'a Path>,
 }
 
 impl NewFiles<'_> {
@@ -119,20 +121,31 @@ impl NewFiles<'_> {
         if let Roles::Both = roles {
             let offset = id_offset(self.voters, &with_replicas)?;
             let raised = Vec::from_iter(self.voters.iter().map(|it| it.raised(offset)));
-            if voters.iter().any(|it| !brokers.contains(&it.id))
-                || raised.iter().any(|it| brokers.contains(&it.id))
-            {
+            // A voter whose broker is dead would leave the quorum without a spare.
+            let alive = if self.running_brokers.is_empty() {
+                &brokers
+            } else {
+                self.running_brokers
+            };
+            if let Some(other) = voters.iter().find(|it| !alive.contains(&it.id)) {
                 return fail!(
-                    "The voters must all be brokers, or all have ids of their own. If they are brokers, their ids plus \
-                     {offset} must be free. The brokers are {}.",
-                    joined(&brokers)
+                    "Some voters have the ids of brokers ({}), but voter {} is not a running broker. Either all voters \
+                     are running brokers, or none has the id of a broker.",
+                    joined(&brokers),
+                    other.id
+                );
+            }
+            if let Some(taken) = raised.iter().find(|it| brokers.contains(&it.id)) {
+                return fail!(
+                    "A controller would get the id of broker {}. Choose other voters.",
+                    taken.id
                 );
             }
             if own.is_none() {
                 voters = raised;
             }
         }
-        let (listener, changes) = self.changes(&old, &voters, own)?;
+        let (listener, changes) = self.changes(&old, &voters, own, findings)?;
         let mut values = BTreeMap::clone(old.all_set());
         let mut summary = Vec::new();
         for Change { key, value, .. } in &changes {
@@ -186,6 +199,14 @@ impl NewFiles<'_> {
                 format!("{file}: {UNCLEAN_LEADER_ELECTION_ENABLE}"),
             );
         }
+        let stopped = self
+            .state
+            .brokers
+            .iter()
+            .filter(|(id, _)| !self.running_brokers.contains(id));
+        for (id, _) in stopped.filter(|_| !self.running_brokers.is_empty()) {
+            findings.add(Kind::StoppedBrokers, id.to_string());
+        }
         check_authorizer(values, self.state, findings);
     }
 
@@ -195,6 +216,7 @@ impl NewFiles<'_> {
         old: &Values,
         voters: &[Voter],
         own: Option<&Voter>,
+        findings: &mut Findings,
     ) -> Outcome<(String, Vec<Change>)> {
         const KRAFT: &str = "KRaft mode needs it";
         let mut changes = Vec::new();
@@ -245,36 +267,60 @@ impl NewFiles<'_> {
             own.map(|it| format!("{name}://{}", it.address())),
         ));
 
-        let between_brokers = self.values.text("inter.broker.listener.name");
-        let between_brokers =
-            between_brokers.or(self.values.text("security.inter.broker.protocol"));
-        let between_brokers = between_brokers.unwrap_or("PLAINTEXT").to_uppercase();
-        let protocol = protocols.get(&between_brokers);
+        changes.extend(self.security(old, name, &protocols, findings)?);
+        Ok((name.to_owned(), changes))
+    }
+
+    /// Returns the changes that secure the controllers' listener like the one that the old controller has used.
+    fn security(
+        &self,
+        old: &Values,
+        listener: &str,
+        protocols: &Protocols,
+        findings: &mut Findings,
+    ) -> Outcome<Vec<Change>> {
+        let keys = [
+            "control.plane.listener.name",
+            "inter.broker.listener.name",
+            "security.inter.broker.protocol",
+        ];
+        let model = keys.iter().find_map(|key| self.values.text(key));
+        let model = model.unwrap_or("PLAINTEXT").to_uppercase();
+        let protocol = protocols.get(&model);
         let protocol =
-            protocol.ok_or_else(|| format!("{PROTOCOLS} lacks the listener {between_brokers}."))?;
-        let (map, same) = (
-            old.text(PROTOCOLS).unwrap_or_default(),
-            "as between the brokers",
-        );
-        changes.push(set(
-            PROTOCOLS,
-            &format!("{},{name}:{protocol}", map.trim_end_matches([',', ' '])),
-            same,
-        ));
-        let mut copied = BTreeMap::new();
+            protocol.ok_or_else(|| format!("{PROTOCOLS} lacks the listener {model}."))?;
+        let map = old
+            .text(PROTOCOLS)
+            .unwrap_or_default()
+            .trim_end_matches([',', ' ']);
+        let map = format!("{map},{listener}:{protocol}");
+        let mut values = BTreeMap::from([(PROTOCOLS.to_owned(), map.as_str())]);
         for (key, value) in old.all_set().iter() {
-            let end = key.strip_prefix(&own_key(&between_brokers, ""));
-            copied.extend(end.map(|end| (own_key(name, end), value.as_str())));
+            let end = key.strip_prefix(&own_key(&model, ""));
+            values.extend(end.map(|end| (own_key(listener, end), value.as_str())));
         }
+        let of_model = self.values.with_prefix(&own_key(&model, ""));
+        let is_secured =
+            |key: &String| key.contains("ssl.") || key.contains("sasl.") || key == AUTHORIZER;
         if protocol.starts_with("SASL") {
             let mechanism = old
                 .text("sasl.mechanism.inter.broker.protocol")
                 .unwrap_or("GSSAPI");
-            copied.insert(own_key(name, "sasl.enabled.mechanisms"), mechanism);
-            copied.insert("sasl.mechanism.controller.protocol".to_owned(), mechanism);
+            values.insert(own_key(listener, "sasl.enabled.mechanisms"), mechanism);
+            values.insert("sasl.mechanism.controller.protocol".to_owned(), mechanism);
+        } else if (protocol, of_model.text("ssl.client.auth")) != ("SSL", Some("required"))
+            && old.all_set().keys().any(is_secured)
+        {
+            findings.add(
+                Kind::OpenListener,
+                format!("{listener}, which is made like {model}"),
+            );
         }
-        changes.extend(copied.iter().map(|(key, value)| set(key, value, same)));
-        Ok((name.to_owned(), changes))
+        let why = format!("as for the listener {model}");
+        Ok(values
+            .iter()
+            .map(|(key, value)| set(key, value, &why))
+            .collect())
     }
 
     /// Returns the file of a controller, with those values of the broker's new file that a controller uses.
@@ -337,8 +383,16 @@ impl NewFiles<'_> {
     }
 
     fn check(&self, name: &str, values: &BTreeMap<String, String>, findings: &mut Findings) {
-        let checked =
-            Values::resolved(values.clone(), &Environment::of_process()).and_then(CheckedFile::of);
+        let environment = Environment::of_process();
+        let values = match self
+            .edited_dir
+            .map(|dir| dir.join(name))
+            .filter(|it| it.exists())
+        {
+            Some(edited) => Values::load(&edited, &[], &environment),
+            None => Values::resolved(values.clone(), &environment),
+        };
+        let checked = values.and_then(CheckedFile::of);
         for problem in checked.err().into_iter().flat_map(|it| it.problems) {
             findings.add(
                 Kind::InvalidFiles,

@@ -40,6 +40,8 @@ pub struct Node<'a> {
 /// What a preparation has done.
 #[derive(Default)]
 pub struct Prepared {
+    /// The offset of the import. All nodes must have the same.
+    pub number: i64,
     pub kept_folders: usize,
     pub added_topic_ids: usize,
     /// The id of the node's controller, if it has one.
@@ -74,13 +76,20 @@ impl<'a> Node<'a> {
                 );
             }
         }
-        if node.has_served()? {
+        if !node.has_served()? {
+            return Ok(node);
+        }
+        if let Format::ZooKeeper { .. } = Format::of(dir)? {
             return fail!(
-                "Node {id} has already run with a broker in KRaft mode, so ZooKeeper is out of date. A return to it, or \
-                 to the import, would lose messages. Start the node as it is: `kraftd status` explains its problems."
+                "Broker {id} has run in KRaft mode without being prepared. Unless Kafka has migrated it itself, do not \
+                 start it again: it may have set its partitions aside. Follow \"A broker has started unprepared\" in \
+                 docs/ZOOKEEPER.md."
             );
         }
-        Ok(node)
+        fail!(
+            "Node {id} is past the point of no return: a broker has run in KRaft mode. A return to ZooKeeper or to the \
+             import would lose messages. Start the node as it is: `kraftd status` explains its problems."
+        )
     }
 
     /// Returns whether a broker may have changed partitions under a KRaft controller. A broker reads records of the
@@ -132,7 +141,7 @@ impl<'a> Node<'a> {
         Ok(Directories::lock(dirs)?.undo()?)
     }
 
-    /// Returns `None`, and changes nothing, if `findings` get an obstacle, or strays that are not accepted.
+    /// Returns `None`, and changes nothing, if `findings` get an obstacle.
     pub fn prepare(
         &self,
         backup: &Path,
@@ -163,12 +172,18 @@ impl<'a> Node<'a> {
         if is_controller && !comes_from_zookeeper {
             self.refuse_running_quorum(&cluster_id)?;
         }
-        let mut prepared = Prepared::default();
+        let mut prepared = Prepared {
+            number: import.end.offset.0,
+            ..Default::default()
+        };
         if is_broker {
             let (dirs, state) = (self.identity.all_dirs(), stable_state(&import)?);
             let folders = folders::examine(&self.identity.log_dirs, node_id, &state, findings)?;
             new_files::check_authorizer(&self.identity.values, &state, findings);
-            if findings.obstacles() > 0 || findings.has(Kind::Strays) && !accepts_strays {
+            for folder in folders.strays.iter().filter(|_| !accepts_strays) {
+                findings.add(Kind::UnacceptedStrays, folder);
+            }
+            if findings.obstacles() > 0 {
                 return Ok(None);
             }
             Directories::lock(dirs)?.prepare(&Preparation {

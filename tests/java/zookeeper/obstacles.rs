@@ -1,10 +1,15 @@
-//! Follows the remedies for the obstacles that ordinary clusters have.
+//! Follows the remedies for the obstacles, warnings and mistakes that ordinary clusters meet.
 
 use std::fs;
 
-use testing::{cluster::shared_turn, zookeeper::LAST_RELEASE};
+use testing::{
+    cluster::shared_turn,
+    kafka::RELEASE,
+    process::{new_command, run_to_end},
+    zookeeper::LAST_RELEASE,
+};
 
-use super::site::{BACKUP, Site, old_file};
+use super::site::{BACKUP, Site, from_manual, new_file, old_file};
 
 const CHECK: &str = "import-zookeeper --check old-1.properties";
 
@@ -60,4 +65,72 @@ fn each_remedy_removes_its_obstacle() {
     );
     site.kraftd(&format!("{import} old-3.properties"));
     site.kraftd(&format!("{CHECK} old-3.properties"));
+}
+
+#[test]
+#[ignore = "takes a minute"]
+fn an_unprepared_start_and_unclean_elections_lose_no_message() {
+    const STARTED: &str = "Kafka Server started";
+    let _turn = shared_turn();
+    let mut site = Site::start(LAST_RELEASE, 3);
+    site.tell(&[
+        "create orders 1,3 unclean.leader.election.enable=true",
+        "send orders",
+    ]);
+    let controller = site.write_new_files(&[1, 2, 3], &[3001]).remove(0);
+    site.stop(&old_file(1));
+    site.tell(&["send orders"]);
+    [2, 3].into_iter().for_each(|id| site.stop(&old_file(id)));
+    let report = site.import();
+
+    // A start script formats the controller, and starts the only broker that has all messages.
+    let cluster_id = report.split(' ').nth(1).expect("the id");
+    site.kraftd(&format!("storage format -t {cluster_id} -c {controller} -S SCRAM-SHA-256=[name=admin,password=admin-secret]"));
+    site.launch_kraftd(RELEASE, &controller);
+    site.launch_java(RELEASE, &new_file(3));
+    site.wait_for_log(&new_file(3), STARTED);
+    [&new_file(3), &controller]
+        .into_iter()
+        .for_each(|it| site.stop(it));
+    let prepare = |file: &str| format!("import-zookeeper {file} --prepare {BACKUP}");
+    assert!(
+        site.refusal(&prepare(&new_file(3)))
+            .contains("A broker has started unprepared")
+    );
+    for (disk, steps) in [
+        ("a", &["for stray", "mv __cluster_metadata-0"][..]),
+        ("b", &["for stray"]),
+    ] {
+        for step in steps {
+            let mut shell = new_command("sh");
+            shell.args(["-ec", &from_manual(step).replace("ELSEWHERE", "../../..")]);
+            shell.current_dir(site.path(&format!("disks/3/{disk}")));
+            run_to_end(step, shell);
+        }
+    }
+    for file in [&controller, &new_file(1), &new_file(2), &new_file(3)] {
+        site.kraftd(&prepare(file));
+    }
+
+    site.launch_kraftd(RELEASE, &controller);
+    let remedy = report
+        .lines()
+        .map(str::trim)
+        .find(|it| it.starts_with("kafka-configs.sh"))
+        .expect("a remedy");
+    for owner in ["--topic orders", "--broker-defaults"] {
+        let typed = remedy.replace("--topic TOPIC", owner);
+        site.tool(
+            RELEASE,
+            "org.apache.kafka.tools.ConfigCommand",
+            &typed,
+            &site.address_in(&controller),
+        );
+    }
+    for id in [1, 2, 3] {
+        site.launch_java(RELEASE, &new_file(id));
+        site.wait_for_log(&new_file(id), STARTED);
+    }
+    site.wait_for_answer("out-of-sync", "[]");
+    assert_eq!(site.ask("differences"), "[]");
 }

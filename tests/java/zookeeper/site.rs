@@ -127,6 +127,31 @@ impl Site {
         run_to_end("kafka-configs.sh", command);
     }
 
+    /// Runs a command of one of Kafka's tools as the admin. `address` stands for HOST:PORT in it.
+    pub fn tool(&self, release: &str, main: &str, typed: &str, address: &str) {
+        let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config=\
+                     org.apache.kafka.common.security.scram.ScramLoginModule required username=admin password=admin-secret;";
+        fs::write(self.path("login"), login).expect("writes");
+        let mut command = self.java(release, main);
+        command.arg("--command-config").arg(self.path("login"));
+        command.args(typed.replace("HOST:PORT", address).split(' ').skip(1));
+        run_to_end(typed, command);
+    }
+
+    /// Returns the address of the first listener in a file.
+    pub fn address_in(&self, file: &str) -> String {
+        let text = fs::read_to_string(self.path(file)).expect("the file");
+        let listeners = text
+            .lines()
+            .find_map(|it| it.strip_prefix("listeners="))
+            .expect("listeners");
+        listeners
+            .split([',', '/'])
+            .nth(2)
+            .expect("an address")
+            .to_owned()
+    }
+
     /// Runs `zookeeper-shell.sh` with the words that kraftd has printed after that name.
     pub fn zookeeper_shell(&self, words: &str) {
         let mut command = self.java(self.release, "org.apache.zookeeper.ZooKeeperMain");
@@ -346,4 +371,13 @@ pub fn old_file(id: i32) -> String {
 
 pub fn new_file(id: i32) -> String {
     format!("broker-{id}.properties")
+}
+
+/// Returns the first command in docs/ZOOKEEPER.md that begins like this.
+pub fn from_manual(start: &str) -> String {
+    let page = fs::read_to_string(testing::repository("docs/ZOOKEEPER.md")).expect("the manual");
+    let mut code = page.split('`').skip(1).step_by(2).map(str::trim);
+    code.find(|it| it.starts_with(start))
+        .expect(start)
+        .to_owned()
 }

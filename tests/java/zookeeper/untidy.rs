@@ -10,7 +10,7 @@ use testing::{
 
 use super::{
     records::assert_equal_to_kafkas,
-    site::{BACKUP, Site, new_file, old_file},
+    site::{BACKUP, Site, from_manual, new_file, old_file},
 };
 
 const BROKERS: [i32; 3] = [1, 2, 3];
@@ -178,7 +178,7 @@ fn import_and_prepare(site: &Site, controllers: &[String]) {
         let command = format!("import-zookeeper {file} --prepare {BACKUP}");
         if let (false, text) = site.try_kraftd(&command) {
             assert!(
-                text.contains("--accept-strays") && !text.contains("Obstacle"),
+                text.contains("--accept-strays") && text.matches("Obstacle").count() == 1,
                 "{text}"
             );
             site.kraftd(&format!("{command} --accept-strays"));
@@ -198,11 +198,25 @@ fn assert_only_leftovers_are_strays(site: &Site) {
 
 /// Takes the last steps of the manual.
 fn finish(site: &mut Site, release: &str, controller: &str) {
-    site.tell(&["move wide 1,2,3"]);
+    site.kraftd(&format!(
+        "{} -c {controller}",
+        from_manual("kraftd broker drain")
+            .replace("kraftd ", "")
+            .replace("ID", "4")
+    ));
     site.wait_for_answer("out-of-sync", "[]");
     site.tell(&["unregister 4"]);
     if release == RELEASE {
-        site.tell(&["upgrade 33"]);
+        site.tool(
+            release,
+            "org.apache.kafka.tools.FeatureCommand",
+            &from_manual("kafka-features.sh"),
+            &site.address_in(&old_file(1)),
+        );
+        assert!(
+            site.kraftd(&format!("status {controller}"))
+                .contains("The voters are listed in")
+        );
     }
     site.tell(&[SEND_ALL]);
     assert_eq!(site.ask("differences"), "[]");

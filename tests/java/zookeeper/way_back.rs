@@ -92,10 +92,10 @@ fn run_on_kraftd(site: &mut Site, controller: &str, without_broker_3: &[&str]) {
         site.stop(file);
     }
     let refusal = site.refusal(&format!("import-zookeeper {controller} --prepare {BACKUP}"));
-    assert!(refusal.contains("has already run"), "{refusal}");
+    assert!(refusal.contains("past the point of no return"), "{refusal}");
     for id in BROKERS {
         let refusal = site.refusal(&format!("import-zookeeper {} --undo", new_file(id)));
-        assert!(refusal.contains("has already run"), "{refusal}");
+        assert!(refusal.contains("past the point of no return"), "{refusal}");
         let dirs = ["a", "b"].map(|disk| site.path(&format!("disks/{id}/{disk}")));
         assert!(
             Directories::lock(dirs.into())

@@ -1,6 +1,6 @@
 //! The files that `--check` makes from the old file of a broker.
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, path::Path};
 
 use kraftd::{
     config::{Environment, values::Values, voters},
@@ -22,6 +22,11 @@ struct Made {
 }
 
 fn make(lines: &str, listed: &str) -> Result<Made, String> {
+    make_beside(lines, listed, None)
+}
+
+/// The brokers 1 and 2 are running.
+fn make_beside(lines: &str, listed: &str, edited_dir: Option<&Path>) -> Result<Made, String> {
     let file = tempfile::NamedTempFile::new().expect("a file");
     fs::write(
         &file,
@@ -31,7 +36,10 @@ fn make(lines: &str, listed: &str) -> Result<Made, String> {
     let voters = voters::parse(&Values::of(
         [("controller.quorum.voters".into(), listed.into())].into(),
     ));
-    let mut import = import_with(&[], &Options::default());
+    let mut import = import_with(
+        &[("/brokers/ids/1", "{}"), ("/brokers/ids/2", "{}")],
+        &Options::default(),
+    );
     let files = NewFiles {
         file: file.path(),
         values: &Values::load(file.path(), &[], &Environment::default()).expect("loads"),
@@ -40,6 +48,7 @@ fn make(lines: &str, listed: &str) -> Result<Made, String> {
         running_brokers: &import.running_brokers,
         state: &import.content.state,
         keeps_kafka_3: false,
+        edited_dir,
     };
     let files = files
         .make(&mut import.findings)
@@ -83,6 +92,7 @@ fn old_keys_give_way_to_their_successors() {
         "log.message.timestamp.after.max.ms=5",
     ];
     made.files.iter().for_each(|it| assert_has(it, &both));
+    assert!(made.findings.has(Kind::OpenListener) && made.findings.has(Kind::StoppedBrokers));
     assert_has(
         &made.files[0],
         &[
@@ -112,8 +122,8 @@ fn the_controllers_are_secured_like_the_brokers_and_no_secret_is_printed() {
     let stores = certificates::stores("node.jks")
         .into_iter()
         .map(|it| format!("listener.name.inner.{it}\n"));
-    let lines = "listeners=INNER://:9092,CONTROLLER://:9091\ncontrol.plane.listener.name=CONTROLLER\n\
-                 inter.broker.listener.name=inner\nlistener.security.protocol.map=INNER:SSL,CONTROLLER:PLAINTEXT\n\
+    let lines = "listeners=INNER://:9092,CONTROLLER://:9091\ncontrol.plane.listener.name=inner\n\
+                 inter.broker.listener.name=CONTROLLER\nlistener.security.protocol.map=INNER:SSL,CONTROLLER:PLAINTEXT\n\
                  listener.name.inner.ssl.client.auth=required\nconfig.providers=env\n\
                  config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
                  delegation.token.master.key=${env:PATH}\n";
@@ -126,6 +136,7 @@ fn the_controllers_are_secured_like_the_brokers_and_no_secret_is_printed() {
         "delegation.token.secret.key=${env:PATH}",
     ];
     made.files.iter().for_each(|it| assert_has(it, &expected));
+    assert!(!made.findings.has(Kind::OpenListener));
     assert!(
         !made.printed.contains("=secret") && made.findings.obstacles() == 0,
         "{} {:?}",
@@ -136,9 +147,7 @@ fn the_controllers_are_secured_like_the_brokers_and_no_secret_is_printed() {
 
 #[test]
 fn voters_with_the_ids_of_brokers_have_both_roles() {
-    let own = make("", "1@k1:9093,2@k2:9093,3@k3:9093")
-        .expect("a file")
-        .files;
+    let own = make("", "1@k1:9093,2@k2:9093").expect("a file").files;
     assert_eq!(own.len(), 1);
     assert_has(
         &own[0],
@@ -155,7 +164,15 @@ fn voters_with_the_ids_of_brokers_have_both_roles() {
             "controller.quorum.voters=102@k2:9093",
         ],
     );
-    assert!(make("", "1@k1:9093,12@c2:9093").is_err_and(|it| it.contains("must all be brokers")));
+    for other in [3, 12] {
+        let refused = make("", &format!("1@k1:9093,{other}@k:9093"))
+            .err()
+            .unwrap_or_default();
+        assert!(
+            refused.contains(&format!("voter {other} is not a running broker")),
+            "{refused}"
+        );
+    }
 }
 
 #[test]
@@ -180,4 +197,21 @@ fn what_a_controller_cannot_do_is_an_obstacle() {
             "{lines}: {findings:?}"
         );
     }
+}
+
+#[test]
+fn an_edited_file_is_checked_instead() {
+    let (lines, dir) = (
+        "create.topic.policy.class.name=a.Policy",
+        tempfile::tempdir().expect("a folder"),
+    );
+    let made = make_beside(lines, SEPARATE, Some(dir.path())).expect("files");
+    assert!(made.findings.has(Kind::InvalidFiles));
+    let kept = made.files[1]
+        .iter()
+        .filter(|(key, _)| !key.contains("policy"));
+    let edited = String::from_iter(kept.map(|(key, value)| format!("{key}={value}\n")));
+    fs::write(dir.path().join("controller-11.properties"), edited).expect("writes");
+    let made = make_beside(lines, SEPARATE, Some(dir.path())).expect("files");
+    assert_eq!(made.findings.obstacles(), 0);
 }

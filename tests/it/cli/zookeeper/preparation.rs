@@ -226,7 +226,7 @@ fn a_later_import_replaces_an_earlier_one() {
         let host = Host::new(has_both_roles);
         assert!(
             host.succeeds(PREPARE)
-                .contains("keeps 2 partition folders, of which 1 got a topic id")
+                .contains("keeps 2 partition folders.\nAdded the topic id to 1 folder.")
         );
         host.import(950);
         host.succeeds(PREPARE);
@@ -306,12 +306,12 @@ fn nothing_is_undone_after_a_broker_has_run() {
         host.write(&segment, "records");
         [PREPARE, UNDO]
             .iter()
-            .for_each(|it| host.refuses(it, "has already run"));
+            .for_each(|it| host.refuses(it, "past the point of no return"));
         let lost = log.split("/broker").next().expect("a folder");
         fs::remove_dir_all(host.path(lost)).expect("deletes");
         [PREPARE, UNDO]
             .iter()
-            .for_each(|it| host.refuses(it, "has already run"));
+            .for_each(|it| host.refuses(it, "past the point of no return"));
     }
 }
 
@@ -319,7 +319,14 @@ fn nothing_is_undone_after_a_broker_has_run() {
 fn controllers_serve_an_exact_copy_and_a_late_one_copies_it() {
     let host = Host::new(false);
     host.add_controllers();
-    host.succeeds("import-zookeeper 11 --prepare backup");
+    // This controller has kept an earlier attempt.
+    let earlier = convert(tree(small_cluster(), 800), &Options::default()).content;
+    write_import(&host.path("earlier"), &earlier, CLUSTER_ID, &|_| {}).expect("writes");
+    host.succeeds("import-zookeeper 11 --prepare earlier");
+    assert!(
+        host.succeeds("import-zookeeper 11 --prepare backup")
+            .contains("import 900")
+    );
     let first = host.start("11");
     host.succeeds(&format!("storage format -t {CLUSTER_ID} -c 12"));
     assert!(
