@@ -176,6 +176,9 @@ fn check(arguments: &Arguments) -> Outcome {
             "The directories of broker {broker_id} are not on this host, so its folders were not checked."
         );
     }
+    if running_brokers.is_empty() {
+        say!("No broker is running, so this check cannot tell which ones are dead.");
+    }
     let highest = state
         .brokers
         .iter()
@@ -318,7 +321,7 @@ fn write(arguments: &Arguments, output: &Path) -> Outcome {
     drop(bar);
     say!(
         "Wrote and verified import {} as {} ({}). It can hold passwords.\n\
-         Stop ZooKeeper now: a broker that runs on it again would outdate this file.\n\
+         Stop ZooKeeper now: a broker that runs on it again would make this file out of date.\n\
          Then copy the file to each broker and controller, and run there:\n  kraftd import-zookeeper NEW_FILE --prepare {}",
         content.id.offset,
         output.display(),
@@ -372,7 +375,7 @@ fn change_node(arguments: &Arguments, file: &Path) -> Outcome {
         );
     }
     if let Some(id) = prepared.controller_id {
-        say!("Prepared controller {id} with import {number}. This node needs kraftd to start.");
+        say!("Prepared controller {id} with import {number}. Use kraftd to start it.");
     }
     say!("{POINT_OF_NO_RETURN}");
     Ok(())

@@ -1,5 +1,5 @@
 //! The directories of a broker that comes from ZooKeeper. [`Directories::prepare`] changes them for KRaft, and
-//! [`Directories::undo`] changes them back. Neither touches a message.
+//! [`Directories::undo_and_leave`] changes them back. Neither touches a message.
 //!
 //! ```text
 //! kraftd-zookeeper.json         the note: the old meta.properties, and the folders that have got a topic id
@@ -117,7 +117,7 @@ pub(super) fn refuse<'a>(
     Ok(())
 }
 
-/// What [`Directories::undo`] needs to know of one directory.
+/// What an undo needs to know of one directory.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Note {
@@ -165,7 +165,10 @@ impl Directories {
     /// Creates the directories that are missing.
     pub fn lock(dirs: Vec<PathBuf>) -> Result<Directories, LogError> {
         let lock = |dir: &PathBuf| {
-            fs::create_dir_all(dir).map_err(LogError::io("cannot create", dir))?;
+            if !dir.exists() {
+                fs::create_dir_all(dir).map_err(LogError::io("cannot create", dir))?;
+                durable::sync_directory(&dir.join(".."))?;
+            }
             directory::lock(dir)
         };
         let _locks = dirs.iter().map(lock).collect::<Result<_, _>>()?;
@@ -222,7 +225,22 @@ impl Directories {
     }
 
     /// Returns whether there was anything to undo. The broker must not have run in KRaft mode.
-    pub fn undo(&self) -> Result<bool, LogError> {
+    pub fn undo_and_leave(self) -> Result<bool, LogError> {
+        let (was_prepared, own) = (self.undo()?, &self.dirs[0]);
+        // Kafka 2 would take a directory of the metadata log for a partition.
+        let is_nested = self.dirs.iter().any(|it| own.parent() == Some(it));
+        let is_left_over = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            name == directory::LOCK_NAME || name.contains(".tmp")
+        };
+        if is_nested && files::list(own).iter().all(is_left_over) {
+            delete(own)?;
+            durable::sync_directory(own.parent().unwrap_or(own))?;
+        }
+        Ok(was_prepared)
+    }
+
+    fn undo(&self) -> Result<bool, LogError> {
         let mut noted = Vec::new();
         for dir in &self.dirs {
             noted.extend(Note::read(dir)?.map(|note| (dir, note)));

@@ -22,6 +22,7 @@ pub enum Kind {
     DynamicListeners,
     RefusedByKafka4,
     InvalidFiles,
+    SetAside,
     MissingFolders,
     NewerFolders,
     OtherTopicIds,
@@ -33,6 +34,7 @@ pub enum Kind {
     StoppedBrokers,
     OpenListener,
     UncleanElections,
+    UncleanElectionsInFile,
     OnlyKafka3,
     IgnoredSettings,
     ListenerSettings,
@@ -121,6 +123,10 @@ impl Kind {
                 "A node could not start with its new file",
                 "Write the files with --new-files, and edit them. Then run the same command again.",
             ),
+            Kind::SetAside => (
+                "An unprepared start has set these replicas aside, and they may be the only copies of their messages",
+                "Delete none of them. Follow \"A broker has started unprepared\" in docs/ZOOKEEPER.md.",
+            ),
             Kind::MissingFolders => (
                 "This broker is in sync for these partitions, but has no folder of them",
                 "It could lead with an empty log, and the other replicas would then drop their messages. Check log.dirs, and\n\
@@ -152,19 +158,23 @@ impl Kind {
             ),
             Kind::StoppedBrokers => (
                 "These brokers have replicas, but are not running",
-                "Partitions that only they have stay offline after the move. If such a broker will return, keep the import,\n\
-                 and prepare it then. If it is gone, delete those topics and drain it after the move.",
+                "A partition stays offline if only such a broker is in sync for it. If the broker will return, keep the import,\n\
+                 and prepare it then. If it is gone, drain it after the move.",
             ),
             Kind::OpenListener => (
-                "The controllers' listener would ask for no login, and the metadata holds passwords",
+                "In these files, the controllers' listener asks for no login, although the metadata holds passwords",
                 "Let only brokers and controllers reach its port, or secure it in all new files, as docs/SECURITY.md says.",
             ),
             Kind::UncleanElections => (
                 "Unclean elections are on, so the first broker to start leads, and messages that it lacks are lost",
-                "Set unclean.leader.election.enable=false until all replicas are in sync again. If the brokers have stopped,\n\
-                 change the controllers' files, or start the controllers and run this before you start a broker:\n\
+                "Set them to false while the cluster runs, and to true again after the move. If the brokers have stopped,\n\
+                 and no node has both roles, start the controllers, and run this before you start a broker:\n\
                  kafka-configs.sh --bootstrap-controller HOST:PORT --alter --topic TOPIC --add-config unclean.leader.election.enable=false\n\
                  For all brokers, replace --topic TOPIC with --broker-defaults.",
+            ),
+            Kind::UncleanElectionsInFile => (
+                "Unclean elections are the default, so the first broker to start leads, and messages that it lacks are lost",
+                "In the new files of the controllers, set that key to false until all replicas are in sync again.",
             ),
             Kind::OnlyKafka3 => (
                 "Brokers of Kafka 4 would refuse these settings",

@@ -45,7 +45,11 @@ pub fn examine(
                 findings.add(Kind::FutureFolders, shown);
                 continue;
             }
-            let Some((topic, partition_id)) = partition_folder::parse_name(&name) else {
+            let set_aside = name
+                .strip_suffix("-stray")
+                .and_then(|it| it.rsplit_once('.'));
+            let own_name = set_aside.map_or(name.as_str(), |(before_id, _)| before_id);
+            let Some((topic, partition_id)) = partition_folder::parse_name(own_name) else {
                 continue;
             };
             let key = state.topics.id(topic).map(|topic_id| TopicIdPartition {
@@ -55,9 +59,13 @@ pub fn examine(
             let assigned = key.and_then(|key| Some((key, state.topics.partition(key)?)));
             let Some((key, partition)) = assigned.filter(|(_, it)| it.replicas.contains(&broker))
             else {
-                folders.strays.push(shown);
+                folders.strays.extend(set_aside.is_none().then_some(shown));
                 continue;
             };
+            if set_aside.is_some() {
+                findings.add(Kind::SetAside, shown);
+                continue;
+            }
             // An earlier preparation may have written only a part of its id.
             let own_id = if added.contains(&name) {
                 None

@@ -3,13 +3,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use super::{Findings, Kind};
 use crate::{
     config::{
-        CheckedFile, Environment, PROVIDERS, Voter, is_removed,
+        CheckedFile, Endpoints, Environment, Identity, PROVIDERS, Voter, is_removed,
         listeners::{Protocols, host_port, own_key},
         values::Values,
     },
@@ -32,6 +32,10 @@ const OLD_AUTHORIZERS: [&str; 2] = [
     "kafka.security.authorizer.AclAuthorizer",
 ];
 const NEW_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const METADATA_DIR: &str = "metadata.log.dir";
+/// In a log directory, a broker ignores only the folders of this topic.
+const GUARD_DIR: &str = "__cluster_metadata-1";
+const VOTERS: &str = "controller.quorum.voters";
 const PROTOCOLS: &str = "listener.security.protocol.map";
 
 /// Keys of Kafka 3, each with a key of Kafka 4 that takes its value.
@@ -129,8 +133,8 @@ impl NewFiles<'_> {
             };
             if let Some(other) = voters.iter().find(|it| !alive.contains(&it.id)) {
                 return fail!(
-                    "Some voters have the ids of brokers ({}), but voter {} is not a running broker. Either all voters \
-                     are running brokers, or none has the id of a broker.",
+                    "Some voters have the ids of brokers ({}), but voter {} is not a running broker. Choose only running \
+                     brokers, or only ids that no broker has.",
                     joined(&brokers),
                     other.id
                 );
@@ -145,7 +149,7 @@ impl NewFiles<'_> {
                 voters = raised;
             }
         }
-        let (listener, changes) = self.changes(&old, &voters, own, findings)?;
+        let (listener, changes) = self.changes(&old, &voters, own)?;
         let mut values = BTreeMap::clone(old.all_set());
         let mut summary = Vec::new();
         for Change { key, value, .. } in &changes {
@@ -195,7 +199,7 @@ impl NewFiles<'_> {
             .is_ok_and(|it| it)
         {
             findings.add(
-                Kind::UncleanElections,
+                Kind::UncleanElectionsInFile,
                 format!("{file}: {UNCLEAN_LEADER_ELECTION_ENABLE}"),
             );
         }
@@ -216,7 +220,6 @@ impl NewFiles<'_> {
         old: &Values,
         voters: &[Voter],
         own: Option<&Voter>,
-        findings: &mut Findings,
     ) -> Outcome<(String, Vec<Change>)> {
         const KRAFT: &str = "KRaft mode needs it";
         let mut changes = Vec::new();
@@ -259,7 +262,7 @@ impl NewFiles<'_> {
                 &self.broker_id.to_string(),
                 "the id of the broker",
             ),
-            set("controller.quorum.voters", &joined(voters), KRAFT),
+            set(VOTERS, &joined(voters), KRAFT),
             set("controller.listener.names", name, KRAFT),
         ]);
         changes.extend(listeners(
@@ -267,7 +270,17 @@ impl NewFiles<'_> {
             own.map(|it| format!("{name}://{}", it.address())),
         ));
 
-        changes.extend(self.security(old, name, &protocols, findings)?);
+        if !old.is_set(METADATA_DIR) {
+            let dir = old
+                .log_dirs()?
+                .into_iter()
+                .next()
+                .unwrap_or_default()
+                .join(GUARD_DIR);
+            let why = "--prepare creates it, so an unprepared broker cannot start and set its partitions aside";
+            changes.push(set(METADATA_DIR, &dir.display().to_string(), why));
+        }
+        changes.extend(self.security(old, name, &protocols)?);
         Ok((name.to_owned(), changes))
     }
 
@@ -277,7 +290,6 @@ impl NewFiles<'_> {
         old: &Values,
         listener: &str,
         protocols: &Protocols,
-        findings: &mut Findings,
     ) -> Outcome<Vec<Change>> {
         let keys = [
             "control.plane.listener.name",
@@ -299,22 +311,12 @@ impl NewFiles<'_> {
             let end = key.strip_prefix(&own_key(&model, ""));
             values.extend(end.map(|end| (own_key(listener, end), value.as_str())));
         }
-        let of_model = self.values.with_prefix(&own_key(&model, ""));
-        let is_secured =
-            |key: &String| key.contains("ssl.") || key.contains("sasl.") || key == AUTHORIZER;
         if protocol.starts_with("SASL") {
             let mechanism = old
                 .text("sasl.mechanism.inter.broker.protocol")
                 .unwrap_or("GSSAPI");
             values.insert(own_key(listener, "sasl.enabled.mechanisms"), mechanism);
             values.insert("sasl.mechanism.controller.protocol".to_owned(), mechanism);
-        } else if (protocol, of_model.text("ssl.client.auth")) != ("SSL", Some("required"))
-            && old.all_set().keys().any(is_secured)
-        {
-            findings.add(
-                Kind::OpenListener,
-                format!("{listener}, which is made like {model}"),
-            );
         }
         let why = format!("as for the listener {model}");
         Ok(values
@@ -334,11 +336,7 @@ impl NewFiles<'_> {
         let refused = Vec::from_iter(self.values.only_for_kafka_3());
         let mut values = of_broker.clone();
         values.retain(|key, _| match BrokerKey::named(key) {
-            _ if ["advertised.listeners", "log.dir", "metadata.log.dir"]
-                .contains(&key.as_str()) =>
-            {
-                false
-            }
+            _ if ["advertised.listeners", "log.dir", METADATA_DIR].contains(&key.as_str()) => false,
             // Its limits are meant for clients.
             _ if key.starts_with("max.connection") || refused.contains(&key.as_str()) => false,
             Some(known) => matches!(
@@ -362,7 +360,7 @@ impl NewFiles<'_> {
         ];
         values.extend(own.map(|(key, value)| (key.to_owned(), value)));
         let name = format!("controller-{}.properties", voter.id);
-        if Some(voter) == self.voters.first() {
+        if Some(voter) == self.voters.first() || self.edited(&name).is_some() {
             self.check(&name, &values, findings);
         }
         let line = |(key, value): (&String, &String)| {
@@ -382,22 +380,42 @@ impl NewFiles<'_> {
         }
     }
 
-    fn check(&self, name: &str, values: &BTreeMap<String, String>, findings: &mut Findings) {
-        let environment = Environment::of_process();
-        let values = match self
-            .edited_dir
+    fn edited(&self, name: &str) -> Option<PathBuf> {
+        self.edited_dir
             .map(|dir| dir.join(name))
             .filter(|it| it.exists())
-        {
+    }
+
+    /// Checks a file as the operator has edited it, or else with the values that it would get.
+    fn check(&self, name: &str, made: &BTreeMap<String, String>, findings: &mut Findings) {
+        let environment = Environment::of_process();
+        let values = match self.edited(name) {
             Some(edited) => Values::load(&edited, &[], &environment),
-            None => Values::resolved(values.clone(), &environment),
+            None => Values::resolved(made.clone(), &environment),
         };
-        let checked = values.and_then(CheckedFile::of);
-        for problem in checked.err().into_iter().flat_map(|it| it.problems) {
-            findings.add(
-                Kind::InvalidFiles,
-                format!("{name}: {}", problem.on_one_line()),
-            );
+        let mut refuse = |why: String| findings.add(Kind::InvalidFiles, format!("{name}: {why}"));
+        let identity = match values.and_then(CheckedFile::of) {
+            Ok(checked) => checked.identity,
+            Err(error) => {
+                return error
+                    .problems
+                    .iter()
+                    .for_each(|it| refuse(it.on_one_line()));
+            }
+        };
+        if joined(&identity.voters) != made[VOTERS] {
+            refuse(format!(
+                "its voters differ from --voters. Set {VOTERS}={}",
+                made[VOTERS]
+            ));
+        }
+        let is_secured =
+            |key: &String| key.contains("ssl.") || key.contains("sasl.") || key == AUTHORIZER;
+        if identity.is_controller
+            && is_open(&identity)
+            && self.values.all_set().keys().any(is_secured)
+        {
+            findings.add(Kind::OpenListener, name);
         }
     }
 
@@ -408,6 +426,19 @@ impl NewFiles<'_> {
         };
         format!("{}={}", properties::escape(key), properties::escape(&value))
     }
+}
+
+/// Returns whether a controller serves clients that have neither a login nor a certificate.
+fn is_open(controller: &Identity) -> bool {
+    Endpoints::of(controller).is_ok_and(|endpoints| {
+        endpoints.controller_listeners().any(|listener| {
+            let own = controller.values.with_prefix(&own_key(&listener.name, ""));
+            match listener.security_protocol.as_str() {
+                "SSL" => own.text("ssl.client.auth") != Some("required"),
+                protocol => !protocol.starts_with("SASL"),
+            }
+        })
+    })
 }
 
 /// Returns the changes of `listeners` and `advertised.listeners`. Before Kafka 3, other keys could stand in for them.

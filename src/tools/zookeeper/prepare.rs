@@ -79,9 +79,13 @@ impl<'a> Node<'a> {
         if !node.has_served()? {
             return Ok(node);
         }
-        if let Format::ZooKeeper { .. } = Format::of(dir)? {
+        if identity
+            .log_dirs
+            .iter()
+            .any(|it| matches!(Format::of(it), Ok(Format::ZooKeeper { .. })))
+        {
             return fail!(
-                "Broker {id} has run in KRaft mode without being prepared. Unless Kafka has migrated it itself, do not \
+                "Broker {id} has run in KRaft mode without being prepared. Unless you used Kafka's own migration, do not \
                  start it again: it may have set its partitions aside. Follow \"A broker has started unprepared\" in \
                  docs/ZOOKEEPER.md."
             );
@@ -105,23 +109,26 @@ impl<'a> Node<'a> {
                 return Ok(true);
             }
         }
-        let is_prepared =
-            Note::read(dir)?.is_some() && matches!(Format::of(dir)?, Format::Kraft(_));
+        if Format::of(dir)? == Format::Unfinished {
+            return Ok(false);
+        }
+        let mut is_prepared = false;
+        for dir in self.identity.all_dirs() {
+            is_prepared |=
+                Note::read(&dir)?.is_some() && matches!(Format::of(&dir)?, Format::Kraft(_));
+        }
         // Without its log, nothing shows that the node has not run.
         let has_lost_log = match self.adoption {
             Some(it) => {
                 it.stage == Stage::Adopted && !controller_dir.join(directory::NAME).is_dir()
             }
-            None => {
-                !self.identity.is_controller
-                    && !snapshot_file::list(&logs[0]).is_ok_and(|it| !it.is_empty())
-            }
+            None if self.identity.is_controller => Note::read(dir)?.is_none(),
+            None => !snapshot_file::list(&logs[0]).is_ok_and(|it| !it.is_empty()),
         };
         if is_prepared && has_lost_log {
             return Ok(true);
         }
-        let is_whole = self.adoption.is_none_or(|it| it.stage == Stage::Adopted)
-            && Format::of(dir)? != Format::Unfinished;
+        let is_whole = self.adoption.is_none_or(|it| it.stage == Stage::Adopted);
         if !is_whole || !kafka::is_kraftd_log(&controller_dir.join(directory::NAME)) {
             return Ok(false);
         }
@@ -138,7 +145,7 @@ impl<'a> Node<'a> {
     pub fn undo(&self) -> Outcome<bool> {
         let mut dirs = self.identity.all_dirs();
         dirs.retain(|it| it.exists() || *it == self.identity.metadata_log_dir);
-        Ok(Directories::lock(dirs)?.undo()?)
+        Ok(Directories::lock(dirs)?.undo_and_leave()?)
     }
 
     /// Returns `None`, and changes nothing, if `findings` get an obstacle.

@@ -88,9 +88,6 @@ public class Applications {
                     consumer.commitSync(Map.of(new TopicPartition("orders", 0), new OffsetAndMetadata(Long.parseLong(words[1]), "note")));
                 }
             }
-            case "unregister" -> admin.unregisterBroker(Integer.parseInt(words[1])).all().get();
-            case "upgrade" -> admin.updateFeatures(
-                Map.of("metadata.version", new FeatureUpdate(Short.parseShort(words[1]), FeatureUpdate.UpgradeType.UPGRADE))).all().get();
             case "moving" -> { return admin.listPartitionReassignments().reassignments().get().keySet(); }
             case "out-of-sync" -> { return outOfSync(); }
             case "differences" -> { return differences(); }

@@ -88,6 +88,16 @@ fn an_unprepared_start_and_unclean_elections_lose_no_message() {
     site.kraftd(&format!("storage format -t {cluster_id} -c {controller} -S SCRAM-SHA-256=[name=admin,password=admin-secret]"));
     site.launch_kraftd(RELEASE, &controller);
     site.launch_java(RELEASE, &new_file(3));
+    site.wait_for_log(&new_file(3), "No `meta.properties` found");
+    site.kill(&new_file(3));
+    // A file that the operator has written lacks that protection.
+    let text = fs::read_to_string(site.path(&new_file(3))).expect("the file");
+    fs::write(
+        site.path(&new_file(3)),
+        text.replace("\nmetadata.log.dir", "\n#"),
+    )
+    .expect("writes");
+    site.launch_java(RELEASE, &new_file(3));
     site.wait_for_log(&new_file(3), STARTED);
     [&new_file(3), &controller]
         .into_iter()

@@ -133,8 +133,13 @@ impl Site {
                      org.apache.kafka.common.security.scram.ScramLoginModule required username=admin password=admin-secret;";
         fs::write(self.path("login"), login).expect("writes");
         let mut command = self.java(release, main);
-        command.arg("--command-config").arg(self.path("login"));
-        command.args(typed.replace("HOST:PORT", address).split(' ').skip(1));
+        let option = if main.ends_with("ClusterTool") {
+            "--config"
+        } else {
+            "--command-config"
+        };
+        let bootstrap = format!("{address} {option} {}", self.path("login").display());
+        command.args(typed.replace("HOST:PORT", &bootstrap).split(' ').skip(1));
         run_to_end(typed, command);
     }
 

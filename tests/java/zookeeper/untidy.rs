@@ -198,20 +198,25 @@ fn assert_only_leftovers_are_strays(site: &Site) {
 
 /// Takes the last steps of the manual.
 fn finish(site: &mut Site, release: &str, controller: &str) {
-    site.kraftd(&format!(
-        "{} -c {controller}",
-        from_manual("kraftd broker drain")
-            .replace("kraftd ", "")
-            .replace("ID", "4")
-    ));
+    let drain = from_manual("kraftd broker drain").replace("kraftd ", "");
+    site.kraftd(&drain.replace("ID", "4").replace("FILE", controller));
     site.wait_for_answer("out-of-sync", "[]");
-    site.tell(&["unregister 4"]);
+    let (unregister, address) = (
+        from_manual("kafka-cluster.sh"),
+        site.address_in(&old_file(1)),
+    );
+    site.tool(
+        release,
+        "org.apache.kafka.tools.ClusterTool",
+        &unregister.replace("ID", "4"),
+        &address,
+    );
     if release == RELEASE {
         site.tool(
             release,
             "org.apache.kafka.tools.FeatureCommand",
             &from_manual("kafka-features.sh"),
-            &site.address_in(&old_file(1)),
+            &address,
         );
         assert!(
             site.kraftd(&format!("status {controller}"))

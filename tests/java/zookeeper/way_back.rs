@@ -96,10 +96,11 @@ fn run_on_kraftd(site: &mut Site, controller: &str, without_broker_3: &[&str]) {
     for id in BROKERS {
         let refusal = site.refusal(&format!("import-zookeeper {} --undo", new_file(id)));
         assert!(refusal.contains("past the point of no return"), "{refusal}");
-        let dirs = ["a", "b"].map(|disk| site.path(&format!("disks/{id}/{disk}")));
+        let dirs = ["a/__cluster_metadata-1", "a", "b"]
+            .map(|disk| site.path(&format!("disks/{id}/{disk}")));
         assert!(
             Directories::lock(dirs.into())
-                .and_then(|it| it.undo())
+                .and_then(|it| it.undo_and_leave())
                 .expect("undoes")
         );
     }

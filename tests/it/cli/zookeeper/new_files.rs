@@ -214,4 +214,21 @@ fn an_edited_file_is_checked_instead() {
     fs::write(dir.path().join("controller-11.properties"), edited).expect("writes");
     let made = make_beside(lines, SEPARATE, Some(dir.path())).expect("files");
     assert_eq!(made.findings.obstacles(), 0);
+    let made = make_beside(lines, "11@c1:9093", Some(dir.path())).expect("files");
+    assert!(
+        made.findings
+            .text("")
+            .contains("controller-11.properties: its voters differ")
+    );
+    fs::write(
+        dir.path().join("controller-13.properties"),
+        "process.roles=x",
+    )
+    .expect("writes");
+    let made = make_beside(lines, SEPARATE, Some(dir.path())).expect("files");
+    assert!(
+        made.findings
+            .text("")
+            .contains("controller-13.properties: ")
+    );
 }

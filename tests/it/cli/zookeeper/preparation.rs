@@ -25,6 +25,7 @@ use crate::cli::home::{fake_kafka, kraftd, text, wait_until};
 
 const PREPARE: &str = "import-zookeeper node --prepare backup";
 const UNDO: &str = "import-zookeeper node --undo";
+const METADATA_DIR: &str = "a/__cluster_metadata-1";
 const OTHER_ID: &str = "version: 0\ntopic_id: b3RoZXJvdGhlcm90aGVybw";
 
 /// Broker 1 of the small cluster, with the disks `a` and `b`, and its new file `node`.
@@ -166,7 +167,15 @@ impl Host {
         );
         assert!(self.has_topic_id());
         let snapshot = format!("__cluster_metadata-0/{offset:020}-0000000001.checkpoint");
-        let places = ["a", "a/__cluster_metadata-101"].map(|it| self.path(it).join(&snapshot));
+        let dirs = ["a", METADATA_DIR].map(|it| self.path(it));
+        let places = dirs
+            .map(|it| {
+                [
+                    it.join(&snapshot),
+                    it.join("__cluster_metadata-101").join(&snapshot),
+                ]
+            })
+            .concat();
         assert_eq!(
             places.iter().filter(|it| it.is_file()).count(),
             1,
@@ -180,6 +189,8 @@ impl Host {
 fn either_command_follows_one_that_was_killed_at_any_step() {
     for has_both_roles in [false, true] {
         let host = Host::new(has_both_roles);
+        let lines = fs::read_to_string(host.path("node")).expect("the file");
+        host.write("node", &format!("{lines}metadata.log.dir={METADATA_DIR}\n"));
         let old = host.disks();
         for (first, calls) in [
             (PREPARE, "fsync,syncfs"),
@@ -199,16 +210,15 @@ fn either_command_follows_one_that_was_killed_at_any_step() {
                     break;
                 }
                 assert_eq!(killed.status.code(), None, "{killed:?}");
-                // The first disk decides in which mode a broker can start.
-                match host.formats() {
-                    [Format::Kraft(_), other] => {
-                        assert!(matches!(other, Format::Kraft(_)) && host.has_topic_id())
-                    }
-                    [Format::ZooKeeper { .. }, other] => {
-                        assert!(matches!(other, Format::ZooKeeper { .. }) && !host.has_topic_id())
-                    }
-                    [own, _] => assert_eq!(own, Format::Unfinished),
+                let formats = host.formats();
+                // In KRaft mode, a broker starts only if the directory of its metadata log is formatted.
+                if let Ok(Format::Kraft(_)) = Format::of(&host.path(METADATA_DIR)) {
+                    assert!(
+                        formats.iter().all(|it| matches!(it, Format::Kraft(_)))
+                            && host.has_topic_id()
+                    );
                 }
+                assert!(!(matches!(formats[1], Format::ZooKeeper { .. }) && host.has_topic_id()));
                 if step % 2 == 0 {
                     host.succeeds(PREPARE);
                     host.assert_prepared(900);
@@ -249,6 +259,7 @@ fn a_broker_that_would_lose_a_folder_is_not_prepared() {
             "0\n2\n4 0\n5 8\n",
             "a later leader",
         ),
+        ("a/orders-0.0123-stray/x", "", "may be the only copies"),
         ("a/orders-1/x", "", "--accept-strays"),
         ("a/deleted-0/x", "", "--accept-strays"),
         (
@@ -307,6 +318,13 @@ fn nothing_is_undone_after_a_broker_has_run() {
         [PREPARE, UNDO]
             .iter()
             .for_each(|it| host.refuses(it, "past the point of no return"));
+        // A directory of the metadata log that is gone proves nothing either.
+        let lines = fs::read_to_string(host.path("node")).expect("the file");
+        host.write("other", &format!("{lines}metadata.log.dir=gone\n"));
+        host.refuses(
+            "import-zookeeper other --undo",
+            "past the point of no return",
+        );
         let lost = log.split("/broker").next().expect("a folder");
         fs::remove_dir_all(host.path(lost)).expect("deletes");
         [PREPARE, UNDO]
