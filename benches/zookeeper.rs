@@ -15,7 +15,7 @@ use testing::zookeeper::{LAST_RELEASE, Server, large_cluster, migration};
 
 mod support;
 
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 3;
 
 fn main() {
     println!("{}\n", machine());
@@ -28,8 +28,7 @@ fn main() {
 
 fn compare(partitions: usize, per_topic: usize) {
     let folder = tempfile::tempdir().expect("a folder");
-    let [file, tuned, backup, printed] =
-        ["file", "tuned", "backup", "printed"].map(|it| folder.path().join(it));
+    let [file, backup, printed] = ["file", "backup", "printed"].map(|it| folder.path().join(it));
     let zookeeper = Server::start(LAST_RELEASE, folder.path(), &["-Xmx4G"]);
     let mut znodes = large_cluster(partitions / per_topic, per_topic);
     // Kafka's code needs topic ids.
@@ -39,12 +38,12 @@ fn compare(partitions: usize, per_topic: usize) {
     }
     zookeeper.create("", &znodes, false);
     let line = format!("zookeeper.connect=127.0.0.1:{}\n", zookeeper.port);
-    fs::write(&file, &line).expect("writes");
-    fs::write(&tuned, line + "zookeeper.max.in.flight.requests=500\n").expect("writes");
+    // With its default of 10, Kafka's code would wait more often.
+    fs::write(&file, line + "zookeeper.max.in.flight.requests=500\n").expect("writes");
 
-    let of_kafka = |file: &Path| {
+    let of_kafka = || {
         let (_, megabytes) = run(
-            migration(Some(DEFAULT_JVM), &zookeeper.login_option(), file),
+            migration(Some(DEFAULT_JVM), &zookeeper.login_option(), &file),
             &printed,
         );
         let text = fs::read_to_string(&printed).expect("its output");
@@ -61,16 +60,13 @@ fn compare(partitions: usize, per_topic: usize) {
         command.arg(&file).arg("--output").arg(&backup);
         run(command, &printed)
     };
-    // The first round warms ZooKeeper up.
-    let rounds = Vec::from_iter((0..=ROUNDS).map(|_| [own(), of_kafka(&file), of_kafka(&tuned)]));
+    // This warms ZooKeeper up.
+    own();
+    let rounds = Vec::from_iter((0..ROUNDS).map(|_| [own(), of_kafka()]));
     println!("{partitions} partitions in topics of {per_topic}: median (worst) of {ROUNDS} rounds");
-    let names = [
-        "kraftd, the whole command",
-        "Kafka, without its start",
-        "the same with 500 requests in flight",
-    ];
+    let names = ["kraftd, the whole command", "Kafka, without its start"];
     for (index, name) in names.iter().enumerate() {
-        let mut all = Vec::from_iter(rounds[1..].iter().map(|it| it[index]));
+        let mut all = Vec::from_iter(rounds.iter().map(|it| it[index]));
         all.sort_by(|one, other| one.0.total_cmp(&other.0));
         let megabytes = all.iter().map(|it| it.1).max().unwrap_or_default();
         println!(
