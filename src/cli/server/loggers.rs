@@ -6,7 +6,7 @@
 const CRATES: [(&str, &[&str]); 3] = [
     ("kraftd_core", &["controller", "keys", "metadata", "meters", "properties", "protocol", "raft", "security", "stopping", "stored", "time", "words"]),
     ("kraftd_node", &["client", "config", "console", "driver", "files", "history", "log", "procfs", "server", "status", "transport"]),
-    ("kraftd", &["adopt", "chaos", "check", "cli", "failure", "first_voters", "inspect", "machine", "plans", "recover", "supervisor"]),
+    ("kraftd", &["adopt", "chaos", "check", "cli", "failure", "first_voters", "inspect", "machine", "plans", "recover", "supervisor", "zookeeper"]),
 ];
 
 /// Loggers that have moved, with their former names. A level for a former name still applies to them.
