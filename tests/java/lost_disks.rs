@@ -78,9 +78,11 @@ fn assert_status_explains_missing_leader(cluster: &Cluster) {
         assert!(said.contains(told), "no `{told}` in:\n{said}");
     }
     let said = status::text(&status::status(behind, status::PATIENT));
+    let cause = "Controller 1 does not vote yet, because its disk is new or has lost records.";
+    assert!(said.contains(cause), "no `{cause}` in:\n{said}");
     let told = [
-        "Controller 1 did not vote for node 3. It responded ",
-        " ago with \"pre-vote: rejected",
+        &format!("127.0.0.1:{} ", damaged.port),
+        "pre-vote: rejected",
     ];
     let is_told = |line: &str| told.iter().all(|part| line.contains(part));
     assert!(
