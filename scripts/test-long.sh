@@ -58,14 +58,14 @@ dependencies() {
 java() {
     cargo test --locked --test java -- --ignored --skip with_the_tarball --skip two_faults
     KRAFTD_SEEDS=$seed..$((seed + 3)) cargo test --locked --test java random_commands
-    KRAFTD_SEEDS=$seed..$((seed + 4)) cargo test --locked --test java lives::
-    KRAFTD_SEEDS=$seed..$((seed + 4)) cargo test --locked --test java a_runbook_ends -- --ignored
+    KRAFTD_SEEDS=$seed..$((seed + 4)) cargo test --locked --test java -- --ignored a_life_keeps a_runbook_ends
     KRAFTD_SEEDS=$seed..$((seed + 20)) cargo test --locked --test java two_faults -- --ignored
     KRAFTD_SEEDS=244 cargo test --locked --test it follows_an_interrupted
 }
 
 faults() {
-    KRAFTD_SEED=$seed cargo test --locked --test faults survive
+    cargo test --locked --test faults survive -- --ignored
+    KRAFTD_SEED=$seed cargo test --locked --test faults survive -- --ignored
     KRAFTD_SEED=$seed cargo test --locked --test faults documented_ -- --ignored
     KRAFTD_SEED=$seed cargo test --locked --test it random_signals
     KRAFTD_SEED=$seed cargo test --locked --test faults silence:: -- --ignored --skip in_the_sandbox --show-output

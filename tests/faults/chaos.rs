@@ -159,6 +159,7 @@ impl Drop for Run {
 }
 
 #[test]
+#[ignore = "scripts/test-long.sh runs it"]
 fn real_processes_survive_the_faults_of_a_seed() {
     let (checker, mut kinds) = (
         porcupine::build(),

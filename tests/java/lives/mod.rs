@@ -34,6 +34,7 @@ enum Step {
 }
 
 #[test]
+#[ignore = "scripts/test-long.sh runs it"]
 fn a_life_keeps_every_message() {
     let _turn = shared_turn();
     for seed in seeds::to_run(1) {
