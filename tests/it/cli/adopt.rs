@@ -22,6 +22,7 @@ use kraftd::{
 };
 use testing::{
     client::Client,
+    isolate,
     limit::{RunInTime, WaitInTime},
     process::new_command,
 };
@@ -128,7 +129,7 @@ fn broker(id: usize) -> MetadataRecord {
 
 #[test]
 fn a_node_is_adopted_started_and_given_back() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::new(700, &[]);
     let (id, controller) = (site.node.id, site.node.id + 100);
     for (words, code) in [
@@ -204,6 +205,7 @@ fn a_node_is_adopted_started_and_given_back() {
 
 #[test]
 fn a_deleted_link_costs_no_log() {
+    isolate!();
     let site = Site::new(707, &[]);
     let (link, segment) = (
         site.path("__cluster_metadata-0"),
@@ -225,6 +227,7 @@ fn a_deleted_link_costs_no_log() {
 
 #[test]
 fn check_demands_the_new_ids_of_other_brokers() {
+    isolate!();
     let site = Site::new(730, &[]);
     let (id, port) = (site.node.id, site.node.port);
     let voters = |id| format!("controller.quorum.voters={id}@localhost:{port}");
@@ -245,6 +248,7 @@ fn check_demands_the_new_ids_of_other_brokers() {
 
 #[test]
 fn a_copy_of_an_adopted_log_is_read_without_the_note() {
+    isolate!();
     let site = Site::new(731, &[]);
     site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
     fs::remove_file(site.path("kraftd-adopted.properties")).expect("deletes");
@@ -254,6 +258,7 @@ fn a_copy_of_an_adopted_log_is_read_without_the_note() {
 
 #[test]
 fn a_kafka_without_its_start_script_is_refused() {
+    isolate!();
     let site = Site::new(732, &[]);
     fs::remove_file(site.kafka.join("bin/kafka-server-start.sh")).expect("deletes");
     site.refuses(&[], "so the broker cannot start");
@@ -261,6 +266,7 @@ fn a_kafka_without_its_start_script_is_refused() {
 
 #[test]
 fn a_keystore_that_cannot_be_loaded_is_refused() {
+    isolate!();
     let site = Site::new(708, &[]);
     site.node.write("listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.keystore.location=missing\nssl.keystore.password=x\n\
          ssl.truststore.location=missing\n");
@@ -269,6 +275,7 @@ fn a_keystore_that_cannot_be_loaded_is_refused() {
 
 #[test]
 fn an_interrupted_command_must_be_repeated_before_a_start() {
+    isolate!();
     let site = Site::new(701, &[]);
     let note = format!(
         "controller.id={}\nvoters=static\nstage=adopting\n",
@@ -287,7 +294,8 @@ fn an_interrupted_command_must_be_repeated_before_a_start() {
 
 #[test]
 fn the_controller_gets_no_id_of_a_broker() {
-    let taken = home::first_id() + 802;
+    isolate!();
+    let taken = 802;
     let site = Site::new(702, &[broker(taken)]);
     site.refuses(
         &["--id-offset", "100"],
@@ -306,6 +314,7 @@ fn the_controller_gets_no_id_of_a_broker() {
 
 #[test]
 fn an_unfinished_migration_from_zookeeper_is_refused() {
+    isolate!();
     let state = |zk_migration_state| {
         ZkMigrationStateRecord {
             zk_migration_state,
@@ -328,6 +337,7 @@ fn an_unfinished_migration_from_zookeeper_is_refused() {
 
 #[test]
 fn a_voter_without_a_broker_is_refused() {
+    isolate!();
     let site = Site::new(705, &[]);
     let (id, port) = (site.node.id, site.node.port);
     site.node.write(&format!(
@@ -339,7 +349,7 @@ fn a_voter_without_a_broker_is_refused() {
 /// Java gives up the lock of its directory when its broker has stopped. Its controller still writes the log then.
 #[test]
 fn a_node_whose_log_is_still_open_is_refused() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::new(706, &[]);
     let java = site.kafka.join("bin/java");
     symlink("/bin/sh", &java).expect("links");
@@ -368,6 +378,7 @@ fn a_node_whose_log_is_still_open_is_refused() {
 
 #[test]
 fn partitions_never_get_an_empty_log() {
+    isolate!();
     let site = Site::new(710, &[]);
     fs::remove_file(site.path(&format!("__cluster_metadata-0/{SEGMENT}"))).expect("deletes");
     site.refuses(&[], "has no metadata log");
@@ -397,7 +408,7 @@ fn partitions_never_get_an_empty_log() {
 /// A link to itself stands in for the disk: each access fails.
 #[test]
 fn a_node_starts_with_a_failed_data_disk() {
-    let _peace = home::lock_shared();
+    isolate!();
     for (id, is_adopted) in [(712, true), (713, false)] {
         let site = Site::new(id, &[]);
         symlink("failed", site.node.home().join("failed")).expect("links");
@@ -412,7 +423,7 @@ fn a_node_starts_with_a_failed_data_disk() {
 
 #[test]
 fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::new(714, &[]);
     site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
     site.runs(|| {
@@ -470,7 +481,7 @@ fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
 
 #[test]
 fn a_node_starts_with_a_file_that_kafka_3_runs() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::new(715, &[]);
     site.node
         .write("log.segment.bytes=1024\ncontroller.quorum.bootstrap.servers=localhost:1\n");
@@ -490,6 +501,7 @@ fn a_node_starts_with_a_file_that_kafka_3_runs() {
 
 #[test]
 fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
+    isolate!();
     let other = RegisterBrokerRecord {
         broker_id: NodeId(7),
         fenced: false,
@@ -522,6 +534,7 @@ fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
 
 #[test]
 fn a_node_without_partitions_is_not_given_back_without_its_log() {
+    isolate!();
     let site = Site::new(717, &[]);
     site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
     for name in [
@@ -535,9 +548,9 @@ fn a_node_without_partitions_is_not_given_back_without_its_log() {
 
 #[test]
 fn a_static_voter_without_a_leader_counts_as_running() {
-    let _peace = home::lock_shared();
+    isolate!();
     let (site, other) = (
-        Site::new(740, &[broker(home::first_id() + 741)]),
+        Site::new(740, &[broker(741)]),
         Node::new(741, FILE, "controller", "").formatted(),
     );
     let [first, second] = [&site.node, &other].map(|it| format!("{}@localhost:{}", it.id, it.port));

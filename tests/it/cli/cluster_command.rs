@@ -5,11 +5,10 @@ use std::{
     net::TcpListener,
     path::{Path, PathBuf},
     process::Output,
-    sync::atomic::{AtomicUsize, Ordering},
 };
 
 use rustix::process::{Pid, Signal, kill_process};
-use testing::{limit::RunInTime, process::new_command};
+use testing::{isolate, limit::RunInTime, process::new_command};
 
 use crate::{
     cli::home::{self, text},
@@ -18,14 +17,11 @@ use crate::{
 
 const HOSTS: [&str; 3] = ["one", "two", "three"];
 
-/// Each site has its own node ids, because `stop` looks for them on the whole machine, and one site ends while others
-/// run.
-static SITES: AtomicUsize = AtomicUsize::new(0);
+/// The id of the first host's node. The others have the next ids.
+const FIRST_ID: usize = 1;
 
 struct Site {
     dir: tempfile::TempDir,
-    /// Id of the first host's node. The others have the next ids.
-    first_id: usize,
     ports: [u16; 3],
 }
 
@@ -39,10 +35,9 @@ impl Site {
         let ports = home::free_ports();
         let site = Site {
             dir: tempfile::tempdir().expect("a folder"),
-            first_id: home::first_id() + 1_000 + 10 * SITES.fetch_add(1, Ordering::Relaxed),
             ports,
         };
-        let voter = |(at, port)| format!("{}@localhost:{port}", site.first_id + at);
+        let voter = |(at, port)| format!("{}@localhost:{port}", FIRST_ID + at);
         let voters: Vec<String> = ports.iter().enumerate().map(voter).collect();
         let servers = ports.map(|port| format!("localhost:{port}")).join(",");
         let voters = match is_dynamic {
@@ -56,7 +51,7 @@ impl Site {
                 "process.roles=controller\nnode.id={}\n{voters}\n\
                  controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://localhost:{}\n\
                  log.dirs=data\n{further}",
-                site.first_id + at,
+                FIRST_ID + at,
                 ports[at]
             );
             fs::write(home.join("config/controller.properties"), text).expect("writes");
@@ -113,7 +108,7 @@ impl Site {
     }
 
     fn node(&self, host: usize) -> String {
-        format!("{}: node {}", HOSTS[host], self.first_id + host)
+        format!("{}: node {}", HOSTS[host], FIRST_ID + host)
     }
 
     fn identity(&self, host: &str) -> String {
@@ -137,6 +132,7 @@ impl Drop for Site {
 
 #[test]
 fn the_cluster_command_formats_starts_and_stops_all_hosts() {
+    isolate!();
     let site = Site::new();
     let hosts = HOSTS.join(",");
 
@@ -183,7 +179,7 @@ fn the_cluster_command_formats_starts_and_stops_all_hosts() {
     );
     assert!(text(&alone.stdout).contains("unavailable: "), "{alone:?}");
     let stopped = site.cluster("stop", &hosts);
-    let expected = [0, 1, 2].map(|at| (HOSTS[at], site.first_id + at));
+    let expected = [0, 1, 2].map(|at| (HOSTS[at], FIRST_ID + at));
     let [one, two, three] = expected;
     assert_eq!(
         text(&stopped.stdout),
@@ -196,6 +192,7 @@ fn the_cluster_command_formats_starts_and_stops_all_hosts() {
 
 #[test]
 fn the_cluster_command_supports_voters_in_the_log() {
+    isolate!();
     let site = Site::of(true, "");
     let hosts = HOSTS.join(",");
     let some = site.cluster("start", "one,two");
@@ -232,6 +229,7 @@ fn the_cluster_command_supports_voters_in_the_log() {
 /// The voters of a new quorum know each other by the ids that they are formatted with.
 #[test]
 fn a_new_quorum_starts_only_if_all_voters_could_be_formatted() {
+    isolate!();
     let site = Site::of(true, "");
     let hosts = HOSTS.join(",");
     let data = site.home("two").join("data");
@@ -262,6 +260,7 @@ fn a_new_quorum_starts_only_if_all_voters_could_be_formatted() {
 /// Only the hosts have the stores with which their controllers answer.
 #[test]
 fn the_cluster_command_needs_no_certificates_of_its_own() {
+    isolate!();
     let site = Site::of(
         false,
         "listener.security.protocol.map=CONTROLLER:SSL\nlistener.name.controller.ssl.client.auth=required\n\
@@ -288,6 +287,7 @@ fn the_cluster_command_needs_no_certificates_of_its_own() {
 /// left out.
 #[test]
 fn an_unreachable_host_does_not_affect_the_others() {
+    isolate!();
     const UNREACHED: &str =
         "two: unreachable over ssh: ssh: connect to host two: No route to host\n";
     let site = Site::new();
@@ -337,12 +337,13 @@ fn an_unreachable_host_does_not_affect_the_others() {
 
 #[test]
 fn a_start_fails_if_a_controller_does_not_respond() {
+    isolate!();
     let site = Site::new();
     let hosts = HOSTS.join(",");
     let script = site.home("three").join(home::START);
     let ours = fs::read_to_string(&script).expect("our script");
     home::write_program(&script, "#!/bin/sh\nexit 0\n");
-    // Otherwise a node of another test might get the port and respond.
+    // The port accepts connections, but no node responds.
     let silent = TcpListener::bind(("localhost", site.ports[2])).expect("a free port");
     let started = site.cluster_with("start", &hosts, &["--timeout", "20"]);
     assert_eq!(started.status.code(), Some(1), "{started:?}");
@@ -363,6 +364,7 @@ fn a_start_fails_if_a_controller_does_not_respond() {
 /// before its restart.
 #[test]
 fn a_node_without_a_leader_is_not_shown_as_a_follower() {
+    isolate!();
     let site = Site::new();
     let hosts = HOSTS.join(",");
     let assert_alone = |states: &[&str]| {
@@ -394,6 +396,7 @@ fn a_node_without_a_leader_is_not_shown_as_a_follower() {
 /// A node that waits for its disk runs, but does not answer. Here the whole process is suspended.
 #[test]
 fn a_node_that_does_not_respond_is_not_reported_as_stopped() {
+    isolate!();
     let site = Site::new();
     site.cluster_with("start", "one,two,three", &[]);
     let one = Pid::from_raw(server_of(&site.home("one")) as i32).expect("a process id");
@@ -412,6 +415,7 @@ fn a_node_that_does_not_respond_is_not_reported_as_stopped() {
 
 #[test]
 fn a_missing_directory_is_reported_with_its_option() {
+    isolate!();
     let site = Site::new();
     let missing = site.cluster_with("status", "one", &["--dir", "elsewhere"]);
     assert_eq!(missing.status.code(), Some(1));
@@ -424,14 +428,14 @@ fn a_missing_directory_is_reported_with_its_option() {
 
 #[test]
 fn hosts_of_different_clusters_are_rejected() {
+    isolate!();
     let site = Site::new();
     for (host, id) in [
         ("one", "AAAAAAAAAAAAAAAAAAAAXQ"),
         ("two", "BBBBBBBBBBBBBBBBBBBBXQ"),
     ] {
         fs::create_dir_all(site.home(host).join("data")).expect("creates");
-        let first_id = site.first_id;
-        let text = format!("version=1\ncluster.id={id}\nnode.id={first_id}\n");
+        let text = format!("version=1\ncluster.id={id}\nnode.id={FIRST_ID}\n");
         fs::write(site.home(host).join("data/meta.properties"), text).expect("writes");
     }
     let refused = site.cluster("start", &HOSTS.join(","));
@@ -447,6 +451,7 @@ fn hosts_of_different_clusters_are_rejected() {
 /// The directory may be the mount point of a disk that is not mounted. Formatting it would hide what the disk has.
 #[test]
 fn a_host_with_an_unmounted_disk_is_not_formatted_again() {
+    isolate!();
     let site = Site::new();
     let hosts = HOSTS.join(",");
     let started = site.cluster("start", &hosts);

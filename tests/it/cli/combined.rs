@@ -6,7 +6,6 @@ mod edits;
 mod one_life;
 
 use std::{
-    any::Any,
     fs,
     net::TcpListener,
     ops::Deref,
@@ -17,6 +16,7 @@ use std::{
 
 use kraftd::{log::bootstrap, protocol::features::MetadataVersion};
 use testing::{
+    isolate,
     limit::{RunInTime, WaitInTime},
     process::new_command,
 };
@@ -45,7 +45,6 @@ const BROKER: &str = "\
 /// A node with both roles.
 struct Site {
     node: Node,
-    _peace: Box<dyn Any>,
 }
 
 impl Deref for Site {
@@ -58,14 +57,9 @@ impl Deref for Site {
 
 impl Site {
     fn new(id: usize) -> Site {
-        Site::with(home::lock_shared(), id)
-    }
-
-    fn with(peace: impl Any, id: usize) -> Site {
         let (roles, listeners) = ("broker, controller", "PLAINTEXT://localhost:0,");
         Site {
             node: Node::new(id, FILE, roles, listeners),
-            _peace: Box::new(peace),
         }
     }
 
@@ -76,7 +70,6 @@ impl Site {
     fn format(self) -> Site {
         Site {
             node: self.node.formatted(),
-            ..self
         }
     }
 
@@ -193,6 +186,7 @@ fn refusal(why: &str) -> String {
 
 #[test]
 fn a_start_without_java_reports_the_alternatives() {
+    isolate!();
     let site = Site::formatted(40);
     site.refused(None, &refusal("No Kafka installation was specified."));
     site.refused(
@@ -228,6 +222,7 @@ fn a_start_without_java_reports_the_alternatives() {
 
 #[test]
 fn a_broker_that_is_too_old_for_the_cluster_is_refused() {
+    isolate!();
     let site = Site::formatted(720);
     let old = site.kafka("3.9.2");
     let start = format!(
@@ -258,6 +253,7 @@ fn a_broker_that_is_too_old_for_the_cluster_is_refused() {
 
 #[test]
 fn the_cluster_and_the_brokers_directory_suit_the_installed_kafka() {
+    isolate!();
     let site = Site::new(721);
     let kafka = site.kafka("3.9.2");
     let format = ["bin/kafka-storage.sh", "format", "-t", CLUSTER_ID, "-c"];
@@ -288,6 +284,7 @@ fn the_cluster_and_the_brokers_directory_suit_the_installed_kafka() {
 
 #[test]
 fn an_unformatted_directory_is_reported() {
+    isolate!();
     let site = Site::new(41);
     let kafka = site.kafka("4.3.1");
     for words in [&[START, "-daemon", FILE][..], &[START, FILE]] {
@@ -323,6 +320,7 @@ fn an_unformatted_directory_is_reported() {
 /// partitions.
 #[test]
 fn a_directory_with_partitions_of_a_java_node_is_rejected() {
+    isolate!();
     let site = Site::formatted(53);
     let kafka = site.kafka("4.3.1");
     let data = site.home().join("data");
@@ -340,6 +338,7 @@ fn a_directory_with_partitions_of_a_java_node_is_rejected() {
 /// After a reboot, a disk may be missing. Its mount point is an empty folder then.
 #[test]
 fn an_empty_mount_point_is_rejected_and_unchanged() {
+    isolate!();
     let site = Site::new(57);
     let (data, disk) = (site.home().join("data"), site.home().join("disk"));
     site.write(&format!("log.dirs={},{}\n", data.display(), disk.display()));
@@ -359,6 +358,7 @@ fn an_empty_mount_point_is_rejected_and_unchanged() {
 
 #[test]
 fn server_check_writes_nothing() {
+    isolate!();
     let site = Site::formatted(58);
     let kafka = site.kafka("4.3.1");
     let data = site.home().join("data");
@@ -381,6 +381,7 @@ fn listing(dir: &Path) -> Vec<PathBuf> {
 /// Java would only log this error, after the controller has started.
 #[test]
 fn a_broker_port_that_is_in_use_is_reported() {
+    isolate!();
     let site = Site::formatted(48);
     let kafka = site.kafka("4.3.1");
     let taken = TcpListener::bind("localhost:0").expect("binds");
@@ -405,6 +406,7 @@ fn a_broker_port_that_is_in_use_is_reported() {
 /// environment.
 #[test]
 fn overrides_apply_to_controller_and_broker() {
+    isolate!();
     let site = Site::formatted(47);
     let kafka = site.kafka("4.3.1");
     let listeners = format!(
@@ -451,7 +453,8 @@ fn overrides_apply_to_controller_and_broker() {
 
 #[test]
 fn controller_and_broker_start_and_stop_in_order() {
-    let site = Site::with(home::lock_exclusive(), 43).format();
+    isolate!();
+    let site = Site::formatted(43);
     let kafka = site.kafka("4.3.1");
     let directory = kafka.display().to_string();
     for (words, kafka_home) in [
@@ -493,9 +496,10 @@ fn controller_and_broker_start_and_stop_in_order() {
 /// The file now has the id of a node that is to be started next.
 #[test]
 fn stop_finds_a_node_with_both_roles_whose_file_has_changed() {
-    let site = Site::with(home::lock_exclusive(), 59).format();
+    isolate!();
+    let site = Site::formatted(59);
     let mut running = site.foreground();
-    let next = home::first_id() + 97;
+    let next = 97;
     let port = site.port;
     site.write(&format!(
         "node.id={next}\ncontroller.quorum.voters={next}@localhost:{port}\n"
@@ -509,6 +513,7 @@ fn stop_finds_a_node_with_both_roles_whose_file_has_changed() {
 
 #[test]
 fn sigquit_logs_the_status_of_controller_and_broker() {
+    isolate!();
     let site = Site::formatted(49);
     let mut running = site.foreground();
     let words = [STOP, &format!("--node-id={}", site.id)];
@@ -526,6 +531,7 @@ fn sigquit_logs_the_status_of_controller_and_broker() {
 
 #[test]
 fn if_controller_or_broker_ends_the_other_is_stopped() {
+    isolate!();
     let site = Site::formatted(44);
     let mut running = site.foreground();
     fs::write(site.home().join("end"), "").expect("writes");
@@ -555,6 +561,7 @@ fn if_controller_or_broker_ends_the_other_is_stopped() {
 
 #[test]
 fn sigkill_ends_controller_and_broker() {
+    isolate!();
     let site = Site::formatted(46);
     let mut running = site.foreground();
     let mut command = site.command(&[STOP, "--node-id", &site.id.to_string()], None);
@@ -573,6 +580,7 @@ fn sigkill_ends_controller_and_broker() {
 /// The supervisor may be killed by the kernel, for example, when memory is short.
 #[test]
 fn a_killed_supervisor_leaves_no_process_running() {
+    isolate!();
     let site = Site::formatted(39);
     let mut running = site.foreground();
     running.kill().expect("kills");
@@ -591,6 +599,7 @@ fn a_killed_supervisor_leaves_no_process_running() {
 /// Some distributions have start scripts that wait for Java.
 #[test]
 fn a_broker_run_by_a_waiting_script_ends_before_the_controller() {
+    isolate!();
     for (id, is_killed) in [(54, false), (55, true)] {
         let site = Site::formatted(id);
         let mut running = site.start_with(START_BROKER_BELOW);
@@ -616,6 +625,7 @@ fn a_broker_run_by_a_waiting_script_ends_before_the_controller() {
 /// the broker is stopped.
 #[test]
 fn a_broker_that_goes_to_the_background_is_stopped() {
+    isolate!();
     let site = Site::formatted(56);
     let start = START_BROKER_BELOW
         .replace("\"${0%/*}/java\"", "setsid \"${0%/*}/java\"")
@@ -632,6 +642,7 @@ fn a_broker_that_goes_to_the_background_is_stopped() {
 /// A broker normally stops with its supervisor. If one is left over, `stop` finds it by its id.
 #[test]
 fn stop_finds_a_broker_without_its_supervisor() {
+    isolate!();
     let site = Site::formatted(50);
     let kafka = site.kafka("4.3.1");
     site.start_and_stop(site.command(&[START, FILE], Some(&kafka)));
@@ -644,6 +655,7 @@ fn stop_finds_a_broker_without_its_supervisor() {
 
 #[test]
 fn a_start_logs_that_its_broker_waits_for_a_leader() {
+    isolate!();
     let site = Site::formatted(51);
     let other = Node::new(52, "config/controller.properties", "controller", "").formatted();
     let voters = format!(

@@ -12,7 +12,6 @@ use kraftd::protocol::{
 use testing::{cluster::Cluster, requests};
 
 use super::{
-    home,
     inspect::{create, fence, remote, send, start},
     moves::says,
 };
@@ -61,7 +60,6 @@ fn elect(cluster: &Cluster, options: &str, code: i32, words: &str) {
 
 #[test]
 fn no_partition_with_a_copy_is_skipped_in_silence() {
-    let _peace = home::lock_shared();
     let (cluster, _) = after_a_loss(&[&[101, 102, 103], &[101, 102], &[101]], |_| ());
     says(
         &remote(&cluster, "partition elect --lost 101 --leader 103"),
@@ -83,7 +81,6 @@ fn no_partition_with_a_copy_is_skipped_in_silence() {
 
 #[test]
 fn a_broker_in_maintenance_must_be_resumed_first() {
-    let _peace = home::lock_shared();
     let (cluster, _) = after_a_loss(&[&[101, 102, 103]], |_| ());
     says(&remote(&cluster, "broker maintain 102 --no-wait"), 0, "");
     elect(&cluster, "--lost 101 --leader 102", 1, "Resume it first");
@@ -92,7 +89,6 @@ fn a_broker_in_maintenance_must_be_resumed_first() {
 
 #[test]
 fn rivals_must_stop_if_the_order_cannot_decide() {
-    let _peace = home::lock_shared();
     let reassigned = after_a_loss(&[&[101, 102]], |cluster| {
         let partition = ReassignablePartition {
             replicas: Some(vec![NodeId(101), NodeId(103)]),

@@ -2,8 +2,7 @@
 //! Also a node in such a folder, from its formatting to its end.
 
 use std::{
-    env,
-    fs::{self, File},
+    fs,
     io::{Read, Write},
     iter,
     net::{TcpListener, TcpStream},
@@ -15,8 +14,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::process::getuid;
 use testing::{
+    isolation::is_isolated,
     limit::{RunInTime, WaitInTime, in_time},
     process::new_command,
 };
@@ -27,12 +26,6 @@ pub const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 pub const START: &str = "bin/kafka-server-start.sh";
 pub const STOP: &str = "bin/kafka-server-stop.sh";
 const TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Returns the first of the node ids for this test run. No other run on this machine uses them, because `stop` looks
-/// for nodes on the whole machine.
-pub fn first_id() -> usize {
-    1_000_000 + 10_000 * (std::process::id() as usize % 100_000)
-}
 
 /// Copies our scripts into the folder, and links this build's program there.
 pub fn install(home: &Path) {
@@ -47,7 +40,7 @@ pub fn install(home: &Path) {
     symlink(env!("CARGO_BIN_EXE_kraftd"), home.join("libexec/kraftd")).expect("links");
 }
 
-/// A node in its own folder, with an id that no other node has. It ends with the test.
+/// A node in its own folder. It ends with the test.
 pub struct Node {
     dir: tempfile::TempDir,
     pub id: usize,
@@ -60,7 +53,11 @@ pub struct Node {
 impl Node {
     /// Creates a node that is not formatted yet. `listeners` come before that of the controller.
     pub fn new(id: usize, file: &'static str, roles: &str, listeners: &str) -> Node {
-        let (id, [port]) = (first_id() + id, free_ports());
+        assert!(
+            is_isolated(),
+            "a test with a node must begin with `isolate!()`"
+        );
+        let [port] = free_ports();
         let dir = tempfile::tempdir().expect("a folder");
         let properties = format!(
             "process.roles={roles}\nnode.id={id}\n\
@@ -194,26 +191,6 @@ pub fn fake_kafka(dir: &Path, release: &str, start: &str) -> PathBuf {
     fs::write(home.join(format!("libs/kafka_2.13-{release}.jar")), "").expect("writes");
     write_program(&home.join("bin/kafka-server-start.sh"), start);
     home
-}
-
-/// Taken by tests with nodes that `stop` finds without an id. The lock is held as long as the file is open.
-pub fn lock_shared() -> File {
-    let file = nodes_of_all_runs();
-    in_time(|| file.lock_shared()).expect("a lock");
-    file
-}
-
-/// Taken by tests that stop nodes without naming their ids, which would also stop the nodes of other tests and of
-/// other test runs, and by tests that compare all that `stop` reports.
-pub fn lock_exclusive() -> File {
-    let file = nodes_of_all_runs();
-    in_time(|| file.lock()).expect("a lock");
-    file
-}
-
-fn nodes_of_all_runs() -> File {
-    let name = format!("kraftd-tests-of-{}.lock", getuid().as_raw());
-    File::create(env::temp_dir().join(name)).expect("creates")
 }
 
 /// A process that looks like a server of Java's Kafka. It takes a moment to stop.

@@ -14,7 +14,7 @@ use testing::{
 };
 
 use crate::cli::{
-    home::{self, kraftd, text, wait_until},
+    home::{kraftd, text, wait_until},
     moves::says,
 };
 
@@ -92,7 +92,6 @@ pub fn fields(output: &Output, list: &str, names: &[&str]) -> Value {
 
 #[test]
 fn a_fenced_broker_shows_in_every_list() {
-    let _peace = home::lock_shared();
     let (cluster, epochs) = start(3, &[]);
     create(&cluster, "safe", &[&[101, 102, 103]], "2");
     create(&cluster, "strict", &[&[101, 102]], "2");
@@ -153,7 +152,6 @@ fn a_fenced_broker_shows_in_every_list() {
 
 #[test]
 fn can_stop_names_the_partitions_that_need_a_broker() {
-    let _peace = home::lock_shared();
     let (cluster, epochs) = start(1, &[]);
     create(&cluster, "safe", &[&[101, 102, 103]], "2");
     let ask = |words: &str| {
@@ -196,7 +194,6 @@ fn can_stop_names_the_partitions_that_need_a_broker() {
 
 #[test]
 fn can_stop_counts_maintenance_a_typed_minimum_and_colocated_voters() {
-    let _peace = home::lock_shared();
     let mut cluster = Cluster::format(
         &Settings::new(Kind::Kraftd, 3, 0).with("broker.session.timeout.ms=3600000"),
     );
@@ -259,7 +256,6 @@ fn can_stop_counts_maintenance_a_typed_minimum_and_colocated_voters() {
 
 #[test]
 fn the_password_in_a_url_is_printed_nowhere() {
-    let _peace = home::lock_shared();
     let (cluster, _) = start(
         1,
         &["sasl.oauthbearer.token.endpoint.url=https://me:hunter2@localhost/token"],
@@ -298,7 +294,6 @@ fn the_password_in_a_url_is_printed_nowhere() {
 
 #[test]
 fn the_history_of_a_controller_outlasts_its_log_and_its_process() {
-    let _peace = home::lock_shared();
     let (mut cluster, _) = start(
         1,
         &[
@@ -339,7 +334,6 @@ fn the_history_of_a_controller_outlasts_its_log_and_its_process() {
 
 #[test]
 fn the_history_by_address_begins_before_the_newest_snapshot() {
-    let _peace = home::lock_shared();
     // With this limit, the log begins at 0 at first, and at a snapshot after the large requests.
     let (mut cluster, _) = start(
         1,
@@ -376,7 +370,6 @@ fn the_history_by_address_begins_before_the_newest_snapshot() {
 
 #[test]
 fn a_large_request_is_summed_up_and_text_is_escaped() {
-    let _peace = home::lock_shared();
     let (cluster, _) = start(1, &[]);
     let topics = (0..50).map(|number| requests::topic(&format!("t{number}"), 1, 1));
     send(&cluster, 7, &requests::create(topics.collect(), false));
@@ -405,7 +398,6 @@ fn a_large_request_is_summed_up_and_text_is_escaped() {
 
 #[test]
 fn a_backup_alone_restores_a_quorum() {
-    let _peace = home::lock_shared();
     let (mut cluster, _) = start(1, &[]);
     create(&cluster, "orders", &[&[101, 102]], "2");
     let file = cluster.folder().join("nightly");

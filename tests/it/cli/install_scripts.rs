@@ -8,7 +8,7 @@ use std::{
     process::Output,
 };
 
-use testing::{limit::RunInTime, process::new_command};
+use testing::{isolate, limit::RunInTime, process::new_command};
 
 use crate::cli::home::{self, JavaServer, text};
 
@@ -19,7 +19,7 @@ const OF_KAFKA: &str = "#!/bin/sh\necho \"Kafka's $(basename \"$0\"): $*\"\n";
 const WITH_OPTION: &str =
     "#!/bin/sh\n# JAVA_HOME=/opt/jdk\nexec \"$JAVA_HOME/bin/java\" @options kafka.Kafka \"$@\"\n";
 
-/// No node on this machine has this id, so `stop` finds nothing, whatever else runs here.
+/// No node has this id.
 const NOBODY: &str = "--node-id=987654321";
 
 /// A Kafka folder, and configuration files of controllers and brokers.
@@ -139,6 +139,7 @@ impl Site {
 
 #[test]
 fn installed_scripts_use_kraftd_only_for_controllers() {
+    isolate!();
     let site = Site::new();
     let installed = site.install(&[]);
     let said = text(&installed.stdout);
@@ -205,6 +206,7 @@ fn installed_scripts_use_kraftd_only_for_controllers() {
 
 #[test]
 fn a_controller_starts_with_the_options_in_kafkas_script() {
+    isolate!();
     let site = Site::new();
     site.script("kafka-server-start.sh", WITH_OPTION);
     assert!(site.install(&[]).status.success());
@@ -233,6 +235,7 @@ fn a_controller_starts_with_the_options_in_kafkas_script() {
 
 #[test]
 fn a_script_that_may_choose_its_own_java_is_named() {
+    isolate!();
     for line in [
         "export JAVA_HOME=/opt/jdk",
         "JAVA=/opt/jdk/bin/java",
@@ -255,6 +258,7 @@ fn a_script_that_may_choose_its_own_java_is_named() {
 
 #[test]
 fn installed_scripts_use_their_own_kafka() {
+    isolate!();
     let site = Site::new();
     home::fake_kafka(site.dir.path(), "3.9.2", OF_KAFKA);
     fs::create_dir(site.kafka().join("libs")).expect("creates");
@@ -272,27 +276,27 @@ fn installed_scripts_use_their_own_kafka() {
 /// Kafka's own script would return at once.
 #[test]
 fn stop_waits_for_java_brokers() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::new();
     site.install(&[]);
     let (code, said) = site.type_in(&format!("kafka-server-stop.sh {NOBODY} --wait"));
-    // It also names the nodes of other tests whose files it cannot read.
-    let is_told = said.starts_with("No kafka server to stop\n");
-    assert!(code == Some(1) && is_told, "{code:?}: {said}");
-    let id = home::first_id() + 60;
+    assert_eq!(
+        (code, said.as_str()),
+        (Some(1), "No kafka server to stop\n")
+    );
+    let id = 60;
     let text = fs::read_to_string(site.file("broker")).expect("reads");
     let text = text.replace("node.id=2", &format!("node.id={id}"));
     fs::write(site.file("broker"), text).expect("writes");
     let mut broker = JavaServer::start(site.dir.path(), "broker.properties");
     let (code, said) = site.type_in(&format!("kafka-server-stop.sh --node-id={id} --wait"));
-    // Here, too, it may name the nodes of other tests.
-    let own = site.dir.path().display().to_string();
-    assert!(code == Some(0) && !said.contains(&own), "{code:?}: {said}");
+    assert_eq!((code, said.as_str()), (Some(0), ""));
     assert_eq!(broker.exit_code(), Some(143));
 }
 
 #[test]
 fn undo_restores_the_folder() {
+    isolate!();
     let site = Site::new();
     let before = site.contents();
     site.install(&[]);
@@ -312,6 +316,7 @@ fn undo_restores_the_folder() {
 /// A full disk or a kill may interrupt the installation after Kafka's script was renamed and before ours was written.
 #[test]
 fn undo_restores_scripts_after_an_interrupted_installation() {
+    isolate!();
     let site = Site::new();
     let before = site.contents();
     site.install(&[]);
@@ -323,6 +328,7 @@ fn undo_restores_scripts_after_an_interrupted_installation() {
 
 #[test]
 fn an_installation_does_not_overwrite_other_scripts() {
+    isolate!();
     let site = Site::new();
     site.install(&[]);
     // A newer Kafka was unpacked into this folder.
@@ -361,6 +367,7 @@ fn an_installation_does_not_overwrite_other_scripts() {
 
 #[test]
 fn a_folder_without_kafka_is_rejected() {
+    isolate!();
     let site = Site::new();
     fs::remove_dir_all(site.bin()).expect("removes");
     fs::create_dir(site.bin()).expect("creates");
@@ -377,6 +384,7 @@ fn a_folder_without_kafka_is_rejected() {
 
 #[test]
 fn the_installed_start_command_prints_its_help() {
+    isolate!();
     let site = Site::new();
     assert!(site.install(&[]).status.success());
     for word in ["--help", "-h"] {

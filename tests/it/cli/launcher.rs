@@ -5,11 +5,12 @@ mod switch;
 use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Command, time::Duration};
 
 use testing::{
+    isolate,
     limit::RunInTime,
     process::{Process, wait_for},
 };
 
-use super::home::{self, CLUSTER_ID, Node, free_ports, text, write_program};
+use super::home::{CLUSTER_ID, Node, free_ports, text, write_program};
 
 const FILE: &str = "config/server.properties";
 const LOG: &str = "data/__cluster_metadata-0";
@@ -133,7 +134,7 @@ fn serves(port: u16, path: &str) -> bool {
 
 #[test]
 fn tools_and_brokers_go_to_java_untouched() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::new(8_000, "controller");
     for line in [
         "-version",
@@ -160,7 +161,7 @@ fn tools_and_brokers_go_to_java_untouched() {
 
 #[test]
 fn a_controller_keeps_its_release_its_log_and_its_exporter() {
-    let _peace = home::lock_shared();
+    isolate!();
     let (site, [exporter, own]) = (Site::new(8_001, "controller"), free_ports());
     site.ends(
         &format!("-cp a.jar:share/kafka_2.13-7.9.0-ccs.jar {}", format()),
@@ -230,7 +231,7 @@ fn a_controller_keeps_its_release_its_log_and_its_exporter() {
 
 #[test]
 fn java_keeps_a_node_that_kraftd_cannot_run_unless_it_is_taken() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::of_java(8_002);
     let with_policy = format!("{START} --override create.topic.policy.class.name=a.B");
     for (line, reason) in [
@@ -272,7 +273,7 @@ fn java_keeps_a_node_that_kraftd_cannot_run_unless_it_is_taken() {
 
 #[test]
 fn the_vote_survives_a_script_that_deletes_it_after_the_format() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::of_java(8_003);
     let vote = site.path(LOG).join("quorum-state");
     site.ends(&format(), Some(0), "took over the log");
@@ -286,7 +287,7 @@ fn the_vote_survives_a_script_that_deletes_it_after_the_format() {
 
 #[test]
 fn a_new_node_with_both_roles_is_adopted_and_given_back() {
-    let _peace = home::lock_shared();
+    isolate!();
     for (id, options) in [(8_004, &[][..]), (8_005, &["--standalone"])] {
         let (site, [exporter]) = (Site::new(id, "broker,controller"), free_ports());
         if !options.is_empty() {
@@ -341,7 +342,7 @@ fn a_new_node_with_both_roles_is_adopted_and_given_back() {
 
 #[test]
 fn kraftd_runs_a_node_that_it_cannot_give_back() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site(Site::new(8_007, "controller").0.formatted());
     site.runs(START, LEADS, || ());
     let output = site.runs(
@@ -354,7 +355,7 @@ fn kraftd_runs_a_node_that_it_cannot_give_back() {
 
 #[test]
 fn root_leaves_the_format_of_another_users_directory_to_java() {
-    let _peace = home::lock_shared();
+    isolate!();
     if testing::can_run(rustix::process::geteuid().is_root(), "it needs root") {
         let site = Site::of_java(8_006);
         std::os::unix::fs::chown(site.path("data"), Some(65_534), None).expect("changes");

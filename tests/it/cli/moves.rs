@@ -11,7 +11,7 @@ use testing::{
 };
 
 use super::{
-    home::{self, text, wait_until},
+    home::{text, wait_until},
     inspect::{create, fields, remote, send, start},
 };
 
@@ -87,7 +87,6 @@ pub fn with_brokers(cluster: &Cluster, words: &str) -> Output {
 
 #[test]
 fn a_broker_in_maintenance_leads_only_what_no_other_can() {
-    let _peace = home::lock_shared();
     let (cluster, _) = start(1, &[]);
     create(&cluster, "orders", &[&[101, 102], &[101, 103]], "1");
     create(&cluster, "single", &[&[101]], "1");
@@ -124,7 +123,6 @@ fn a_broker_in_maintenance_leads_only_what_no_other_can() {
 
 #[test]
 fn a_script_learns_when_a_rebalance_is_cancelled_or_would_leave_a_broker_out() {
-    let _peace = home::lock_shared();
     let (cluster, epochs) = start(1, &[]);
     create(&cluster, "orders", &[&[101][..]; 6], "1");
     create(&cluster, "strict", &[&[101][..]; 3], "2");
@@ -185,7 +183,6 @@ fn a_script_learns_when_a_rebalance_is_cancelled_or_would_leave_a_broker_out() {
 
 #[test]
 fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
-    let _peace = home::lock_shared();
     let (mut cluster, _) = start(3, &[]);
     create(&cluster, "orders", &[&[101, 102][..]; 12], "1");
     let before = counts(&cluster);

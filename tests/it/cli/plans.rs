@@ -12,7 +12,7 @@ use testing::{
 };
 
 use super::{
-    home::{self, text, wait_until},
+    home::{text, wait_until},
     inspect::{create, fence, fields, remote, send, start},
     moves::{catch_up, says, with_brokers},
 };
@@ -34,7 +34,6 @@ fn finish_moves(cluster: &Cluster) {
 
 #[test]
 fn a_saved_plan_runs_exactly_or_is_refused_with_the_reason() {
-    let _peace = home::lock_shared();
     let (cluster, _) = start(1, &[]);
     create(&cluster, "orders", &[&[101], &[101]], "1");
     says(
@@ -98,7 +97,6 @@ fn a_saved_plan_runs_exactly_or_is_refused_with_the_reason() {
 
 #[test]
 fn only_the_operator_changes_targets_and_a_repeated_command_does_not() {
-    let _peace = home::lock_shared();
     let (cluster, epochs) = start(1, &[]);
     create(&cluster, "orders", &[&[101][..]; 7], "1");
     says(
@@ -136,7 +134,6 @@ fn only_the_operator_changes_targets_and_a_repeated_command_does_not() {
 
 #[test]
 fn topics_get_other_replicas_and_an_offline_partition_stops_nothing() {
-    let _peace = home::lock_shared();
     let (cluster, epochs) = start(1, &[]);
     create(&cluster, "orders", &[&[101]], "1");
     create(&cluster, "scratch", &[&[102]], "1");
@@ -204,7 +201,6 @@ fn topics_get_other_replicas_and_an_offline_partition_stops_nothing() {
 
 #[test]
 fn a_second_drain_and_its_cancellation_keep_the_targets_of_the_first() {
-    let _peace = home::lock_shared();
     let (cluster, _) = start(1, &[]);
     (104..=108).for_each(|id| _ = cluster.fake_broker(id));
     create(&cluster, "orders", &[&[104, 105][..]; 4], "1");
@@ -234,7 +230,6 @@ fn a_second_drain_and_its_cancellation_keep_the_targets_of_the_first() {
 /// plan in format 6 leaves out the empty broker 104.
 #[test]
 fn a_stored_drain_goes_on_without_a_command() {
-    let _peace = home::lock_shared();
     for name in ["format-5-drain", "format-6"] {
         let settings = Settings::new(Kind::Kraftd, 1, 0).with("broker.session.timeout.ms=3600000");
         let mut cluster = Cluster::unformatted(&settings.with("kraftd.fence.dead.brokers=false"));

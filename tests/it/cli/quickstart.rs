@@ -3,19 +3,18 @@
 use std::{
     fs::{self, File},
     net::TcpListener,
-    os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
 };
 
-use rustix::process::{Pid, Signal, getuid, kill_process, test_kill_process};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use tempfile::TempDir;
 use testing::{
+    isolate,
     limit::{RunInTime, WaitInTime},
-    process::new_command,
 };
 
-use crate::cli::home::{self, free_ports, kraftd, text, wait_until, write_program};
+use crate::cli::home::{free_ports, kraftd, text, wait_until, write_program};
 
 /// A running quickstart. It is killed with its controllers when the test ends, even if the test fails.
 struct Quickstart {
@@ -165,6 +164,7 @@ fn a_killed_leader_is_replaced_and_restarted() {
 
 #[test]
 fn a_controller_that_was_stopped_is_not_restarted() {
+    isolate!();
     let mut quickstart = Quickstart::start(|_, _| ());
     quickstart.wait_for("\nRunning. ");
     let mut stop = kraftd(&["stop", "--wait", "--of-file"]);
@@ -182,30 +182,16 @@ fn a_controller_that_was_stopped_is_not_restarted() {
     assert_eq!(process_of(&quickstart.file('1')), None);
 }
 
-/// Runs as another user, because `stop` stops all nodes that its user may signal.
 #[test]
 fn stop_ends_the_whole_quickstart() {
-    const NOBODY: u32 = 65534;
-    if !testing::can_run(getuid().is_root(), "it needs root") {
-        return;
-    }
-    let _peace = home::lock_exclusive();
-    let mut quickstart = Quickstart::start(|dir, command| {
-        let mut chown = new_command("chown");
-        let chown = chown
-            .args(["-R", &NOBODY.to_string()])
-            .arg(dir)
-            .status_in_time();
-        assert!(chown.expect("chown runs").success());
-        command.uid(NOBODY);
-    });
+    isolate!();
+    let mut quickstart = Quickstart::start(|_, _| ());
     quickstart.wait_for("\nRunning. ");
     let mut stop = kraftd(&["stop", "--wait"]);
-    // The command fails if other tests run nodes, since this user may not stop them.
-    let stopped = stop.uid(NOBODY).output_in_time().expect("runs");
+    let stopped = stop.output_in_time().expect("runs");
+    assert_eq!(stopped.status.code(), Some(0), "{stopped:?}");
     let ended = quickstart.process.try_wait().expect("our child");
-    let code = ended.and_then(|status| status.code());
-    assert_eq!(code, Some(0), "{stopped:?}");
+    assert_eq!(ended.and_then(|status| status.code()), Some(0));
     let said = quickstart.printed();
     assert!(!said.contains(" exited ("), "{said}");
     assert_eq!(process_of(&quickstart.file('1')), None);

@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process};
 use serde_json::{Value, json};
 use testing::{
     cluster::{Cluster, Kind, Settings},
+    isolate,
     kafka::NEWEST_VERSION,
     limit::{RunInTime, WaitInTime},
     process::{Process, new_command},
@@ -19,7 +20,7 @@ use testing::{
 };
 
 use super::{
-    home::{self, Node, kraftd, wait_until},
+    home::{Node, kraftd, wait_until},
     inspect::{create, fence, remote, send, start},
     moves::{says, with_brokers},
 };
@@ -33,7 +34,6 @@ fn run(words: &[&str], variables: &[(&str, &str)]) -> Output {
 
 #[test]
 fn status_waits_until_every_voter_has_caught_up() {
-    let _peace = home::lock_shared();
     let (mut cluster, _) = start(3, &[]);
     says(
         &remote(&cluster, "status --wait --timeout 60s"),
@@ -64,7 +64,6 @@ fn status_waits_until_every_voter_has_caught_up() {
 
 #[test]
 fn variables_and_both_forms_of_the_file_name_a_cluster() {
-    let _peace = home::lock_shared();
     let (cluster, _) = start(1, &[]);
     let (address, file) = (
         cluster.controllers[0].address().to_string(),
@@ -119,7 +118,6 @@ fn variables_and_both_forms_of_the_file_name_a_cluster() {
 
 #[test]
 fn each_command_works_at_the_oldest_and_the_newest_metadata_version() {
-    let _peace = home::lock_shared();
     for version in ["3.3-IV3", NEWEST_VERSION] {
         let settings = Settings::new(Kind::Kraftd, 1, 0).at_version(version);
         let cluster = Cluster::start(&settings.with("broker.session.timeout.ms=3600000"));
@@ -168,7 +166,6 @@ fn each_command_works_at_the_oldest_and_the_newest_metadata_version() {
 
 #[test]
 fn wait_includes_the_broker_of_a_node_with_both_roles() {
-    let _peace = home::lock_shared();
     let (cluster, epochs) = start(1, &["kraftd.colocated.broker.id=101"]);
     create(&cluster, "orders", &[&[102, 101]], "1");
     let wait = |seconds: u32| remote(&cluster, &format!("status --wait --timeout {seconds}s"));
@@ -189,11 +186,11 @@ fn wait_includes_the_broker_of_a_node_with_both_roles() {
 /// Without a file, root's command runs as the user of the node.
 #[test]
 fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
+    isolate!();
     const NOBODY: u32 = 65534;
     if !testing::can_run(geteuid().is_root(), "it needs root") {
         return;
     }
-    let _peace = home::lock_shared();
     let node = Node::new(83, "config/controller.properties", "controller", "").formatted();
     let (home, program) = (node.home(), node.home().join("program"));
     fs::copy(testing::kraftd(), &program).expect("copies");
@@ -209,7 +206,6 @@ fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
         .uid(NOBODY);
     let _server = Process::start("the node", server, &home.join("log"));
     node.wait_until("serves", || node.serves());
-    // Other tests run servers, too. A command chooses the one whose file is the sample in its directory.
     let typed = |words: &[&str]| {
         let mut command = kraftd(words);
         command.current_dir(home);

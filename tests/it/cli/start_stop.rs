@@ -15,6 +15,7 @@ use rustix::{
 };
 use serde_json::json;
 use testing::{
+    isolate,
     limit::{RunInTime, WaitInTime, in_time},
     process::new_command,
 };
@@ -54,6 +55,7 @@ fn refused(node: &Node, reason: &str) {
 
 #[test]
 fn a_start_without_arguments_prints_the_usage() {
+    isolate!();
     let site = controller(10);
     for words in [&[START][..], &[START, "-daemon"]] {
         let output = site.typed(words);
@@ -73,6 +75,7 @@ fn a_start_without_arguments_prints_the_usage() {
 
 #[test]
 fn the_start_script_prints_version_and_help() {
+    isolate!();
     let site = controller(11);
     let version = site.typed(&[START, "--version"]);
     let expected = format!("4.4.0 (kraftd {})\n", env!("CARGO_PKG_VERSION"));
@@ -93,6 +96,7 @@ fn the_start_script_prints_version_and_help() {
 
 #[test]
 fn an_invalid_command_line_is_reported() {
+    isolate!();
     let site = formatted(12);
     let missing = site.typed(&[START, "nosuch.properties"]);
     let said = text(&missing.stderr);
@@ -130,6 +134,7 @@ fn an_invalid_command_line_is_reported() {
 
 #[test]
 fn misspelled_daemon_options_are_explained() {
+    isolate!();
     let site = formatted(13);
     for words in [
         &["-", "daemon", FILE][..],
@@ -159,6 +164,7 @@ fn misspelled_daemon_options_are_explained() {
 
 #[test]
 fn a_daemon_reports_errors_before_it_detaches() {
+    isolate!();
     let site = controller(14);
     refused(&site, "No readable meta.properties files found");
     assert!(!site.home().join("data").exists());
@@ -209,6 +215,7 @@ fn a_daemon_reports_errors_before_it_detaches() {
 /// The log has another directory id, because the directory was formatted again after it was written.
 #[test]
 fn a_daemon_reports_a_foreign_log_before_it_detaches() {
+    isolate!();
     let site = formatted(22);
     let mut running = foreground(&site);
     site.stop();
@@ -237,6 +244,7 @@ fn a_daemon_reports_a_foreign_log_before_it_detaches() {
 /// A command over ssh ends only when no process holds its output any more.
 #[test]
 fn a_daemon_detaches_from_its_terminal_and_pipes() {
+    isolate!();
     let site = formatted(16);
     let mut command = site.command(&[START, "-daemon", FILE]);
     // Java's scripts use these variables. A controller does not need them.
@@ -293,6 +301,7 @@ fn a_daemon_detaches_from_its_terminal_and_pipes() {
 
 #[test]
 fn an_unwritable_log_file_is_reported() {
+    isolate!();
     let site = formatted(17);
     fs::create_dir_all(site.home().join("logs/kafkaServer.out")).expect("creates");
     let output = site.typed(&[START, "-daemon", FILE]);
@@ -307,6 +316,7 @@ fn an_unwritable_log_file_is_reported() {
 /// The reason why a node ended is at the end of its log. It must still be there after the next start.
 #[test]
 fn a_restart_appends_to_the_log_file() {
+    isolate!();
     let site = formatted(21);
     for runs in 1..=2 {
         site.typed(&[START, "-daemon", FILE]);
@@ -329,10 +339,10 @@ pub fn server_of(home: &Path) -> u32 {
 
 #[test]
 fn stop_ends_only_the_selected_nodes() {
-    let _peace = home::lock_exclusive();
+    isolate!();
     let (site, other) = (formatted(18), formatted(19));
     let (mut running, mut others) = (foreground(&site), foreground(&other));
-    let nobody = (home::first_id() + 99).to_string();
+    let nobody = 99.to_string();
     for words in [
         &["--node-id", &nobody][..],
         &["--process-role", "broker"],
@@ -391,12 +401,12 @@ fn stop_ends_only_the_selected_nodes() {
 /// The file now has the id of a node that is to be started next.
 #[test]
 fn stop_finds_a_node_whose_file_has_changed() {
-    let _peace = home::lock_exclusive();
+    isolate!();
     let site = formatted(73);
     let mut running = foreground(&site);
     let file = site.home().join(FILE);
     let text = fs::read_to_string(&file).expect("a file");
-    let (own, next) = (site.id, home::first_id() + 98);
+    let (own, next) = (site.id, 98);
     let edited = text
         .replace(&format!("node.id={own}"), &format!("node.id={next}"))
         .replace(&format!("{own}@"), &format!("{next}@"));
@@ -411,7 +421,7 @@ fn stop_finds_a_node_whose_file_has_changed() {
 /// A process looks like a server, but its configuration file is a pipe without an end. `stop` must not read it.
 #[test]
 fn stop_does_not_read_an_endless_configuration_file() {
-    let _peace = home::lock_exclusive();
+    isolate!();
     let site = formatted(71);
     let pipe = site.home().join("pipe");
     mknodat(CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
@@ -432,7 +442,7 @@ fn stop_does_not_read_an_endless_configuration_file() {
 
 #[test]
 fn stop_skips_a_node_with_an_unknown_id() {
-    let _peace = home::lock_exclusive();
+    isolate!();
     let site = formatted(20);
     let mut running = foreground(&site);
     let file = site.home().join(FILE);
@@ -463,6 +473,7 @@ fn send(running: &Child, signal: Signal) {
 /// the same way.
 #[test]
 fn closing_the_terminal_stops_a_node_gracefully() {
+    isolate!();
     let site = formatted(23);
     let start = |words: &[&str]| {
         let log = fs::File::create(site.home().join("log")).expect("creates");
@@ -501,7 +512,7 @@ fn closing_the_terminal_stops_a_node_gracefully() {
 /// the node is still starting.
 #[test]
 fn a_node_that_is_still_starting_can_be_stopped() {
-    let _peace = home::lock_shared();
+    isolate!();
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("server.properties");
     mknodat(CWD, &file, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
@@ -521,6 +532,7 @@ fn a_node_that_is_still_starting_can_be_stopped() {
 /// SIGQUIT, at which Java prints its threads.
 #[test]
 fn sigquit_logs_the_status_of_a_running_node() {
+    isolate!();
     let site = formatted(24);
     let started = site.typed(&[START, "-daemon", FILE]);
     assert_eq!(started.status.code(), Some(0), "{started:?}");
@@ -548,6 +560,7 @@ fn sigquit_logs_the_status_of_a_running_node() {
 /// The log shows when the start failed, next to the other messages.
 #[test]
 fn the_reason_for_a_failed_start_is_logged() {
+    isolate!();
     let site = controller(25);
     let data = site.home().join("data");
     let reason = format!(
@@ -587,7 +600,7 @@ fn the_reason_for_a_failed_start_is_logged() {
 /// Many users name the configuration file, as they do at the start.
 #[test]
 fn stop_ignores_extra_arguments_as_kafkas_does() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = formatted(28);
     let mut running = foreground(&site);
     let id = format!("--node-id={}", site.id);
@@ -605,11 +618,11 @@ fn stop_ignores_extra_arguments_as_kafkas_does() {
 /// may not stop.
 #[test]
 fn stop_continues_after_a_node_of_another_user() {
+    isolate!();
     const NOBODY: u32 = 65534;
     if !testing::can_run(getuid().is_root(), "it needs root") {
         return;
     }
-    let _peace = home::lock_exclusive();
     let (of_root, site) = (formatted(26), formatted(27));
     let mut roots = foreground(&of_root);
     let mut chown = new_command("chown");
@@ -622,7 +635,6 @@ fn stop_continues_after_a_node_of_another_user() {
         .spawn()
         .expect("starts");
     site.wait_until("serves", || site.serves());
-    // The node above is the only one on this machine that the user `nobody` may stop.
     let output = site
         .command(&[STOP, "--wait"])
         .uid(NOBODY)
@@ -644,7 +656,7 @@ fn stop_continues_after_a_node_of_another_user() {
 
 #[test]
 fn java_servers_are_stopped_only_with_the_option() {
-    let _peace = home::lock_exclusive();
+    isolate!();
     let site = controller(29);
     let mut java = JavaServer::start(site.home(), FILE);
     assert_eq!(text(&site.stop().stdout), "No kafka server to stop\n");

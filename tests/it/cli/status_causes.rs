@@ -11,7 +11,7 @@ use testing::{
 };
 
 use super::{
-    home::{self, kraftd, wait_until},
+    home::{kraftd, wait_until},
     inspect::{create, fence, remote, send, start},
 };
 
@@ -48,7 +48,6 @@ fn start_dynamic() -> Cluster {
 
 #[test]
 fn stopped_brokers_are_one_finding_that_says_to_start_them() {
-    let _peace = home::lock_shared();
     let (mut cluster, epochs) = start(3, &[]);
     create(
         &cluster,
@@ -82,7 +81,6 @@ fn stopped_brokers_are_one_finding_that_says_to_start_them() {
 
 #[test]
 fn a_failed_disk_is_the_cause_of_its_partitions() {
-    let _peace = home::lock_shared();
     let (cluster, _) = start(1, &[]);
     let (mut registration, second) = (
         requests::registration(&cluster.cluster_id, 104, 1),
@@ -114,7 +112,6 @@ fn a_failed_disk_is_the_cause_of_its_partitions() {
 
 #[test]
 fn a_broker_that_is_too_old_is_a_finding_until_it_registers() {
-    let _peace = home::lock_shared();
     let (cluster, _) = start(1, &[]);
     create(&cluster, "orders", &[&[101]], "1");
     let mut registration = requests::registration(&cluster.cluster_id, 104, 1);
@@ -138,7 +135,6 @@ fn a_broker_that_is_too_old_is_a_finding_until_it_registers() {
 
 #[test]
 fn a_stopped_dynamic_quorum_is_to_be_started() {
-    let _peace = home::lock_shared();
     let mut cluster = start_dynamic();
     cluster.controllers.iter_mut().for_each(|it| it.kill());
     let report = report(&cluster.controllers[0].properties());
@@ -152,7 +148,6 @@ fn a_stopped_dynamic_quorum_is_to_be_started() {
 
 #[test]
 fn removed_voters_do_not_count() {
-    let _peace = home::lock_shared();
     let mut cluster = start_dynamic();
     let voters = cluster
         .controllers
@@ -206,7 +201,6 @@ fn removed_voters_do_not_count() {
 /// A new disk counts only when the other voters have answered, and one of them is down.
 #[test]
 fn a_voter_that_cannot_vote_yet_is_not_available() {
-    let _peace = home::lock_shared();
     let mut cluster = Cluster::start(
         &Settings::new(Kind::Kraftd, 5, 0).with("controller.quorum.election.timeout.ms=3000"),
     );

@@ -8,9 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use testing::{limit::RunInTime, process::new_command};
+use testing::{isolate, limit::RunInTime, process::new_command};
 
-use crate::cli::home::{self, Node, START, text};
+use crate::cli::home::{Node, START, text};
 
 const FILE: &str = "config/kraft/server.properties";
 
@@ -25,6 +25,7 @@ fn status(dir: &Path, arguments: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn status_names_its_configuration_file() {
+    isolate!();
     let node = Node::new(80, FILE, "controller", "");
     let read = node.home().join(FILE).display().to_string();
     let (code, said) = status(node.home(), &[FILE]);
@@ -36,10 +37,10 @@ fn status_names_its_configuration_file() {
     assert_eq!(report["file"], read);
 }
 
-/// Without a file, it uses that of the server that runs on this machine. If other tests run servers too, it lists all
-/// of them.
+/// Without a file, it uses that of the server that runs on this machine. If several run, it lists them.
 #[test]
 fn status_uses_the_file_of_the_running_server_by_default() {
+    isolate!();
     let node = Node::new(81, FILE, "controller", "").formatted();
     let sample = node.home().join("config/controller.properties");
     fs::write(sample, "process.roles=controller\n").expect("writes");
@@ -49,25 +50,29 @@ fn status_uses_the_file_of_the_running_server_by_default() {
     let read = node.home().join(FILE).display().to_string();
     for dir in [node.home(), Path::new("/")] {
         let (_, said) = status(dir, &["--timeout", "5000"]);
-        let alone = said.contains(&format!("The voters are listed in {read}.\n"));
-        let among_others = said.starts_with("several kraftd servers are running on this machine")
-            && said.contains(&read);
-        assert!(alone || among_others, "{said}");
+        let told = format!("The voters are listed in {read}.\n");
+        assert!(said.contains(&told), "{said}");
     }
+    let other = Node::new(82, FILE, "controller", "").formatted();
+    other.typed(&[START, "-daemon", FILE]);
+    other.wait_until("serves", || other.serves());
+    let (_, said) = status(Path::new("/"), &[]);
+    let several = "several kraftd servers are running on this machine";
+    assert!(said.starts_with(several) && said.contains(&read), "{said}");
 }
 
 /// Java may run a healthy node from another file.
 #[test]
 fn status_does_not_describe_a_sample_that_has_never_run() {
-    let _peace = home::lock_exclusive();
+    isolate!();
     let node = Node::new(82, "config/controller.properties", "controller", "");
     let (_, said) = status(node.home(), &[]);
-    // Some tests run servers without the lock.
     assert!(!said.contains(&format!(":{}", node.port)), "{said}");
 }
 
 #[test]
 fn status_waits_for_a_slow_voter_but_not_for_the_whole_timeout() {
+    isolate!();
     let dir = tempfile::tempdir().expect("a folder");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");

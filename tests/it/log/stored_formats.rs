@@ -155,7 +155,6 @@ fn a_quorum_starts_from_format_3() {
         .map(|(id, port)| format!("{id}@localhost:{port}"))
         .join(",");
     let path = |id: i32, ending: &str| dir.path().join(format!("n{id}{ending}"));
-    let _peace = home::lock_shared();
     let mut running = nodes.map(|(id, port)| {
         let text = format!(
             "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={voters}\ncontroller.listener.names=CONTROLLER\n\

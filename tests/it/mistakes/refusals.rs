@@ -4,13 +4,12 @@ use kraftd::protocol::messages::create_delegation_token::CreateDelegationTokenRe
 use testing::{broker, requests};
 
 use crate::{
-    cli::home::{self, wait_until},
+    cli::home::wait_until,
     server::sasl::{PLAIN, start_with},
 };
 
 #[test]
 fn a_refusal_that_the_file_causes_names_the_key() {
-    let _peace = home::lock_shared();
     let controllers = start_with(
         &format!("{PLAIN}delete.topic.enable=false\ndefault.replication.factor=3\n"),
         &[],

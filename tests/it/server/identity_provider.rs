@@ -26,7 +26,7 @@ use super::{
     controllers::Controllers,
     sasl::{PLAIN, start_with},
 };
-use crate::cli::home::{self, free_ports, wait_until};
+use crate::cli::home::{free_ports, wait_until};
 
 /// Starts controllers that take the keys from this URL. `lines` are more settings, and `options` those for Java.
 fn start(url: &str, lines: &str, options: &str) -> Controllers {
@@ -174,7 +174,6 @@ fn trust_option() -> String {
 
 #[test]
 fn keys_end_when_they_leave_their_file_and_failures_are_counted() {
-    let _peace = home::lock_shared();
     let (folder, old, new) = (Issuer::with_authority(), signer("old"), signer("new"));
     let url = format!(
         "file://{}",
@@ -210,7 +209,6 @@ fn keys_end_when_they_leave_their_file_and_failures_are_counted() {
 
 #[test]
 fn a_token_waits_for_the_first_keys_and_for_a_new_one() {
-    let _peace = home::lock_shared();
     let (web, old, new) = (Web::start(), signer("old"), signer("new"));
     let url = format!("https://localhost:{}/keys", web.port);
     // The quorum elects a leader while the provider is silent.
@@ -231,7 +229,6 @@ fn a_token_waits_for_the_first_keys_and_for_a_new_one() {
 
 #[test]
 fn keys_come_through_a_proxy() {
-    let _peace = home::lock_shared();
     let (web, key) = (Web::start(), signer("one"));
     web.publish(&key);
     // Nothing listens on this port, so only the proxy has the keys.
@@ -262,7 +259,6 @@ fn keys_come_through_a_proxy() {
 
 #[test]
 fn keys_do_not_come_from_an_unprotected_or_unknown_server() {
-    let _peace = home::lock_shared();
     let (web, plain) = (Web::start(), Web::start());
     plain.publish(&signer("one"));
     web.respond(&format!(

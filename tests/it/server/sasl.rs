@@ -20,7 +20,7 @@ use kraftd::{
 use testing::{cluster::ELECTION_TIMEOUT, limit::RunInTime};
 
 use super::controllers::Controllers;
-use crate::cli::home::{self, kraftd, text, wait_until};
+use crate::cli::home::{kraftd, text, wait_until};
 
 pub const PLAIN: &str = "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
     listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \\\n\
@@ -70,7 +70,6 @@ fn connector_with(
 
 #[test]
 fn controllers_and_tools_log_in_with_plain() {
-    let _peace = home::lock_shared();
     let mut controllers = start(PLAIN, &[]);
     let said = controllers.status();
     assert_eq!(said.status.code(), Some(0), "{}", text(&said.stdout));
@@ -132,7 +131,6 @@ fn controllers_and_tools_log_in_with_plain() {
 /// controller serves before.
 #[test]
 fn controllers_log_in_with_scram_after_a_full_restart() {
-    let _peace = home::lock_shared();
     let alice = "SCRAM-SHA-512=[name=alice,password=alice-secret]";
     let mut controllers = start(SCRAM, &["--add-scram", alice]);
     controllers.stop();
@@ -167,7 +165,6 @@ fn controllers_log_in_with_scram_after_a_full_restart() {
 /// At both starts, each controller knows the users of the others only from records that may not be committed.
 #[test]
 fn each_controller_can_have_its_own_user() {
-    let _peace = home::lock_shared();
     let ids = [1, 2, 3];
     let users = ids.map(|id| format!("SCRAM-SHA-512=[name=c{id},password=secret-{id}]"));
     let format: Vec<&str> = users
@@ -184,7 +181,6 @@ fn each_controller_can_have_its_own_user() {
 
 #[test]
 fn clients_log_in_with_a_delegation_token() {
-    let _peace = home::lock_shared();
     let lines = format!("{SCRAM}delegation.token.secret.key=secret-of-all-nodes\n");
     let controllers = start(&lines, &[]);
     let voters = controllers.identity(0, &[]).voters;
@@ -223,7 +219,6 @@ fn clients_log_in_with_a_delegation_token() {
 /// Sessions end after a second. A quorum whose controllers did not re-authenticate would lose its leader.
 #[test]
 fn controllers_reauthenticate_before_their_sessions_expire() {
-    let _peace = home::lock_shared();
     let lines = format!("{PLAIN}listener.name.controller.plain.connections.max.reauth.ms=1200\n");
     let controllers = start(&lines, &[]);
     let elections = || {
@@ -330,7 +325,6 @@ fn invalid_sasl_settings_are_reported() {
 
 #[test]
 fn every_command_takes_the_same_address_and_client_file() {
-    let _peace = home::lock_shared();
     let controllers = start(PLAIN, &[]);
     let node = controllers.identity(0, &[]);
     let login = node

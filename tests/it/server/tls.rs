@@ -23,7 +23,7 @@ use kraftd::{
 use testing::issuer::{CA, Issuer, NODE, by};
 
 use super::{controllers::Controllers, sasl::PLAIN};
-use crate::cli::home::{self, text, wait_until};
+use crate::cli::home::{text, wait_until};
 
 fn certificate(name: &str) -> PathBuf {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/certificates");
@@ -87,7 +87,6 @@ fn connector_with(controllers: &Controllers, keystore: &str) -> Connector {
 
 #[test]
 fn controllers_and_tools_use_certificates() {
-    let _peace = home::lock_shared();
     let controllers = Controllers::start(settings, &[], "");
     let said = controllers.status();
     assert_eq!(said.status.code(), Some(0), "{}", text(&said.stdout));
@@ -128,7 +127,6 @@ fn controllers_and_tools_use_certificates() {
 /// log-in.
 #[test]
 fn controllers_log_in_over_tls() {
-    let _peace = home::lock_shared();
     let settings = |at| {
         let stores = stores("JKS", "node.jks", "trust.jks");
         let key = match at {
@@ -146,7 +144,6 @@ fn controllers_log_in_over_tls() {
 
 #[test]
 fn a_replaced_keystore_is_reloaded() {
-    let _peace = home::lock_shared();
     let dir = tempfile::tempdir().expect("a folder");
     let keystore = dir.path().join("node.pem");
     // A replacement is a file of its own, so that no half of it is ever seen.
@@ -199,7 +196,6 @@ fn a_replaced_keystore_is_reloaded() {
 
 #[test]
 fn stores_that_are_set_with_kafka_configs_take_effect() {
-    let _peace = home::lock_shared();
     let issuer = Issuer::with_authority();
     issuer.issue("old", by("", CA));
     issuer.issue("client", by("old", NODE));

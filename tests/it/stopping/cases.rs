@@ -16,6 +16,7 @@ use rustix::{
     process::{Pid, Signal, getuid, kill_process},
 };
 use testing::{
+    isolate,
     limit::{RunInTime, WaitInTime},
     process::new_command,
 };
@@ -284,7 +285,6 @@ impl Drop for Impostor {
     }
 }
 
-/// Runs `kraftd stop` for an id that no node on this machine has, except those that the test starts.
 fn stop(id: i32) -> Output {
     let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     let command = command.args(["stop", &format!("--node-id={id}"), "--wait"]);
@@ -305,6 +305,7 @@ fn write(path: PathBuf, text: &str, mode: u32) -> PathBuf {
 
 #[test]
 fn stop_does_not_read_a_huge_file() {
+    isolate!();
     let folder = open_folder();
     let huge = folder.path().join("huge");
     let file = fs::File::create(&huge).expect("creates");
@@ -323,6 +324,7 @@ fn stop_does_not_read_a_huge_file() {
 /// would read one.
 #[test]
 fn root_reads_no_file_that_another_user_names() {
+    isolate!();
     if !testing::can_run(getuid().is_root(), "it needs root") {
         return;
     }
@@ -368,6 +370,7 @@ fn root_reads_no_file_that_another_user_names() {
 /// arguments.
 #[test]
 fn root_reads_no_file_for_a_setuid_program_of_another_user() {
+    isolate!();
     if !testing::can_run(getuid().is_root(), "it needs root") {
         return;
     }

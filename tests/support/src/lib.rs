@@ -20,6 +20,7 @@ pub mod class_archive;
 pub mod client;
 pub mod cluster;
 pub mod helpers;
+pub mod isolation;
 pub mod issuer;
 pub mod kafka;
 pub mod kept_partition;

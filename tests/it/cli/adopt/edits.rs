@@ -7,7 +7,7 @@ use kraftd::{
     log::lost_majority::Survivor,
     protocol::{NodeId, Offset, OffsetAndEpoch},
 };
-use testing::{client::Client, limit::RunInTime, process::new_command};
+use testing::{client::Client, isolate, limit::RunInTime, process::new_command};
 
 use super::{FILE, KRAFTD, SEGMENT, Site, broker};
 use crate::cli::home::{self, CLUSTER_ID, Node, START};
@@ -54,7 +54,7 @@ impl Site {
 
 #[test]
 fn a_node_without_the_broker_role_keeps_its_controller() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::adopted(7_420);
     site.node.write(&format!(
         "process.roles=controller\nlisteners=CONTROLLER://localhost:{}\n",
@@ -79,7 +79,7 @@ fn a_node_without_the_broker_role_keeps_its_controller() {
 
 #[test]
 fn a_node_without_the_controller_role_becomes_a_plain_broker() {
-    let _peace = home::lock_shared();
+    isolate!();
     let (site, voter) = (Site::adopted(7_421), Site::adopted(7_422));
     let of_broker = format!("__cluster_metadata-{}/broker", site.node.id + 100);
     site.as_broker(&voter.voter(0));
@@ -116,7 +116,7 @@ fn a_node_without_the_controller_role_becomes_a_plain_broker() {
 
 #[test]
 fn the_log_of_a_voter_is_not_deleted_for_a_plain_broker() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::adopted(7_423);
     site.runs(|| {
         site.as_broker(&format!("1@localhost:{}", site.node.port));
@@ -127,7 +127,7 @@ fn the_log_of_a_voter_is_not_deleted_for_a_plain_broker() {
 
 #[test]
 fn a_new_broker_with_the_old_ids_is_given_the_right_line() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::adopted(7_424);
     let new = Site {
         node: Node::new(7_425, FILE, "broker", ""),
@@ -152,9 +152,9 @@ fn a_new_broker_with_the_old_ids_is_given_the_right_line() {
 
 #[test]
 fn a_node_with_an_empty_disk_follows_the_adopted_voters() {
-    let _peace = home::lock_shared();
+    isolate!();
     let ids = [7_426, 7_427, 7_428];
-    let brokers = ids.map(|id| broker(home::first_id() + id));
+    let brokers = ids.map(|id| broker(id));
     let sites = ids.map(|id| Site::new(id, &brokers));
     let voters = sites.each_ref().map(|it| it.voter(0)).join(",");
     for site in &sites {
@@ -188,7 +188,7 @@ fn a_node_with_an_empty_disk_follows_the_adopted_voters() {
 /// The link to nowhere must stay that: a broker refuses a data directory in which this name exists.
 #[test]
 fn a_copy_that_follows_links_lacks_only_the_link() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::adopted(7_429);
     let (data, copy) = (site.node.home().join("data"), site.node.home().join("copy"));
     let copied = new_command("cp")

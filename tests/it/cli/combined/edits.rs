@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::symlink};
 
 use kraftd::log::{lost_majority::Survivor, meta_properties};
-use testing::limit::WaitInTime;
+use testing::{isolate, limit::WaitInTime};
 
 use super::{FILE, Site};
 use crate::cli::home::{CLUSTER_ID, START, text};
@@ -56,6 +56,7 @@ impl Site {
 
 #[test]
 fn either_role_runs_alone_as_it_did_before() {
+    isolate!();
     let site = Site::used(7_410);
     site.write(&format!(
         "process.roles=controller\nlisteners=CONTROLLER://localhost:{}\n",
@@ -80,6 +81,7 @@ fn either_role_runs_alone_as_it_did_before() {
 
 #[test]
 fn a_copy_of_the_file_starts_a_plain_broker() {
+    isolate!();
     let site = Site::new(7_411);
     site.write(BROKER_ONLY);
     let site = site.format();
@@ -89,6 +91,7 @@ fn a_copy_of_the_file_starts_a_plain_broker() {
 
 #[test]
 fn a_node_with_partitions_founds_no_empty_cluster() {
+    isolate!();
     let site = Site::used(7_412);
     let log = site.home().join("data/__cluster_metadata-0");
     fs::remove_dir_all(&log).expect("deletes");
@@ -113,6 +116,7 @@ fn a_node_with_partitions_founds_no_empty_cluster() {
 /// These are the usual answers to "Invalid cluster.id".
 #[test]
 fn the_node_keeps_its_log_if_meta_properties_is_replaced_or_edited() {
+    isolate!();
     let site = Site::used(7_413);
     let (data, hello) = (
         site.home().join("data"),
@@ -137,6 +141,7 @@ fn the_node_keeps_its_log_if_meta_properties_is_replaced_or_edited() {
 
 #[test]
 fn a_copy_of_the_directory_does_not_run_as_its_original() {
+    isolate!();
     let site = Site::used(7_416);
     site.write(&format!("{BROKER_ONLY}node.id=7\n"));
     fs::remove_file(site.home().join("data/meta.properties")).expect("deletes");
@@ -149,6 +154,7 @@ fn a_copy_of_the_directory_does_not_run_as_its_original() {
 
 #[test]
 fn a_broker_may_list_a_directory_with_the_name_broker() {
+    isolate!();
     let site = Site::new(7_417);
     let data = site.home().join("data");
     site.write(&format!(
@@ -161,6 +167,7 @@ fn a_broker_may_list_a_directory_with_the_name_broker() {
 
 #[test]
 fn a_node_with_partitions_joins_no_empty_cluster() {
+    isolate!();
     let (site, founder) = (Site::used(7_418), Site::formatted(7_419));
     let mut running = founder.foreground();
     fs::remove_dir_all(site.home().join("data/__cluster_metadata-0")).expect("deletes");
@@ -183,6 +190,7 @@ fn a_node_with_partitions_joins_no_empty_cluster() {
 /// Strimzi formats before each start, and names the release of its Kafka.
 #[test]
 fn a_later_release_stops_only_the_first_format() {
+    isolate!();
     let site = Site::new(7_414);
     site.write("a.key.of.kafka.9=true\n");
     for is_formatted in [false, true] {
@@ -201,6 +209,7 @@ fn a_later_release_stops_only_the_first_format() {
 
 #[test]
 fn a_link_to_a_missing_disk_is_named() {
+    isolate!();
     let site = Site::new(7_415);
     symlink("/missing/disk", site.home().join("data")).expect("links");
     let cause = "/data is a link to /missing/disk, which does not exist. Mount that disk";

@@ -8,7 +8,10 @@ use std::{
     thread,
 };
 
-use testing::limit::{RunInTime, WaitInTime};
+use testing::{
+    isolate,
+    limit::{RunInTime, WaitInTime},
+};
 
 use super::{BROKER, FILE, START_BROKER, Site, children, kill};
 use crate::cli::home::{self, START, text};
@@ -28,6 +31,7 @@ impl Site {
 /// `Restart=on-abnormal` restarts only a process that has died of a signal.
 #[test]
 fn the_node_dies_of_the_signal_that_has_killed_its_broker() {
+    isolate!();
     let site = Site::formatted(7_400);
     let mut running = site.foreground();
     let tether = children(running.id())[1];
@@ -39,6 +43,7 @@ fn the_node_dies_of_the_signal_that_has_killed_its_broker() {
 /// A broker would wait five minutes for a permission to stop.
 #[test]
 fn a_broker_does_not_outlive_the_only_voter_for_long() {
+    isolate!();
     let site = Site::formatted(7_401);
     let mut running = site.start_slow_broker(600);
     kill(children(running.id())[0]);
@@ -48,6 +53,7 @@ fn a_broker_does_not_outlive_the_only_voter_for_long() {
 
 #[test]
 fn a_start_waits_for_a_predecessor_that_is_stopping() {
+    isolate!();
     for (id, is_killed) in [(7_402, false), (7_403, true)] {
         let site = Site::formatted(id);
         let mut old = site.start_slow_broker(3);
@@ -70,6 +76,7 @@ fn a_start_waits_for_a_predecessor_that_is_stopping() {
 
 #[test]
 fn a_stop_by_file_reaches_the_children_of_a_killed_supervisor() {
+    isolate!();
     let site = Site::formatted(7_408);
     let mut running = site.start_slow_broker(600);
     running.kill().expect("kills");
@@ -86,6 +93,7 @@ fn a_stop_by_file_reaches_the_children_of_a_killed_supervisor() {
 
 #[test]
 fn a_second_start_does_not_wait_for_a_node_that_runs() {
+    isolate!();
     let site = Site::formatted(7_404);
     let mut running = site.foreground();
     let second = site.typed(&[START, FILE], Some(&site.home().join("java-kafka")));
@@ -98,6 +106,7 @@ fn a_second_start_does_not_wait_for_a_node_that_runs() {
 
 #[test]
 fn a_stop_that_names_a_node_stops_no_other() {
+    isolate!();
     let (site, other) = (Site::formatted(7_405), Site::formatted(7_406));
     let mut bystander = other.foreground();
     let (id, of_broker) = (site.id.to_string(), (site.id + 100).to_string());
@@ -120,6 +129,7 @@ fn a_stop_that_names_a_node_stops_no_other() {
 
 #[test]
 fn the_exporters_port_has_the_metrics_of_both_roles() {
+    isolate!();
     let (site, [port]) = (Site::formatted(7_407), home::free_ports());
     let kafka = site.kafka_with(
         "4.3.1",

@@ -7,15 +7,15 @@ use kraftd::protocol::{
     record_batch::RecordBatch,
     records::{FeatureLevelRecord, MetadataRecord},
 };
-use testing::{limit::RunInTime, process::new_command};
+use testing::{isolate, limit::RunInTime, process::new_command};
 
-use super::{BY_JAVA, FILE, LEADS, LOG, START, Site, format, home};
+use super::{BY_JAVA, FILE, LEADS, LOG, START, Site, format};
 
 const POLICY: &str = "--override create.topic.policy.class.name=a.B";
 
 #[test]
 fn check_runs_java_and_says_whether_the_switch_would_work() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::of_java(8_010);
     site.ends(&format!("KRAFTD=check {}", format()), BY_JAVA, "");
     site.ends(
@@ -44,7 +44,7 @@ fn check_runs_java_and_says_whether_the_switch_would_work() {
 
 #[test]
 fn require_never_runs_a_controller_on_java() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::of_java(8_012);
     site.ends(
         &format!("{START} {POLICY}"),
@@ -71,7 +71,7 @@ fn require_never_runs_a_controller_on_java() {
 
 #[test]
 fn off_changes_nothing_if_the_jars_cannot_read_the_log() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site(Site::new(8_013, "controller").0.formatted());
     site.runs(START, LEADS, || ());
     let line = format!("KRAFTD=off -cp kafka_2.13-3.9.2.jar {START}");
@@ -84,7 +84,7 @@ fn off_changes_nothing_if_the_jars_cannot_read_the_log() {
 
 #[test]
 fn a_misspelt_variable_is_named_whichever_program_runs() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::of_java(8_014);
     site.ends(
         &format!("KRAFTD=off KRAFTD_JAVAHOME=jdk {START}"),
@@ -100,7 +100,7 @@ fn a_misspelt_variable_is_named_whichever_program_runs() {
 
 #[test]
 fn a_node_with_its_text_logs_in_its_directory_is_adopted() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site(Site::new(8_015, "broker,controller").0.formatted());
     site.runs(
         &format!("-Dkafka.logs.dir=data {START}"),
@@ -111,7 +111,7 @@ fn a_node_with_its_text_logs_in_its_directory_is_adopted() {
 
 #[test]
 fn a_later_kafka_stops_no_node() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site::of_java(8_016);
     let (later, format) = ("-cp kafka_2.13-9.1.0.jar", format());
     site.0.write("a.key.of.kafka.9=true\n");
@@ -156,7 +156,7 @@ fn a_later_kafka_stops_no_node() {
 /// Java would found an empty cluster, and set the partitions aside.
 #[test]
 fn java_gets_no_node_whose_file_has_lost_sight_of_its_log() {
-    let _peace = home::lock_shared();
+    isolate!();
     let site = Site(Site::new(8_018, "broker,controller").0.formatted());
     site.runs(START, "broker.properties]", || ());
     fs::create_dir(site.path("data/orders-0")).expect("creates");
