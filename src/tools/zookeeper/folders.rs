@@ -40,7 +40,7 @@ pub fn examine(
             .map(|it| it.added_topic_ids)
             .unwrap_or_default();
         for (name, path) in list(dir)? {
-            let shown = shell_word(path.display()).escape_debug().to_string();
+            let shown = show(&path);
             if name.ends_with("-future") {
                 findings.add(Kind::FutureFolders, shown);
                 continue;
@@ -95,7 +95,7 @@ pub fn examine(
             if let Some(other) = folders.kept.insert(key, path.clone()) {
                 findings.add(
                     Kind::DuplicateFolders,
-                    format!("{} and {}", other.display(), path.display()),
+                    format!("{} and {}", show(&other), show(&path)),
                 );
             }
         }
@@ -109,6 +109,15 @@ pub fn examine(
         }
     }
     Ok(folders)
+}
+
+/// Returns a path as it can be pasted into a shell, unless it has characters that would control the terminal.
+fn show(path: &Path) -> String {
+    let text = path.display().to_string();
+    match text.contains(char::is_control) {
+        true => format!("{text:?}"),
+        false => shell_word(text),
+    }
 }
 
 /// Returns the folders in a log directory, by name.

@@ -299,6 +299,14 @@ fn a_broker_that_would_lose_a_folder_is_not_prepared() {
     let lines = fs::read_to_string(host.path("node")).expect("the file");
     host.write("node", &lines.replace("=a,b", "=a,c"));
     host.refuses(PREPARE, "has no folder of them:\n    old-0");
+    for (dir, shown) in [
+        ("my disk", " 'my disk/gone-0'\n"),
+        ("a\u{1b}b", " \"a\\u{1b}b/gone-0\"\n"),
+    ] {
+        host.write(&format!("{dir}/gone-0/x"), "");
+        host.write("node", &lines.replace("=a,b", &format!("=a,b,{dir}")));
+        host.refuses(PREPARE, shown);
+    }
     host.write("node", &lines.replace("=11@", "=2@"));
     host.refuses(PREPARE, "controller.quorum.voters=102@");
 }
