@@ -57,6 +57,16 @@ pub fn choice(arguments: &Arguments, histories: &[Situation], outlook: &str) -> 
     )
 }
 
+/// Says how the other nodes get an exact copy of an import, too.
+pub fn after_import(situation: &Situation) -> String {
+    format!(
+        "Node {} now has the import. Before you start a node, run this on each other controller and on each broker:\n  \
+         kraftd import-zookeeper FILE --prepare {}",
+        situation.node_id(),
+        shell_word(situation.best.dir.display())
+    )
+}
+
 /// Says what was done, and what to do with the other controllers and with the brokers. An adopted node has an
 /// `id_offset`.
 pub fn after(
@@ -65,14 +75,6 @@ pub fn after(
     restarted: &Restarted,
     id_offset: Option<i32>,
 ) -> String {
-    if restarted.end == situation.best.end {
-        return format!(
-            "Node {} now has the import. Before you start a node, run this on each other controller and on each broker:\n  \
-             kraftd import-zookeeper FILE --prepare {}",
-            situation.node_id(),
-            shell_word(situation.best.dir.display())
-        );
-    }
     let controllers = if situation.has_voters_in_log() {
         add_others(file, situation, id_offset)
     } else {

@@ -91,9 +91,13 @@ pub fn run(arguments: &Arguments) -> Outcome {
         say!("{}", instructions::choice(arguments, &histories, &outlook));
         return Ok(());
     }
+    let is_exact_copy = situation.is_exact_copy(&plan);
     let done = carry_out(file, arguments.id_offset, &node, situation, plan, now_ms)?;
     let situation = Situation::new(&done.controller, &logs, situation.best, new_id);
-    let next_steps = instructions::after(file, &situation, &done.restarted, done.id_offset);
+    let next_steps = match is_exact_copy {
+        true => instructions::after_import(&situation),
+        false => instructions::after(file, &situation, &done.restarted, done.id_offset),
+    };
     say!("{}", format!("{outlook}\n{next_steps}").trim_start());
     Ok(())
 }

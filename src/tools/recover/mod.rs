@@ -69,11 +69,22 @@ pub fn carry_out(
     }
     let identity = Layout::read(node)?.controller(node);
     let situation = Situation::new(&identity, chosen.logs, &best, chosen.new_cluster_id);
-    let quorum = new_quorum(&situation, plan, now_ms)?;
+    let own = ReplicaKey {
+        id: identity.node_id,
+        directory_id: situation.ensemble().name_directories(random_uuid)?,
+    };
+    let quorum = match situation.is_exact_copy(&plan) {
+        true => None,
+        false => Some(new_quorum(&situation, own, plan, now_ms)?),
+    };
     if let Some(new_id) = situation.new_cluster_id {
         situation.ensemble().set_cluster_id(new_id)?;
     }
-    let restarted = lost_majority::restart_quorum(&identity.metadata_log_dir, &best, &quorum)?;
+    let dir = &identity.metadata_log_dir;
+    let restarted = match quorum {
+        None => lost_majority::copy_log(dir, &best, own)?,
+        Some(quorum) => lost_majority::restart_quorum(dir, &best, &quorum)?,
+    };
     handover.map_or(Ok(()), Handover::finish_adoption)?;
     Ok(Recovered {
         id_offset: id_offset(&identity),
@@ -105,19 +116,14 @@ pub fn chosen<'a>(histories: &'a [Situation], offset: i64) -> Outcome<&'a Situat
     }
 }
 
-fn new_quorum(situation: &Situation, plan: Plan, now_ms: i64) -> Outcome<NewQuorum> {
+fn new_quorum(
+    situation: &Situation,
+    own: ReplicaKey,
+    plan: Plan,
+    now_ms: i64,
+) -> Outcome<NewQuorum> {
     let Situation { identity, logs, .. } = situation;
-    let mut ensemble = situation.ensemble();
-    let directory_id = ensemble.name_directories(random_uuid)?;
-    let own = ReplicaKey {
-        id: identity.node_id,
-        directory_id,
-    };
-    // No quorum has continued an import yet, so there is nothing to skip, and all voters get equal logs.
-    let epoch = match situation.best.is_import && plan.records.is_empty() {
-        true => Some(situation.best.end.epoch),
-        false => lost_majority::next_epoch(logs, now_ms),
-    };
+    let epoch = lost_majority::next_epoch(logs, now_ms);
     let first_records = if let Some(before) = &situation.best.voters {
         FirstVoters::recovered(identity, own.directory_id, &before.voters)?.with_leader(own.id)
     } else {

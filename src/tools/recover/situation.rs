@@ -7,6 +7,7 @@ use crate::{
     config::{Identity, Voter},
     log::{adopted, directory, ensemble::Ensemble, lost_majority::Survivor},
     machine::advice_for_owner,
+    metadata::restore::Plan,
     protocol::{NodeId, ReplicaKey, Uuid},
     raft::needed_logs,
     supervisor::stored_node,
@@ -72,6 +73,12 @@ impl<'a> Situation<'a> {
     pub fn cluster_id(&self) -> Option<&str> {
         let found = || self.logs.iter().find_map(|log| log.cluster_id.as_deref());
         self.new_cluster_id.or_else(found)
+    }
+
+    /// Returns whether all voters get the best log unchanged. That holds for an import from ZooKeeper, unless the
+    /// listings of brokers have led to changes.
+    pub fn is_exact_copy(&self, plan: &Plan) -> bool {
+        self.best.is_import && plan.records.is_empty()
     }
 
     pub fn needed_logs(&self) -> usize {

@@ -31,5 +31,5 @@ mod new_quorum;
 mod survivor;
 
 pub use histories::best_of_each;
-pub use new_quorum::{NewQuorum, Restarted, next_epoch, restart_quorum, skipped_epochs};
+pub use new_quorum::{NewQuorum, Restarted, copy_log, next_epoch, restart_quorum, skipped_epochs};
 pub use survivor::Survivor;

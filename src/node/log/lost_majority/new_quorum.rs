@@ -44,7 +44,6 @@ const SKIPPED_PRODUCER_IDS_PER_SECOND: i64 = 1_000_000;
 pub struct NewQuorum {
     /// The node that gets the log.
     pub own: ReplicaKey,
-    /// If it is that of the last record, the log stays as it is.
     pub epoch: Epoch,
     /// The first records of the epoch. They make this node the only voter. Empty if the voters are static.
     pub first_records: Vec<ControlRecord>,
@@ -90,19 +89,38 @@ pub fn restart_quorum(
     survivor: &Survivor,
     quorum: &NewQuorum,
 ) -> Result<Restarted, LogError> {
+    let added = added_batches(survivor, quorum);
+    let is_dynamic = !quorum.first_records.is_empty();
+    replace_log(metadata_log_dir, survivor, quorum.own, is_dynamic, added)
+}
+
+/// Like [`restart_quorum`], for a log that no quorum has continued. There are no epochs or producer ids to skip, so the
+/// node `own` gets the log unchanged.
+pub fn copy_log(
+    metadata_log_dir: &Path,
+    survivor: &Survivor,
+    own: ReplicaKey,
+) -> Result<Restarted, LogError> {
+    replace_log(metadata_log_dir, survivor, own, false, Vec::new())
+}
+
+fn replace_log(
+    metadata_log_dir: &Path,
+    survivor: &Survivor,
+    own: ReplicaKey,
+    is_dynamic: bool,
+    added: Vec<RecordBatch>,
+) -> Result<Restarted, LogError> {
     let directory = MetadataDirectory::open(metadata_log_dir)?;
     finish_interrupted(directory.path())?;
-    let added = added_batches(survivor, quorum);
-    let end = OffsetAndEpoch {
-        offset: added
-            .last()
-            .map_or(survivor.end.offset, RecordBatch::end_offset),
-        epoch: quorum.epoch,
-    };
+    let end = added.last().map_or(survivor.end, |last| OffsetAndEpoch {
+        offset: last.end_offset(),
+        epoch: last.epoch(),
+    });
     let switch = Switch::new(directory.path(), Replaced::WithoutMajority)?;
     let kept = switch.replace(|new| {
         write_log(new, survivor, added)?;
-        write_voter_state(new, end, survivor, quorum)
+        write_voter_state(new, end, survivor, own, is_dynamic)
     })?;
     Ok(Restarted { end, kept })
 }
@@ -111,9 +129,6 @@ pub fn restart_quorum(
 fn added_batches(survivor: &Survivor, quorum: &NewQuorum) -> Vec<RecordBatch> {
     let (mut next, epoch, now_ms) = (survivor.end.offset, quorum.epoch, quorum.now_ms);
     let mut added = Vec::new();
-    if epoch == survivor.end.epoch {
-        return added;
-    }
     if !quorum.first_records.is_empty() {
         let records = &quorum.first_records;
         let batch = RecordBatch::of_control_records(next, epoch, now_ms, records);
@@ -176,17 +191,17 @@ fn write_voter_state(
     new: &Path,
     end: OffsetAndEpoch,
     survivor: &Survivor,
-    quorum: &NewQuorum,
+    own: ReplicaKey,
+    is_dynamic: bool,
 ) -> Result<(), LogError> {
-    let is_dynamic = !quorum.first_records.is_empty();
     let state = QuorumState {
-        epoch: quorum.epoch,
+        epoch: end.epoch,
         standing: Standing::Sound,
         origin: Origin::Shared(history_id(survivor)),
-        voters: iter::once(quorum.own).filter(|_| is_dynamic).collect(),
+        voters: iter::once(own).filter(|_| is_dynamic).collect(),
         ..Default::default()
     };
-    let mut voter_state = VoterState::open(new, quorum.own.id, quorum.own.directory_id, false)?;
+    let mut voter_state = VoterState::open(new, own.id, own.directory_id, false)?;
     voter_state.note_committed(survivor.committed_end.min(survivor.end.offset));
     voter_state.save(&state, end)
 }
