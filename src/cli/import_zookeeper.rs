@@ -1,17 +1,16 @@
 //! `kraftd import-zookeeper`: moves a cluster from ZooKeeper to kraftd in one stop.
 
 use std::{
-    fs::{self, File},
-    io::Write,
-    os::unix::fs::OpenOptionsExt,
+    fs,
     path::{Path, PathBuf},
 };
 
 use clap::ArgGroup;
 use kraftd::{
-    config::{CheckedFile, Environment, Voter, ZooKeeper, values::Values, voters},
+    config::{CheckedFile, Environment, Identity, Voter, ZooKeeper, values::Values, voters},
     console::say,
     failure::{Outcome, fail},
+    files::write_private,
     inspect,
     log::zookeeper::{Format, Note},
     protocol::NodeId,
@@ -269,7 +268,6 @@ fn broker_id(values: &Values, dirs: &[PathBuf]) -> Outcome<NodeId> {
 
 /// Keeps a file that exists, because the operator may have edited it.
 fn write_files(dir: &Path, files: &[NewFile]) -> Outcome {
-    const OWNER_ONLY: u32 = 0o600;
     say!("");
     for NewFile { name, text, .. } in files {
         let path = dir.join(name);
@@ -280,13 +278,7 @@ fn write_files(dir: &Path, files: &[NewFile]) -> Outcome {
             );
             continue;
         }
-        let mut options = File::options();
-        options
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(OWNER_ONLY);
-        let written = fs::create_dir_all(dir).and_then(|()| options.open(&path)?.write_all(text));
+        let written = fs::create_dir_all(dir).and_then(|()| write_private(&path, text));
         written.map_err(|error| format!("Cannot write {}: {error}.", path.display()))?;
         say!("Wrote {}.", path.display());
     }
@@ -331,16 +323,20 @@ fn write(arguments: &Arguments, output: &Path) -> Outcome {
     Ok(())
 }
 
-fn change_node(arguments: &Arguments, file: &Path) -> Outcome {
-    let values =
-        Values::load(file, &[], &Environment::of_process()).map_err(|it| it.in_file(file))?;
-    if !values.is_set("process.roles") && values.is_set("zookeeper.connect") {
-        return fail!(
+fn load_new_file(file: &Path) -> Outcome<Identity> {
+    let is_old = |it: Values| !it.is_set("process.roles") && it.is_set("zookeeper.connect");
+    match CheckedFile::load(file) {
+        Ok(checked) => Ok(checked.identity),
+        Err(_) if Values::read(file, &[], &Environment::of_process()).is_ok_and(is_old) => fail!(
             "{} is the old file. Specify the new one, which `--check --voters VOTERS --new-files DIR` writes.",
             file.display()
-        );
+        ),
+        Err(error) => Err(error.into()),
     }
-    let identity = CheckedFile::load(file)?.identity;
+}
+
+fn change_node(arguments: &Arguments, file: &Path) -> Outcome {
+    let identity = load_new_file(file)?;
     let id = identity.node_id;
     let node = Node::open(file, &identity).map_err(|it| format!("Nothing was changed. {it}"))?;
     let Some(backup) = &arguments.prepare else {

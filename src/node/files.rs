@@ -1,8 +1,10 @@
-//! Reads files that people write or name. A wrong name must not make the process read gigabytes, or read for ever.
+//! Reads and writes files that people edit or name. A wrong name must not make the process read gigabytes, or read for
+//! ever.
 
 use std::{
-    fs::{self, File},
-    io::{self, ErrorKind, Read},
+    fs::{self, File, Permissions},
+    io::{self, ErrorKind, Read, Write},
+    os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
@@ -30,6 +32,17 @@ pub fn read_json<T: DeserializeOwned>(path: &Path, max_bytes: u64) -> io::Result
 pub fn read_text(path: &Path) -> io::Result<String> {
     String::from_utf8(read(path)?)
         .map_err(|_| io::Error::new(ErrorKind::InvalidData, "it is not saved as UTF-8"))
+}
+
+/// Writes a file that only its owner can read, because it may contain passwords.
+pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    const OWNER_ONLY: u32 = 0o600;
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true);
+    let mut file = options.mode(OWNER_ONLY).open(path)?;
+    // The file may have existed with other permissions.
+    file.set_permissions(Permissions::from_mode(OWNER_ONLY))?;
+    file.write_all(bytes)
 }
 
 /// Returns the entries of a directory, or none if it cannot be read.

@@ -1,5 +1,5 @@
-//! `kraftd storage list-partitions`: prints the partition folders of a stopped broker, for `kraftd recover`. With
-//! `--ends`, it prints where each log ends, for an operator who chooses a leader.
+//! `kraftd storage list-partitions`: prints the partition folders of a stopped broker, for `kraftd recover`. The option
+//! `--ends` prints the end offset of each log instead. Operators compare these offsets before they elect a leader.
 
 use std::{
     collections::BTreeMap,

@@ -22,7 +22,7 @@
 
 use std::{
     fs,
-    io::{ErrorKind, Write},
+    io::Write,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
 };
@@ -251,13 +251,6 @@ pub fn restore_link(dir: &Path) -> Result<(), LogError> {
     durable::sync_directory(dir)
 }
 
-fn remove_directory(dir: &Path) -> Result<(), LogError> {
-    match fs::remove_dir_all(dir) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        removed => removed.map_err(LogError::io("cannot delete", dir)),
-    }
-}
-
 /// Whether this is the link to nowhere.
 fn is_link(path: &Path) -> bool {
     fs::read_link(path).is_ok_and(|target| target == Path::new(NOWHERE))
@@ -362,7 +355,7 @@ impl Handover {
                 }
                 let unused = controller_dir.join(format!("{NAME}.unused"));
                 fs::rename(&log, &unused).map_err(LogError::io("cannot rename", &log))?;
-                remove_directory(&unused)?;
+                durable::delete(&unused)?;
             }
             for dir in [&controller_dir, &log]
                 .into_iter()
@@ -399,7 +392,7 @@ impl Handover {
             return Ok(());
         }
         let copy = partial.join(NAME);
-        remove_directory(&partial)?;
+        durable::delete(&partial)?;
         [&partial, &copy]
             .into_iter()
             .try_for_each(|it| durable::create_directory(it))?;
@@ -467,7 +460,7 @@ impl Handover {
     pub fn keep_only_broker(mut self, broker_dir: &Path) -> Result<(), LogError> {
         self.note(Stage::Returning)?;
         if self.is_moved() {
-            remove_directory(&self.controller_dir().join(NAME))?;
+            durable::delete(&self.controller_dir().join(NAME))?;
             durable::sync_directory(&self.controller_dir())?;
         }
         let (link, log) = (self.dir.join(NAME), broker_dir.join(NAME));
@@ -482,7 +475,7 @@ impl Handover {
     }
 
     fn delete_controller_dir(&self) -> Result<(), LogError> {
-        remove_directory(&self.controller_dir())?;
+        durable::delete(&self.controller_dir())?;
         durable::sync_directory(&self.dir)
     }
 

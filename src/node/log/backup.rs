@@ -46,10 +46,7 @@ impl Label {
 
     /// Returns the label of a file, or `None` if it is no backup.
     pub fn read(path: &Path) -> Result<Option<Label>, LogError> {
-        let fields = header_fields(path)?;
-        Ok(fields
-            .get(LABEL_TAG)
-            .and_then(|bytes| Label::parse(str::from_utf8(bytes).ok()?)))
+        Ok(Header::read(path)?.label())
     }
 
     fn parse(text: &str) -> Option<Label> {
@@ -63,19 +60,30 @@ impl Label {
     }
 }
 
-pub(super) fn is_import(path: &Path) -> Result<bool, LogError> {
-    Ok(header_fields(path)?.get(IMPORT_TAG).is_some())
-}
+/// The tagged fields of a snapshot's header record.
+pub(super) struct Header(UnknownTaggedFields);
 
-fn header_fields(path: &Path) -> Result<UnknownTaggedFields, LogError> {
-    let first = snapshot_file::batches_of(path)?.next().and_then(Result::ok);
-    let records = first
-        .filter(|it| it.is_control())
-        .map(|it| it.control_records());
-    Ok(match records.and_then(Result::ok).as_deref() {
-        Some([ControlRecord::SnapshotHeader(header), ..]) => header.unknown_tagged_fields.clone(),
-        _ => UnknownTaggedFields::default(),
-    })
+impl Header {
+    pub(super) fn read(path: &Path) -> Result<Header, LogError> {
+        let first = snapshot_file::batches_of(path)?.next().and_then(Result::ok);
+        let records = first
+            .filter(|it| it.is_control())
+            .map(|it| it.control_records());
+        Ok(Header(match records.and_then(Result::ok).as_deref() {
+            Some([ControlRecord::SnapshotHeader(header), ..]) => {
+                header.unknown_tagged_fields.clone()
+            }
+            _ => UnknownTaggedFields::default(),
+        }))
+    }
+
+    pub(super) fn label(&self) -> Option<Label> {
+        Label::parse(str::from_utf8(self.0.get(LABEL_TAG)?).ok()?)
+    }
+
+    pub(super) fn is_import(&self) -> bool {
+        self.0.get(IMPORT_TAG).is_some()
+    }
 }
 
 /// Refuses a path that holds anything but an empty file, or a backup of the same cluster that is not newer.

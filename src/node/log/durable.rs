@@ -122,6 +122,20 @@ pub(super) fn sync_directory(dir: &Path) -> Result<(), LogError> {
         .map_err(LogError::io("cannot sync", dir))
 }
 
+/// Deletes a file, a link or a directory, if it exists. The caller syncs its parent.
+pub(super) fn delete(path: &Path) -> Result<(), LogError> {
+    let deleted = path
+        .symlink_metadata()
+        .and_then(|found| match found.is_dir() {
+            true => fs::remove_dir_all(path),
+            false => fs::remove_file(path),
+        });
+    match deleted {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        deleted => deleted.map_err(LogError::io("cannot delete", path)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Write;

@@ -1,5 +1,5 @@
 //! The directories of a broker that comes from ZooKeeper. [`Directories::prepare`] changes them for KRaft, and
-//! [`Directories::undo_and_leave`] changes them back. Neither touches a message.
+//! [`Directories::undo`] changes them back. Neither touches a message.
 //!
 //! ```text
 //! kraftd-zookeeper.json         the note: the old meta.properties, and the folders that have got a topic id
@@ -30,7 +30,7 @@ use super::{
     LogError,
     adopted::{self, Adoption},
     directory::{self, Lock, NAME},
-    durable::{self, EVERYONE, OWNER_ONLY},
+    durable::{self, EVERYONE, OWNER_ONLY, delete},
     kafka::{self, partition_folder::TOPIC_ID_FILE},
     meta_properties::{self, MetaProperties},
     snapshot_file,
@@ -177,7 +177,7 @@ impl Directories {
 
     /// Replaces an earlier preparation. The broker must not have run in KRaft mode.
     pub fn prepare(&self, preparation: &Preparation) -> Result<(), LogError> {
-        self.undo()?;
+        self.revert()?;
         let mut directory_ids = Vec::new();
         for dir in &self.dirs {
             let folders = preparation.topic_ids.iter();
@@ -225,8 +225,8 @@ impl Directories {
     }
 
     /// Returns whether there was anything to undo. The broker must not have run in KRaft mode.
-    pub fn undo_and_leave(self) -> Result<bool, LogError> {
-        let (was_prepared, own) = (self.undo()?, &self.dirs[0]);
+    pub fn undo(self) -> Result<bool, LogError> {
+        let (was_prepared, own) = (self.revert()?, &self.dirs[0]);
         // Kafka 2 would take a directory of the metadata log for a partition.
         let is_nested = self.dirs.iter().any(|it| own.parent() == Some(it));
         let is_left_over = |path: &PathBuf| {
@@ -240,7 +240,8 @@ impl Directories {
         Ok(was_prepared)
     }
 
-    fn undo(&self) -> Result<bool, LogError> {
+    /// Takes back every change that a note records.
+    fn revert(&self) -> Result<bool, LogError> {
         let mut noted = Vec::new();
         for dir in &self.dirs {
             noted.extend(Note::read(dir)?.map(|note| (dir, note)));
@@ -296,20 +297,6 @@ fn mark_unfinished(dir: &Path) -> Result<(), LogError> {
 fn replace(path: &Path, bytes: &[u8]) -> Result<(), LogError> {
     let temporary = path.with_added_extension("tmp");
     durable::write(&temporary, path, EVERYONE, |file| file.write_all(bytes)).map(drop)
-}
-
-/// Deletes a file, a link or a directory, if it exists.
-fn delete(path: &Path) -> Result<(), LogError> {
-    let deleted = path
-        .symlink_metadata()
-        .and_then(|found| match found.is_dir() {
-            true => fs::remove_dir_all(path),
-            false => fs::remove_file(path),
-        });
-    match deleted {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        deleted => deleted.map_err(LogError::io("cannot delete", path)),
-    }
 }
 
 /// Makes the changes in these folders durable. One sync for each of thousands of folders would take minutes.

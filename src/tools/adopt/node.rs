@@ -40,6 +40,7 @@ use crate::{
     server::security::Tls,
     status,
     supervisor::{
+        id_offset,
         java_kafka::JavaKafka,
         layout::Layout,
         stored_node::{NodeKind, StoredNode, without_log},
@@ -492,17 +493,13 @@ fn plan(identity: &Identity, log: &Survivor, offset: Option<i32>) -> Outcome<Ado
     let moving = voters
         .iter()
         .filter(|id| !has_voters_in_log || **id == identity.node_id);
-    let is_free = |id: i32| !voters.contains(&NodeId(id)) && !log.brokers.contains(&NodeId(id));
-    let fits = |offset: &i32| {
-        moving
-            .clone()
-            .all(|id| id.0.checked_add(*offset).is_some_and(is_free))
-    };
+    let moving = Vec::from_iter(moving.copied());
+    let taken = &voters | &log.brokers;
     let offset = match offset {
-        Some(offset) => Some(offset).filter(fits).ok_or_else(|| {
+        Some(offset) => Some(offset).filter(|it| id_offset::fits(*it, &moving, &taken)).ok_or_else(|| {
             format!("--id-offset {offset} leads to the id of a broker or voter, or beyond the highest id. Choose another number.")
         })?,
-        None => (100..=1_000_000).step_by(100).find(fits).ok_or("No multiple of 100 leads to a free id. Specify --id-offset.")?,
+        None => id_offset::lowest(&moving, &taken).ok_or("No multiple of 100 leads to a free id. Specify --id-offset.")?,
     };
     Ok(Adoption {
         controller_id: NodeId(identity.node_id.0 + offset),

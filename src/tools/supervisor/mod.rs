@@ -21,6 +21,7 @@ pub mod quorum;
 pub mod nodes;
 
 pub(crate) mod file_changes;
+pub(crate) mod id_offset;
 pub mod java_kafka;
 
 pub mod layout;

@@ -3,9 +3,7 @@
 //! for settings that the two cannot share.
 
 use std::{
-    fs::{OpenOptions, Permissions},
-    io::{ErrorKind, Write},
-    os::unix::fs::{OpenOptionsExt, PermissionsExt},
+    io::ErrorKind,
     path::{Path, PathBuf},
 };
 
@@ -49,17 +47,7 @@ pub struct RoleFile {
 impl RoleFile {
     /// Writes the file so that only its owner can read it, because it may contain passwords.
     pub fn write(&self, path: &Path) -> Result<(), SupervisorError> {
-        const OWNER_ONLY: u32 = 0o600;
-        let file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(OWNER_ONLY)
-            .open(path);
-        let written = file.and_then(|mut file| {
-            file.set_permissions(Permissions::from_mode(OWNER_ONLY))?;
-            file.write_all(&self.text)
-        });
+        let written = files::write_private(path, &self.text);
         written.map_err(|error| SupervisorError::io(format!("write {}", path.display()), error))
     }
 }

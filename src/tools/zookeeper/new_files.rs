@@ -22,7 +22,10 @@ use crate::{
     metadata::State,
     properties,
     protocol::NodeId,
-    supervisor::file_changes::{Change, leave_out, rewrite, set},
+    supervisor::{
+        file_changes::{Change, leave_out, rewrite, set},
+        id_offset::lowest,
+    },
     words::joined,
 };
 
@@ -75,10 +78,9 @@ impl Roles {
 
 /// Returns what the controllers of nodes with both roles add to their ids.
 pub(super) fn id_offset(voters: &[Voter], brokers: &BTreeSet<NodeId>) -> Outcome<i32> {
-    let is_free = |id: NodeId| !brokers.contains(&id) && voters.iter().all(|it| it.id != id);
-    let mut offsets = (100..=1_000_000).step_by(100);
-    let offset = offsets.find(|offset| voters.iter().all(|it| is_free(it.raised(*offset).id)));
-    Ok(offset.ok_or(
+    let moving = Vec::from_iter(voters.iter().map(|it| it.id));
+    let taken = brokers.iter().chain(&moving).copied().collect();
+    Ok(lowest(&moving, &taken).ok_or(
         "No multiple of 100 leads from the ids of the voters to free ids. Choose other voters.",
     )?)
 }
@@ -90,9 +92,9 @@ pub(super) fn check_authorizer(values: &Values, state: &State, findings: &mut Fi
 }
 
 pub struct NewFile {
-    /// Such as `broker-1.properties`.
+    /// The name of the file, such as `broker-1.properties`.
     pub name: String,
-    /// In Java's encoding ISO 8859-1.
+    /// The content of the file, in Java's encoding ISO 8859-1.
     pub text: Vec<u8>,
     /// What may be printed: the changes to the broker's file, or the settings of a controller.
     pub summary: Vec<String>,

@@ -1,6 +1,11 @@
 //! Gives the import to a stopped node, or takes it back. [`crate::log::zookeeper`] has the steps on a broker's disks.
 
-use std::{collections::BTreeSet, fs, path::Path, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use super::{
     Findings, Kind, folders,
@@ -96,56 +101,75 @@ impl<'a> Node<'a> {
         )
     }
 
-    /// Returns whether a broker may have changed partitions under a KRaft controller. A broker reads records of the
-    /// metadata log before it opens a partition.
+    /// Returns whether a broker may have changed partitions under a KRaft controller.
     fn has_served(&self) -> Outcome<bool> {
-        let dir = &self.identity.metadata_log_dir;
-        let controller_dir = self
-            .adoption
-            .map_or(dir.clone(), |it| it.controller_dir(dir));
-        let logs = [dir, &controller_dir.join(BROKER_DIR)].map(|it| it.join(directory::NAME));
-        for log in logs.iter().filter(|it| it.is_dir()) {
-            if segments::list(log)?.iter().any(|it| it.bytes > 0) {
+        if self.has_broker_read_records()? {
+            return Ok(true);
+        }
+        if Format::of(&self.identity.metadata_log_dir)? == Format::Unfinished {
+            return Ok(false);
+        }
+        // Without its log, nothing shows that a prepared node has not run.
+        Ok(self.is_prepared()? && self.has_lost_log()? || self.has_registered_a_broker()?)
+    }
+
+    /// A broker reads records of the metadata log before it opens a partition.
+    fn has_broker_read_records(&self) -> Outcome<bool> {
+        let own = self.identity.metadata_log_dir.clone();
+        for dir in [own, self.controller_dir().join(BROKER_DIR)] {
+            let log = dir.join(directory::NAME);
+            if log.is_dir() && segments::list(&log)?.iter().any(|it| it.bytes > 0) {
                 return Ok(true);
             }
         }
-        if Format::of(dir)? == Format::Unfinished {
-            return Ok(false);
-        }
-        let mut is_prepared = false;
+        Ok(false)
+    }
+
+    fn is_prepared(&self) -> Outcome<bool> {
         for dir in self.identity.all_dirs() {
-            is_prepared |=
-                Note::read(&dir)?.is_some() && matches!(Format::of(&dir)?, Format::Kraft(_));
-        }
-        // Without its log, nothing shows that the node has not run.
-        let has_lost_log = match self.adoption {
-            Some(it) => {
-                it.stage == Stage::Adopted && !controller_dir.join(directory::NAME).is_dir()
+            if Note::read(&dir)?.is_some() && matches!(Format::of(&dir)?, Format::Kraft(_)) {
+                return Ok(true);
             }
-            None if self.identity.is_controller => Note::read(dir)?.is_none(),
-            None => !snapshot_file::list(&logs[0]).is_ok_and(|it| !it.is_empty()),
-        };
-        if is_prepared && has_lost_log {
-            return Ok(true);
         }
+        Ok(false)
+    }
+
+    /// Returns whether the node lacks the log or the snapshot that a preparation has given it.
+    fn has_lost_log(&self) -> Outcome<bool> {
+        let log = self.controller_dir().join(directory::NAME);
+        Ok(match self.adoption {
+            Some(it) => it.stage == Stage::Adopted && !log.is_dir(),
+            None if self.identity.is_controller => {
+                Note::read(&self.identity.metadata_log_dir)?.is_none()
+            }
+            None => !snapshot_file::list(&log).is_ok_and(|it| !it.is_empty()),
+        })
+    }
+
+    /// Returns whether the node's controller has topics, and the registration of a broker that has run.
+    fn has_registered_a_broker(&self) -> Outcome<bool> {
+        let dir = self.controller_dir();
         let is_whole = self.adoption.is_none_or(|it| it.stage == Stage::Adopted);
-        if !is_whole || !kafka::is_kraftd_log(&controller_dir.join(directory::NAME)) {
+        if !is_whole || !kafka::is_kraftd_log(&dir.join(directory::NAME)) {
             return Ok(false);
         }
-        // The registrations in the import are of no process.
-        let state = stable_state(&Survivor::read(&controller_dir)?)?;
-        Ok(state.topics.count() > 0
-            && state
-                .brokers
-                .iter()
-                .any(|(_, it)| it.incarnation_id != Uuid::ZERO))
+        let state = stable_state(&Survivor::read(&dir)?)?;
+        // The registrations in the import have no incarnation id.
+        let mut incarnations = state.brokers.iter().map(|(_, it)| it.incarnation_id);
+        Ok(state.topics.count() > 0 && incarnations.any(|id| id != Uuid::ZERO))
+    }
+
+    fn controller_dir(&self) -> PathBuf {
+        let dir = &self.identity.metadata_log_dir;
+        self.adoption
+            .map_or(dir.clone(), |it| it.controller_dir(dir))
     }
 
     /// Returns whether the broker was prepared.
     pub fn undo(&self) -> Outcome<bool> {
         let mut dirs = self.identity.all_dirs();
         dirs.retain(|it| it.exists() || *it == self.identity.metadata_log_dir);
-        Ok(Directories::lock(dirs)?.undo_and_leave()?)
+        Ok(Directories::lock(dirs)?.undo()?)
     }
 
     /// Returns `None`, and changes nothing, if `findings` get an obstacle.

@@ -100,7 +100,7 @@ fn run_on_kraftd(site: &mut Site, controller: &str, without_broker_3: &[&str]) {
             .map(|disk| site.path(&format!("disks/{id}/{disk}")));
         assert!(
             Directories::lock(dirs.into())
-                .and_then(|it| it.undo_and_leave())
+                .and_then(|it| it.undo())
                 .expect("undoes")
         );
     }

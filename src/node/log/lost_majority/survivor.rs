@@ -11,7 +11,7 @@ use std::{
 use crate::{
     log::{
         LogError,
-        backup::{self, Label},
+        backup::Header,
         kafka::{
             is_java_log,
             java_log::{self, JavaLog},
@@ -291,13 +291,14 @@ fn read(dir: &Path) -> Result<Survivor, LogError> {
 impl Survivor {
     fn read_backup(path: &Path) -> Result<Survivor, LogError> {
         let refuse = |reason: &str| LogError::Refused(format!("{} {reason}", path.display()));
-        let label = Label::read(path)?.ok_or_else(|| {
+        let header = Header::read(path)?;
+        let label = header.label().ok_or_else(|| {
             refuse("is not a file of `kraftd backup`. Specify a backup, or the directory of a node")
         })?;
         let mut survivor = Survivor {
             dir: path.to_owned(),
             is_backup: true,
-            is_import: backup::is_import(path)?,
+            is_import: header.is_import(),
             cluster_id: label.cluster_id,
             epoch: label.id.epoch,
             start: label.id,
