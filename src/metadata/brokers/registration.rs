@@ -61,9 +61,14 @@ pub fn register_broker(
         log_dirs,
         ..Default::default()
     };
+    let directories = record.log_dirs.clone();
     let record = MetadataRecord::from(record);
     let mut transition = match same_life {
-        Some(_) => Transition::new(state.clone(), cx.leader, id),
+        Some(_) => {
+            let mut transition = Transition::new(state.clone(), cx.leader, id);
+            transition.keep_only(&directories);
+            transition
+        }
         None => replace_process(state, cx, request, &record),
     };
     transition.then_write(record);

@@ -4,6 +4,8 @@
 //! A broker leads only while its registration says that it may. So the registration changes after the partitions if the
 //! broker loses something, and before them if it gains.
 
+use std::collections::BTreeSet;
+
 use super::{
     edits::{Edit, Restart},
     transition::{Part, Transition},
@@ -123,6 +125,25 @@ impl Transition {
     /// The broker reports the replicas that it has not reported yet.
     pub(crate) fn ask_for_unreported(&mut self) {
         self.edit([Mark::Unreported(self.id)], Edit::AskForDirectory);
+    }
+
+    /// The running broker registers again, with these directories. Its replicas in any other one leave the ISR.
+    pub(crate) fn keep_only(&mut self, directories: &[Uuid]) {
+        let (id, topics, before) = (self.id, &self.state.topics, self.broker());
+        let after = Broker {
+            directories: directories.to_vec(),
+            ..before.clone()
+        };
+        let in_sync = topics.marked_from(Mark::InIsr(id), Default::default());
+        let used = in_sync.filter_map(|(_, partition)| partition.directory(id));
+        let gone =
+            BTreeSet::from_iter(used.filter(|it| before.has_online(*it) && !after.has_online(*it)));
+        for directory in gone {
+            self.edit([Mark::InIsr(id)], Edit::LeaveDirectory(directory));
+            self.then([Part::Log(format!(
+                "handleDirectoriesOffline[{id}:{directory}]"
+            ))]);
+        }
     }
 
     /// Directories of the broker have failed. Its replicas there leave the ISR, and its registration loses the

@@ -113,6 +113,16 @@ proptest! {
     }
 }
 
+/// Broker 3 leads from a directory that it has reported before it had any on record.
+#[test]
+fn a_leader_does_not_keep_a_directory_that_its_registration_lacks() {
+    let mut story = Story::begin("3.3");
+    story.play("update-feature metadata.version=3.9");
+    story.play("assign-dirs 3 a-1=3b");
+    story.play("unregister 2");
+    story.play("register 3 same");
+}
+
 /// A cluster that is checked after each command.
 struct Story {
     world: World,
