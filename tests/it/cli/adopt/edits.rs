@@ -154,7 +154,7 @@ fn a_new_broker_with_the_old_ids_is_given_the_right_line() {
 fn a_node_with_an_empty_disk_follows_the_adopted_voters() {
     isolate!();
     let ids = [7_426, 7_427, 7_428];
-    let brokers = ids.map(|id| broker(id));
+    let brokers = ids.map(broker);
     let sites = ids.map(|id| Site::new(id, &brokers));
     let voters = sites.each_ref().map(|it| it.voter(0)).join(",");
     for site in &sites {
