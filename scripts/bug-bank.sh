@@ -15,7 +15,7 @@ cd "$copy"
 # The copy shares the compiled dependencies. With another version and without a binary, it replaces nothing else.
 sed -i 's/^version = "[^"]*/&-bugs/' Cargo.toml
 rm src/main.rs
-cat "$bugs/gate.rs" | tee -a src/core/lib.rs >>src/node/lib.rs
+tee -a src/raft/lib.rs src/metadata/lib.rs src/controller/lib.rs <"$bugs/gate.rs" >>src/node/lib.rs
 for patch in "$bugs"/*.patch; do
     patch -p1 -s -F0 <"$patch"
 done

@@ -1,13 +1,7 @@
 //! Records that a new active controller writes first (`ActivationRecordsGenerator`). They give an empty log its first
 //! content, and abort a metadata transaction that the previous leader left open.
 
-use super::{
-    Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State, broker_quirks,
-    configs::{ConfigResource, MIN_INSYNC_REPLICAS},
-    outcome::begin_transaction,
-    topics::Mark,
-};
-use crate::protocol::{
+use kraftd_protocol::{
     features::{
         ELIGIBLE_LEADER_REPLICAS_VERSION, FEATURES, KRAFT_VERSION, METADATA_VERSION,
         MetadataVersion,
@@ -16,6 +10,13 @@ use crate::protocol::{
         AbortTransactionRecord, EndTransactionRecord, FeatureLevelRecord, MetadataRecord,
         NoOpRecord,
     },
+};
+
+use super::{
+    Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State, broker_quirks,
+    configs::{ConfigResource, MIN_INSYNC_REPLICAS},
+    outcome::begin_transaction,
+    topics::Mark,
 };
 
 /// A leader that asked for all directories at once could be busy until it is deposed, and so would each successor.

@@ -1,16 +1,17 @@
 //! What the controller does because of how Java's brokers behave, and no protocol promises.
 //! `tests/java/broker_quirks.rs` checks each quirk with the oldest release that has it and with the newest.
 
+use kraftd_protocol::{
+    Uuid,
+    features::ELIGIBLE_LEADER_REPLICAS_VERSION,
+    records::{EndTransactionRecord, MetadataRecord},
+};
+
 use super::{
     State,
     outcome::begin_transaction,
     partitions::{ASKED, MIGRATING, UNASSIGNED},
     topics::Mark,
-};
-use crate::protocol::{
-    Uuid,
-    features::ELIGIBLE_LEADER_REPLICAS_VERSION,
-    records::{EndTransactionRecord, MetadataRecord},
 };
 
 /// Whether a broker that has stopped in order with the directories `old` only has new ids for them.

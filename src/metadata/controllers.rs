@@ -4,9 +4,7 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
-
-use super::{ApiError, Cx, Outcome, State, brokers::registration::check_listener};
-use crate::protocol::{
+use kraftd_protocol::{
     ErrorCode, NodeId, Uuid,
     features::{self, VersionRange},
     messages::{
@@ -15,6 +13,8 @@ use crate::protocol::{
     },
     records::*,
 };
+
+use super::{ApiError, Cx, Outcome, State, brokers::registration::check_listener};
 
 /// Every registered controller.
 #[derive(Clone, Debug, Default, PartialEq)]

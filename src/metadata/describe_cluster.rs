@@ -1,16 +1,15 @@
 //! DescribeCluster (60) sent to a controller. The response lists the registered controllers, each with its address on
 //! the listener that the request came in on (KIP-919, `ControllerApis.handleDescribeCluster`).
 
-use super::{State, access::Access};
-use crate::{
-    protocol::{
-        ErrorCode, NodeId,
-        messages::describe_cluster::{
-            DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
-        },
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    messages::describe_cluster::{
+        DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
     },
-    security::Operation,
 };
+use kraftd_security::Operation;
+
+use super::{State, access::Access};
 
 /// `EndpointType` of a DescribeCluster request for controllers.
 const CONTROLLERS: i8 = 2;

@@ -4,9 +4,7 @@
 use std::collections::BTreeMap;
 
 use imbl::OrdMap;
-
-use super::{ApiError, Cx, Options, Outcome, State, configs, partitions::eligibility};
-use crate::protocol::{
+use kraftd_protocol::{
     ErrorCode, NodeId,
     features::{
         self, ELIGIBLE_LEADER_REPLICAS_VERSION, Feature, KRAFT_VERSION, METADATA_VERSION,
@@ -18,6 +16,8 @@ use crate::protocol::{
     },
     records::{FeatureLevelRecord, MetadataRecord},
 };
+
+use super::{ApiError, Cx, Options, Outcome, State, configs, partitions::eligibility};
 
 /// The finalized level of every feature whose level is above 0.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
+use kraftd_protocol::{NodeId, Uuid};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -12,7 +13,6 @@ use super::{
     replaced_leaders::ReplacedLeader,
     topics::TopicIdPartition,
 };
-use crate::protocol::{NodeId, Uuid};
 
 /// Maximum number of partitions that are named for one problem.
 const MAX_NAMES: usize = 10;

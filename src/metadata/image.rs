@@ -1,7 +1,8 @@
 //! Writes a state as the records of a snapshot (`MetadataImage.write`).
 
+use kraftd_protocol::records::MetadataRecord;
+
 use super::state::State;
-use crate::protocol::records::MetadataRecord;
 
 impl State {
     /// Returns the records that recreate the [stable](State::stable) state from an empty one. They come in Kafka's
@@ -12,7 +13,7 @@ impl State {
         let state = self.stable();
         let version = state
             .metadata_version()
-            .unwrap_or(crate::protocol::features::MetadataVersion::MINIMUM);
+            .unwrap_or(kraftd_protocol::features::MetadataVersion::MINIMUM);
         state
             .features
             .records()

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_base::time::Time;
+use kraftd_protocol::{Epoch, NodeId, Offset, Uuid};
+
 use super::{
     State,
     access::mutation_quota::MutationCounts,
@@ -16,20 +19,16 @@ use super::{
     partitions::{balance::Returning, minimums::MinimumChanges, notes::Notes},
     topics::TopicIdPartition,
 };
-use crate::{
-    protocol::{Epoch, NodeId, Offset, Uuid},
-    time::Time,
-};
 
 /// Handlers may change this, because it is not replicated.
 #[derive(Default)]
 pub struct LeaderState {
-    pub(crate) sessions: Sessions,
-    pub(crate) deaths: Deaths,
-    pub(crate) progress: Progress,
-    pub(crate) refusals: Refusals,
-    pub(crate) minimums: MinimumChanges,
-    pub(crate) mover: Mover,
+    pub sessions: Sessions,
+    pub deaths: Deaths,
+    pub progress: Progress,
+    pub refusals: Refusals,
+    pub minimums: MinimumChanges,
+    pub mover: Mover,
     pub(super) notes: Notes,
     pub(super) returning: Returning,
     /// The partitions whose reassignment waited only for their leader at the last check, with its leader epoch.

@@ -6,6 +6,12 @@ use std::{
     sync::Arc,
 };
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    ErrorCode, NodeId, Offset, Uuid,
+    records::{BeginTransactionRecord, EndTransactionRecord, MetadataRecord},
+};
+use kraftd_security::{Authorizer, TokenOptions};
 use rand::RngCore;
 use rand_chacha::ChaCha8Rng;
 
@@ -14,14 +20,6 @@ use super::{
     access::Access,
     broker_quirks::{must_precede_later_ones, separator},
     partitions::transition::{PARTITIONS_PER_STEP, Transition},
-};
-use crate::{
-    protocol::{
-        ErrorCode, NodeId, Offset, Uuid,
-        records::{BeginTransactionRecord, EndTransactionRecord, MetadataRecord},
-    },
-    security::{Authorizer, TokenOptions},
-    time::Now,
 };
 
 /// Maximum number of records that one user operation may produce (`QuorumController.MAX_RECORDS_PER_USER_OP`), and

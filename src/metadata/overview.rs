@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
+use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -13,7 +14,6 @@ use super::{
     partitions::{Partition, offline::MAX_PARTITIONS},
     topics::TopicIdPartition,
 };
-use crate::protocol::NodeId;
 
 /// Maximum number of partitions in an overview.
 const MAX_TROUBLED: usize = 20;

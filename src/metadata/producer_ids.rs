@@ -1,7 +1,8 @@
 //! AllocateProducerIds: gives brokers blocks of ids for idempotent producers (KIP-730, `ProducerIdControlManager`).
 
+use kraftd_protocol::{ErrorCode, messages::allocate_producer_ids::*, records::*};
+
 use super::{ApiError, Cx, Outcome, State, brokers::heartbeats};
-use crate::protocol::{ErrorCode, messages::allocate_producer_ids::*, records::*};
 
 /// Number of ids in a block (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 const BLOCK_SIZE: i32 = 1_000;

@@ -2,16 +2,14 @@
 //! have started over without messages, and nothing in the metadata shows that afterwards.
 
 use imbl::OrdMap;
+use kraftd_base::words::{counted, listed};
+use kraftd_protocol::{BrokerEpoch, NodeId, records::PartitionChangeRecord};
 use serde::{Deserialize, Serialize};
 
 use super::{
     State,
     health::{MissingDirectory, Partitions},
     topics::TopicIdPartition,
-};
-use crate::{
-    protocol::{BrokerEpoch, NodeId, records::PartitionChangeRecord},
-    words::{counted, listed},
 };
 
 /// The elections of one process of a broker.

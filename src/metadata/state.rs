@@ -2,6 +2,13 @@
 
 use std::sync::Arc;
 
+use kraftd_protocol::{
+    Offset,
+    features::MetadataVersion,
+    record_batch::RecordBatch,
+    records::{BrokerRegistrationChangeRecord, MetadataRecord},
+};
+
 use super::{
     access::{acls::Acls, quotas::Quotas, scram::Scram, tokens::Tokens},
     brokers::Brokers,
@@ -12,12 +19,6 @@ use super::{
     producer_ids::ProducerIds,
     replaced_leaders::ReplacedLeaders,
     topics::Topics,
-};
-use crate::protocol::{
-    Offset,
-    features::MetadataVersion,
-    record_batch::RecordBatch,
-    records::{BrokerRegistrationChangeRecord, MetadataRecord},
 };
 
 /// A record that cannot be applied to the state, because the log is corrupt or the controller that wrote the record

@@ -2,8 +2,6 @@
 //!
 //! The modules are listed in reading order.
 
-pub use kraftd_core::*;
-
 pub mod console;
 
 pub mod files;

@@ -33,7 +33,7 @@ pub struct SnapshotDownload {
 }
 
 impl NodeRemarks {
-    pub(crate) fn write(&self, response: &mut DescribeQuorumResponse) {
+    pub fn write(&self, response: &mut DescribeQuorumResponse) {
         let json = serde_json::json!(self).to_string();
         response.unknown_tagged_fields.push(TAG, json.into());
     }

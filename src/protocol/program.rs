@@ -25,7 +25,7 @@ pub enum Program {
 
 impl Program {
     /// Adds the version of this program to a response.
-    pub(crate) fn write(response: &mut DescribeQuorumResponse) {
+    pub fn write(response: &mut DescribeQuorumResponse) {
         let version = env!("CARGO_PKG_VERSION");
         response.unknown_tagged_fields.push(TAG, version.into());
     }

@@ -493,7 +493,7 @@ mod tests {
     use bytes::BytesMut;
 
     use super::*;
-    use crate::protocol::{
+    use crate::{
         NodeId,
         control_records::{LeaderChangeMessage, LeaderChangeVoter},
         records::{FeatureLevelRecord, NoOpRecord},

@@ -343,13 +343,13 @@ macro_rules! message {
         pub struct $Name {
             $( $(#[$field_doc])* pub $field: $Type, )*
             /// Fields from a newer peer that are not declared above.
-            pub unknown_tagged_fields: $crate::protocol::schema::UnknownTaggedFields,
+            pub unknown_tagged_fields: $crate::schema::UnknownTaggedFields,
         }
 
         impl Default for $Name {
             fn default() -> Self {
                 Self {
-                    $( $field: $crate::protocol::schema::message!(@default $($default)?), )*
+                    $( $field: $crate::schema::message!(@default $($default)?), )*
                     unknown_tagged_fields: Default::default(),
                 }
             }
@@ -357,35 +357,35 @@ macro_rules! message {
 
         impl $Name {
             /// The description of this struct, field by field.
-            pub const SCHEMA: $crate::protocol::schema::Struct = $crate::protocol::schema::Struct {
+            pub const SCHEMA: $crate::schema::Struct = $crate::schema::Struct {
                 name: stringify!($Name),
                 fields: &[ $( (
-                    $crate::protocol::schema::Field::new(
+                    $crate::schema::Field::new(
                         stringify!($field),
                         stringify!($($default)?),
                     )
                         $( $( .$option($($argument)?) )+ )?,
-                    <$Type as $crate::protocol::types::Wire>::TYPE,
+                    <$Type as $crate::types::Wire>::TYPE,
                 ) ),* ],
             };
         }
 
-        impl $crate::protocol::types::Wire for $Name {
-            const TYPE: $crate::protocol::types::Type =
-                $crate::protocol::types::Type::Struct(&$Name::SCHEMA);
+        impl $crate::types::Wire for $Name {
+            const TYPE: $crate::types::Type =
+                $crate::types::Type::Struct(&$Name::SCHEMA);
 
             #[allow(unused_mut, unused_variables, unused_assignments)]
             fn read(
-                reader: &mut $crate::protocol::wire::Reader,
-                cx: $crate::protocol::wire::Cx,
-            ) -> $crate::protocol::wire::Result<Self> {
+                reader: &mut $crate::wire::Reader,
+                cx: $crate::wire::Cx,
+            ) -> $crate::wire::Result<Self> {
                 let mut message = Self::default();
                 let mut fields = Self::SCHEMA.fields.iter();
                 $( if let Some((field, _)) = fields.next() {
                     field.read(&mut message.$field, reader, cx)?;
                 } )*
                 if cx.flexible {
-                    let unknown = $crate::protocol::schema::UnknownTaggedFields::read(
+                    let unknown = $crate::schema::UnknownTaggedFields::read(
                         reader,
                         |tag, reader| {
                             let mut fields = Self::SCHEMA.fields.iter();
@@ -404,13 +404,13 @@ macro_rules! message {
             #[allow(unused_mut, unused_variables)]
             fn write(
                 &self,
-                writer: &mut $crate::protocol::wire::Writer,
-                cx: $crate::protocol::wire::Cx,
-            ) -> $crate::protocol::wire::Result<()> {
-                let mut tagged = $crate::protocol::schema::Tags::default();
+                writer: &mut $crate::wire::Writer,
+                cx: $crate::wire::Cx,
+            ) -> $crate::wire::Result<()> {
+                let mut tagged = $crate::schema::Tags::default();
                 let mut fields = Self::SCHEMA.fields.iter();
                 $( if let Some((field, _)) = fields.next() {
-                    let default = $crate::protocol::schema::message!(@default $($default)?);
+                    let default = $crate::schema::message!(@default $($default)?);
                     field.write(&self.$field, default, writer, &mut tagged, cx)?;
                 } )*
                 self.unknown_tagged_fields.write(tagged, writer, cx, |tag, writer| {
@@ -423,7 +423,7 @@ macro_rules! message {
             }
         }
 
-        $crate::protocol::schema::message!(@message $Name $($min $max $($flexible)?)?);
+        $crate::schema::message!(@message $Name $($min $max $($flexible)?)?);
     )* };
 
     (@default) => { Default::default() };
@@ -431,15 +431,15 @@ macro_rules! message {
 
     (@message $Name:ident) => {};
     (@message $Name:ident $min:literal $max:literal) => {
-        $crate::protocol::schema::message!(@message $Name $min $max 0x7fff);
+        $crate::schema::message!(@message $Name $min $max 0x7fff);
     };
     (@message $Name:ident $min:literal $max:literal $flexible:literal) => {
-        impl $crate::protocol::schema::Message for $Name {
+        impl $crate::schema::Message for $Name {
             const NAME: &'static str = stringify!($Name);
             const MIN_VERSION: i16 = $min;
             const MAX_VERSION: i16 = $max;
             const FIRST_FLEXIBLE: i16 = $flexible;
-            const SCHEMA: &'static $crate::protocol::schema::Struct = &$Name::SCHEMA;
+            const SCHEMA: &'static $crate::schema::Struct = &$Name::SCHEMA;
         }
     };
 }
@@ -448,7 +448,7 @@ pub(crate) use message;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::ids::NodeId;
+    use crate::ids::NodeId;
 
     message! {
         /// Has one field of each kind.

@@ -485,7 +485,7 @@ impl From<Writer> for Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::types::Wire;
+    use crate::types::Wire;
 
     const FLEXIBLE: Cx = Cx {
         version: 0,

@@ -144,17 +144,15 @@ use std::{
     hash::{Hash, Hasher},
 };
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{Epoch, NodeId, Offset, OffsetAndEpoch};
 use serde::{Deserialize, Serialize};
 
 use super::{
     LogStatus, Purpose, Raft,
     role::{LeaderEnd, Role},
 };
-use crate::{
-    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch},
-    stored::{QuorumState, Standing},
-    time::{Now, Time},
-};
+use crate::stored::{QuorumState, Standing};
 
 /// A voter that has not answered after this many election timeouts is considered down.
 const SILENT_AFTER: u64 = 4;

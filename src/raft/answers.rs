@@ -1,18 +1,17 @@
 //! Responses to this node's requests. The checks that all responses have in common are here; then each response
 //! goes to the handler in the file of its message.
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    api::Response,
+    quorum_answer::{self, NamedLeader, PartitionResult, QuorumResponse},
+};
+
 use super::{
     Endpoint, Peer, Purpose, Raft, RequestId, SendError,
     identity::{Doubt, Message, Refusal, Verdict, report::Problem},
     role::LeaderLoss,
-};
-use crate::{
-    protocol::{
-        ErrorCode, NodeId,
-        api::Response,
-        quorum_answer::{self, NamedLeader, PartitionResult, QuorumResponse},
-    },
-    time::Now,
 };
 
 /// The first and the longest pause between two checks of the leader. A dying process may accept one connection before

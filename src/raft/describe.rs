@@ -1,21 +1,20 @@
 //! Answers DescribeQuorum requests (KIP-595, KIP-836) with what the leader knows of its replicas.
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    ErrorCode, NodeId, Offset, Uuid,
+    messages::describe_quorum::{
+        DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, ReplicaState,
+        ResponsePartitionData, ResponseTopicData,
+    },
+    node_remarks::{NodeRemarks, SnapshotDownload},
+    quorum_answer::{LOST_RECORDS, NO_VOTER},
+};
+
 use super::{
     Effect, Endpoint, Raft, TOPIC, Token,
     progress::Replica,
     role::{Leader, Role},
-};
-use crate::{
-    protocol::{
-        ErrorCode, NodeId, Offset, Uuid,
-        messages::describe_quorum::{
-            DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, ReplicaState,
-            ResponsePartitionData, ResponseTopicData,
-        },
-        node_remarks::{NodeRemarks, SnapshotDownload},
-        quorum_answer::{LOST_RECORDS, NO_VOTER},
-    },
-    time::Now,
 };
 
 /// First version with directory ids and listeners (KIP-853).
@@ -62,7 +61,7 @@ impl Raft {
     }
 
     /// Returns what `kraftd status` needs to know of this node, whatever its role.
-    pub(crate) fn remarks(&self) -> NodeRemarks {
+    pub fn remarks(&self) -> NodeRemarks {
         let voters = self.voters().iter().filter_map(|(id, voter)| {
             let endpoint = voter.endpoints.first()?;
             Some((id, endpoint.host.clone(), endpoint.port))

@@ -1,17 +1,15 @@
 //! What [`Raft`](super::Raft) asks its caller to do. `driver::perform` does it.
 
 use bytes::Bytes;
+use kraftd_protocol::{
+    Epoch, NodeId, Offset, OffsetAndEpoch,
+    api::{Request, Response},
+    messages::{fetch::FetchResponse, fetch_snapshot::FetchSnapshotResponse},
+    record_batch::RecordBatch,
+};
 
 use super::{Peer, RequestId, Token};
-use crate::{
-    protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch,
-        api::{Request, Response},
-        messages::{fetch::FetchResponse, fetch_snapshot::FetchSnapshotResponse},
-        record_batch::RecordBatch,
-    },
-    stored::QuorumState,
-};
+use crate::stored::QuorumState;
 
 /// An action that the caller must perform. Effects must be performed strictly in order.
 #[derive(Clone, Debug, PartialEq)]

@@ -4,8 +4,9 @@
 //! (`KafkaRaftClient.updateFollowerHighWatermark`). So it may act on an old snapshot, or on the first part of the log.
 //! It then drops its newer partitions, and leads under old epochs, which makes its followers cut their logs.
 
+use kraftd_protocol::{NodeId, Offset, messages::fetch::FetchRequest};
+
 use super::{Raft, role::Role};
-use crate::protocol::{NodeId, Offset, messages::fetch::FetchRequest};
 
 impl Raft {
     /// Must be called before a Fetch request is handled. The caller must write the [wanted](Raft::wanted_snapshot_end)

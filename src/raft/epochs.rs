@@ -1,7 +1,7 @@
 //! The start and end of a log, and where each of its epochs begins. That is enough to compare two logs. The
 //! records themselves are kept elsewhere.
 
-use crate::protocol::{Epoch, Offset, OffsetAndEpoch};
+use kraftd_protocol::{Epoch, Offset, OffsetAndEpoch};
 
 /// The start, end and epochs of a log. When a log is restored, all of this is on disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -1,19 +1,18 @@
 //! Answers Fetch requests. The leader compares the logs, and then sends records or waits for new ones (long
 //! poll). Other voters refuse the request and name the leader.
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{
+    Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
+    messages::fetch::{
+        EpochEndOffset, FetchPartition, FetchRequest, FetchResponse, FetchTopic,
+        FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData, SnapshotId,
+    },
+};
+
 use super::{
     DiskJob, Effect, FetchPosition, Inbound, Raft, TOPIC, TOPIC_ID, Token, identity::Verdict,
     role::Role,
-};
-use crate::{
-    protocol::{
-        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
-        messages::fetch::{
-            EpochEndOffset, FetchPartition, FetchRequest, FetchResponse, FetchTopic,
-            FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData, SnapshotId,
-        },
-    },
-    time::{Now, Time},
 };
 
 /// The most bytes of records in one response, whatever the request allows: one batch of the largest size.

@@ -1,22 +1,21 @@
 //! Sends and answers FetchSnapshot requests (KIP-630): a replica that is too far behind the leader's log
 //! downloads a snapshot, chunk by chunk and unchanged.
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
+    control_records::ControlRecord,
+    messages::fetch_snapshot::{
+        FetchSnapshotRequest, FetchSnapshotResponse, LeaderIdAndEpoch, NodeEndpoint,
+        RequestPartitionSnapshot, RequestSnapshotId, RequestTopicSnapshot,
+        ResponsePartitionSnapshot, ResponseSnapshotId, ResponseTopicSnapshot,
+    },
+};
+
 use super::{
     DiskJob, Effect, Inbound, Raft, SnapshotRead, TOPIC, Token,
     identity::Verdict,
     role::{Download, Role},
-};
-use crate::{
-    protocol::{
-        ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
-        control_records::ControlRecord,
-        messages::fetch_snapshot::{
-            FetchSnapshotRequest, FetchSnapshotResponse, LeaderIdAndEpoch, NodeEndpoint,
-            RequestPartitionSnapshot, RequestSnapshotId, RequestTopicSnapshot,
-            ResponsePartitionSnapshot, ResponseSnapshotId, ResponseTopicSnapshot,
-        },
-    },
-    time::Now,
 };
 
 /// The most bytes of a snapshot in one response, whatever the request allows.

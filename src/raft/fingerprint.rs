@@ -3,8 +3,9 @@
 
 use std::hash::{Hash, Hasher};
 
+use kraftd_base::time::Now;
+
 use super::{Peer, Raft, RequestId, fetch::ReplicaFetch, identity::Fetchers, role::Role};
-use crate::time::Now;
 
 impl Raft {
     /// Returns whether this voter waits for the response of `peer` to this request. From any other response it

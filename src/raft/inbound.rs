@@ -1,7 +1,8 @@
 //! How a request has arrived.
 
+use kraftd_protocol::ErrorCode;
+
 use super::identity::{Refusal, Verdict};
-use crate::protocol::ErrorCode;
 
 /// What a response depends on, besides the request: its API version, the listener at which it arrived
 /// (`RaftRequest.Inbound`), and the verdict on its sender.

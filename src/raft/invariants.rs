@@ -1,8 +1,10 @@
 //! Invariants of a single node, checked after every input, also in release builds. A voter that violates one
 //! stops before it can do further damage. The simulator checks the invariants between nodes.
 
+use kraftd_protocol::Offset;
+
 use super::{Raft, role::Role};
-use crate::{protocol::Offset, stored::QuorumState};
+use crate::stored::QuorumState;
 
 /// The state after the previous input.
 #[derive(Clone, Debug, Default)]

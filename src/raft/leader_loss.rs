@@ -8,14 +8,13 @@
 //! follower then *checks* the leader: it asks for its pre-vote on a new connection. It asks the other voters at the
 //! same time, so that the check adds no round trip to the replacement of a dead leader.
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::NodeId;
+
 use super::{
     Raft, SendError,
     requests::pause_ms,
     role::{LeaderLoss, Role},
-};
-use crate::{
-    protocol::NodeId,
-    time::{Now, Time},
 };
 
 impl Raft {

@@ -6,8 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_base::time::Time;
+
 use super::{Token, fetch::ReplicaFetch};
-use crate::time::Time;
 
 /// In the long run, observers get news once in this time.
 const TURN_US: u64 = 150;

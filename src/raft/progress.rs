@@ -3,11 +3,10 @@
 
 use std::{collections::BTreeMap, mem};
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{NodeId, Offset, ReplicaKey, Uuid};
+
 use super::voters::VoterSet;
-use crate::{
-    protocol::{NodeId, Offset, ReplicaKey, Uuid},
-    time::{Now, Time},
-};
 
 /// An observer that has not fetched for this long is forgotten.
 const OBSERVER_SESSION_MS: u64 = 5 * 60 * 1000;

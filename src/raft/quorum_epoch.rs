@@ -1,17 +1,16 @@
 //! Sends and answers BeginQuorumEpoch and EndQuorumEpoch, by which a leader announces its election and its
 //! resignation. Also adopts the epochs and leaders that any message names.
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{
+    Epoch, ErrorCode, NodeId, ReplicaKey, Uuid,
+    messages::{begin_quorum_epoch as begin, end_quorum_epoch as end},
+};
+
 use super::{
     Effect, Endpoint, Inbound, LeaderAddress, Purpose, Raft, TOPIC, Token,
     identity::{Doubt, Verdict},
     role::{Leader, LeaderLoss, Role},
-};
-use crate::{
-    protocol::{
-        Epoch, ErrorCode, NodeId, ReplicaKey, Uuid,
-        messages::{begin_quorum_epoch as begin, end_quorum_epoch as end},
-    },
-    time::{Now, Time},
 };
 
 /// The highest epoch that is plausible: at one election a second it takes 68 years to get there. A peer that

@@ -2,20 +2,18 @@
 //! does not have, and downloads a snapshot if the leader's log no longer goes back far enough.
 
 use bytes::Bytes;
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{
+    NodeId, Offset, OffsetAndEpoch, Uuid,
+    messages::fetch::{
+        FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData, ReplicaState,
+    },
+    record_batch::RecordBatch,
+};
 
 use super::{
     Claim, DiskJob, Effect, Purpose, Raft, TOPIC, TOPIC_ID,
     role::{Download, LeaderLoss, Role},
-};
-use crate::{
-    protocol::{
-        NodeId, Offset, OffsetAndEpoch, Uuid,
-        messages::fetch::{
-            FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData, ReplicaState,
-        },
-        record_batch::RecordBatch,
-    },
-    time::{Now, Time},
 };
 
 /// How long a leader may hold a Fetch. Java's followers let it hold one twice as long

@@ -3,10 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    protocol::{NodeId, Uuid},
-    time::{Now, Time},
-};
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{NodeId, Uuid};
 
 /// The receiver of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

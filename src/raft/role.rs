@@ -3,14 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_base::time::Time;
+use kraftd_protocol::{NodeId, Offset, OffsetAndEpoch, features::VersionRange};
+
 use super::{
     identity::Fetchers,
     progress::Progress,
     voters::{Change, majority},
-};
-use crate::{
-    protocol::{NodeId, Offset, OffsetAndEpoch, features::VersionRange},
-    time::Time,
 };
 
 /// The role of a voter in the current epoch (`org.apache.kafka.raft.EpochState`).

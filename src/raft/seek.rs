@@ -1,11 +1,10 @@
 //! Finds the leader for a node that no leader tells about itself, since it is not a voter or does not know the voters.
 //! It sends a Fetch to one node after the other. Each answers with the leader that it knows.
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::NodeId;
+
 use super::{Peer, Purpose, Raft, role::Role};
-use crate::{
-    protocol::NodeId,
-    time::{Now, Time},
-};
 
 impl Raft {
     /// Sends a Fetch to the next node that may know the leader.

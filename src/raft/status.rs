@@ -1,16 +1,14 @@
 //! The status that a node reports of itself. Unlike DescribeQuorum, it is also available from a voter without a
 //! leader.
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{Epoch, NodeId, Offset, ReplicaKey};
 use serde::{Deserialize, Serialize};
 
 use super::{
     Raft, Recovery,
     progress::Replica,
     role::{Ballots, LeaderLoss, Role},
-};
-use crate::{
-    protocol::{Epoch, NodeId, Offset, ReplicaKey},
-    time::{Now, Time},
 };
 
 /// A replica that has not fetched for this long is silent. Voters and brokers fetch at least every 500 ms.

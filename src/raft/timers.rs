@@ -1,15 +1,13 @@
 //! Deadlines, and what happens when they expire. [`Raft::drive`] runs after every input: it acts on expired
 //! deadlines and sends every request that can be sent. So the code for an input only updates the state.
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::NodeId;
 use rand::Rng;
 
 use super::{
     Raft,
     role::{Candidate, Leader, Prospective, Role},
-};
-use crate::{
-    protocol::NodeId,
-    time::{Now, Time},
 };
 
 /// A leader resigns if it has had no contact with a majority for this multiple of the fetch timeout (1.5, as in

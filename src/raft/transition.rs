@@ -1,5 +1,12 @@
 //! Transitions between roles. No other code changes the epoch, the vote or the role.
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    Epoch, ErrorCode, NodeId, Offset, ReplicaKey,
+    control_records::{ControlRecord, LeaderChangeMessage, LeaderChangeVoter},
+    record_batch::RecordBatch,
+};
+
 use super::{
     DiskJob, Effect, Raft,
     progress::Progress,
@@ -9,15 +16,7 @@ use super::{
     },
     voters::default_refusal,
 };
-use crate::{
-    protocol::{
-        Epoch, ErrorCode, NodeId, Offset, ReplicaKey,
-        control_records::{ControlRecord, LeaderChangeMessage, LeaderChangeVoter},
-        record_batch::RecordBatch,
-    },
-    stored::{QuorumState, Standing},
-    time::Now,
-};
+use crate::stored::{QuorumState, Standing};
 
 /// A voter that starts without a leader asks for pre-votes after the election timeout divided by this.
 const FIRST_ELECTION_DIVISOR: u64 = 20;

@@ -1,19 +1,18 @@
 //! Sends and answers Vote requests: pre-votes (KIP-996) and votes.
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{
+    Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
+    messages::vote::{
+        NodeEndpoint, RequestPartitionData, RequestTopicData, ResponsePartitionData,
+        ResponseTopicData, VoteRequest, VoteResponse,
+    },
+};
+
 use super::{
     Effect, Inbound, Purpose, Raft, TOPIC, Token,
     identity::{Doubt, Verdict, report::Problem},
     role::{Ballots, LeaderLoss, Role},
-};
-use crate::{
-    protocol::{
-        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
-        messages::vote::{
-            NodeEndpoint, RequestPartitionData, RequestTopicData, ResponsePartitionData,
-            ResponseTopicData, VoteRequest, VoteResponse,
-        },
-    },
-    time::{Now, Time},
 };
 
 /// Of two prospective voters with equal logs, the one with the higher id waits for the election timeout divided

@@ -3,17 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    config::Identity,
-    console::complain,
-    failure::{Outcome, fail},
-    protocol::{
-        NodeId, Uuid,
-        control_records::{self, ControlRecord, LeaderChangeMessage, LeaderChangeVoter},
-        hosts::{Spread, host_port, is_local},
-    },
-    raft::{Endpoint, KRAFT_VERSIONS, Voter, VoterSet},
+use kraftd_node::{config::Identity, console::complain};
+use kraftd_protocol::{
+    NodeId, Uuid,
+    control_records::{self, ControlRecord, LeaderChangeMessage, LeaderChangeVoter},
+    hosts::{Spread, host_port, is_local},
 };
+use kraftd_raft::{Endpoint, KRAFT_VERSIONS, Voter, VoterSet};
+
+use crate::failure::{Outcome, fail};
 
 pub struct FirstVoters(VoterSet);
 

@@ -1,9 +1,6 @@
-//! kraftd, a native replacement for Apache Kafka's KRaft controllers.
+//! What operators do to nodes and clusters. The commands in `src/cli` call these modules.
 //!
-//! This crate has what operators do to nodes and clusters, in reading order. It also exports the modules of the node
-//! and of the core. docs/ARCHITECTURE.md gives an overview.
-
-pub use kraftd_node::*;
+//! The modules are listed in reading order.
 
 pub mod inspect;
 

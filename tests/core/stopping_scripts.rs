@@ -1,4 +1,4 @@
-//! The rules of a graceful shutdown (`src/core/stopping.rs`), as golden scripts in `scripts/stopping`. A script says
+//! The rules of a graceful shutdown (`src/base/stopping.rs`), as golden scripts in `scripts/stopping`. A script says
 //! what one process observes and which signals it receives. Below each command follows what the process does, and how
 //! long after its first signal.
 

@@ -18,10 +18,34 @@ struct Module {
 /// Every module may use these.
 const FOR_ALL: [&str; 2] = ["time", "words"];
 
-/// The roots of the crates. They only declare modules, and `main` calls `cli`.
-const ROOTS: [&str; 2] = ["lib", "main"];
-/// The folders that hold several modules.
-const CRATES: [&str; 3] = ["core", "node", "tools"];
+/// The crates that make every decision.
+const CORE: [&str; 6] = [
+    "base",
+    "protocol",
+    "security",
+    "raft",
+    "metadata",
+    "controller",
+];
+/// The crates whose modules are in the table.
+const IN_TABLE: [&str; 2] = ["node", "tools"];
+
+/// What the table may name besides its rows, each with the path by which code names it.
+const OUTSIDE_TABLE: [(&str, &str); 13] = [
+    ("time", "kraftd_base::time"),
+    ("words", "kraftd_base::words"),
+    ("meters", "kraftd_base::meters"),
+    ("stopping", "kraftd_base::stopping"),
+    ("properties", "kraftd_base::properties"),
+    ("keys", "kraftd_base::keys"),
+    ("protocol", "kraftd_protocol"),
+    ("security", "kraftd_security"),
+    ("stored", "kraftd_raft::stored"),
+    ("raft", "kraftd_raft"),
+    ("metadata", "kraftd_metadata"),
+    ("controller", "kraftd_controller"),
+    ("x509", "x509"),
+];
 
 /// Files and folders outside of the pure modules that are pure, too.
 const PURE_FILES: [&str; 3] = ["/log/recovery.rs", "/log/loss.rs", "/zookeeper/convert/"];
@@ -38,10 +62,10 @@ fn modules() -> Vec<Module> {
         .take_while(|line| line.starts_with('|'))
     {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
-        let above = modules.iter().map(|module| module.name.clone());
+        let outside = OUTSIDE_TABLE.iter().map(|(name, _)| name.to_string());
+        let above = outside.chain(modules.iter().map(|module| module.name.clone()));
         let may_import: Vec<String> = match cells[3] {
             "–" => Vec::new(),
-            "all above" => above.clone().collect(),
             list => list.split(", ").map(str::to_owned).collect(),
         };
         for name in &may_import {
@@ -94,7 +118,9 @@ const MAX_LINES: usize = 800;
 
 struct Source {
     path: PathBuf,
-    /// First component below src and the folder of its crate, without `.rs`.
+    /// The folder of its crate.
+    folder: String,
+    /// The first component below that folder, without `.rs`.
     module: String,
     /// The code without comments and without its unit tests.
     code: String,
@@ -115,11 +141,10 @@ fn sources() -> Vec<Source> {
         .map(|path| {
             let text = fs::read_to_string(&path).expect("a readable source file");
             let below = path.strip_prefix(&root).expect("a path below src");
-            let first = below
+            let mut parts = below
                 .iter()
-                .find(|part| CRATES.iter().all(|it| part != it))
-                .expect("a file name");
-            let module = first.to_string_lossy().trim_end_matches(".rs").to_owned();
+                .map(|it| it.to_string_lossy().trim_end_matches(".rs").to_owned());
+            let [folder, module] = [(); 2].map(|()| parts.next().unwrap_or_default());
             let product = text.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
             let code = product
                 .lines()
@@ -128,6 +153,7 @@ fn sources() -> Vec<Source> {
                 .join("\n");
             Source {
                 path,
+                folder,
                 module,
                 code,
                 text,
@@ -197,11 +223,19 @@ fn expand(prefix: &str, tree: &str, paths: &mut Vec<String>) {
 
 /// Whether a line or a path uses one of our modules.
 fn names(line: &str, module: &str) -> bool {
-    ["crate", "kraftd"].iter().any(|root| {
-        let path = format!("{root}::{module}");
-        let mut after = line.split(path.as_str()).skip(1);
-        after.any(|rest| !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_'))
-    })
+    let paths = match OUTSIDE_TABLE.iter().find(|(name, _)| *name == module) {
+        Some((_, path)) => vec![path.to_string()],
+        None => vec![format!("crate::{module}"), format!("kraftd_node::{module}")],
+    };
+    // The log may use the stored values without the rest of their crate.
+    let is_longer = |rest: &str| {
+        rest.starts_with(|next: char| next.is_alphanumeric() || next == '_')
+            || module == "raft" && rest.starts_with("::stored")
+    };
+    let mut after = paths
+        .iter()
+        .flat_map(|path| line.split(path.as_str()).skip(1));
+    after.any(|rest| !is_longer(rest))
 }
 
 #[test]
@@ -222,29 +256,31 @@ fn nested_imports_are_expanded() {
             at(2, "crate::raft"),
         ]
     );
-    assert!(names("crate::raft", "raft") && names("x(crate::log::Log)", "log"));
-    assert!(!names("crate::raft_log::Log", "raft") && !names("crate::raft", "log"));
+    assert!(names("kraftd_raft::Raft", "raft") && names("x(crate::log::Log)", "log"));
+    assert!(names("kraftd_node::log", "log") && names("kraftd_raft::stored::Origin", "stored"));
+    assert!(!names("crate::logs::Log", "log") && !names("kraftd_raft::stored::Origin", "raft"));
 }
 
 #[test]
 fn modules_import_only_what_the_table_allows() {
     let modules = modules();
     let mut breaches = Vec::new();
-    for source in sources() {
+    let rows = modules.iter().map(|module| module.name.as_str());
+    let all = Vec::from_iter(rows.chain(OUTSIDE_TABLE.map(|(name, _)| name)));
+    let is_in_table = |it: &Source| IN_TABLE.contains(&it.folder.as_str()) && it.module != "lib";
+    for source in sources().into_iter().filter(is_in_table) {
         let path = source.path.display();
         let Some(own) = modules.iter().find(|module| module.name == source.module) else {
-            if !ROOTS.contains(&source.module.as_str()) {
-                breaches.push(format!("{path}: module not in the table"));
-            }
+            breaches.push(format!("{path}: module not in the table"));
             continue;
         };
-        let is_allowed = |other: &String| {
-            *other == own.name
-                || own.may_import.contains(other)
-                || FOR_ALL.contains(&other.as_str())
+        let is_allowed = |other: &str| {
+            other == own.name
+                || own.may_import.iter().any(|it| it == other)
+                || FOR_ALL.contains(&other)
         };
         for (number, line) in named(&source.code) {
-            for Module { name: other, .. } in &modules {
+            for other in &all {
                 if names(&line, other) && !is_allowed(other) {
                     breaches.push(format!(
                         "{path}:{number}: {} must not name {other}",
@@ -258,6 +294,20 @@ fn modules_import_only_what_the_table_allows() {
         "dependencies point one way (docs/ARCHITECTURE.md)",
         breaches,
     );
+}
+
+/// Both would hide from readers and tools which crate owns a file or a name.
+#[test]
+fn no_module_has_a_path_attribute_or_a_glob_export() {
+    let mut breaches = Vec::new();
+    for source in sources() {
+        let statements = source.code.split("pub use ").skip(1);
+        let mut exports = statements.filter_map(|rest| rest.split(';').next());
+        if source.code.contains("#[path") || exports.any(|it| it.contains('*')) {
+            breaches.push(source.path.display().to_string());
+        }
+    }
+    assert_none("a folder is a crate, and names its exports", breaches);
 }
 
 #[test]
@@ -279,7 +329,8 @@ fn the_core_has_no_io_clock_or_randomness() {
     let modules = modules();
     let is_pure = |source: &&Source| {
         let mut pure = modules.iter().filter(|module| module.is_pure);
-        pure.any(|module| module.name == source.module)
+        CORE.contains(&source.folder.as_str())
+            || pure.any(|module| module.name == source.module)
             || PURE_FILES
                 .iter()
                 .any(|file| source.path.to_string_lossy().contains(file))
@@ -311,7 +362,7 @@ fn only_the_driver_performs_effects() {
     for folder in ["src", "tests", "benches", "fuzz/fuzz_targets"] {
         collect(&root.join(folder), &mut files);
     }
-    let of_core = ["src/raft", "src/core/controller"].map(|folder| root.join(folder));
+    let of_core = ["src/raft", "src/controller"].map(|folder| root.join(folder));
     files.retain(|path| !of_core.iter().any(|folder| path.starts_with(folder)));
     // In two parts, because this file is searched, too.
     let variant = concat!("Effect", "::");

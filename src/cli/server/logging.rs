@@ -332,12 +332,12 @@ mod tests {
             (
                 None,
                 Some("kafka=WARN, org.apache.kafka.raft=ALL"),
-                "info,raft_engine=error,kraftd=warn,kraftd_core::raft=trace,kraftd_node::server::peers=trace",
+                "info,raft_engine=error,kraftd=warn,kraftd_raft=trace,kraftd_node::server::peers=trace",
             ),
             (
                 None,
                 Some("org.apache.kafka.controller.QuorumController=DEBUG"),
-                "info,raft_engine=error,kraftd_core::controller=debug,kraftd_core::metadata=debug",
+                "info,raft_engine=error,kraftd_controller=debug,kraftd_metadata=debug",
             ),
             (
                 None,
@@ -370,7 +370,7 @@ mod tests {
             ("WARNING", "warn,raft_engine=error"),
             (
                 "info, kraftd.raft=Debug",
-                "info,raft_engine=error,kraftd_core::raft=debug",
+                "info,raft_engine=error,kraftd_raft=debug",
             ),
             (
                 "kraftd::server::connection=trace",

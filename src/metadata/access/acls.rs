@@ -4,13 +4,12 @@
 use std::{borrow::Cow, cmp::Ordering, iter, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
-
-use crate::{
-    protocol::{
-        Uuid,
-        records::{AccessControlEntryRecord, MetadataRecord, RemoveAccessControlEntryRecord},
-    },
-    security::{Acl, AclFilter, Operation, PatternType, Permission, ResourceType, acl::WILDCARD},
+use kraftd_protocol::{
+    Uuid,
+    records::{AccessControlEntryRecord, MetadataRecord, RemoveAccessControlEntryRecord},
+};
+use kraftd_security::{
+    Acl, AclFilter, Operation, PatternType, Permission, ResourceType, acl::WILDCARD,
 };
 
 /// Every access control entry.

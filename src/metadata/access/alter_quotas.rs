@@ -1,14 +1,13 @@
 //! AlterClientQuotas (49): sets and removes quotas (`ClientQuotaControlManager.alterClientQuotas`).
 
 // `core` has only the addresses, not the sockets.
-use core::net::IpAddr;
 use std::collections::BTreeMap;
 
+use core::net::IpAddr;
+use kraftd_protocol::{ErrorCode, messages::alter_client_quotas::*, records::MetadataRecord};
+
 use super::quotas::{Entity, record};
-use crate::{
-    metadata::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State},
-    protocol::{ErrorCode, messages::alter_client_quotas::*, records::MetadataRecord},
-};
+use crate::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State};
 
 /// Each entity succeeds or fails independently. An entity that the request names twice gets an error, but its first
 /// change counts, as in Kafka.

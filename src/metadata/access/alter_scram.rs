@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    metadata::{ApiError, Cx, Outcome, State, broker_quirks},
-    protocol::{
-        ErrorCode,
-        messages::alter_user_scram_credentials::*,
-        records::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord},
-    },
-    security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, Mechanism},
+use kraftd_protocol::{
+    ErrorCode,
+    messages::alter_user_scram_credentials::*,
+    records::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord},
 };
+use kraftd_security::scram::{MAX_ITERATIONS, MIN_ITERATIONS, Mechanism};
+
+use crate::{ApiError, Cx, Outcome, State, broker_quirks};
 
 /// An error code, and its message if there is a more precise one than Kafka's own.
 type Failure = (ErrorCode, Option<&'static str>);

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::acls::record;
-use crate::{
-    metadata::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State},
-    protocol::{
-        ErrorCode, Uuid, features::MetadataVersion, messages::create_acls::*,
-        records::MetadataRecord,
-    },
-    security::{Acl, Operation, PatternType, Permission, ResourceType, Subnet, acl::CLUSTER_NAME},
+use kraftd_protocol::{
+    ErrorCode, Uuid, features::MetadataVersion, messages::create_acls::*, records::MetadataRecord,
 };
+use kraftd_security::{
+    Acl, Operation, PatternType, Permission, ResourceType, Subnet, acl::CLUSTER_NAME,
+};
+
+use super::acls::record;
+use crate::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State};
 
 /// An entry that exists already counts as created.
 pub fn create_acls(

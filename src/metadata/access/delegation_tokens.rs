@@ -5,18 +5,14 @@
 //! the cluster share, and is not stored.
 
 use bytes::Bytes;
-
-use crate::{
-    metadata::{ApiError, Cx, Outcome, State},
-    protocol::{
-        ErrorCode,
-        messages::{
-            create_delegation_token::*, expire_delegation_token::*, renew_delegation_token::*,
-        },
-        records::{DelegationTokenRecord, MetadataRecord, RemoveDelegationTokenRecord},
-    },
-    security::{Operation, Principal, ResourceType, SecurityProtocol, Sender, TokenOptions},
+use kraftd_protocol::{
+    ErrorCode,
+    messages::{create_delegation_token::*, expire_delegation_token::*, renew_delegation_token::*},
+    records::{DelegationTokenRecord, MetadataRecord, RemoveDelegationTokenRecord},
 };
+use kraftd_security::{Operation, Principal, ResourceType, SecurityProtocol, Sender, TokenOptions};
+
+use crate::{ApiError, Cx, Outcome, State};
 
 /// Maximum number of tokens that one run of [`remove_expired`] removes (`MAX_RECORDS_PER_EXPIRATION`).
 const MAX_REMOVED: usize = 1_000;
@@ -114,10 +110,7 @@ fn with_requester(api_version: i16, requester: &Principal) -> CreateDelegationTo
 }
 
 /// Returns the response to a request that failed as a whole (`CreateDelegationTokenRequest.getErrorResponse`).
-pub(crate) fn creation_failed(
-    api_version: i16,
-    error_code: ErrorCode,
-) -> CreateDelegationTokenResponse {
+pub fn creation_failed(api_version: i16, error_code: ErrorCode) -> CreateDelegationTokenResponse {
     let anonymous = Principal::anonymous();
     CreateDelegationTokenResponse {
         error_code,

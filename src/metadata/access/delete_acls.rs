@@ -2,13 +2,12 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use crate::{
-    metadata::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State},
-    protocol::{
-        ErrorCode, Uuid, messages::delete_acls::*, records::RemoveAccessControlEntryRecord,
-    },
-    security::{Acl, AclFilter, Operation, PatternType, Permission, ResourceType},
+use kraftd_protocol::{
+    ErrorCode, Uuid, messages::delete_acls::*, records::RemoveAccessControlEntryRecord,
 };
+use kraftd_security::{Acl, AclFilter, Operation, PatternType, Permission, ResourceType};
+
+use crate::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State};
 
 /// How many entries the filters of one request may examine, and how many they may select. An entry counts for each
 /// filter.

@@ -1,11 +1,10 @@
 //! DescribeAcls (29): returns the access control entries that a filter selects, by resource pattern
 //! (`AclApis.handleDescribeAcls`).
 
-use crate::{
-    metadata::State,
-    protocol::messages::describe_acls::*,
-    security::{AclFilter, Operation, PatternType, Permission, ResourceType},
-};
+use kraftd_protocol::messages::describe_acls::*;
+use kraftd_security::{AclFilter, Operation, PatternType, Permission, ResourceType};
+
+use crate::State;
 
 /// Answers from the metadata of this node, which need not be the leader.
 pub fn describe_acls(state: &State, request: &DescribeAclsRequest) -> DescribeAclsResponse {
@@ -20,7 +19,7 @@ pub fn describe_acls(state: &State, request: &DescribeAclsRequest) -> DescribeAc
     });
     // The entries of a pattern are adjacent.
     let of_one_pattern = found.chunk_by(|(one, _), (other, _)| {
-        let pattern = |acl: &crate::security::Acl| (acl.resource_type, acl.pattern_type);
+        let pattern = |acl: &kraftd_security::Acl| (acl.resource_type, acl.pattern_type);
         pattern(one) == pattern(other) && one.resource_name == other.resource_name
     });
     let resources = of_one_pattern.map(|entries| {

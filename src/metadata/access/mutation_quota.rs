@@ -3,14 +3,13 @@
 //!
 //! Only the active controller counts them. The counts are not replicated, so they restart with each active controller.
 
+use kraftd_protocol::ErrorCode;
+
 use super::{
     quotas::SharedBy,
     token_bucket::{Buckets, Rate},
 };
-use crate::{
-    metadata::{ApiError, Cx, State},
-    protocol::ErrorCode,
-};
+use crate::{ApiError, Cx, State};
 
 const KEY: &str = "controller_mutation_rate";
 

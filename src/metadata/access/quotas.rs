@@ -2,15 +2,12 @@
 //! stores all of them, and enforces those that are a controller's task.
 
 // `core` has only the addresses, not the sockets.
-use core::net::IpAddr;
 use std::{collections::BTreeMap, sync::Arc};
 
+use core::net::IpAddr;
 use imbl::OrdMap;
-
-use crate::{
-    protocol::records::{ClientQuotaRecord, EntityData, MetadataRecord},
-    security::{Sender, sender},
-};
+use kraftd_protocol::records::{ClientQuotaRecord, EntityData, MetadataRecord};
+use kraftd_security::{Sender, sender};
 
 /// The entity that a quota applies to: pairs of entity type and name. Without a name, the quota is the default for
 /// that type.

@@ -4,14 +4,13 @@
 
 use std::{fmt, sync::Arc};
 
-use super::acls::Acls;
-use crate::{
-    protocol::api::ApiKey,
-    security::{
-        Acl, Authorizer, Operation, Permission, Principal, ResourceType, Sender, Subnet,
-        acl::{CLUSTER_NAME, WILDCARD},
-    },
+use kraftd_protocol::api::ApiKey;
+use kraftd_security::{
+    Acl, Authorizer, Operation, Permission, Principal, ResourceType, Sender, Subnet,
+    acl::{CLUSTER_NAME, WILDCARD},
 };
+
+use super::acls::Acls;
 
 /// The authorizer, and the entries that it applies. A clone takes constant time, so other threads can have one.
 #[derive(Clone, Debug, Default)]

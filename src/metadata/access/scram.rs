@@ -1,8 +1,7 @@
 //! SCRAM credentials (`ScramControlManager`, `ScramImage`; metadata.version 3.5-IV2 and later).
 
 use imbl::OrdMap;
-
-use crate::protocol::records::{
+use kraftd_protocol::records::{
     MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord,
 };
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::time::Time;
+use kraftd_base::time::Time;
 
 /// Full buckets are forgotten when there are this many, and then whenever their number has doubled.
 const FIRST_PURGE: usize = 1_000;

@@ -2,8 +2,7 @@
 //! 3.6-IV2 and later).
 
 use imbl::OrdMap;
-
-use crate::protocol::records::{
+use kraftd_protocol::records::{
     DelegationTokenRecord, MetadataRecord, RemoveDelegationTokenRecord,
 };
 

@@ -1,7 +1,7 @@
 //! Which broker stops together with a controller. `kraftd broker can-stop` reads that in a tagged field of each voter's
 //! response to DescribeQuorum. A controller adds it if the request [asks for crash detections](super::detection::ask).
 
-use crate::protocol::{
+use kraftd_protocol::{
     NodeId, messages::describe_quorum::DescribeQuorumResponse, schema::UnknownTaggedFields,
 };
 

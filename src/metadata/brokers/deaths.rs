@@ -1,17 +1,18 @@
 //! The processes that the active controller has [found dead](super::processes) before their session has ended.
 
 use imbl::OrdMap;
+use kraftd_base::time::Time;
+use kraftd_protocol::NodeId;
 
 use super::Session;
-use crate::{protocol::NodeId, time::Time};
 
 /// A clone takes constant time.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Deaths(OrdMap<Session, Death>);
+pub struct Deaths(OrdMap<Session, Death>);
 
 /// What has come of the proof that a process is dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Death {
+pub enum Death {
     /// The broker is not fenced yet, for this reason.
     Doubted(Doubt),
     /// The broker was fenced early. Kafka would have fenced it at `session_end`.
@@ -22,7 +23,7 @@ pub(crate) enum Death {
 
 /// Why a broker that seems dead is not fenced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Doubt {
+pub enum Doubt {
     #[error("this controller is still changing the partitions of a broker")]
     Busy,
     #[error("this controller has not heard from a majority of the voters for a second")]

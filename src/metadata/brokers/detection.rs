@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
-use crate::protocol::{
+use kraftd_protocol::{
     NodeId,
     messages::describe_quorum::{DescribeQuorumRequest, ResponsePartitionData},
     schema::UnknownTaggedFields,
 };
+use serde::{Deserialize, Serialize};
 
 /// Far above the tags that Kafka uses.
 const TAG: u32 = 10_000;

@@ -6,17 +6,15 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_base::time::Time;
+use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{Broker, Session, deaths::Doubt};
-use crate::{
-    metadata::{Cx, LeaderState, Outcome, State, partitions::transition::Transition},
-    protocol::NodeId,
-    time::Time,
-};
+use crate::{Cx, LeaderState, Outcome, State, partitions::transition::Transition};
 
 /// Within a session timeout, at most one of this many brokers is fenced early.
-pub(crate) const BROKERS_PER_EARLY_FENCING: usize = 3;
+pub const BROKERS_PER_EARLY_FENCING: usize = 3;
 
 /// Why a broker was fenced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -65,7 +63,7 @@ pub fn fence_stale(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
 }
 
 /// Fences a broker whose process is dead. The caller has found no [`doubt`].
-pub(crate) fn fence_dead(state: &State, cx: &mut Cx<'_>, (id, epoch): Session) -> Outcome<()> {
+pub fn fence_dead(state: &State, cx: &mut Cx<'_>, (id, epoch): Session) -> Outcome<()> {
     tracing::info!(
         "The process of broker {id} at epoch {epoch} has ended: it has no connection to this controller, and a listener that \
          has answered before refuses connections."
@@ -87,7 +85,7 @@ fn fence(state: &State, cx: &mut Cx<'_>, id: NodeId, cause: FencingCause) -> Tra
 /// Returns why a broker whose process is dead must not be fenced now. A broker `is_responsive` if it is connected to
 /// this node, and has fetched lately. When many brokers die, this runs for each check of each one, so it ends at the
 /// first reason.
-pub(crate) fn doubt(
+pub fn doubt(
     state: &State,
     leader: &LeaderState,
     (now, timeout_ms): (Time, u64),

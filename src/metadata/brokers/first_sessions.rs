@@ -12,8 +12,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use kraftd_base::time::Time;
+
 use super::{Brokers, Session, sessions::MAX_GAP};
-use crate::time::Time;
 
 /// A broker asks voters at random, also the one that is gone. That seldom costs it more request timeouts than this, ...
 const USUAL_TIMEOUTS: u64 = 4;
@@ -25,7 +26,7 @@ const MAX_USUAL_SEARCH_MS: u64 = 8_000;
 const MAX_SEARCH_MS: u64 = 60_000;
 
 #[derive(Default)]
-pub(crate) struct FirstSessions {
+pub struct FirstSessions {
     length_ms: u64,
     /// For how long signs of life count.
     search_ms: u64,

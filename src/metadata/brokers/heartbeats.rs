@@ -3,14 +3,12 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{Broker, Brokers, fencing::FencingCause};
-use crate::{
-    metadata::{ApiError, Cx, Outcome, State, partitions::transition::Transition},
-    protocol::{
-        BrokerEpoch, ErrorCode, NodeId, Uuid, features::MetadataVersion,
-        messages::broker_heartbeat::*,
-    },
+use kraftd_protocol::{
+    BrokerEpoch, ErrorCode, NodeId, Uuid, features::MetadataVersion, messages::broker_heartbeat::*,
 };
+
+use super::{Broker, Brokers, fencing::FencingCause};
+use crate::{ApiError, Cx, Outcome, State, partitions::transition::Transition};
 
 /// The state that the controller keeps a broker in (`BrokerControlState`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,10 @@
 //! evidence of a death (see [`processes`](super::processes)).
 
 use core::net::SocketAddr;
+use kraftd_base::time::Time;
+use kraftd_protocol::records::BrokerEndpoint;
 
 use super::Session;
-use crate::{protocol::records::BrokerEndpoint, time::Time};
 
 /// The first and the longest pause after a greeting has failed. A broker opens its listeners some time after it is
 /// unfenced.

@@ -2,14 +2,14 @@
 //! (`org.apache.kafka.metadata.BrokerRegistration`).
 
 pub mod colocated;
-pub(crate) mod deaths;
+pub mod deaths;
 pub mod detection;
 pub mod fencing;
-pub(crate) mod first_sessions;
+pub mod first_sessions;
 pub mod heartbeats;
 pub mod listeners;
 pub mod processes;
-pub(crate) mod progress;
+pub mod progress;
 pub(crate) mod refusals;
 pub mod registration;
 pub mod sessions;
@@ -17,13 +17,13 @@ pub mod sessions;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-
-use super::partitions::{LOST, LOST_AGAIN, MIGRATING, UNASSIGNED, is_unreported};
-use crate::protocol::{
+use kraftd_protocol::{
     BrokerEpoch, NodeId, Offset, Uuid,
     features::{MetadataVersion, VersionRange},
     records::*,
 };
+
+use super::partitions::{LOST, LOST_AGAIN, MIGRATING, UNASSIGNED, is_unreported};
 
 /// A broker and its epoch, which is new after each restart.
 pub type Session = (NodeId, BrokerEpoch);

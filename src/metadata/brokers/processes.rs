@@ -13,7 +13,6 @@
 //! [listeners](super::listeners) that answer it. The active one *checks* these for as long as their broker has no
 //! connection. A new active controller therefore checks all brokers, until they have found it.
 
-use core::net::SocketAddr;
 use std::{
     cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
@@ -21,12 +20,14 @@ use std::{
     sync::Arc,
 };
 
+use core::net::SocketAddr;
+use kraftd_base::time::Time;
+
 use super::{
     Broker, Brokers, Session,
     detection::{Detection, Detections},
     listeners::{Listener, Probe, ProbeKind, ProbeResult},
 };
-use crate::time::Time;
 
 /// Further listeners of a broker are not probed.
 const MAX_LISTENERS: usize = 8;
@@ -225,7 +226,7 @@ impl Processes {
 
     /// Checks once whether a process answers. An open connection does not show that: it may be idle since this node
     /// last led, or since the broker last asked it for the leader.
-    pub(crate) fn ask_for_life(&mut self, now: Time, session: Session) {
+    pub fn ask_for_life(&mut self, now: Time, session: Session) {
         if let Some(process) = self.processes.get_mut(&session) {
             process.is_asked = true;
             self.plan(now, session);

@@ -3,11 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_base::time::Time;
+use kraftd_protocol::{NodeId, Offset};
+
 use super::Brokers;
-use crate::{
-    protocol::{NodeId, Offset},
-    time::Time,
-};
 
 /// When the other brokers have fetched the records of a controlled shutdown, they get this long to apply them: at
 /// least, at most, and a millisecond more for this many partitions. Meanwhile the old leader tells clients the new ones
@@ -17,7 +16,7 @@ const PARTITIONS_PER_GRACE_MS: u64 = 5;
 
 /// What the newest process of each broker has reported to this leader.
 #[derive(Default)]
-pub(crate) struct Progress {
+pub struct Progress {
     /// The offset of the newest record that each broker has applied.
     applied: BTreeMap<NodeId, Offset>,
     shutdowns: BTreeMap<NodeId, Shutdown>,

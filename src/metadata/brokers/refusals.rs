@@ -3,14 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::{protocol::NodeId, time::Time};
+use kraftd_base::time::Time;
+use kraftd_protocol::NodeId;
 
 /// A refused broker exits after a minute, and its service starts it again.
 const REPORTED_MS: u64 = 300_000;
 const MAX_BROKERS: usize = 20;
 
 #[derive(Default)]
-pub(crate) struct Refusals(BTreeMap<NodeId, (Time, String)>);
+pub struct Refusals(BTreeMap<NodeId, (Time, String)>);
 
 impl Refusals {
     pub(super) fn note(&mut self, id: NodeId, now: Time, reason: &str) {

@@ -3,25 +3,23 @@
 
 use std::{ops::RangeInclusive, slice};
 
+use kraftd_protocol::{
+    BrokerEpoch, ErrorCode,
+    features::{METADATA_VERSION, MetadataVersion},
+    messages::{
+        broker_registration::*,
+        unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
+    },
+    records::{
+        BrokerEndpoint, BrokerFeature, MetadataRecord, RegisterBrokerRecord, UnregisterBrokerRecord,
+    },
+};
+
 use super::{
     Broker,
     deaths::{Death, Doubt},
 };
-use crate::{
-    metadata::{ApiError, Cx, Outcome, State, partitions::transition::Transition},
-    protocol::{
-        BrokerEpoch, ErrorCode,
-        features::{METADATA_VERSION, MetadataVersion},
-        messages::{
-            broker_registration::*,
-            unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse},
-        },
-        records::{
-            BrokerEndpoint, BrokerFeature, MetadataRecord, RegisterBrokerRecord,
-            UnregisterBrokerRecord,
-        },
-    },
-};
+use crate::{ApiError, Cx, Outcome, State, partitions::transition::Transition};
 
 pub fn register_broker(
     state: &State,

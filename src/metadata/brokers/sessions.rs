@@ -2,8 +2,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use kraftd_base::time::Time;
+
 use super::{Brokers, Session, first_sessions::FirstSessions};
-use crate::time::Time;
 
 /// The controller checks the sessions this many times in each timeout, as Kafka does.
 pub const CHECKS_PER_SESSION: u64 = 8;
@@ -14,7 +15,7 @@ const PAUSE_MS: u64 = 1_000;
 pub(super) const MAX_GAP: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-pub(crate) struct Sessions {
+pub struct Sessions {
     /// The time of the last heartbeat of each session, plus the later time that does not count against the session.
     contacts: BTreeMap<Session, Time>,
     /// The sessions that began with the activation of this leader, and have had no heartbeat since.

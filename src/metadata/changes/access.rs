@@ -1,14 +1,13 @@
 //! Changes of ACLs, quotas and credentials.
 
+use kraftd_base::words::{escaped, listed};
+use kraftd_protocol::records::*;
+use kraftd_security::{Acl, PatternType, Permission, ResourceType, scram::Mechanism};
+
 use super::{Kind, Setting, What, difference};
 use crate::{
-    metadata::{
-        State,
-        access::{acls, quotas},
-    },
-    protocol::records::*,
-    security::{Acl, PatternType, Permission, ResourceType, scram::Mechanism},
-    words::{escaped, listed},
+    State,
+    access::{acls, quotas},
 };
 
 pub(super) fn acl_added(record: &AccessControlEntryRecord) -> What {

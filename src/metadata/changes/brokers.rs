@@ -1,14 +1,13 @@
 //! Brokers that come and go.
 
-use super::{Kind, What};
-use crate::{
-    metadata::State,
-    protocol::{
-        NodeId,
-        records::{BrokerRegistrationChangeRecord, RegisterBrokerRecord, UNFENCE},
-    },
-    words::{escaped, listed},
+use kraftd_base::words::{escaped, listed};
+use kraftd_protocol::{
+    NodeId,
+    records::{BrokerRegistrationChangeRecord, RegisterBrokerRecord, UNFENCE},
 };
+
+use super::{Kind, What};
+use crate::State;
 
 fn what(id: NodeId, event: &str) -> What {
     What {

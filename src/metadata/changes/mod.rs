@@ -10,6 +10,12 @@ mod settings;
 
 use std::{collections::VecDeque, mem, ops::Range};
 
+use kraftd_base::words::{escaped, listed};
+use kraftd_protocol::{
+    Epoch, NodeId, Offset, OffsetAndEpoch, control_records::ControlRecord,
+    record_batch::RecordBatch, records::MetadataRecord,
+};
+use kraftd_security::Sender;
 use serde::{Deserialize, Serialize};
 
 use self::partitions::PartitionEvents;
@@ -17,14 +23,6 @@ pub use self::settings::Setting;
 use super::{
     ReplayHook, State,
     moves::{stored_plan, wishes},
-};
-use crate::{
-    protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch, control_records::ControlRecord,
-        record_batch::RecordBatch, records::MetadataRecord,
-    },
-    security::Sender,
-    words::{escaped, listed},
 };
 
 /// One change. Scripts read its JSON, and controllers store it, so the serialized names must not change.

@@ -5,16 +5,15 @@ use std::{
     mem,
 };
 
+use kraftd_base::words::{counted, escaped, joined};
+use kraftd_protocol::{NodeId, Uuid, records::*};
+
 use super::{Change, Kind, Origin, What, settings};
 use crate::{
-    metadata::{
-        State,
-        configs::ResourceType,
-        partitions::{LeaderRecoveryState::Recovered, NO_LEADER_CHANGE, Partition},
-        topics::TopicIdPartition,
-    },
-    protocol::{NodeId, Uuid, records::*},
-    words::{counted, escaped, joined},
+    State,
+    configs::ResourceType,
+    partitions::{LeaderRecoveryState::Recovered, NO_LEADER_CHANGE, Partition},
+    topics::TopicIdPartition,
 };
 
 /// Maximum number of partitions that one change names.

@@ -1,20 +1,18 @@
 //! Changes of configurations and features.
 
+use kraftd_base::words::{escaped, without_credentials};
+use kraftd_protocol::{
+    NodeId,
+    features::{METADATA_VERSION, MetadataVersion},
+    records::{ConfigRecord, FeatureLevelRecord},
+};
 use serde::{Deserialize, Serialize};
 
 use super::{Kind, What, difference};
 use crate::{
-    metadata::{
-        State,
-        configs::{ConfigResource, ResourceType, describe_configs::is_sensitive},
-        moves::wishes,
-    },
-    protocol::{
-        NodeId,
-        features::{METADATA_VERSION, MetadataVersion},
-        records::{ConfigRecord, FeatureLevelRecord},
-    },
-    words::{escaped, without_credentials},
+    State,
+    configs::{ConfigResource, ResourceType, describe_configs::is_sensitive},
+    moves::wishes,
 };
 
 /// Stands for a secret, as in Kafka.

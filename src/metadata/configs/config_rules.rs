@@ -8,23 +8,21 @@ use std::{
 };
 
 use fancy_regex::Regex;
+use kraftd_base::keys::{
+    broker_keys::BrokerKey,
+    config_defs::{
+        CLEANUP_POLICY, CLIENT_METRICS_KEYS, ConfigKey, ConfigType, GROUP_KEYS, TOPIC_KEYS, Value,
+        find,
+    },
+    kafka_3,
+};
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    features::{METADATA_VERSION, MetadataVersion},
+};
 
 use super::{Alteration, ConfigResource, ResourceType, Values};
-use crate::{
-    keys::{
-        broker_keys::BrokerKey,
-        config_defs::{
-            CLEANUP_POLICY, CLIENT_METRICS_KEYS, ConfigKey, ConfigType, GROUP_KEYS, TOPIC_KEYS,
-            Value, find,
-        },
-        kafka_3,
-    },
-    metadata::{ApiError, Options, State, topics::topic_names},
-    protocol::{
-        ErrorCode, NodeId,
-        features::{METADATA_VERSION, MetadataVersion},
-    },
-};
+use crate::{ApiError, Options, State, topics::topic_names};
 
 /// Log directories that get no new partitions (KIP-1066).
 pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";

@@ -6,26 +6,25 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use kraftd_base::keys::{
+    broker_keys::{BROKER_KEYS, BrokerKey, UpdateMode},
+    config_defs::{CLIENT_METRICS_KEYS, ConfigKey, ConfigType, GROUP_KEYS, TOPIC_KEYS, find},
+    kafka_3::REMOVED_TOPIC_KEYS,
+};
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    messages::describe_configs::{
+        DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+        DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+    },
+};
+
 use super::{
     ConfigResource, ResourceType, Values,
     config_rules::{STREAMS_ASSIGNOR_NAME, STREAMS_ASSIGNORS},
     effective_configs::{ConfigSource, Layers, topic_synonyms},
 };
-use crate::{
-    keys::{
-        broker_keys::{BROKER_KEYS, BrokerKey, UpdateMode},
-        config_defs::{CLIENT_METRICS_KEYS, ConfigKey, ConfigType, GROUP_KEYS, TOPIC_KEYS, find},
-        kafka_3::REMOVED_TOPIC_KEYS,
-    },
-    metadata::{ApiError, Options, State, topics::topic_names},
-    protocol::{
-        ErrorCode, NodeId,
-        messages::describe_configs::{
-            DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-            DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
-        },
-    },
-};
+use crate::{ApiError, Options, State, topics::topic_names};
 
 /// Maximum number of entries in a response, enough for thousands of topics. A few bytes of a request can ask for
 /// hundreds of entries, and the controller does nothing else while it builds them. Kafka has no limit.

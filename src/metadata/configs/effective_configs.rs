@@ -3,16 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_base::keys::{
+    broker_keys::BrokerKey,
+    config_defs::{ConfigKey, TOPIC_KEYS, Value, find},
+};
+
 use super::{
     ConfigResource, MIN_INSYNC_REPLICAS, ResourceType, UNCLEAN_LEADER_ELECTION_ENABLE, Values,
 };
-use crate::{
-    keys::{
-        broker_keys::BrokerKey,
-        config_defs::{ConfigKey, TOPIC_KEYS, Value, find},
-    },
-    metadata::{Options, State},
-};
+use crate::{Options, State};
 
 /// The source of a value (`DescribeConfigsResponse.ConfigSource`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,12 +1,10 @@
 //! The `min.insync.replicas` by which reports, plans and checks judge partitions.
 
+use kraftd_protocol::Uuid;
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigResource, MIN_INSYNC_REPLICAS};
-use crate::{
-    metadata::{Options, State},
-    protocol::Uuid,
-};
+use crate::{Options, State};
 
 /// The minimum of topics that do not set one. Scripts read its JSON, so the serialized names must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

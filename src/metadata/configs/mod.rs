@@ -14,21 +14,20 @@ use std::{
     fmt,
 };
 
+pub use kraftd_base::keys::config_defs::{MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION_ENABLE};
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    messages::{alter_configs as legacy, incremental_alter_configs as incremental},
+    records::{ConfigRecord, MetadataRecord},
+};
+use kraftd_security::{self as security, Operation};
+
 pub use self::stored::{Configs, Values};
 use super::{
     ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State,
     access::Access,
     moves::{stored_plan, wishes},
     partitions::eligibility,
-};
-pub use crate::keys::config_defs::{MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION_ENABLE};
-use crate::{
-    protocol::{
-        ErrorCode, NodeId,
-        messages::{alter_configs as legacy, incremental_alter_configs as incremental},
-        records::{ConfigRecord, MetadataRecord},
-    },
-    security::{self, Operation},
 };
 
 /// Name of the metadata transaction for a change that does not fit into one batch.
@@ -316,7 +315,7 @@ fn alter<'a>(
 
 /// Checks whether the sender of a request may do something with the configuration of a resource. What is not a topic
 /// or a group belongs to the cluster (`ControllerApis.authorizeAlterResource`, `ConfigHelper`).
-pub(crate) fn check_right(
+pub fn check_right(
     access: Access,
     operation: Operation,
     (resource_type, name): (i8, &str),

@@ -5,12 +5,10 @@
 use std::{iter, sync::Arc};
 
 use imbl::OrdMap;
+use kraftd_protocol::records::{ConfigRecord, MetadataRecord};
 
 use super::{ConfigResource, ResourceType};
-use crate::{
-    metadata::topics::Topics,
-    protocol::records::{ConfigRecord, MetadataRecord},
-};
+use crate::topics::Topics;
 
 /// A change copies the whole text, and a look-up reads it.
 const MAX_PACKED_BYTES: usize = 1024;
@@ -46,7 +44,7 @@ enum Stored {
 impl Configs {
     /// Applies a Config record. Keys unknown to this release are kept too, because brokers may know them and
     /// snapshots must not lose them. A topic shares its name with its entry here.
-    pub(in crate::metadata) fn replay(&mut self, record: &ConfigRecord, topics: &Topics) {
+    pub(crate) fn replay(&mut self, record: &ConfigRecord, topics: &Topics) {
         let (resource_type, name) = (
             ResourceType(record.resource_type),
             record.resource_name.as_str(),
@@ -78,7 +76,7 @@ impl Configs {
         }
     }
 
-    pub(in crate::metadata) fn remove(&mut self, resource_type: ResourceType, name: &str) {
+    pub(crate) fn remove(&mut self, resource_type: ResourceType, name: &str) {
         if let Some(by_name) = self.by_type.get_mut(&resource_type) {
             by_name.remove(name);
             if by_name.is_empty() {
@@ -119,9 +117,7 @@ impl Configs {
     }
 
     /// Returns the records that recreate these configurations.
-    pub(in crate::metadata) fn records(
-        &self,
-    ) -> impl Iterator<Item = MetadataRecord> + Send + use<> {
+    pub(crate) fn records(&self) -> impl Iterator<Item = MetadataRecord> + Send + use<> {
         self.by_type
             .clone()
             .into_iter()

@@ -2,14 +2,12 @@
 
 use std::{collections::BTreeSet, fmt};
 
+use kraftd_base::words::{escaped, joined};
+use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::plan::Goal;
-use crate::{
-    metadata::{State, partitions::Replicas, topics::TopicIdPartition},
-    protocol::NodeId,
-    words::{escaped, joined},
-};
+use crate::{State, partitions::Replicas, topics::TopicIdPartition};
 
 /// A command, with the options that choose its moves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,13 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_protocol::{NodeId, Uuid, records::MetadataRecord};
 use serde::{Deserialize, Serialize};
 
 use super::{planned_move::Move, wishes};
-use crate::{
-    metadata::{State, partitions::Partition, topics::TopicIdPartition},
-    protocol::{NodeId, Uuid, records::MetadataRecord},
-};
+use crate::{State, partitions::Partition, topics::TopicIdPartition};
 
 pub(super) const LEDGER: &str = "kraftd.moves";
 

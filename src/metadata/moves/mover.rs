@@ -5,6 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_base::{time::Time, words::counted};
+use kraftd_protocol::{
+    NodeId,
+    records::{ConfigRecord, MetadataRecord},
+};
+
 use super::{
     ledger::{Ledger, MAX_NAMED_BROKERS},
     plan::{Constraints, Goal},
@@ -16,17 +22,7 @@ use super::{
     throttle,
     wishes::{self, DONE, DRAIN, INCOMPLETE, REBALANCE},
 };
-use crate::{
-    metadata::{
-        Cx, Outcome, State, configs::minimum::Minimum, partitions::reassignments::Reassigner,
-    },
-    protocol::{
-        NodeId,
-        records::{ConfigRecord, MetadataRecord},
-    },
-    time::Time,
-    words::counted,
-};
+use crate::{Cx, Outcome, State, configs::minimum::Minimum, partitions::reassignments::Reassigner};
 
 /// How often [`step`] must run while [wishes are open](State::has_open_wishes).
 pub const INTERVAL_MS: u64 = 200;

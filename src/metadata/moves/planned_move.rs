@@ -1,11 +1,10 @@
 //! One move of a plan. The metadata alone shows whether it is done, still possible, or stale.
 
+use kraftd_protocol::NodeId;
+
 use crate::{
-    metadata::{
-        State, configs::minimum::Minimum, overview::Condition, partitions::Replicas,
-        topics::TopicIdPartition,
-    },
-    protocol::NodeId,
+    State, configs::minimum::Minimum, overview::Condition, partitions::Replicas,
+    topics::TopicIdPartition,
 };
 
 /// New replicas for a partition, or only another order.

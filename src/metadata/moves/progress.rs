@@ -2,14 +2,12 @@
 
 use std::{collections::BTreeSet, fmt};
 
+use kraftd_base::words::{brokers, bytes, counted};
+use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{command::Command, ledger::Ledger, plan::Goal, planned_move::Move};
-use crate::{
-    metadata::State,
-    protocol::NodeId,
-    words::{brokers, bytes, counted},
-};
+use crate::State;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -3,12 +3,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use kraftd_protocol::NodeId;
+
 use super::{
     ledger::{MAX_NAMED_BROKERS, Rest, Slots},
     planned_move::Move,
     survey::Survey,
 };
-use crate::{metadata::State, protocol::NodeId};
+use crate::State;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Queue {

@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_base::time::Time;
+use kraftd_protocol::NodeId;
+
 use super::{
     ledger::{Begun, Ledger},
     throttle::RATE,
     wishes::{DEFAULT_THROTTLE, resource},
 };
-use crate::{metadata::State, protocol::NodeId, time::Time};
+use crate::State;
 
 /// A broker gets this long, and twice the time that its bytes need.
 const GRACE_MS: u64 = 30_000;

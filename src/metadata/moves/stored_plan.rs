@@ -9,6 +9,8 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_base::words::{counted, joined};
+use kraftd_protocol::{ErrorCode, NodeId, Uuid, records::ConfigRecord};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -17,14 +19,10 @@ use super::{
     wishes::{self, DRAIN, Mode, ON, REBALANCE, RUNNING},
 };
 use crate::{
-    metadata::{
-        ApiError, State,
-        configs::{Values, minimum::Minimum},
-        partitions::Replicas,
-        topics::TopicIdPartition,
-    },
-    protocol::{ErrorCode, NodeId, Uuid, records::ConfigRecord},
-    words::{counted, joined},
+    ApiError, State,
+    configs::{Values, minimum::Minimum},
+    partitions::Replicas,
+    topics::TopicIdPartition,
 };
 
 pub const PLAN: &str = "kraftd.plan";
@@ -223,7 +221,7 @@ impl StoredPlan {
 }
 
 /// If a client's changes contain a plan, checks it, and replaces its keys with the records that store it.
-pub(in crate::metadata) fn accept(
+pub(crate) fn accept(
     state: &State,
     own: NodeId,
     altered: &mut Vec<ConfigRecord>,
@@ -257,13 +255,13 @@ pub(super) fn removal(state: &State) -> Vec<ConfigRecord> {
         .collect()
 }
 
-pub(in crate::metadata) fn is_key(key: &str) -> bool {
+pub(crate) fn is_key(key: &str) -> bool {
     key.strip_prefix(PLAN)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 /// Puts the record of a new header into words.
-pub(in crate::metadata) fn describe(record: &ConfigRecord) -> Option<String> {
+pub(crate) fn describe(record: &ConfigRecord) -> Option<String> {
     let header: Header =
         serde_json::from_str(record.value.as_deref().filter(|_| record.name == PLAN)?).ok()?;
     let planner = header

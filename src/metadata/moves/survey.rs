@@ -6,7 +6,7 @@ use super::{
     planned_move::{Move, Status, sort_by_urgency},
     stored_plan::StoredPlan,
 };
-use crate::metadata::{State, configs::minimum::Minimum, topics::Mark};
+use crate::{State, configs::minimum::Minimum, topics::Mark};
 
 /// What is left of the stored plan.
 #[derive(Clone, Debug, Default)]

@@ -6,16 +6,15 @@
 
 use std::{collections::BTreeSet, mem};
 
+use kraftd_protocol::{NodeId, Uuid, records::MetadataRecord};
+
 use super::{
     ledger::{Ledger, Throttled},
     wishes::{resource, set},
 };
 use crate::{
-    metadata::{
-        State,
-        configs::{ConfigResource, MAX_VALUE_LENGTH, ResourceType},
-    },
-    protocol::{NodeId, Uuid, records::MetadataRecord},
+    State,
+    configs::{ConfigResource, MAX_VALUE_LENGTH, ResourceType},
 };
 
 pub(super) const LIST: &str = "follower.replication.throttled.replicas";

@@ -3,6 +3,11 @@
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    records::{ConfigRecord, MetadataRecord},
+};
+use kraftd_security::Operation;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -13,16 +18,9 @@ use super::{
     throttle,
 };
 use crate::{
-    metadata::{
-        ApiError, State,
-        access::Access,
-        configs::{ConfigResource, ResourceType},
-    },
-    protocol::{
-        ErrorCode, NodeId,
-        records::{ConfigRecord, MetadataRecord},
-    },
-    security::Operation,
+    ApiError, State,
+    access::Access,
+    configs::{ConfigResource, ResourceType},
 };
 
 /// A key of one broker: [`ON`] if it leads only what no other broker can.
@@ -70,7 +68,7 @@ pub enum Mode {
 
 impl Wishes {
     /// Ignores values that [`check`] refuses. A Java controller accepts them.
-    pub(in crate::metadata) fn replay(&mut self, record: &ConfigRecord) {
+    pub(crate) fn replay(&mut self, record: &ConfigRecord) {
         let value = record.value.as_deref();
         match (record.name.as_str(), scope(record)) {
             (MAINTENANCE, Some(Some(id))) if value == Some(ON) => _ = self.maintained.insert(id),
@@ -233,18 +231,18 @@ pub fn is_wish(key: &str) -> bool {
     [MAINTENANCE, DRAIN, REBALANCE, THROTTLE].contains(&key)
 }
 
-pub(in crate::metadata) fn is_own_key(key: &str) -> bool {
+pub(crate) fn is_own_key(key: &str) -> bool {
     is_wish(key) || key == LEDGER || stored_plan::is_key(key)
 }
 
 /// Whether a record without a known author is the ledger or a throttle of the mover.
-pub(in crate::metadata) fn is_of_mover(state: &State, record: &ConfigRecord) -> bool {
+pub(crate) fn is_of_mover(state: &State, record: &ConfigRecord) -> bool {
     let is_throttle = [throttle::LIST, throttle::RATE].contains(&record.name.as_str());
     record.name == LEDGER || (state.wishes.has_ledger() && is_throttle)
 }
 
 /// Checks a change that a client asks for. It may remove each of these keys, except those of the stored plan.
-pub(in crate::metadata) fn check(access: Access, record: &ConfigRecord) -> Result<(), ApiError> {
+pub(crate) fn check(access: Access, record: &ConfigRecord) -> Result<(), ApiError> {
     let key = record.name.as_str();
     if ResourceType(record.resource_type) != ResourceType::BROKER || !is_own_key(key) {
         return Ok(());
@@ -284,7 +282,7 @@ pub(in crate::metadata) fn check(access: Access, record: &ConfigRecord) -> Resul
 }
 
 /// Puts the change of a wish into words. `owner` names the broker.
-pub(in crate::metadata) fn describe(
+pub(crate) fn describe(
     key: &str,
     owner: &str,
     old: Option<&str>,

@@ -1,15 +1,14 @@
 //! AlterPartition: the leader of a partition proposes a new ISR (KIP-497,
 //! `ReplicationControlManager.alterPartition`).
 
-use super::{LOST, LeaderRecoveryState, NO_LEADER_CHANGE, Partition, partition_change::Changes};
-use crate::{
-    metadata::{ApiError, Cx, Outcome, State, brokers::heartbeats, topics::TopicIdPartition},
-    protocol::{
-        BrokerEpoch, ErrorCode, NodeId,
-        messages::alter_partition::*,
-        records::{MetadataRecord, PartitionChangeRecord},
-    },
+use kraftd_protocol::{
+    BrokerEpoch, ErrorCode, NodeId,
+    messages::alter_partition::*,
+    records::{MetadataRecord, PartitionChangeRecord},
 };
+
+use super::{LOST, LeaderRecoveryState, NO_LEADER_CHANGE, Partition, partition_change::Changes};
+use crate::{ApiError, Cx, Outcome, State, brokers::heartbeats, topics::TopicIdPartition};
 
 pub fn alter_partition(
     state: &State,

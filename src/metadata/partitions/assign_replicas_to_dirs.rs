@@ -3,19 +3,18 @@
 
 use std::{collections::BTreeSet, convert::Infallible};
 
+use kraftd_protocol::{
+    ErrorCode, NodeId, Uuid,
+    messages::assign_replicas_to_dirs::*,
+    records::{MetadataRecord, PartitionChangeRecord},
+};
+
 use super::{
     edits::{Edit, log_changed},
     election::Election,
     partition_change::Changes,
 };
-use crate::{
-    metadata::{ApiError, Cx, Outcome, State, brokers::heartbeats, topics::TopicIdPartition},
-    protocol::{
-        ErrorCode, NodeId, Uuid,
-        messages::assign_replicas_to_dirs::*,
-        records::{MetadataRecord, PartitionChangeRecord},
-    },
-};
+use crate::{ApiError, Cx, Outcome, State, brokers::heartbeats, topics::TopicIdPartition};
 
 pub fn assign_replicas_to_dirs(
     state: &State,

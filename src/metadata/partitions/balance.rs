@@ -5,17 +5,15 @@
 
 use std::{collections::BTreeMap, mem};
 
+use kraftd_base::{time::Time, words::counted};
+use kraftd_protocol::{BrokerEpoch, NodeId};
+
 use super::{
     election::Election,
     partition_change::Changes,
     periodic::{MAX_ELECTIONS_PER_RUN, elect},
 };
-use crate::{
-    metadata::{Cx, Outcome, State, brokers::Session, topics::Mark},
-    protocol::{BrokerEpoch, NodeId},
-    time::Time,
-    words::counted,
-};
+use crate::{Cx, Outcome, State, brokers::Session, topics::Mark};
 
 /// Kafka's default for `leader.imbalance.check.interval.seconds`.
 pub const DEFAULT_INTERVAL_MS: u64 = 300_000;
@@ -48,7 +46,7 @@ pub fn return_early(state: &State, cx: &mut Cx<'_>, _restarted: &[Session]) -> O
 
 /// Returns their partitions to the brokers that have settled, once for each wish. They return together,
 /// because each change of leaders can stall a producer for a second. The response is true if there may be more.
-pub(crate) fn return_after_wishes(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
+pub fn return_after_wishes(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let settled = cx.leader.returning.settled(state, cx.now.time);
     let outcome = return_to(state, cx, settled.iter().map(|(id, _)| *id));
     if !outcome.records.is_empty() {

@@ -6,20 +6,19 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_protocol::{
+    Uuid,
+    records::{BrokerRegistrationChangeRecord, FENCE, MetadataRecord, UNFENCE},
+};
+
 use super::{
     edits::{Edit, Restart},
     transition::{Part, Transition},
 };
 use crate::{
-    metadata::{
-        broker_quirks,
-        brokers::{Broker, fencing::FencingCause},
-        topics::Mark,
-    },
-    protocol::{
-        Uuid,
-        records::{BrokerRegistrationChangeRecord, FENCE, MetadataRecord, UNFENCE},
-    },
+    broker_quirks,
+    brokers::{Broker, fencing::FencingCause},
+    topics::Mark,
 };
 
 const IN_CONTROLLED_SHUTDOWN: i8 = 1;

@@ -4,8 +4,9 @@
 //! without its disk, or without the messages that it had not flushed. A cancellation takes more risk, since operators
 //! use it in an emergency.
 
+use kraftd_protocol::NodeId;
+
 use super::standing::{Presence, Rank, Standings};
-use crate::protocol::NodeId;
 
 /// The risk that a deletion may take. Each includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,5 +1,7 @@
 //! What an event of a broker does to each partition (`ReplicationControlManager.generateLeaderAndIsrUpdates`).
 
+use kraftd_protocol::{NodeId, Uuid, records::MetadataRecord};
+
 use super::{
     LOST, Partition, UNASSIGNED,
     election::Election,
@@ -7,10 +9,7 @@ use super::{
     is_unreported,
     partition_change::{Changes, PartitionChange},
 };
-use crate::{
-    metadata::{broker_quirks, topics::TopicIdPartition},
-    protocol::{NodeId, Uuid, records::MetadataRecord},
-};
+use crate::{broker_quirks, topics::TopicIdPartition};
 
 /// What an event of one broker changes in a partition.
 #[derive(Clone, Debug)]

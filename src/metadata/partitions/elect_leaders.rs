@@ -1,11 +1,10 @@
 //! ElectLeaders: an operator asks for the preferred leaders, or for unclean elections
 //! (`ReplicationControlManager.electLeaders`).
 
+use kraftd_protocol::{ErrorCode, messages::elect_leaders::*, records::PartitionChangeRecord};
+
 use super::{Partition, election::Election, partition_change::Changes};
-use crate::{
-    metadata::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State, topics::TopicIdPartition},
-    protocol::{ErrorCode, messages::elect_leaders::*, records::PartitionChangeRecord},
-};
+use crate::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State, topics::TopicIdPartition};
 
 /// Converts the election type of a request (`org.apache.kafka.common.ElectionType`).
 fn election(code: i8) -> Option<Election> {

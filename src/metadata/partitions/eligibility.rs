@@ -12,11 +12,10 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_protocol::records::{ClearElrRecord, MetadataRecord, PartitionChangeRecord};
+
 use super::Partition;
-use crate::{
-    metadata::{State, topics::TopicIdPartition},
-    protocol::records::{ClearElrRecord, MetadataRecord, PartitionChangeRecord},
-};
+use crate::{State, topics::TopicIdPartition};
 
 /// Returns the record that clears the eligible replicas of one topic, or of all topics if the name is empty.
 pub(crate) fn clear(topic_name: String) -> MetadataRecord {

@@ -4,14 +4,13 @@
 //! The general rules are in [`partition_change`](super::partition_change). A test checks that the fast path gives the
 //! same records.
 
-use super::{NO_LEADER_CHANGE, Partition};
-use crate::{
-    metadata::{State, topics::TopicIdPartition},
-    protocol::{
-        NodeId,
-        records::{MetadataRecord, PartitionChangeRecord},
-    },
+use kraftd_protocol::{
+    NodeId,
+    records::{MetadataRecord, PartitionChangeRecord},
 };
+
+use super::{NO_LEADER_CHANGE, Partition};
+use crate::{State, topics::TopicIdPartition};
 
 /// Makes the records with which the broker `leaving` leaves the ISRs of healthy partitions.
 pub(super) struct FastPath<'a> {
@@ -94,6 +93,11 @@ impl<'a> FastPath<'a> {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_protocol::{
+        Uuid,
+        features::{ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION},
+        records::{FeatureLevelRecord, PartitionRecord, RegisterBrokerRecord},
+    };
     use rand::{
         Rng, SeedableRng,
         seq::{IndexedRandom, SliceRandom},
@@ -102,21 +106,14 @@ mod tests {
 
     use super::*;
     use crate::{
-        metadata::{
-            Options,
-            brokers::deaths::Deaths,
-            moves::wishes::{self, MAINTENANCE, ON},
-            partitions::{
-                LOST, MIGRATING, UNASSIGNED,
-                election::Election,
-                notes::Notes,
-                partition_change::{Changes, Rules},
-            },
-        },
-        protocol::{
-            Uuid,
-            features::{ELIGIBLE_LEADER_REPLICAS_VERSION, METADATA_VERSION},
-            records::{FeatureLevelRecord, PartitionRecord, RegisterBrokerRecord},
+        Options,
+        brokers::deaths::Deaths,
+        moves::wishes::{self, MAINTENANCE, ON},
+        partitions::{
+            LOST, MIGRATING, UNASSIGNED,
+            election::Election,
+            notes::Notes,
+            partition_change::{Changes, Rules},
         },
     };
 

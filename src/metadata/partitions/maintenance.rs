@@ -1,5 +1,7 @@
 //! Takes the leaders off brokers that are in maintenance. [`election`](super::election) keeps them off.
 
+use kraftd_protocol::NodeId;
+
 use super::{
     Partition,
     election::Election,
@@ -7,11 +9,8 @@ use super::{
     periodic::{MAX_ELECTIONS_PER_RUN, elect},
 };
 use crate::{
-    metadata::{
-        Cx, Outcome, State,
-        topics::{Mark, TopicIdPartition},
-    },
-    protocol::NodeId,
+    Cx, Outcome, State,
+    topics::{Mark, TopicIdPartition},
 };
 
 /// Elects other leaders. The response is true if there may be more to do.

@@ -3,17 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_protocol::{Offset, Uuid, records::MetadataRecord};
+
 use crate::{
-    metadata::{
-        State,
-        configs::{MIN_INSYNC_REPLICAS, ResourceType},
-    },
-    protocol::{Offset, Uuid, records::MetadataRecord},
+    State,
+    configs::{MIN_INSYNC_REPLICAS, ResourceType},
 };
 
 /// The offsets of the newest changes.
 #[derive(Default)]
-pub(crate) struct MinimumChanges {
+pub struct MinimumChanges {
     of_all_topics: Offset,
     of_topic: BTreeMap<Uuid, Offset>,
 }

@@ -25,14 +25,14 @@ pub mod transition;
 
 use std::iter;
 
-use smallvec::SmallVec;
-
-use super::topics::TopicIdPartition;
-use crate::protocol::{
+use kraftd_protocol::{
     Epoch, NodeId, Uuid,
     features::MetadataVersion,
     records::{PartitionChangeRecord, PartitionRecord},
 };
+use smallvec::SmallVec;
+
+use super::topics::TopicIdPartition;
 
 /// Value of [`PartitionChangeRecord::leader`] that keeps the leader.
 pub const NO_LEADER_CHANGE: NodeId = NodeId(-2);

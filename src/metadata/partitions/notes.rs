@@ -4,12 +4,10 @@
 use std::mem;
 
 use imbl::OrdMap;
+use kraftd_protocol::{Epoch, NodeId, Uuid, records::PartitionChangeRecord};
 
 use super::Partition;
-use crate::{
-    metadata::{State, topics::TopicIdPartition},
-    protocol::{Epoch, NodeId, Uuid, records::PartitionChangeRecord},
-};
+use crate::{State, topics::TopicIdPartition};
 
 /// A broker's replica of a partition.
 type Replica = (NodeId, TopicIdPartition);

@@ -2,6 +2,8 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
+use kraftd_base::words::listed;
+use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -10,13 +12,9 @@ use super::{
     standing::{Rank, Standing, Standings},
 };
 use crate::{
-    metadata::{
-        State,
-        health::{MissingDirectory, Partitions},
-        topics::TopicIdPartition,
-    },
-    protocol::NodeId,
-    words::listed,
+    State,
+    health::{MissingDirectory, Partitions},
+    topics::TopicIdPartition,
 };
 
 /// Maximum number of partitions to examine. A failed broker may leave a hundred thousand without a leader.

@@ -13,6 +13,7 @@
 
 use std::cell::Cell;
 
+use kraftd_protocol::{NodeId, Uuid, records::PartitionChangeRecord};
 use smallvec::SmallVec;
 
 use super::{
@@ -24,11 +25,8 @@ use super::{
     standing::{Presence, Rank, Standing, Standings},
 };
 use crate::{
-    metadata::{
-        Cx, Options, State, broker_quirks, brokers::deaths::Deaths,
-        configs::effective_configs::Replication, topics::TopicIdPartition,
-    },
-    protocol::{NodeId, Uuid, records::PartitionChangeRecord},
+    Cx, Options, State, broker_quirks, brokers::deaths::Deaths,
+    configs::effective_configs::Replication, topics::TopicIdPartition,
 };
 
 /// The settings of a topic that affect changes to its partitions.

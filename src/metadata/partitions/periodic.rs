@@ -3,13 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_protocol::records::{MetadataRecord, PartitionChangeRecord};
+
 use super::{Partition, election::Election, partition_change::Changes};
 use crate::{
-    metadata::{
-        Cx, Outcome, State,
-        topics::{Mark, TopicIdPartition},
-    },
-    protocol::records::{MetadataRecord, PartitionChangeRecord},
+    Cx, Outcome, State,
+    topics::{Mark, TopicIdPartition},
 };
 
 /// Maximum number of elections in one run of a periodic task

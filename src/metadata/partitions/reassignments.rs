@@ -4,6 +4,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    messages::{
+        alter_partition_reassignments::{
+            AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+            ReassignablePartition, ReassignablePartitionResponse, ReassignableTopicResponse,
+        },
+        list_partition_reassignments::{
+            ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+            OngoingPartitionReassignment, OngoingTopicReassignment,
+        },
+    },
+    records::{MetadataRecord, PartitionChangeRecord},
+};
+
 use super::{
     Partition, Replicas,
     deletion::Risk,
@@ -12,25 +27,9 @@ use super::{
     partition_change::{Changes, PartitionChange},
 };
 use crate::{
-    metadata::{
-        ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State,
-        brokers::deaths::Deaths,
-        topics::{TopicIdPartition, assignments},
-    },
-    protocol::{
-        ErrorCode, NodeId,
-        messages::{
-            alter_partition_reassignments::{
-                AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
-                ReassignablePartition, ReassignablePartitionResponse, ReassignableTopicResponse,
-            },
-            list_partition_reassignments::{
-                ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
-                OngoingPartitionReassignment, OngoingTopicReassignment,
-            },
-        },
-        records::{MetadataRecord, PartitionChangeRecord},
-    },
+    ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State,
+    brokers::deaths::Deaths,
+    topics::{TopicIdPartition, assignments},
 };
 
 /// Alters each partition independently of the others, and puts all records into one batch. If the request names a
@@ -123,7 +122,7 @@ fn change(
 }
 
 /// Reassigns partitions for the controller itself.
-pub(in crate::metadata) struct Reassigner<'a> {
+pub(crate) struct Reassigner<'a> {
     pub options: &'a Options,
     pub notes: &'a mut Notes,
     pub deaths: &'a Deaths,

@@ -6,13 +6,11 @@
 //! *replacement*. Nothing tells whether a replacement has all messages or none, so it ranks below every replica that
 //! has copied some.
 
+use kraftd_protocol::{NodeId, Uuid};
 use smallvec::SmallVec;
 
 use super::{Partition, notes::Notes};
-use crate::{
-    metadata::{State, topics::TopicIdPartition},
-    protocol::{NodeId, Uuid},
-};
+use crate::{State, topics::TopicIdPartition};
 
 /// Which messages the log in the directory on record has. The best rank comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,18 +4,17 @@
 
 use std::{collections::VecDeque, mem};
 
+use kraftd_protocol::{NodeId, Offset, records::MetadataRecord};
+
 use super::{
     edits::{Edit, log_changed},
     notes::Notes,
     partition_change::Changes,
 };
 use crate::{
-    metadata::{
-        LeaderState, MAX_RECORDS_PER_USER_OP, Options, State,
-        brokers::{deaths::Deaths, fencing::FencingCause},
-        topics::{Mark, TopicIdPartition},
-    },
-    protocol::{NodeId, Offset, records::MetadataRecord},
+    LeaderState, MAX_RECORDS_PER_USER_OP, Options, State,
+    brokers::{deaths::Deaths, fencing::FencingCause},
+    topics::{Mark, TopicIdPartition},
 };
 
 /// Partitions per step. Their records and the change of the registration fit into one batch.

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_protocol::{Epoch, NodeId, Offset, Uuid};
 use serde::{Deserialize, Serialize};
 
 use super::RestoreError;
-use crate::protocol::{Epoch, NodeId, Offset, Uuid};
 
 /// A recovery skips more leader epochs than this. Elections hardly do.
 const RECOVERY_GAP: i32 = 500_000;

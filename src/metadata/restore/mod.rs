@@ -13,6 +13,16 @@ mod settings;
 
 use std::collections::BTreeSet;
 
+use kraftd_base::words::{brokers, escaped};
+use kraftd_protocol::{
+    Epoch, NodeId, Offset, Uuid,
+    features::MetadataVersion,
+    records::{
+        BrokerRegistrationChangeRecord, ConfigRecord, FENCE, MetadataRecord, PartitionRecord,
+        RemoveTopicRecord, TopicRecord,
+    },
+};
+
 pub use self::listing::{Folder, Listing};
 use self::{
     listing::{Holders, Namesakes, Partitions},
@@ -23,17 +33,6 @@ use super::{
     configs::{ConfigResource, ResourceType},
     partitions::Partition,
     topics::{TopicIdPartition, topic_names},
-};
-use crate::{
-    protocol::{
-        Epoch, NodeId, Offset, Uuid,
-        features::MetadataVersion,
-        records::{
-            BrokerRegistrationChangeRecord, ConfigRecord, FENCE, MetadataRecord, PartitionRecord,
-            RemoveTopicRecord, TopicRecord,
-        },
-    },
-    words::{brokers, escaped},
 };
 
 /// Limit of the partitions that are in neither the metadata nor a listing, but have a lower number than a listed one.

@@ -2,11 +2,10 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
+use kraftd_protocol::{NodeId, Uuid};
+
 use super::listing::Holders;
-use crate::{
-    metadata::partitions::{Partition, UNASSIGNED},
-    protocol::{NodeId, Uuid},
-};
+use crate::partitions::{Partition, UNASSIGNED};
 
 pub(super) struct Choice {
     /// Each broker with its directory, the preferred leader first.

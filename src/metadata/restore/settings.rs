@@ -1,12 +1,11 @@
 //! Turns off the restored settings under which the controller would move or drop messages by itself.
 
+use kraftd_protocol::records::{ConfigRecord, MetadataRecord};
+
 use crate::{
-    metadata::{
-        State,
-        configs::{ConfigResource, UNCLEAN_LEADER_ELECTION_ENABLE},
-        moves::wishes,
-    },
-    protocol::records::{ConfigRecord, MetadataRecord},
+    State,
+    configs::{ConfigResource, UNCLEAN_LEADER_ELECTION_ENABLE},
+    moves::wishes,
 };
 
 /// Returns the records that end each maintenance, drain and rebalance. The operator may have cancelled them since. A

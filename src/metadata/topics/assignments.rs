@@ -1,13 +1,12 @@
 //! Validates lists of brokers, and creates new partitions on them
 //! (`ReplicationControlManager.validateManualPartitionAssignment`).
 
-use crate::{
-    metadata::{ApiError, State},
-    protocol::{
-        Epoch, ErrorCode, NodeId, Uuid,
-        records::{MetadataRecord, PartitionRecord},
-    },
+use kraftd_protocol::{
+    Epoch, ErrorCode, NodeId, Uuid,
+    records::{MetadataRecord, PartitionRecord},
 };
+
+use crate::{ApiError, State};
 
 /// Validates a list of brokers from a request. `factor` is the number of replicas that the other partitions of the
 /// topic have.

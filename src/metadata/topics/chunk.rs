@@ -6,13 +6,11 @@
 
 use std::{iter, ops::Range, sync::Arc};
 
+use kraftd_protocol::{Epoch, NodeId, Uuid, records::PartitionChangeRecord};
 use smallvec::SmallVec;
 
 use super::mark::Mark;
-use crate::{
-    metadata::partitions::{LeaderRecoveryState, Partition, unless_migrating},
-    protocol::{Epoch, NodeId, Uuid, records::PartitionChangeRecord},
-};
+use crate::partitions::{LeaderRecoveryState, Partition, unless_migrating};
 
 /// Number of partitions per chunk. [`Chunk::marked`] keeps one bit for each in a `u64`.
 pub(super) const CHUNK: usize = u64::BITS as usize;

@@ -2,7 +2,7 @@
 //! no time however many partitions there are (`ControllerMetricsChanges`).
 
 use super::{isr_sizes::IsrSizes, mark::Mark};
-use crate::metadata::partitions::Partition;
+use crate::partitions::Partition;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
@@ -135,17 +135,15 @@ impl Counts {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::{
-        metadata::State,
-        protocol::{
-            NodeId, Offset, Uuid,
-            records::{
-                MetadataRecord, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
-                TopicRecord,
-            },
+    use kraftd_protocol::{
+        NodeId, Offset, Uuid,
+        records::{
+            MetadataRecord, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
         },
     };
+
+    use super::*;
+    use crate::State;
 
     const TOPIC: Uuid = Uuid([7; 16]);
 

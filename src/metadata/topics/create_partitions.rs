@@ -2,20 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_protocol::{
+    ErrorCode,
+    messages::create_partitions::*,
+    records::{MetadataRecord, PartitionRecord},
+};
+use kraftd_security::{Operation, ResourceType};
+
 use super::{
     TopicIdPartition, assignments,
     create_topics::MAX_PARTITIONS_PER_REQUEST,
     placement::{Placement, Placer},
 };
-use crate::{
-    metadata::{ApiError, Cx, Outcome, State, access::mutation_quota::MutationQuota},
-    protocol::{
-        ErrorCode,
-        messages::create_partitions::*,
-        records::{MetadataRecord, PartitionRecord},
-    },
-    security::{Operation, ResourceType},
-};
+use crate::{ApiError, Cx, Outcome, State, access::mutation_quota::MutationQuota};
 
 /// First version whose clients know the error THROTTLING_QUOTA_EXCEEDED.
 const STRICT_QUOTA_SINCE: i16 = 3;

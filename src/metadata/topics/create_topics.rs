@@ -3,23 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_protocol::{
+    ErrorCode, METADATA_TOPIC, NodeId,
+    messages::create_topics::*,
+    records::{MetadataRecord, PartitionRecord, TopicRecord},
+};
+use kraftd_security::{Operation, ResourceType};
+
 use super::{
     assignments,
     placement::{Placement, Placer},
     topic_names,
 };
 use crate::{
-    metadata::{
-        ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State,
-        access::mutation_quota::MutationQuota,
-        configs::{self, effective_configs::EffectiveConfig},
-    },
-    protocol::{
-        ErrorCode, METADATA_TOPIC, NodeId,
-        messages::create_topics::*,
-        records::{MetadataRecord, PartitionRecord, TopicRecord},
-    },
-    security::{Operation, ResourceType},
+    ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State,
+    access::mutation_quota::MutationQuota,
+    configs::{self, effective_configs::EffectiveConfig},
 };
 
 /// Maximum number of partitions that one request may create.

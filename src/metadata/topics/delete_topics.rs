@@ -2,21 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_protocol::{
+    ErrorCode, Uuid,
+    messages::delete_topics::*,
+    records::{MetadataRecord, RemoveTopicRecord},
+};
+use kraftd_security::{Operation, ResourceType};
 use rand::seq::SliceRandom;
 
 use crate::{
-    metadata::{
-        ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State,
-        access::mutation_quota::MutationQuota,
-        broker_quirks,
-        configs::{self, ConfigResource},
-    },
-    protocol::{
-        ErrorCode, Uuid,
-        messages::delete_topics::*,
-        records::{MetadataRecord, RemoveTopicRecord},
-    },
-    security::{Operation, ResourceType},
+    ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State,
+    access::mutation_quota::MutationQuota,
+    broker_quirks,
+    configs::{self, ConfigResource},
 };
 
 /// First version whose clients know the error THROTTLING_QUOTA_EXCEEDED.

@@ -2,10 +2,9 @@
 
 use std::ptr;
 
-use crate::{
-    metadata::partitions::{Partition, Replicas},
-    protocol::NodeId,
-};
+use kraftd_protocol::NodeId;
+
+use crate::partitions::{Partition, Replicas};
 
 /// A property by which partitions are looked up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

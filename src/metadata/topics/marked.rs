@@ -6,9 +6,9 @@
 use std::ops::RangeInclusive;
 
 use imbl::{OrdMap, OrdSet};
+use kraftd_protocol::{NodeId, Uuid};
 
 use super::mark::Mark;
-use crate::protocol::{NodeId, Uuid};
 
 type Prefix = u32;
 

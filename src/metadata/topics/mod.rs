@@ -26,6 +26,7 @@ use std::{
 };
 
 use imbl::OrdMap;
+use kraftd_protocol::{NodeId, Uuid, features::MetadataVersion, records::*};
 
 pub use self::mark::Mark;
 use self::{
@@ -35,7 +36,6 @@ use self::{
     topic::{Index, Topic},
 };
 use super::partitions::Partition;
-use crate::protocol::{NodeId, Uuid, features::MetadataVersion, records::*};
 
 /// A partition, identified by topic id and partition number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,14 +3,12 @@
 
 use std::{cell::Cell, collections::BTreeMap};
 
+use kraftd_base::words::brokers;
+use kraftd_protocol::{ErrorCode, NodeId};
 use rand::{Rng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
-use crate::{
-    metadata::{ApiError, State},
-    protocol::{ErrorCode, NodeId},
-    words::brokers,
-};
+use crate::{ApiError, State};
 
 /// The replicas that one request may place: 10,000 partitions with twenty each.
 const MAX_REPLICAS: usize = 200_000;
@@ -85,7 +83,7 @@ impl Placement {
         let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
         let (mut count, mut unfenced) = (0, 0);
         // A broker in controlled shutdown gets no replicas. A fenced broker does, since it is expected to return.
-        let usable = |broker: &crate::metadata::brokers::Broker| {
+        let usable = |broker: &crate::brokers::Broker| {
             (broker.fenced || !broker.in_controlled_shutdown) && broker.has_uncordoned_directory()
         };
         for (id, broker) in state

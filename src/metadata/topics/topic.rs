@@ -3,6 +3,11 @@
 
 use std::sync::Arc;
 
+use kraftd_protocol::{
+    Uuid,
+    features::MetadataVersion,
+    records::{PartitionChangeRecord, PartitionRecord},
+};
 use smallvec::SmallVec;
 
 use super::{
@@ -11,14 +16,7 @@ use super::{
     mark::Mark,
     marked::Marked,
 };
-use crate::{
-    metadata::partitions::Partition,
-    protocol::{
-        Uuid,
-        features::MetadataVersion,
-        records::{PartitionChangeRecord, PartitionRecord},
-    },
-};
+use crate::partitions::Partition;
 
 /// A topic with this many partitions does not count their marks. Examining them is quick, and needs no memory.
 const FEW_PARTITIONS: i32 = 6;

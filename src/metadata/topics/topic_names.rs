@@ -1,6 +1,8 @@
 //! Validates topic names (`org.apache.kafka.common.internals.Topic`).
 
-use crate::{metadata::ApiError, protocol::ErrorCode};
+use kraftd_protocol::ErrorCode;
+
+use crate::ApiError;
 
 /// Maximum length of a topic name.
 const MAX_LENGTH: usize = 249;

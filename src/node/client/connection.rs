@@ -8,22 +8,22 @@ use std::{
 };
 
 use bytes::BytesMut;
+use kraftd_protocol::{
+    ErrorCode,
+    api::{ApiKey, Call, Request, Response},
+    frame,
+    header::{COMMAND_CLIENT_ID, ResponseHeader},
+    messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse},
+    schema::Message,
+    wire::{Malformed, Reader},
+};
+use kraftd_security::sasl::{LogIn, Login};
 use rustls::ClientConfig;
 use thiserror::Error;
 
 use super::stream::Stream;
 use crate::{
     config::{ClientSecurity, Identity, login_of, tls::Tls},
-    protocol::{
-        ErrorCode,
-        api::{ApiKey, Call, Request, Response},
-        frame,
-        header::{COMMAND_CLIENT_ID, ResponseHeader},
-        messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse},
-        schema::Message,
-        wire::{Malformed, Reader},
-    },
-    security::sasl::{LogIn, Login},
     transport::{PeerError, random_text, tls::client_config, tls_error},
 };
 

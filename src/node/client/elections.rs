@@ -1,7 +1,6 @@
 //! Asks the active controller for unclean elections. Java's controllers hold them, too.
 
-use super::{connection::RequestError, remote_log::RemoteLog};
-use crate::protocol::{
+use kraftd_protocol::{
     ErrorCode, NodeId,
     messages::{
         alter_partition_reassignments::{
@@ -10,6 +9,8 @@ use crate::protocol::{
         elect_leaders::{ElectLeadersRequest, TopicPartitions},
     },
 };
+
+use super::{connection::RequestError, remote_log::RemoteLog};
 
 const UNCLEAN: i8 = 1;
 /// Partitions in one request.

@@ -3,29 +3,27 @@
 
 use std::{sync::mpsc, thread, time::Instant};
 
+use kraftd_metadata::brokers::colocated;
+use kraftd_protocol::{
+    Epoch, ErrorCode, NodeId, OffsetAndEpoch,
+    api::{ApiKey, Request, Response},
+    messages::{
+        describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
+        describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
+        describe_quorum::ResponsePartitionData,
+        fetch::FetchResponse,
+    },
+    node_remarks::NodeRemarks,
+    program::Program,
+    quorum_answer::{LOST_RECORDS, NO_VOTER},
+};
+use kraftd_raft::{Claim, RefusedLog, RefusedLogs};
+
 use super::{
     connection::{self, Client, Connector, RequestError},
     quorum::{self, FETCH_VERSION},
 };
-use crate::{
-    config::Voter,
-    metadata::brokers::colocated,
-    protocol::{
-        Epoch, ErrorCode, NodeId, OffsetAndEpoch,
-        api::{ApiKey, Request, Response},
-        messages::{
-            describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
-            describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
-            describe_quorum::ResponsePartitionData,
-            fetch::FetchResponse,
-        },
-        node_remarks::NodeRemarks,
-        program::Program,
-        quorum_answer::{LOST_RECORDS, NO_VOTER},
-    },
-    raft::{Claim, RefusedLog, RefusedLogs},
-    transport::PeerError,
-};
+use crate::{config::Voter, transport::PeerError};
 
 /// Supported by kraftd, and by Kafka since version 3.9.
 const DESCRIBE_CLUSTER_VERSION: i16 = 1;

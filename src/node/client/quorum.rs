@@ -1,24 +1,22 @@
 //! Requests about a quorum: its leader and the progress of all replicas (DescribeQuorum), and
 //! the content of its log (Fetch).
 
-use super::connection::{Connector, RequestError};
-use crate::{
-    config::Voter,
-    metadata::brokers::detection,
-    protocol::{
-        Epoch, METADATA_TOPIC, NodeId, OffsetAndEpoch, Uuid,
-        messages::{
-            describe_quorum::{
-                DescribeQuorumRequest, DescribeQuorumResponse, RequestPartitionData,
-                RequestTopicData, ResponsePartitionData,
-            },
-            fetch::{FetchPartition, FetchRequest, FetchTopic},
+use kraftd_metadata::brokers::detection;
+use kraftd_protocol::{
+    Epoch, METADATA_TOPIC, NodeId, OffsetAndEpoch, Uuid,
+    messages::{
+        describe_quorum::{
+            DescribeQuorumRequest, DescribeQuorumResponse, RequestPartitionData, RequestTopicData,
+            ResponsePartitionData,
         },
-        node_remarks::NodeRemarks,
+        fetch::{FetchPartition, FetchRequest, FetchTopic},
     },
-    raft::RefusedLog,
-    transport::PeerError,
+    node_remarks::NodeRemarks,
 };
+use kraftd_raft::RefusedLog;
+
+use super::connection::{Connector, RequestError};
+use crate::{config::Voter, transport::PeerError};
 
 /// Supported by kraftd, and by Kafka since version 3.9.
 pub const VERSION: i16 = 2;

@@ -4,28 +4,26 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kraftd_protocol::{
+    Epoch, ErrorCode, METADATA_TOPIC, Offset, OffsetAndEpoch,
+    api::Call,
+    messages::{
+        describe_quorum::DescribeQuorumResponse,
+        fetch::{FetchResponse, PartitionData, SnapshotId},
+        fetch_snapshot::{
+            FetchSnapshotRequest, RequestPartitionSnapshot, RequestSnapshotId,
+            RequestTopicSnapshot, ResponsePartitionSnapshot,
+        },
+    },
+    record_batch::RecordBatch,
+};
 
 use super::{
     connection::{Client, Connector, RequestError},
     probe,
     quorum::{self, FETCH_VERSION},
 };
-use crate::{
-    protocol::{
-        Epoch, ErrorCode, METADATA_TOPIC, Offset, OffsetAndEpoch,
-        api::Call,
-        messages::{
-            describe_quorum::DescribeQuorumResponse,
-            fetch::{FetchResponse, PartitionData, SnapshotId},
-            fetch_snapshot::{
-                FetchSnapshotRequest, RequestPartitionSnapshot, RequestSnapshotId,
-                RequestTopicSnapshot, ResponsePartitionSnapshot,
-            },
-        },
-        record_batch::RecordBatch,
-    },
-    transport::PeerError,
-};
+use crate::transport::PeerError;
 
 /// Supported by kraftd, and by Kafka since version 3.9.
 const FETCH_SNAPSHOT_VERSION: i16 = 1;

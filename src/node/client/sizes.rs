@@ -5,29 +5,28 @@ use std::{
     thread,
 };
 
-use super::connection::{Connector, RequestError};
-use crate::{
-    metadata::{
-        State,
-        configs::{MIN_INSYNC_REPLICAS, ResourceType},
-        moves::{
-            plan::space::{Disk, Usage},
-            planned_move::Move,
-        },
-        topics::{Mark, TopicIdPartition},
+use kraftd_metadata::{
+    State,
+    configs::{MIN_INSYNC_REPLICAS, ResourceType},
+    moves::{
+        plan::space::{Disk, Usage},
+        planned_move::Move,
     },
-    protocol::{
-        NodeId,
-        messages::{
-            describe_cluster::{DescribeClusterBroker, DescribeClusterRequest},
-            describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
-            describe_log_dirs::{
-                DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
-            },
-        },
-    },
-    transport::PeerError,
+    topics::{Mark, TopicIdPartition},
 };
+use kraftd_protocol::{
+    NodeId,
+    messages::{
+        describe_cluster::{DescribeClusterBroker, DescribeClusterRequest},
+        describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
+        describe_log_dirs::{
+            DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
+        },
+    },
+};
+
+use super::connection::{Connector, RequestError};
+use crate::transport::PeerError;
 
 /// Supported since Kafka 3.3.
 const LOG_DIRS_VERSION: i16 = 4;

@@ -2,6 +2,8 @@
 
 use std::{sync::mpsc, thread};
 
+use kraftd_protocol::{ErrorCode, OffsetAndEpoch};
+
 use super::{
     connection::{Connector, RequestError},
     probe, quorum,
@@ -9,7 +11,6 @@ use super::{
 };
 use crate::{
     config::{Identity, Voter, listeners::host_port},
-    protocol::{ErrorCode, OffsetAndEpoch},
     transport::PeerError,
 };
 

@@ -2,22 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use super::{connection::RequestError, remote_log::RemoteLog};
-use crate::{
-    metadata::moves::{
-        stored_plan::PLAN,
-        wishes::{self, REBALANCE},
-    },
-    protocol::{
-        ErrorCode, NodeId,
-        messages::{
-            elect_leaders::{ElectLeadersRequest, TopicPartitions},
-            incremental_alter_configs::{
-                AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-            },
+use kraftd_metadata::moves::{
+    stored_plan::PLAN,
+    wishes::{self, REBALANCE},
+};
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    messages::{
+        elect_leaders::{ElectLeadersRequest, TopicPartitions},
+        incremental_alter_configs::{
+            AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
         },
     },
 };
+
+use super::{connection::RequestError, remote_log::RemoteLog};
 
 const SET: i8 = 0;
 const DELETE: i8 = 1;

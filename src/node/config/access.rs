@@ -1,7 +1,8 @@
 //! The settings of access control: the authorizer and delegation tokens.
 
+use kraftd_security::{Authorizer, Principal, TokenOptions};
+
 use super::{Problem, Warning, values::Values};
-use crate::security::{Authorizer, Principal, TokenOptions};
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
 pub const QUOTA_CLASS: &str = "client.quota.callback.class";

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use kraftd_security::sasl::Login;
+
 use super::{
     ConfigError, Environment, Identity, Problem, login_of, sasl, tls::Tls, values::Values,
 };
-use crate::security::sasl::Login;
 
 const PROTOCOL: &str = "security.protocol";
 

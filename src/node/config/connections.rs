@@ -1,13 +1,14 @@
 //! The limits for open connections: `max.connections` and related keys, with the rules of
 //! Kafka's `ConnectionQuotas`.
 
+use kraftd_base::keys::{broker_keys::BrokerKey, config_defs::Value};
+
 use super::{
     Problem,
     listeners::{is_host, map_entries, own_key},
     problem::requirement,
     values::Values,
 };
-use crate::keys::{broker_keys::BrokerKey, config_defs::Value};
 
 const ALL: &str = "max.connections";
 const PER_IP: &str = "max.connections.per.ip";

@@ -1,6 +1,11 @@
 //! The listeners of a controller. A quorum has several while it changes to another security protocol: first every node
 //! gets both listeners, then the nodes switch to the new one, and then the old one is removed.
 
+use kraftd_protocol::{
+    control_records,
+    hosts::{Spread, is_local},
+};
+
 use super::{
     ConfigError, Endpoints, Identity, IdentityProvider, Principal, Problem, Sasl, Warning,
     listeners::{Listener, is_any, own_key},
@@ -8,10 +13,6 @@ use super::{
     unknown,
     values::Values,
     voters::Voter,
-};
-use crate::protocol::{
-    control_records,
-    hosts::{Spread, is_local},
 };
 
 const MAX_CONNECTIONS: &str = "max.connections";

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{keys::broker_keys::BrokerKey, properties, words::without_credentials};
+use kraftd_base::{keys::broker_keys::BrokerKey, properties, words::without_credentials};
 
 /// Some editors write this character at the beginning of a file.
 pub const BYTE_ORDER_MARK: char = '\u{feff}';

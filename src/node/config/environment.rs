@@ -7,12 +7,13 @@
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
-use super::Problem;
-use crate::{
-    files,
+use kraftd_base::{
     keys::{config_defs::trim, own_keys::OWN_KEYS},
     properties,
 };
+
+use super::Problem;
+use crate::files;
 
 pub const CONTAINER_SWITCH: &str = "KRAFTD_CONTAINER";
 /// The id of a process whose environment a command uses instead of its own.

@@ -3,8 +3,10 @@
 
 use std::{collections::BTreeMap, io::ErrorKind};
 
+use kraftd_base::properties;
+
 use super::{Environment, JavaCommand, Problem};
-use crate::{files, properties};
+use crate::files;
 
 /// The variables with options, in the order in which Java gets them. The last value of a property counts. Java itself
 /// reads those without `KAFKA_`, except `EXTRA_ARGS`, and removes quotes in them.

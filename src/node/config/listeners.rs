@@ -3,8 +3,9 @@
 
 use std::{collections::BTreeMap, fmt, net::IpAddr};
 
+pub use kraftd_protocol::hosts::{host_port, is_any};
+
 use super::{Problem, problem::MAX_MISTAKES, values::Values};
-pub use crate::protocol::hosts::{host_port, is_any};
 
 const MAP: &str = "listener.security.protocol.map";
 /// The names of the security protocols, by their ids (`SecurityProtocol`).

@@ -57,6 +57,13 @@ pub use environment::{CONTAINER_SWITCH, ENVIRONMENT_OF, Environment};
 pub use exporter::ExporterAgent;
 pub use java_command::{JavaCommand, NoJava, RealJava, SERVER_CLASS};
 pub use java_options::JavaOptions;
+pub use kraftd_base::keys::own_keys::{
+    COLOCATED_BROKER, ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, OWN_KEYS,
+};
+use kraftd_controller::{PeriodicOptions, SnapshotOptions};
+use kraftd_metadata::{self as metadata, partitions::transition::PARTITIONS_PER_STEP};
+use kraftd_protocol::NodeId;
+use kraftd_security::Principal;
 pub use monitoring::{Dialect, HttpListener, Monitoring};
 pub use oauth::{IdentityProvider, KeyLocation};
 pub use problem::{ConfigError, Problem, Warning, WarningKind};
@@ -69,16 +76,6 @@ pub use unknown::is_removed;
 use values::Values;
 pub use voters::Voter;
 pub use zookeeper::ZooKeeper;
-
-pub use crate::keys::own_keys::{
-    COLOCATED_BROKER, ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, OWN_KEYS,
-};
-use crate::{
-    controller::{PeriodicOptions, SnapshotOptions},
-    metadata::{self, partitions::transition::PARTITIONS_PER_STEP},
-    protocol::NodeId,
-    security::Principal,
-};
 
 /// The settings that every node has. They are sufficient to format its directories.
 #[derive(Clone, Debug)]

@@ -2,12 +2,13 @@
 
 use std::fmt;
 
+use kraftd_base::keys::own_keys::{HTTP_LISTENER, METRICS_DIALECT};
+
 use super::{
     Problem, exporter,
     listeners::{HOST_LETTERS, host_port, is_host, split_host_port},
     values::Values,
 };
-use crate::keys::own_keys::{HTTP_LISTENER, METRICS_DIALECT};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Monitoring {

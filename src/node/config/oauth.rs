@@ -3,15 +3,16 @@
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
-use super::{Problem, Proxies, Store, Warning, tls::Tls, values::Values};
-use crate::{
+use kraftd_base::{
     keys::config_defs::trim,
-    security::{
-        Secret,
-        sasl::jwt::{Signed, Unsigned, Validator},
-    },
     words::{shell_word, without_credentials},
 };
+use kraftd_security::{
+    Secret,
+    sasl::jwt::{Signed, Unsigned, Validator},
+};
+
+use super::{Problem, Proxies, Store, Warning, tls::Tls, values::Values};
 
 pub const HANDLER: &str = "sasl.server.callback.handler.class";
 pub const SIGNED: &str =

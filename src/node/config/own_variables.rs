@@ -1,7 +1,8 @@
 //! Variables whose names begin with `KRAFTD_`, but that kraftd does not know. A misspelt one would have no effect.
 
+use kraftd_base::{keys::own_keys::OWN_KEYS, words::escaped};
+
 use super::{Environment, Warning, environment::own_variable};
-use crate::{keys::own_keys::OWN_KEYS, words::escaped};
 
 const PREFIX: &str = "KRAFTD_";
 

@@ -15,6 +15,7 @@ use std::{
     sync::Arc,
 };
 
+use kraftd_base::{keys::config_defs::trim, properties};
 use regex::Regex;
 use thiserror::Error;
 
@@ -22,7 +23,7 @@ use super::{
     Environment, Problem, Warning, WarningKind,
     kubernetes::{self, Need, SecretError, Secrets},
 };
-use crate::{files, keys::config_defs::trim, properties};
+use crate::files;
 
 pub const PROVIDERS: &str = "config.providers";
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";

@@ -6,6 +6,13 @@
 
 use std::iter;
 
+use kraftd_base::keys::{
+    broker_keys::{BROKER_KEYS, BrokerKey, Usage},
+    config_defs::{ConfigType, Valid},
+};
+use kraftd_protocol::NodeId;
+use kraftd_security::{Principal, authorizer::STANDARD_AUTHORIZER};
+
 use super::{
     ConfigError, Endpoints, Identity, Monitoring, Problem, Voter, Warning,
     access::{self, AUTHORIZER, QUOTA_CLASS, STRIMZI_QUOTAS},
@@ -13,14 +20,6 @@ use super::{
     listeners::{Listener, own_key},
     problem::{COMMENT_HINT, QUOTES_HINT, has_comment, is_quoted, requirement},
     values::Values,
-};
-use crate::{
-    keys::{
-        broker_keys::{BROKER_KEYS, BrokerKey, Usage},
-        config_defs::{ConfigType, Valid},
-    },
-    protocol::NodeId,
-    security::{Principal, authorizer::STANDARD_AUTHORIZER},
 };
 
 const HOUR_MS: i64 = 3_600_000;

@@ -3,23 +3,22 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use kraftd_base::words::listed;
+use kraftd_security::{
+    Secret,
+    sasl::{
+        Login, Mechanism, Password,
+        server::{Enabled, Settings, Users},
+    },
+};
+
 use super::{
     Endpoints, Identity, IdentityProvider, Problem, Warning,
     jaas::{self, LoginModule},
     java_options, oauth,
     values::Values,
 };
-use crate::{
-    files,
-    security::{
-        Secret,
-        sasl::{
-            Login, Mechanism, Password,
-            server::{Enabled, Settings, Users},
-        },
-    },
-    words::listed,
-};
+use crate::files;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const OWN_MECHANISM: &str = "sasl.mechanism.controller.protocol";

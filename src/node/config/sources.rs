@@ -7,13 +7,15 @@ use std::{
     sync::Arc,
 };
 
+use kraftd_base::{keys::config_defs::trim, properties};
+
 use super::{
     ConfigError, Environment, JavaOptions, Problem, Warning, encoding,
     kubernetes::Need,
     providers, rules, unknown,
     values::{Origin, Values},
 };
-use crate::{files, keys::config_defs::trim, properties};
+use crate::files;
 
 impl Values {
     /// Reads all values, and replaces the variables of config providers in them.

@@ -3,15 +3,14 @@
 
 use std::{env, fmt, io::ErrorKind, path::PathBuf};
 
-use super::{Problem, environment::unread_password, tls::invalid, values::Values};
-use crate::{
-    files,
-    security::{
-        Secret,
-        certificate::Certificate,
-        keystore::{self, Certificates, KeyEntry, StoreType},
-    },
+use kraftd_security::{
+    Secret,
+    certificate::Certificate,
+    keystore::{self, Certificates, KeyEntry, StoreType},
 };
+
+use super::{Problem, environment::unread_password, tls::invalid, values::Values};
+use crate::files;
 
 pub fn keystore(values: &Values) -> Result<Option<Store>, Problem> {
     let text = |end: &str| values.text(&format!("ssl.keystore.{end}"));

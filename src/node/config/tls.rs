@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use kraftd_base::words::listed;
+use kraftd_security::{Principal, PrincipalMapping, certificate::Certificate};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion, crypto::aws_lc_rs, version};
 
 use super::{
@@ -9,10 +11,6 @@ use super::{
     listeners::own_key,
     store::{keystore, truststore},
     values::Values,
-};
-use crate::{
-    security::{Principal, PrincipalMapping, certificate::Certificate},
-    words::listed,
 };
 
 const CLIENT_AUTH: &str = "ssl.client.auth";

@@ -4,15 +4,16 @@
 
 use std::collections::BTreeMap;
 
-use super::{Warning, encoding, environment, listeners::own_key, problem::QUOTES};
-use crate::{
+use kraftd_base::{
     keys::{
         broker_keys::{BROKER_KEYS, BrokerKey},
         own_keys::OWN_KEYS,
     },
-    security::sasl::Mechanism,
     words::counted,
 };
+use kraftd_security::sasl::Mechanism;
+
+use super::{Warning, encoding, environment, listeners::own_key, problem::QUOTES};
 
 /// Prefixes of keys that belong to a listener, to a plugin, or to another program that shares the file.
 const FOREIGN: &[&str] = &[

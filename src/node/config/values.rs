@@ -8,17 +8,18 @@ use std::{
     sync::Arc,
 };
 
-use super::{JavaOptions, Problem, Warning, unknown};
-use crate::{
+use kraftd_base::{
     keys::{
         broker_keys::{BROKER_KEYS, BrokerKey, REQUIRED},
         config_defs::{ConfigKey, Valid, Value},
         kafka_3::NARROWED_BROKER_KEYS,
         own_keys::OWN_KEYS,
     },
-    protocol::NodeId,
     words::without_credentials,
 };
+use kraftd_protocol::NodeId;
+
+use super::{JavaOptions, Problem, Warning, unknown};
 
 /// Printed instead of a value that came from a config provider. Kafka prints it instead of passwords.
 pub const HIDDEN: &str = "[hidden]";

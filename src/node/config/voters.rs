@@ -3,13 +3,14 @@
 
 use std::fmt;
 
+use kraftd_protocol::{NodeId, control_records};
+
 use super::{
     Problem,
     listeners::{HOST_LETTERS, NON_ROUTABLE, host_port, is_host, split_host_port},
     problem::MAX_MISTAKES,
     values::Values,
 };
-use crate::protocol::{NodeId, control_records};
 
 const KEY: &str = "controller.quorum.voters";
 pub const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";

@@ -2,10 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use kraftd_security::Secret;
+
 use super::{
     ConfigError, Problem, listeners::split_host_port, sasl::jaas_file, tls::Tls, values::Values,
 };
-use crate::security::Secret;
 
 const CONNECT: &str = "zookeeper.connect";
 const DEFAULT_PORT: u16 = 2181;

@@ -8,9 +8,8 @@ use std::{
     time::Duration,
 };
 
+use kraftd_base::words::counted;
 use tracing::warn;
-
-use crate::words::counted;
 
 /// Size of the buffer for text that has not been written yet.
 const MAX_WAITING_BYTES: usize = 1 << 20;

@@ -7,15 +7,13 @@
 
 use std::{collections::VecDeque, mem, time::Duration};
 
+use kraftd_base::time::Time;
+use kraftd_controller::{LoadedSnapshot, LogEvent};
+use kraftd_protocol::{Offset, OffsetAndEpoch, api::Response};
+use kraftd_raft::{DiskJob, Token, stored::QuorumState};
+
 use super::{responses::with_records, tail::join};
-use crate::{
-    controller::{LoadedSnapshot, LogEvent},
-    log::{Log, LogError},
-    protocol::{Offset, OffsetAndEpoch, api::Response},
-    raft::{DiskJob, Token},
-    stored::QuorumState,
-    time::Time,
-};
+use crate::log::{Log, LogError};
 
 /// The acknowledged end of the log is saved after the disk has been idle for this long, ...
 const ACKNOWLEDGE_WHEN_IDLE: Duration = Duration::from_millis(50);

@@ -1,14 +1,12 @@
 //! Performs the effects of a core: the only place that looks at them.
 
-use crate::{
-    controller::{Effect, RequestId, SnapshotBatches},
-    metadata::{brokers::listeners::Probe, moves::mover::PlanJob},
-    protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch,
-        api::{Request, Response},
-    },
-    raft::{self, DiskJob, Peer, SnapshotRead, Token},
+use kraftd_controller::{Effect, RequestId, SnapshotBatches};
+use kraftd_metadata::{brokers::listeners::Probe, moves::mover::PlanJob};
+use kraftd_protocol::{
+    Epoch, NodeId, Offset, OffsetAndEpoch,
+    api::{Request, Response},
 };
+use kraftd_raft::{self as raft, DiskJob, Peer, SnapshotRead, Token};
 
 /// The I/O of a node.
 pub trait Io {
@@ -67,7 +65,7 @@ pub(super) fn saves_state(effect: &Effect) -> bool {
     )
 }
 
-/// Performs an effect of a [`Controller`](crate::controller::Controller) or of [`Raft`](raft::Raft). Each effect must
+/// Performs an effect of a [`Controller`](kraftd_controller::Controller) or of [`Raft`](raft::Raft). Each effect must
 /// be performed before the next one is taken.
 pub fn perform(effect: impl Into<Effect>, io: &mut impl Io) {
     match effect.into() {

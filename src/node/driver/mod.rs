@@ -21,20 +21,20 @@ use std::{collections::BTreeMap, mem, sync::Arc};
 
 pub use disk::{Disk, Done, Load, MAX_UNSYNCED_BYTES, Task};
 pub use effects::{Io, perform};
+use kraftd_base::{
+    stopping::{Cluster, ControllerStop, Step},
+    time::{Now, Time},
+};
+use kraftd_controller::{Caller, Controller, Effect};
+use kraftd_metadata::brokers::Session;
+use kraftd_protocol::{Offset, api::Request};
+use kraftd_raft::Token;
 pub use responses::{snapshot_event, with_records, with_snapshot_part};
 pub use restore::restore;
 pub use restored_accounts::RestoredAccounts;
 pub use tail::Tail;
 
 use self::shared::{Contact, SharedState, session_of};
-use crate::{
-    controller::{Caller, Controller, Effect},
-    metadata::brokers::Session,
-    protocol::{Offset, api::Request},
-    raft::Token,
-    stopping::{Cluster, ControllerStop, Step},
-    time::{Now, Time},
-};
 
 /// Runs a controller. For each input, the caller calls [`Driver::begin`], passes the input to the controller, and
 /// performs all effects that [`Driver::next_effect`] returns.

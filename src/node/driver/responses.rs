@@ -1,13 +1,11 @@
 //! Completes responses with what was read from the log or from a snapshot, and reports the result of writing one.
 
 use bytes::Bytes;
+use kraftd_controller::LogEvent;
+use kraftd_protocol::{ErrorCode, OffsetAndEpoch, api::Response, messages::fetch::FetchResponse};
+use kraftd_raft::{SnapshotRead, Token};
 
-use crate::{
-    controller::LogEvent,
-    log::LogError,
-    protocol::{ErrorCode, OffsetAndEpoch, api::Response, messages::fetch::FetchResponse},
-    raft::{SnapshotRead, Token},
-};
+use crate::log::LogError;
 
 /// Puts records into the response to a Fetch.
 pub fn with_records(mut response: FetchResponse, records: Bytes) -> Response {

@@ -1,10 +1,9 @@
 //! Restores the state of a controller from its log and snapshots.
 
-use crate::{
-    controller::{LoadedSnapshot, Restored},
-    log::{Log, LogError, Recovered},
-    protocol::OffsetAndEpoch,
-};
+use kraftd_controller::{LoadedSnapshot, Restored};
+use kraftd_protocol::OffsetAndEpoch;
+
+use crate::log::{Log, LogError, Recovered};
 
 /// The number of bytes per read while a log is loaded.
 const LOAD_BYTES: usize = 1 << 20;

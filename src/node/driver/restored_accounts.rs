@@ -1,14 +1,12 @@
 //! The SCRAM credentials that a controller finds on its disk at a start. Until it knows which records are committed, it
 //! lets other controllers authenticate with these: they could not elect a leader otherwise.
 
-use crate::{
-    controller::Restored,
-    metadata::access::scram::Scram,
-    protocol::{
-        Offset,
-        record_batch::RecordBatch,
-        records::{MetadataRecord, UserScramCredentialRecord},
-    },
+use kraftd_controller::Restored;
+use kraftd_metadata::access::scram::Scram;
+use kraftd_protocol::{
+    Offset,
+    record_batch::RecordBatch,
+    records::{MetadataRecord, UserScramCredentialRecord},
 };
 
 #[derive(Debug)]

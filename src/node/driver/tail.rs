@@ -4,12 +4,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use kraftd_protocol::{Offset, api::Response, record_batch::RecordBatch};
+use kraftd_raft::{DiskJob, Token};
 
 use super::responses::with_records;
-use crate::{
-    protocol::{Offset, api::Response, record_batch::RecordBatch},
-    raft::{DiskJob, Token},
-};
 
 /// The size of the cache, apart from uncommitted batches. Replicas that are further behind are served from the disk.
 const MAX_BYTES: usize = 2 << 20;
@@ -134,8 +132,9 @@ pub(super) fn join<'a>(
 
 #[cfg(test)]
 mod tests {
+    use kraftd_protocol::{Epoch, records::NoOpRecord};
+
     use super::*;
-    use crate::protocol::{Epoch, records::NoOpRecord};
 
     const END: Offset = Offset(i64::MAX);
 

@@ -6,15 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_base::words::counted;
+use kraftd_controller::{Journal, Stretch, replay_with};
+use kraftd_metadata::changes::{Change, Kind, Narrator, Origin, What};
+use kraftd_protocol::Offset;
 use tracing::{info, warn};
 
 use super::store::{DIRECTORY, Store};
-use crate::{
-    controller::{Journal, Stretch, replay_with},
-    metadata::changes::{Change, Kind, Narrator, Origin, What},
-    protocol::Offset,
-    words::counted,
-};
 
 /// Maximum number of changes of one request that get a line each. The history has all of them.
 const MAX_LINES_PER_REQUEST: usize = 20;

@@ -10,10 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{
-    metadata::changes::Change,
-    protocol::{Offset, OffsetAndEpoch},
-};
+use kraftd_metadata::changes::Change;
+use kraftd_protocol::{Offset, OffsetAndEpoch};
 
 /// The name of the directory, in `__cluster_metadata-0`.
 pub const DIRECTORY: &str = "history";
@@ -173,8 +171,9 @@ pub fn read(dir: &Path) -> io::Result<Vec<Change>> {
 mod tests {
     use std::time::SystemTime;
 
+    use kraftd_metadata::changes::{Kind, Origin, What};
+
     use super::*;
-    use crate::metadata::changes::{Kind, Origin, What};
 
     const DAY: Duration = Duration::from_secs(86_400);
 

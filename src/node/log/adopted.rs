@@ -27,6 +27,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_base::{properties, words::shell_word};
+use kraftd_protocol::{NodeId, ReplicaKey};
+use kraftd_raft::stored::QuorumState;
 use tempfile::NamedTempFile;
 
 use super::{
@@ -39,12 +42,7 @@ use super::{
     snapshot_file,
     switch::exchange,
 };
-use crate::{
-    files, properties,
-    protocol::{NodeId, ReplicaKey},
-    stored::QuorumState,
-    words::shell_word,
-};
+use crate::files;
 
 /// The name of the note.
 pub const NOTE: &str = "kraftd-adopted.properties";

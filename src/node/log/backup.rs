@@ -7,14 +7,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use kraftd_protocol::{
+    Epoch, Offset, OffsetAndEpoch, control_records::ControlRecord, schema::UnknownTaggedFields,
+};
 
 use super::{
     LogError,
     durable::{self, OWNER_ONLY},
     snapshot_file::{self, Batches},
-};
-use crate::protocol::{
-    Epoch, Offset, OffsetAndEpoch, control_records::ControlRecord, schema::UnknownTaggedFields,
 };
 
 /// Far from the tags that Kafka assigns, which count from 0.

@@ -4,17 +4,18 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{
-    LogError, directory,
-    snapshot_file::{self, BOOTSTRAP_ID},
-};
-use crate::protocol::{
+use kraftd_protocol::{
     Epoch, Offset,
     control_records::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord},
     features::{METADATA_VERSION, MetadataVersion},
     record_batch::RecordBatch,
     records::{FeatureLevelRecord, MetadataRecord},
     wire,
+};
+
+use super::{
+    LogError, directory,
+    snapshot_file::{self, BOOTSTRAP_ID},
 };
 
 const FILE_NAME: &str = "bootstrap.checkpoint";
@@ -123,8 +124,9 @@ fn batches(records: &[MetadataRecord], now_ms: i64) -> wire::Result<Vec<RecordBa
 mod tests {
     use std::fs;
 
+    use kraftd_protocol::records::NoOpRecord;
+
     use super::*;
-    use crate::protocol::records::NoOpRecord;
 
     #[test]
     fn bootstrap_records_of_kafka_4_4_are_read() {

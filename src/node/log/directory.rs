@@ -9,20 +9,17 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use kraftd_base::words::shell_word;
+use kraftd_protocol::{NodeId, ReplicaKey, Uuid};
 use rustix::{
     fs::{Access, FlockOperation, access, fcntl_lock},
     io::Errno,
     process::{Flock, FlockType, fcntl_getlk, getpid},
 };
-
 use tracing::warn;
 
 pub use super::voter_state::{Summary, summary};
 use super::{LogError, REPLACE_DIRECTORY, bootstrap, durable, kafka, snapshot_file, voter_state};
-use crate::{
-    protocol::{NodeId, ReplicaKey, Uuid},
-    words::shell_word,
-};
 
 /// Name of the directory below `metadata.log.dir`, the same as in Kafka.
 pub const NAME: &str = "__cluster_metadata-0";

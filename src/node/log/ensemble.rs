@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_protocol::{NodeId, Uuid};
 use tracing::{info, warn};
 
 use super::{
@@ -14,7 +15,6 @@ use super::{
     meta_properties::{self, MetaProperties},
     zookeeper,
 };
-use crate::protocol::{NodeId, Uuid};
 
 /// The `meta.properties` of each directory, sorted by path, which is the order in which Kafka checks them.
 #[derive(Debug, Default)]

@@ -1,14 +1,13 @@
 //! Detects lost records, and decides how their node restarts if the voters are in the log. `raft/amnesia.rs` gives the
 //! reasons.
 
-use super::LogError;
-use crate::{
-    protocol::{
-        Offset, OffsetAndEpoch, ReplicaKey,
-        control_records::{self, ControlRecord, Voter},
-    },
-    stored::{FOUNDED_AGAIN, FOUNDED_AGAIN_REMEDY, QuorumState, Standing},
+use kraftd_protocol::{
+    Offset, OffsetAndEpoch, ReplicaKey,
+    control_records::{self, ControlRecord, Voter},
 };
+use kraftd_raft::stored::{FOUNDED_AGAIN, FOUNDED_AGAIN_REMEDY, QuorumState, Standing};
+
+use super::LogError;
 
 /// Describes the loss if the log ends before the acknowledged end.
 pub(super) fn too_short(end: Offset, acknowledged: Offset) -> Option<String> {
@@ -128,8 +127,9 @@ impl Loss<'_> {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_protocol::{NodeId, Uuid};
+
     use super::*;
-    use crate::protocol::{NodeId, Uuid};
 
     fn voters(ids: &[i32]) -> Vec<ReplicaKey> {
         let key = |id: &i32| ReplicaKey {

@@ -6,14 +6,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_base::properties;
+use kraftd_protocol::{NodeId, Uuid};
+
 use super::{
     LogError,
     durable::{self, EVERYONE},
 };
-use crate::{
-    files, properties,
-    protocol::{NodeId, Uuid},
-};
+use crate::files;
 
 const FILE_NAME: &str = "meta.properties";
 

@@ -38,14 +38,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_protocol::{Epoch, Offset, OffsetAndEpoch, record_batch::RecordBatch};
+use kraftd_raft::stored::QuorumState;
+pub use kraftd_raft::stored::Recovered;
 use rustix::io::Errno;
 use thiserror::Error;
-
-pub use crate::stored::Recovered;
-use crate::{
-    protocol::{Epoch, Offset, OffsetAndEpoch, record_batch::RecordBatch},
-    stored::QuorumState,
-};
 
 /// An error of the log. Every error except [`LogError::SnapshotNotFound`] ends the process.
 #[derive(Debug, Error)]

@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_protocol::{Offset, OffsetAndEpoch, record_batch::RecordBatch};
 use tempfile::TempDir;
 
 use super::{
@@ -18,7 +19,6 @@ use super::{
         entry::{self, Entries},
     },
 };
-use crate::protocol::{Offset, OffsetAndEpoch, record_batch::RecordBatch};
 
 /// Maximum number of attempts to open a log. A running node may delete a file after it was listed and
 /// before it is opened; then all files are listed again.

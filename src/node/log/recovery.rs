@@ -3,17 +3,15 @@
 
 use std::path::Path;
 
+use kraftd_protocol::{
+    Offset, OffsetAndEpoch, ReplicaKey, control_records::ControlRecord, record_batch::RecordBatch,
+};
+use kraftd_raft::stored::{QuorumState, Standing};
+
 use super::{
     Epochs, LogError,
     loss::{self, Loss, Restart, newest_voters},
     snapshot_file,
-};
-use crate::{
-    protocol::{
-        Offset, OffsetAndEpoch, ReplicaKey, control_records::ControlRecord,
-        record_batch::RecordBatch,
-    },
-    stored::{QuorumState, Standing},
 };
 
 /// How many voters `controller.quorum.voters` lists.
@@ -30,7 +28,7 @@ pub enum ConfiguredVoters {
 #[derive(Debug)]
 pub struct Scan {
     pub epochs: Epochs,
-    /// See [`crate::stored::Recovered::voters`].
+    /// See [`kraftd_raft::stored::Recovered::voters`].
     pub voters: Vec<(Offset, ControlRecord)>,
     /// Describes the first batch that cannot be read. The scan ends there.
     pub corruption: Option<String>,
@@ -210,11 +208,12 @@ fn missing_snapshot(dir: &Path, start: OffsetAndEpoch) -> LogError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::protocol::{
+    use kraftd_protocol::{
         Epoch, NodeId, Uuid,
         control_records::{Voter, VotersRecord},
     };
+
+    use super::*;
 
     fn id(offset: i64) -> OffsetAndEpoch {
         OffsetAndEpoch {

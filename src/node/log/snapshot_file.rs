@@ -15,18 +15,16 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
+use kraftd_protocol::{
+    Epoch, Offset, OffsetAndEpoch,
+    control_records::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord},
+    record_batch::{MAX_SNAPSHOT_BATCH_BYTES, RecordBatch},
+};
+use kraftd_raft::stored::kept_snapshot;
 
 use super::{
     LogError, directory,
     durable::{self, OWNER_ONLY},
-};
-use crate::{
-    protocol::{
-        Epoch, Offset, OffsetAndEpoch,
-        control_records::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord},
-        record_batch::{MAX_SNAPSHOT_BATCH_BYTES, RecordBatch},
-    },
-    stored::kept_snapshot,
 };
 
 const SUFFIX: &str = ".checkpoint";

@@ -7,6 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_protocol::OffsetAndEpoch;
 use rustix::{
     fs::{CWD, RenameFlags, renameat_with},
     io::Errno,
@@ -14,7 +15,6 @@ use rustix::{
 use tracing::info;
 
 use super::{LogError, directory::ENGINE_NAME, durable, kafka::is_java_log, snapshot_file};
-use crate::protocol::OffsetAndEpoch;
 
 /// Written into a directory before a recovered one takes its place. Both may have a log of kraftd, and only this file
 /// says which of them is the old one.

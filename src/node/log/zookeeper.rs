@@ -24,6 +24,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_base::properties;
+use kraftd_protocol::{NodeId, OffsetAndEpoch, Uuid};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -35,10 +37,7 @@ use super::{
     meta_properties::{self, MetaProperties},
     snapshot_file,
 };
-use crate::{
-    files, properties,
-    protocol::{NodeId, OffsetAndEpoch, Uuid},
-};
+use crate::files;
 
 const NOTE: &str = "kraftd-zookeeper.json";
 /// Enough for half a million partitions in one directory.

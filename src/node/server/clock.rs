@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::time::{Now, Time};
+use kraftd_base::time::{Now, Time};
 
 /// Returns the time since the process started, and the wall clock.
 #[derive(Clone, Copy, Debug)]

@@ -9,6 +9,10 @@ use std::{
     },
 };
 
+use kraftd_base::stopping::DISK_TIMEOUT;
+use kraftd_controller::{LoadedSnapshot, Restored, SnapshotLoader};
+use kraftd_protocol::{Offset, OffsetAndEpoch};
+use kraftd_raft::DiskJob;
 use tracing::error;
 
 use super::{
@@ -16,12 +20,8 @@ use super::{
     runtime::spawn_thread, snapshots::SnapshotThreads,
 };
 use crate::{
-    controller::{LoadedSnapshot, Restored, SnapshotLoader},
     driver::{Disk, Done, Task, restore},
     log::{Log, LogError, Recovered, engine::EngineLog, snapshot_file},
-    protocol::{Offset, OffsetAndEpoch},
-    raft::DiskJob,
-    stopping::DISK_TIMEOUT,
 };
 
 /// A message to the disk thread.
@@ -235,20 +235,18 @@ fn load(
 mod tests {
     use std::time::Duration;
 
+    use kraftd_controller::LogEvent;
+    use kraftd_protocol::{
+        Epoch, NodeId, Uuid,
+        record_batch::RecordBatch,
+        records::{MetadataRecord, NoOpRecord},
+    };
+    use kraftd_raft::{SnapshotRead, Token};
     use rustix::fs::{CWD, FileType, Mode, mknodat};
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::{
-        controller::LogEvent,
-        log::directory::MetadataDirectory,
-        protocol::{
-            Epoch, NodeId, Uuid,
-            record_batch::RecordBatch,
-            records::{MetadataRecord, NoOpRecord},
-        },
-        raft::{SnapshotRead, Token},
-    };
+    use crate::log::directory::MetadataDirectory;
 
     /// The snapshot is a pipe without a writer, so opening it blocks for ever.
     #[test]

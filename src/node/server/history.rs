@@ -9,12 +9,14 @@ use std::{
     time::Duration,
 };
 
+use kraftd_controller::Journal;
+
 use super::{
     inbox::Inbox,
     input::Input,
     runtime::{SpawnError, spawn_thread, yield_to_other_threads},
 };
-use crate::{controller::Journal, history::Recorder};
+use crate::history::Recorder;
 
 const INTERVAL: Duration = Duration::from_millis(200);
 /// How long a stopping node waits for the last changes to be stored.

@@ -10,15 +10,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_controller::{Lane, Lanes};
+use kraftd_raft as raft;
+
 use super::{
     clock::Clock,
     input::Input,
     load::{Load, LoadNumbers},
     quick::is_quick,
-};
-use crate::{
-    controller::{Lane, Lanes},
-    raft,
 };
 
 /// The state of a node that has nothing to do.
@@ -193,15 +192,13 @@ mod tests {
         thread,
     };
 
+    use kraftd_controller::{Caller, LogEvent};
+    use kraftd_protocol::{Offset, messages::describe_cluster::DescribeClusterRequest};
+    use kraftd_raft::Token;
     use tokio::sync::oneshot::{self, error::TryRecvError};
 
     use super::*;
-    use crate::{
-        controller::{Caller, LogEvent},
-        protocol::{Offset, messages::describe_cluster::DescribeClusterRequest},
-        raft::Token,
-        server::input::Answer,
-    };
+    use crate::server::input::Answer;
 
     fn request() -> (Input, oneshot::Receiver<Answer>) {
         let (reply, answer) = oneshot::channel();

@@ -1,26 +1,23 @@
 //! What other threads send to the controller thread, and what they get back.
 
+use kraftd_controller::{Caller, LogEvent, Measurements, RequestId};
+use kraftd_metadata::{
+    brokers::{
+        Session,
+        listeners::{Probe, ProbeResult},
+        processes::ConnectionEvent,
+    },
+    health::Health,
+    moves::mover::Planned,
+};
+use kraftd_protocol::{
+    NodeId,
+    api::{Request, Response},
+};
+use kraftd_raft::{self as raft, Peer, SendError};
 use tokio::sync::oneshot;
 
 use super::connection::in_flight::Permit;
-use crate::{
-    controller::{Caller, LogEvent, Measurements, RequestId},
-    metadata::{
-        brokers::{
-            Session,
-            listeners::{Probe, ProbeResult},
-            processes::ConnectionEvent,
-        },
-        health::Health,
-        moves::mover::Planned,
-    },
-    protocol::{
-        NodeId,
-        api::{Request, Response},
-    },
-    raft::Peer,
-    raft::{self, SendError},
-};
 
 /// An input for the controller thread.
 pub enum Input {

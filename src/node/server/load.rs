@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::{meters::Recent, time::Time};
+use kraftd_base::{meters::Recent, time::Time};
 
 /// The quantiles that Kafka's histograms report (`com.yammer.metrics.core.Histogram`).
 pub const QUANTILES: [f64; 6] = [0.5, 0.75, 0.95, 0.98, 0.99, 0.999];

@@ -34,14 +34,13 @@ mod watches;
 
 use std::io;
 
+pub use connection::listener;
+pub use error::StartError;
 use rustix::fs::fstat;
+pub use start::{check, run, take_over};
 use tracing::Level;
 
 use crate::console::{self, complain};
-
-pub use connection::listener;
-pub use error::StartError;
-pub use start::{check, run, take_over};
 
 /// Reports the reason and ends the process with exit code 1. Used where it would be unsafe to continue.
 pub fn die(reason: &str) -> ! {

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use kraftd_base::stopping::{CONTROLLER_TIMEOUT, DISK_TIMEOUT};
 use tokio::{
     runtime::{Handle, Runtime},
     signal::unix::{Signal, SignalKind, signal},
@@ -41,7 +42,6 @@ use crate::{
     config::{Config, ControllerListener},
     console,
     driver::shared::SharedState,
-    stopping::{CONTROLLER_TIMEOUT, DISK_TIMEOUT},
 };
 
 /// The runtime of the network thread.

@@ -8,6 +8,14 @@ use std::{
     time::Instant,
 };
 
+use kraftd_base::time::Now;
+use kraftd_controller::{RequestId, SnapshotBatches};
+use kraftd_metadata::{brokers::listeners::Probe, moves::mover::PlanJob};
+use kraftd_protocol::{
+    Epoch, NodeId, OffsetAndEpoch,
+    api::{Request, Response},
+};
+use kraftd_raft::{DiskJob, Endpoint, Peer, SnapshotRead, Token, VoterSet};
 use tracing::{info, warn};
 
 use super::{
@@ -23,17 +31,7 @@ use super::{
     runtime::{spawn_thread, yield_to_other_threads},
     status::DiskWait,
 };
-use crate::{
-    controller::{RequestId, SnapshotBatches},
-    driver::{Driver, Io, Tail, perform},
-    metadata::{brokers::listeners::Probe, moves::mover::PlanJob},
-    protocol::{
-        Epoch, NodeId, OffsetAndEpoch,
-        api::{Request, Response},
-    },
-    raft::{DiskJob, Endpoint, Peer, SnapshotRead, Token, VoterSet},
-    time::Now,
-};
+use crate::driver::{Driver, Io, Tail, perform};
 
 /// A running node, except for its network thread.
 pub struct Node {

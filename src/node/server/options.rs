@@ -2,18 +2,19 @@
 
 use std::{iter, net::ToSocketAddrs, sync::Arc};
 
+use kraftd_controller::Options;
+use kraftd_metadata as metadata;
+use kraftd_protocol::{
+    Offset, Uuid,
+    control_records::{ControlRecord, newest_voters},
+    messages::controller_registration,
+    records::MetadataRecord,
+};
+use kraftd_raft as raft;
+
 use crate::{
     config::{Config, ControllerListener, Identity},
-    controller::Options,
     log::meta_properties::MetaProperties,
-    metadata,
-    protocol::{
-        Offset, Uuid,
-        control_records::{ControlRecord, newest_voters},
-        messages::controller_registration,
-        records::MetadataRecord,
-    },
-    raft,
 };
 
 /// Returns the options of the controller, from the configuration and from what the start has read from the disk.

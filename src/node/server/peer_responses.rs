@@ -5,16 +5,16 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    api::{ApiKey, Request, Response},
+    quorum_answer::QuorumResponse,
+};
+use kraftd_raft::Peer;
 use tracing::warn;
 
 use crate::{
     config::listeners::host_port,
-    protocol::{
-        ErrorCode, NodeId,
-        api::{ApiKey, Request, Response},
-        quorum_answer::QuorumResponse,
-    },
-    raft::Peer,
     status::{PeerAnswer, PeerFailure, PeerStatus},
     transport::PeerError,
 };

@@ -2,6 +2,8 @@
 
 use std::{net::TcpListener, sync::Arc};
 
+use kraftd_protocol::records::MetadataRecord;
+
 use super::{
     StartError,
     connection::{accept::ConnectionQuotas, listener},
@@ -11,7 +13,6 @@ use super::{
 use crate::{
     config::Config,
     log::{bootstrap, directory, ensemble::Ensemble, meta_properties::MetaProperties},
-    protocol::records::MetadataRecord,
 };
 
 /// What a start reads and reserves before it writes anything.

@@ -12,6 +12,11 @@ use std::{
 };
 
 use bytes::Bytes;
+use kraftd_metadata::brokers::{
+    listeners::{Probe, ProbeKind, ProbeResult},
+    processes::ConnectionEvent,
+};
+use kraftd_protocol::frame;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, crypto::aws_lc_rs};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -28,14 +33,7 @@ use super::{
     runtime::{SpawnError, spawn_thread},
     watches::Watches,
 };
-use crate::{
-    metadata::brokers::{
-        listeners::{Probe, ProbeKind, ProbeResult},
-        processes::ConnectionEvent,
-    },
-    protocol::frame,
-    transport::tls::server_name,
-};
+use crate::transport::tls::server_name;
 
 /// The most sockets of probes that are open at once. Greetings and visits have a quarter, so that they never delay a
 /// check.

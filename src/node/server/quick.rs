@@ -1,12 +1,11 @@
 //! Which inputs are quick: their work is small, and does not grow with the cluster. The network thread and the disk
 //! thread may handle them, although other connections or writes wait meanwhile.
 
+use kraftd_controller::{LogEvent, MAX_QUICK_REPLAY_BYTES};
+use kraftd_metadata::configs::{MIN_INSYNC_REPLICAS, ResourceType};
+use kraftd_protocol::api::{Request, Response};
+
 use super::{input::Input, replies::read_bytes};
-use crate::{
-    controller::{LogEvent, MAX_QUICK_REPLAY_BYTES},
-    metadata::configs::{MIN_INSYNC_REPLICAS, ResourceType},
-    protocol::api::{Request, Response},
-};
 
 /// The most partitions or settings that a quick request changes.
 const FEW_CHANGES: usize = 16;
@@ -50,8 +49,9 @@ fn is_quick_request(request: &Request) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_protocol::messages::incremental_alter_configs::*;
+
     use super::*;
-    use crate::protocol::messages::incremental_alter_configs::*;
 
     fn alter(name: &str, count: usize) -> Request {
         let config = AlterableConfig {

@@ -6,13 +6,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use kraftd_protocol::api::Response;
+use kraftd_raft::Token;
 use tokio::sync::oneshot;
 
 use super::{
     connection::in_flight::{InFlightBytes, Permit},
     input::Answer,
 };
-use crate::{protocol::api::Response, raft::Token};
 
 #[derive(Default)]
 pub struct Replies {

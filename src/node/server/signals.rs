@@ -13,6 +13,7 @@ use std::{
     time::Instant,
 };
 
+use kraftd_base::stopping;
 use nix::sys::signal::{SigSet, Signal};
 use rustix::process::Pid;
 use tokio::{
@@ -23,7 +24,7 @@ use tokio::{
 use tracing::info;
 
 use super::StartError;
-use crate::{console, stopping};
+use crate::console;
 
 /// Signal handling during startup, when there is nothing yet that needs a graceful shutdown. A signal that asks
 /// for a stop ends the process at once, and SIGQUIT does nothing. Without a handler, the kernel would also end

@@ -11,6 +11,9 @@ use std::{
 };
 
 use bytes::Bytes;
+use kraftd_controller::SnapshotBatches;
+use kraftd_protocol::OffsetAndEpoch;
+use kraftd_raft::SnapshotRead;
 
 use super::{
     die,
@@ -20,11 +23,8 @@ use super::{
     runtime::{SpawnError, spawn_thread},
 };
 use crate::{
-    controller::SnapshotBatches,
     driver::{snapshot_event, with_snapshot_part},
     log::{LogError, snapshot_file},
-    protocol::OffsetAndEpoch,
-    raft::SnapshotRead,
 };
 
 /// The handle of these threads.
@@ -118,12 +118,13 @@ fn read_part(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::protocol::{
+    use kraftd_protocol::{
         Epoch, Offset,
         record_batch::RecordBatch,
         records::{MetadataRecord, NoOpRecord},
     };
+
+    use super::*;
 
     /// If a hundred brokers start at the same time, the last one must not wait for ninety-nine checks of the
     /// file.

@@ -8,6 +8,10 @@ use std::{
     time::Duration,
 };
 
+use kraftd_base::stopping::CONTROLLER_TIMEOUT;
+use kraftd_controller::{Controller, Restored};
+use kraftd_protocol::{ReplicaKey, Uuid};
+use kraftd_raft::VoterSet;
 use rand::rand_core::{OsRng, TryRngCore};
 use tokio::runtime::Handle;
 use tracing::info;
@@ -29,7 +33,6 @@ use super::{
 };
 use crate::{
     config::Config,
-    controller::{Controller, Restored},
     driver::{
         Driver, RestoredAccounts, Tail,
         shared::{ClientQuotas, SharedState},
@@ -40,10 +43,7 @@ use crate::{
         ensemble::Ensemble,
         kafka, meta_properties,
     },
-    protocol::{ReplicaKey, Uuid},
-    raft::VoterSet,
     status::Reporter,
-    stopping::CONTROLLER_TIMEOUT,
 };
 
 /// Runs a controller until it is told to stop, and shuts it down gracefully.

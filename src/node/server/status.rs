@@ -19,6 +19,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_metadata::health::Health;
+use kraftd_protocol::NodeId;
+use kraftd_raft as raft;
 use tokio::{
     io::AsyncWriteExt,
     net::{UnixListener, UnixStream},
@@ -30,12 +33,7 @@ use tokio::{
 use tracing::{debug, info, warn};
 
 use super::{clock::Clock, inbox::Inbox, input::Input, peer_responses::PeerResponses};
-use crate::{
-    metadata::health::Health,
-    protocol::NodeId,
-    raft,
-    status::{NodeStatus, SLOW_DISK_MS, SOCKET_NAME, socket_path},
-};
+use crate::status::{NodeStatus, SLOW_DISK_MS, SOCKET_NAME, socket_path};
 
 /// If the controller thread does not respond within this time, check whether it is waiting for the disk.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -241,14 +239,12 @@ impl Source {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_protocol::{Epoch, Offset};
+    use kraftd_raft::StandingStatus;
     use tokio::runtime::Builder;
 
     use super::*;
-    use crate::{
-        protocol::{Epoch, Offset},
-        raft::StandingStatus,
-        status::ask,
-    };
+    use crate::status::ask;
 
     fn quorum(epoch: i32) -> raft::Status {
         raft::Status {

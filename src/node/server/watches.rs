@@ -14,14 +14,13 @@ use std::{
     time::Duration,
 };
 
+use kraftd_metadata::brokers::Session;
 use tokio::{
     io::AsyncReadExt,
     net::TcpStream,
     sync::Semaphore,
     time::{sleep, timeout},
 };
-
-use crate::metadata::brokers::Session;
 
 /// Each visit begins a watch, so they overlap: a paused broker has not accepted the newest one, and its kernel resets
 /// that. A watch ends long before `connections.max.idle.ms`.
@@ -95,11 +94,11 @@ async fn read_despite_resets(mut socket: TcpStream, address: SocketAddr) -> io::
 
 #[cfg(test)]
 mod tests {
+    use kraftd_protocol::{BrokerEpoch, NodeId};
     use rustix::net::sockopt::set_socket_linger;
     use tokio::{net::TcpListener, runtime};
 
     use super::*;
-    use crate::protocol::{BrokerEpoch, NodeId};
 
     /// Returns whether a watch counts as closed after `end`, which gets the listener and returns what stays open.
     async fn counts<T>(end: impl AsyncFnOnce(TcpListener) -> T) -> bool {

@@ -7,6 +7,10 @@ use std::{
     time::Duration,
 };
 
+use kraftd_base::words::{joined, shell_word};
+use kraftd_metadata::health::Health;
+use kraftd_protocol::{NodeId, Offset, Uuid};
+
 use super::{
     ADDRESS_VARIABLE,
     findings::findings,
@@ -23,10 +27,7 @@ use crate::{
     },
     config::{Identity, Voter, WarningKind, listeners::host_port},
     log::{directory, lost_majority::Survivor},
-    metadata::health::Health,
-    protocol::{NodeId, Offset, Uuid},
     transport::PeerError,
-    words::{joined, shell_word},
 };
 
 /// The minimum timeout for the local node. It responds without the network, and knows much about the other voters.

@@ -7,6 +7,12 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
+use kraftd_metadata::brokers::detection;
+use kraftd_protocol::{
+    ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState, program::Program,
+};
+use kraftd_raft::{self as raft, ReplicaProgress};
+
 use super::{
     node::{NodeStatus, PeerStatus},
     report::{Leader, OtherLeader, ReplicaReport, Report, VoterReport, VoterState},
@@ -14,11 +20,6 @@ use super::{
 use crate::{
     client::probe::{Probe, Probed},
     config::{Voter, listeners::host_port},
-    metadata::brokers::detection,
-    protocol::{
-        ErrorCode, NodeId, Offset, Uuid, messages::describe_quorum::ReplicaState, program::Program,
-    },
-    raft::{self, ReplicaProgress},
     transport::PeerError,
 };
 
@@ -402,12 +403,12 @@ fn now_ms() -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_protocol::Epoch;
     use serde_json::json;
 
     use super::*;
     use crate::{
         client::connection::RequestError,
-        protocol::Epoch,
         status::{Code, NodeError, PeerAnswer, findings::findings},
     };
 

@@ -2,15 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_metadata::health::Health;
+use kraftd_protocol::{Epoch, NodeId, Offset};
+use kraftd_raft::{self as raft, StandingStatus};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    config::Voter,
-    metadata::health::Health,
-    protocol::{Epoch, NodeId, Offset},
-    raft::{self, StandingStatus},
-    transport::PeerError,
-};
+use crate::{config::Voter, transport::PeerError};
 
 /// A disk is reported as slow if a write takes this long.
 pub const SLOW_DISK_MS: u64 = 1000;

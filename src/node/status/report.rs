@@ -2,19 +2,16 @@
 
 use std::{collections::BTreeMap, fmt, path::PathBuf};
 
+use kraftd_metadata::{brokers::detection::Detections, health::Health};
+use kraftd_protocol::{Epoch, NodeId, Offset, node_remarks::SnapshotDownload, program::Program};
+use kraftd_raft::{Claim, MAX_FETCH_SILENCE_MS, RefusedLogs};
 use serde::{Serialize, Serializer};
 
 use super::{
     Finding,
     node::{NodeStatus, PeerStatus},
 };
-use crate::{
-    config::listeners::host_port,
-    metadata::{brokers::detection::Detections, health::Health},
-    protocol::{Epoch, NodeId, Offset, node_remarks::SnapshotDownload, program::Program},
-    raft::{Claim, MAX_FETCH_SILENCE_MS, RefusedLogs},
-    transport::PeerError,
-};
+use crate::{config::listeners::host_port, transport::PeerError};
 
 /// The state of a quorum and its problems. Times are milliseconds since 1970.
 #[derive(Serialize)]

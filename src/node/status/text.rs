@@ -3,20 +3,19 @@
 
 use std::{collections::BTreeMap, fmt::Write};
 
+use kraftd_base::words::{brokers, counted, escaped, listed};
+use kraftd_metadata::{
+    brokers::detection::Detections,
+    configs::minimum::Source,
+    overview::{BrokerView, Overview},
+};
+use kraftd_protocol::NodeId;
+use kraftd_raft::StandingStatus;
+
 use super::{
     findings::VERBATIM,
     node::{NodeStatus, PeerAnswer, PeerStatus},
     report::{ReplicaReport, Report, VoterReport},
-};
-use crate::{
-    metadata::{
-        brokers::detection::Detections,
-        configs::minimum::Source,
-        overview::{BrokerView, Overview},
-    },
-    protocol::NodeId,
-    raft::StandingStatus,
-    words::{brokers, counted, escaped, listed},
 };
 
 /// A node retries a failed request for as long as it needs the other voter. If the last attempt is older than this, the

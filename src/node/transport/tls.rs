@@ -2,6 +2,7 @@
 
 use std::{io, net::SocketAddr, sync::Arc};
 
+use kraftd_security::{certificate::Certificate, keystore::KeyEntry};
 use rustls::{
     ClientConfig, Error, ServerConfig,
     crypto::{CryptoProvider, aws_lc_rs},
@@ -10,10 +11,7 @@ use rustls::{
 };
 
 use super::{tls_error, trust::Trust};
-use crate::{
-    config::{Problem, Store, tls::Tls as Settings},
-    security::{certificate::Certificate, keystore::KeyEntry},
-};
+use crate::config::{Problem, Store, tls::Tls as Settings};
 
 /// The TLS configurations of a controller, which both accepts and opens connections.
 pub struct NodeConfigs {

@@ -2,9 +2,8 @@
 
 use std::io;
 
+use kraftd_security::certificate::Flaw;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
-
-use crate::security::certificate::Flaw;
 
 /// Returns the explanation, or `None` if the connection failed for another reason.
 pub fn explain(error: &io::Error) -> Option<String> {

@@ -6,22 +6,20 @@ use std::{
     sync::Arc,
 };
 
+use kraftd_protocol::api::{Request, Response};
+use kraftd_security::{
+    Principal,
+    sasl::{
+        Accounts, Authentication, LogIn, Login,
+        server::{Context, Settings},
+    },
+};
 use rustls::{
     ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection,
     pki_types::CertificateDer,
 };
 
 use super::{random_text, tls::server_name, tls_error};
-use crate::{
-    protocol::api::{Request, Response},
-    security::{
-        Principal,
-        sasl::{
-            Accounts, Authentication, LogIn, Login,
-            server::{Context, Settings},
-        },
-    },
-};
 
 /// Which side ends a connection, with the reason that it would log.
 #[derive(Debug, PartialEq, Eq)]

@@ -3,6 +3,10 @@
 
 use std::sync::Arc;
 
+use kraftd_security::{
+    certificate::{Certificate, Flaw, Role},
+    keystore::Certificates,
+};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, PeerMisbehaved,
     SignatureScheme,
@@ -13,13 +17,7 @@ use rustls::{
 };
 use webpki::RawPublicKeyEntity;
 
-use crate::{
-    config::tls::{ClientAuth, Tls},
-    security::{
-        certificate::{Certificate, Flaw, Role},
-        keystore::Certificates,
-    },
-};
+use crate::config::tls::{ClientAuth, Tls};
 
 /// How many certificates a peer may send. This is Java's limit.
 const MAX_CHAIN: usize = 10;

@@ -3,7 +3,7 @@
 //! Changes by version:
 //! - 1: whether to respond only when the change is committed.
 
-use crate::protocol::{NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     AddRaftVoterRequest: 0..=1, flexible 0 {

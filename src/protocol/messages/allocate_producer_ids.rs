@@ -1,6 +1,6 @@
 //! AllocateProducerIds (67): a broker requests a block of ids for idempotent producers (KIP-730).
 
-use crate::protocol::{BrokerEpoch, NodeId, error_code::ErrorCode, schema::message};
+use crate::{BrokerEpoch, NodeId, error_code::ErrorCode, schema::message};
 
 message! {
     AllocateProducerIdsRequest: 0..=0, flexible 0 {

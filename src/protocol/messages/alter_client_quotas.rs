@@ -3,7 +3,7 @@
 //! Changes by version:
 //! - 1: flexible.
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     AlterClientQuotasRequest: 0..=1, flexible 1 {

@@ -5,7 +5,7 @@
 //! - 2: flexible.
 
 pub use super::incremental_alter_configs::AlterConfigsResourceResponse;
-use crate::protocol::schema::message;
+use crate::schema::message;
 
 message! {
     AlterConfigsRequest: 0..=2, flexible 2 {

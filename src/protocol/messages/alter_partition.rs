@@ -4,7 +4,7 @@
 //! - 2: topics are identified by id.
 //! - 3: the epoch of each broker in the ISR, to keep out brokers that have restarted (KIP-903).
 
-use crate::protocol::{BrokerEpoch, Epoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{BrokerEpoch, Epoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     AlterPartitionRequest: 2..=3, flexible 0 {

@@ -3,7 +3,7 @@
 //! Changes by version:
 //! - 1: can forbid a change of the replication factor.
 
-use crate::protocol::{NodeId, error_code::ErrorCode, schema::message};
+use crate::{NodeId, error_code::ErrorCode, schema::message};
 
 message! {
     AlterPartitionReassignmentsRequest: 0..=1, flexible 0 {

@@ -6,7 +6,7 @@
 //! - 4: also lists features whose lowest level is 0.
 //! - 5: the client names the cluster and the node that it wants to reach, both or neither (KIP-1242).
 
-use crate::protocol::{NodeId, error_code::ErrorCode, schema::message};
+use crate::{NodeId, error_code::ErrorCode, schema::message};
 
 message! {
     ApiVersionsRequest: 0..=5, flexible 3 {

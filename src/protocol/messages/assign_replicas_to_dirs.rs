@@ -1,6 +1,6 @@
 //! AssignReplicasToDirs (73): a broker with several disks reports on which of them its replicas are (KIP-858).
 
-use crate::protocol::{BrokerEpoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{BrokerEpoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     AssignReplicasToDirsRequest: 0..=0, flexible 0 {

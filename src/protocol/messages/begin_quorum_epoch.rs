@@ -3,7 +3,7 @@
 //! Changes by version:
 //! - 1: the directory ids of voters, and the endpoints of the leader (KIP-853).
 
-use crate::protocol::{Epoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{Epoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     BeginQuorumEpochRequest: 0..=1, flexible 1 {

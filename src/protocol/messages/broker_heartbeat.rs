@@ -5,7 +5,7 @@
 //! - 1: log directories that have failed (KIP-858).
 //! - 2: log directories that must not get more replicas (KIP-1066).
 
-use crate::protocol::{BrokerEpoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message};
+use crate::{BrokerEpoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     BrokerHeartbeatRequest: 0..=2, flexible 0 {

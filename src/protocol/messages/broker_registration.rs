@@ -6,7 +6,7 @@
 //! - 3: its epoch before a clean shutdown (KIP-966).
 //! - 4: features whose lowest level is 0.
 
-use crate::protocol::{BrokerEpoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{BrokerEpoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     BrokerRegistrationRequest: 0..=4, flexible 0 {

@@ -1,6 +1,6 @@
 //! ControllerRegistration (70): a controller registers with the active controller (KIP-919).
 
-use crate::protocol::{NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     ControllerRegistrationRequest: 0..=0, flexible 0 {

@@ -5,7 +5,7 @@
 //! - 2: flexible.
 //! - 3: user resources (KIP-373).
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     CreateAclsRequest: 1..=3, flexible 2 {

@@ -4,7 +4,7 @@
 //! - 2: flexible.
 //! - 3: can be throttled (KIP-599).
 
-use crate::protocol::{NodeId, error_code::ErrorCode, schema::message};
+use crate::{NodeId, error_code::ErrorCode, schema::message};
 
 message! {
     CreatePartitionsRequest: 0..=3, flexible 2 {

@@ -7,7 +7,7 @@
 //! - 6: can be throttled (KIP-599).
 //! - 7: the response has the id of the topic.
 
-use crate::protocol::{NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     CreateTopicsRequest: 2..=7, flexible 5 {

@@ -5,7 +5,7 @@
 //! - 5: the response has an error message. Can be throttled (KIP-599).
 //! - 6: topics are identified by name or by id.
 
-use crate::protocol::{Uuid, error_code::ErrorCode, schema::message};
+use crate::{Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     DeleteTopicsRequest: 1..=6, flexible 4 {

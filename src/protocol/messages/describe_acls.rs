@@ -5,7 +5,7 @@
 //! - 2: flexible.
 //! - 3: user resources, for delegation tokens (KIP-373).
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     DescribeAclsRequest: 1..=3, flexible 2 {

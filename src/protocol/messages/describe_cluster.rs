@@ -5,7 +5,7 @@
 //! - 1: the type of nodes to return.
 //! - 2: can include fenced brokers.
 
-use crate::protocol::{NodeId, error_code::ErrorCode, schema::message};
+use crate::{NodeId, error_code::ErrorCode, schema::message};
 
 message! {
     DescribeClusterRequest: 0..=2, flexible 0 {

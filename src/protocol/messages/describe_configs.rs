@@ -6,7 +6,7 @@
 //! - 3: types and documentation (KIP-569).
 //! - 4: flexible.
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     DescribeConfigsRequest: 1..=4, flexible 4 {

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     DescribeDelegationTokenRequest: 1..=3, flexible 2 {

@@ -7,7 +7,7 @@
 //! - 4: the size and the free space of each volume (KIP-827).
 //! - 5: whether a directory is cordoned (KIP-1066).
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     DescribeLogDirsRequest: 1..=5, flexible 2 {

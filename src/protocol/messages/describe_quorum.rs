@@ -5,7 +5,7 @@
 //! - 1: when each replica last fetched, and when it was last caught up (KIP-836).
 //! - 2: directory ids, error messages, and the endpoints of the voters (KIP-853).
 
-use crate::protocol::{Epoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message};
+use crate::{Epoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     DescribeQuorumRequest: 0..=2, flexible 0 {

@@ -1,7 +1,7 @@
 //! DescribeUserScramCredentials (50): returns which users have SCRAM credentials, but never
 //! the credentials themselves (KIP-554).
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     DescribeUserScramCredentialsRequest: 0..=0, flexible 0 {

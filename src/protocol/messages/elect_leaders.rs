@@ -4,7 +4,7 @@
 //! - 1: unclean elections (KIP-460).
 //! - 2: flexible.
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     ElectLeadersRequest: 0..=2, flexible 2 {

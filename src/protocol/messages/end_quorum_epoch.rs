@@ -6,7 +6,7 @@
 pub use super::begin_quorum_epoch::{
     LeaderEndpoint, NodeEndpoint, ResponsePartitionData, ResponseTopicData,
 };
-use crate::protocol::{Epoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{Epoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     EndQuorumEpochRequest: 0..=1, flexible 1 {

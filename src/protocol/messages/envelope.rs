@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     EnvelopeRequest: 0..=0, flexible 0 {

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     ExpireDelegationTokenRequest: 1..=2, flexible 2 {

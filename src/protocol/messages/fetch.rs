@@ -15,9 +15,7 @@
 
 use bytes::Bytes;
 
-use crate::protocol::{
-    BrokerEpoch, Epoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message,
-};
+use crate::{BrokerEpoch, Epoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     FetchRequest: 4..=18, flexible 12 {

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use crate::protocol::{Epoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message};
+use crate::{Epoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     FetchSnapshotRequest: 0..=1, flexible 0 {

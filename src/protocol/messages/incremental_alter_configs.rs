@@ -4,7 +4,7 @@
 //! Changes by version:
 //! - 1: flexible.
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     IncrementalAlterConfigsRequest: 0..=1, flexible 1 {

@@ -1,6 +1,6 @@
 //! ListPartitionReassignments (46): returns the reassignments that are in progress (KIP-455).
 
-use crate::protocol::{NodeId, error_code::ErrorCode, schema::message};
+use crate::{NodeId, error_code::ErrorCode, schema::message};
 
 message! {
     ListPartitionReassignmentsRequest: 0..=0, flexible 0 {

@@ -1,6 +1,6 @@
 //! RemoveRaftVoter (81): removes a controller from the voters (KIP-853).
 
-use crate::protocol::{NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     RemoveRaftVoterRequest: 0..=0, flexible 0 {

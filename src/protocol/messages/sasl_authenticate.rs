@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     SaslAuthenticateRequest: 0..=2, flexible 2 {

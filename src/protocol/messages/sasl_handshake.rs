@@ -3,7 +3,7 @@
 //! Changes by version:
 //! - 1: the tokens that follow are sent in SaslAuthenticate requests.
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     SaslHandshakeRequest: 0..=1 {

@@ -1,6 +1,6 @@
 //! UnregisterBroker (64): removes the registration of a broker that will not come back (KIP-631).
 
-use crate::protocol::{NodeId, error_code::ErrorCode, schema::message};
+use crate::{NodeId, error_code::ErrorCode, schema::message};
 
 message! {
     UnregisterBrokerRequest: 0..=0, flexible 0 {

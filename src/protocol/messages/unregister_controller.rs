@@ -1,6 +1,6 @@
 //! UnregisterController (94): removes the registration of a controller that will not come back.
 
-use crate::protocol::{NodeId, error_code::ErrorCode, schema::message};
+use crate::{NodeId, error_code::ErrorCode, schema::message};
 
 message! {
     UnregisterControllerRequest: 0..=0, flexible 0 {

@@ -4,7 +4,7 @@
 //! - 1: types of upgrade and downgrade, and dry runs.
 //! - 2: a single result, since all features change together.
 
-use crate::protocol::{error_code::ErrorCode, schema::message};
+use crate::{error_code::ErrorCode, schema::message};
 
 message! {
     UpdateFeaturesRequest: 0..=2, flexible 0 {

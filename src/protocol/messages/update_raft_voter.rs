@@ -1,7 +1,7 @@
 //! UpdateRaftVoter (82): a voter reports its endpoints and its supported levels of
 //! kraft.version to the leader (KIP-853).
 
-use crate::protocol::{Epoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
+use crate::{Epoch, NodeId, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     UpdateRaftVoterRequest: 0..=0, flexible 0 {

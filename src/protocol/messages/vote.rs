@@ -5,7 +5,7 @@
 //! - 2: pre-votes, which do not bind the voter (KIP-996). The fields of the candidate are
 //!   named after the replica since then.
 
-use crate::protocol::{Epoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message};
+use crate::{Epoch, NodeId, Offset, Uuid, error_code::ErrorCode, schema::message};
 
 message! {
     VoteRequest: 0..=2, flexible 0 {

@@ -2,15 +2,13 @@
 //! A response has the field only if its request had it.
 
 use bytes::{Buf, BufMut};
-
-use crate::{
-    protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
-        api::{Request, Response},
-        schema::UnknownTaggedFields,
-    },
-    stored::{MAX_NEWER_LOGS, NewerLogs, Origin, Parent},
+use kraftd_protocol::{
+    Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
+    api::{Request, Response},
+    schema::UnknownTaggedFields,
 };
+
+use crate::stored::{MAX_NEWER_LOGS, NewerLogs, Origin, Parent};
 
 /// Far above the tags that Kafka uses.
 const TAG: u32 = 10_001;

@@ -2,11 +2,12 @@
 //! the node first asks its bootstrap servers. If one of them knows an epoch, it gives up for good, and joins. They may
 //! all be down, so it keeps asking until it has a topic.
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{Epoch, Offset};
+
 use crate::{
-    protocol::{Epoch, Offset},
-    raft::Raft,
+    Raft,
     stored::{FOUNDED_AGAIN, FOUNDED_AGAIN_REMEDY, Standing},
-    time::Now,
 };
 
 impl Raft {
@@ -25,19 +26,19 @@ impl Raft {
         !self.may_have_topics && self.is_leader() && self.is_lone_founder()
     }
 
-    pub(in crate::raft) fn looks_for_older_quorum(&self) -> bool {
+    pub(crate) fn looks_for_older_quorum(&self) -> bool {
         let mut servers = self.options.bootstrap_servers.iter();
         let is_about_to_found = self.is_blank() && self.is_lone_founder();
         (is_about_to_found || self.is_founder_without_topics())
             && servers.any(|it| *it != self.options.advertised)
     }
 
-    pub(in crate::raft) fn has_given_up_founding(&self) -> bool {
+    pub(crate) fn has_given_up_founding(&self) -> bool {
         self.state.standing == Standing::FoundedAgain
     }
 
     /// Gives up founding a quorum if another node has opened an epoch before this one has written a record.
-    pub(in crate::raft) fn give_up_founding_if_late(&mut self) {
+    pub(crate) fn give_up_founding_if_late(&mut self) {
         if self.log.end > Offset(0) || self.state.epoch == Epoch(0) {
             return;
         }

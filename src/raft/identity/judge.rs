@@ -1,17 +1,16 @@
 //! The rules by which a node judges the sender of a message. Nothing here has an effect.
 
-use super::message::{Kind, Message};
-use crate::{
-    protocol::{
-        Epoch, ErrorCode, Offset, OffsetAndEpoch, ReplicaKey,
-        quorum_answer::{PartitionResult, QuorumResponse},
-    },
-    raft::{Purpose, Raft, role::Role},
-    time::Now,
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    Epoch, ErrorCode, Offset, OffsetAndEpoch, ReplicaKey,
+    quorum_answer::{PartitionResult, QuorumResponse},
 };
 
+use super::message::{Kind, Message};
+use crate::{Purpose, Raft, role::Role};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::raft) enum Verdict {
+pub(crate) enum Verdict {
     Accept,
     /// A request is answered. But no epoch, vote or acknowledgement follows from the message.
     DoNotCount(Doubt),
@@ -21,7 +20,7 @@ pub(in crate::raft) enum Verdict {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::raft) enum Doubt {
+pub(crate) enum Doubt {
     /// The sender acts as a voter, but `controller.quorum.voters` does not list it.
     UnknownVoter,
     /// The candidate has a record of a later epoch, but lacks committed ones.
@@ -35,7 +34,7 @@ pub(in crate::raft) enum Doubt {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::raft) enum Refusal {
+pub(crate) enum Refusal {
     OtherCluster,
     OtherHistory,
     /// The sender has this node's id.
@@ -47,7 +46,7 @@ pub(in crate::raft) enum Refusal {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::raft) enum Stop {
+pub(crate) enum Stop {
     /// This node has founded a quorum without topics, although its quorum exists.
     FoundedAgain,
     /// A majority of the voters has another history.
@@ -139,7 +138,7 @@ impl Raft {
     }
 
     /// A request without a cluster id is accepted.
-    pub(in crate::raft) fn is_other_cluster(&self, cluster_id: Option<&str>) -> bool {
+    pub(crate) fn is_other_cluster(&self, cluster_id: Option<&str>) -> bool {
         cluster_id.is_some_and(|id| id != self.options.cluster_id)
     }
 

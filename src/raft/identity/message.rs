@@ -1,17 +1,16 @@
 //! What a request or a response says about its sender and its receiver.
 
-use super::claim::Claim;
-use crate::{
-    protocol::{
-        Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
-        api::{Request, Response},
-        quorum_answer::QuorumResponse,
-    },
-    raft::{Peer, Purpose},
+use kraftd_protocol::{
+    Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey,
+    api::{Request, Response},
+    quorum_answer::QuorumResponse,
 };
 
+use super::claim::Claim;
+use crate::{Peer, Purpose};
+
 #[derive(Default)]
-pub(in crate::raft) struct Message<'a> {
+pub(crate) struct Message<'a> {
     pub sender: Option<NodeId>,
     pub cluster_id: Option<&'a str>,
     /// `None` if the sender is Java, or a kraftd from before format 5.
@@ -26,7 +25,7 @@ pub(in crate::raft) struct Message<'a> {
 }
 
 #[derive(Clone, Copy, Default)]
-pub(in crate::raft) enum Kind {
+pub(crate) enum Kind {
     /// A request for a vote or pre-vote, with the end of the candidate's log.
     Vote { end: OffsetAndEpoch },
     /// BeginQuorumEpoch or EndQuorumEpoch.

@@ -23,6 +23,9 @@ pub mod report;
 
 use std::collections::BTreeMap;
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{NodeId, Uuid};
+
 use self::{judge::Stop, message::Kind, namesakes::Namesakes, newer_logs::Suspect};
 pub(super) use self::{
     judge::{Doubt, Refusal, Verdict},
@@ -30,10 +33,6 @@ pub(super) use self::{
     moved::Moved,
 };
 use super::{Raft, role::Role};
-use crate::{
-    protocol::{NodeId, Uuid},
-    time::Now,
-};
 
 /// What a leader has learned in its epoch about the nodes that fetch from it.
 #[derive(Clone, Debug, Default)]

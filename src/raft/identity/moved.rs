@@ -13,15 +13,16 @@ use std::{
     hash::{Hash, Hasher},
 };
 
-use crate::{
-    protocol::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, quorum_answer::PartitionResult},
-    raft::{Endpoint, Peer, Purpose, Raft},
-    time::{Now, Time},
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{
+    Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, quorum_answer::PartitionResult,
 };
+
+use crate::{Endpoint, Peer, Purpose, Raft};
 
 /// What a node knows about addresses that are not in the log.
 #[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Moved {
+pub(crate) struct Moved {
     /// The voter for whose pre-vote each bootstrap server was last asked.
     asked: BTreeMap<Peer, NodeId>,
     found: BTreeMap<NodeId, Found>,
@@ -44,23 +45,23 @@ struct Original {
 }
 
 impl Raft {
-    pub(in crate::raft) fn endpoint_in_log(&self, voter: NodeId) -> Option<&Endpoint> {
+    pub(crate) fn endpoint_in_log(&self, voter: NodeId) -> Option<&Endpoint> {
         let listener_name = &self.options.advertised.listener_name;
         self.voters().endpoint(voter, listener_name)
     }
 
     /// Returns where a voter has answered, if that is not its address in the log.
-    pub(in crate::raft) fn found_endpoint(&self, voter: NodeId) -> Option<&Endpoint> {
+    pub(crate) fn found_endpoint(&self, voter: NodeId) -> Option<&Endpoint> {
         let found = self.moved.found.get(&voter)?;
         (found.in_log.as_ref() == self.endpoint_in_log(voter)).then_some(&found.at)
     }
 
-    pub(in crate::raft) fn forget_found_endpoint(&mut self, voter: NodeId) {
+    pub(crate) fn forget_found_endpoint(&mut self, voter: NodeId) {
         self.moved.found.remove(&voter);
     }
 
     /// Asks the bootstrap servers for voters that do not answer at their addresses.
-    pub(in crate::raft) fn look_for_moved_voters(&mut self, now: Now) {
+    pub(crate) fn look_for_moved_voters(&mut self, now: Now) {
         for (server, voter) in self.questions_for_moved_voters() {
             if self.requests.ready(server, now.time) {
                 self.moved.asked.insert(server, voter);
@@ -70,7 +71,7 @@ impl Raft {
         }
     }
 
-    pub(in crate::raft) fn next_look_for_moved_voters_at(&self) -> Option<Time> {
+    pub(crate) fn next_look_for_moved_voters_at(&self) -> Option<Time> {
         let questions = self.questions_for_moved_voters().into_iter();
         let ready = questions.filter_map(|(server, _)| self.requests.ready_at(server));
         ready.min()
@@ -102,7 +103,7 @@ impl Raft {
     }
 
     /// Handles the answer of a bootstrap server that was asked for the pre-vote of a voter.
-    pub(in crate::raft) fn on_moved_voter_answer(
+    pub(crate) fn on_moved_voter_answer(
         &mut self,
         now: Now,
         server: Peer,
@@ -125,7 +126,7 @@ impl Raft {
     }
 
     /// Begins to look for the original of this replica, if the log has another address for it.
-    pub(in crate::raft) fn begin_to_look_for_original(&mut self, now: Now) {
+    pub(crate) fn begin_to_look_for_original(&mut self, now: Now) {
         let in_log = self.endpoint_in_log(self.options.node_id);
         let has_moved = in_log.is_some_and(|it| *it != self.options.advertised);
         if has_moved && self.kraft_version() > 0 && self.is_voter() && self.log.end > Offset(0) {
@@ -137,12 +138,12 @@ impl Raft {
     }
 
     /// Returns until when this node waits for an answer of its original. Meanwhile it does nothing else.
-    pub(in crate::raft) fn awaits_original_until(&self) -> Option<Time> {
+    pub(crate) fn awaits_original_until(&self) -> Option<Time> {
         self.moved.original.map(|original| original.until)
     }
 
     /// Asks the address in the log whether this replica runs there. Returns whether the answer is still awaited.
-    pub(in crate::raft) fn look_for_original(&mut self, now: Now) -> bool {
+    pub(crate) fn look_for_original(&mut self, now: Now) -> bool {
         self.moved.original.take_if(|it| it.until <= now.time);
         let (Some(original), own) = (self.moved.original, self.options.node_id) else {
             return false;
@@ -156,7 +157,7 @@ impl Raft {
     }
 
     /// Answers a request that this replica has sent to itself.
-    pub(in crate::raft) fn answer_copy(&mut self) -> Result<bool, ErrorCode> {
+    pub(crate) fn answer_copy(&mut self) -> Result<bool, ErrorCode> {
         if self.moved.original.is_some() {
             // The old address is another name of this node.
             return Err(ErrorCode::INVALID_VOTER_KEY);
@@ -169,7 +170,7 @@ impl Raft {
     }
 
     /// Ends the search for the original, unless the node at its address must be asked again in a later epoch.
-    pub(in crate::raft) fn on_original_answer(&mut self, answer: Option<PartitionResult>) {
+    pub(crate) fn on_original_answer(&mut self, answer: Option<PartitionResult>) {
         if let (Some(original), Some(PartitionResult { error, epoch, .. })) =
             (self.moved.original.take(), answer)
             && error == ErrorCode::FENCED_LEADER_EPOCH

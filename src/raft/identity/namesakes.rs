@@ -11,16 +11,15 @@ use std::{
     hash::{Hash, Hasher},
 };
 
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{NodeId, Offset, ReplicaKey, Uuid};
+
 use super::{Doubt, Verdict};
-use crate::{
-    protocol::{NodeId, Offset, ReplicaKey, Uuid},
-    raft::{Raft, role::Role},
-    time::{Now, Time},
-};
+use crate::{Raft, role::Role};
 
 /// What a leader knows about the directories that fetch under the id of each other voter.
 #[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Namesakes(BTreeMap<NodeId, Directories>);
+pub(crate) struct Namesakes(BTreeMap<NodeId, Directories>);
 
 #[derive(Clone, Debug, Default)]
 struct Directories {
@@ -96,13 +95,13 @@ impl Raft {
     }
 
     /// Returns the directory that the next BeginQuorumEpoch request to this voter asks about, if any.
-    pub(in crate::raft) fn take_doubted_directory(&mut self, voter: NodeId) -> Option<Uuid> {
+    pub(crate) fn take_doubted_directory(&mut self, voter: NodeId) -> Option<Uuid> {
         let known = self.fetchers_mut()?.namesakes.0.get_mut(&voter)?;
         known.doubted.take().filter(|_| self.has_static_voters())
     }
 
     /// Handles the answer of a voter's address to a BeginQuorumEpoch request, which may have `asked` about a directory.
-    pub(in crate::raft) fn on_directory_answer(
+    pub(crate) fn on_directory_answer(
         &mut self,
         voter: NodeId,
         asked: Option<Uuid>,

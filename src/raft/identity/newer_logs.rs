@@ -4,17 +4,15 @@
 //!
 //! The evidence fades as this quorum's log and epoch grow. So the leader saves it, and its followers inherit it.
 
+use kraftd_protocol::{Epoch, NodeId, Offset, OffsetAndEpoch};
+
 use super::{Message, Refusal, Verdict};
-use crate::{
-    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch},
-    raft::Raft,
-    stored::MAX_NEWER_LOGS,
-};
+use crate::{Raft, stored::MAX_NEWER_LOGS};
 
 /// A replica with records of a later epoch. Usually that means that this leader was deposed. But a deposed leader
 /// cannot commit what it appends afterwards.
 #[derive(Clone, Copy, Debug, Hash)]
-pub(in crate::raft) struct Suspect {
+pub(crate) struct Suspect {
     end: OffsetAndEpoch,
     /// The end of the leader's log when the replica first fetched.
     leader_end: Offset,
@@ -56,7 +54,7 @@ impl Raft {
     }
 
     /// Returns whether the log up to `end` names one voter. Static voters are known only as they are now.
-    pub(in crate::raft) fn has_one_voter_at(&self, end: Offset) -> bool {
+    pub(crate) fn has_one_voter_at(&self, end: Offset) -> bool {
         let membership = self.history.at(end);
         membership.map_or(self.is_only_static_voter(), |it| it.voters.size() == 1)
     }

@@ -8,17 +8,17 @@
 //! The only static voter needs no other voter to commit. So it begins a history of its own, also if it had one before.
 //! Voters of that parent history may join it, unless they have written anything since.
 
+use kraftd_protocol::{Offset, ReplicaKey, Uuid, schema::UnknownTaggedFields};
 use rand::RngCore;
 
 use super::claim::Claim;
 use crate::{
-    protocol::{Offset, ReplicaKey, Uuid, schema::UnknownTaggedFields},
-    raft::{Inbound, Raft},
+    Inbound, Raft,
     stored::{Origin, Parent},
 };
 
 impl Raft {
-    pub(in crate::raft) fn claim(&self) -> Claim {
+    pub(crate) fn claim(&self) -> Claim {
         Claim {
             node: self.options.node_id,
             origin: self.state.origin,
@@ -31,19 +31,19 @@ impl Raft {
     }
 
     /// Returns the tagged fields of the response to a request.
-    pub(in crate::raft) fn claim_for(&self, inbound: Inbound) -> UnknownTaggedFields {
+    pub(crate) fn claim_for(&self, inbound: Inbound) -> UnknownTaggedFields {
         match inbound.has_claim {
             true => self.claim().write(),
             false => Default::default(),
         }
     }
 
-    pub(in crate::raft) fn has_run_alone(&self) -> bool {
+    pub(crate) fn has_run_alone(&self) -> bool {
         self.state.origin.is_alone()
     }
 
     /// Gives the only static voter a new id at its start, unless no other voter has its present one.
-    pub(in crate::raft) fn begin_own_history_if_alone(&mut self) {
+    pub(crate) fn begin_own_history_if_alone(&mut self) {
         if self.is_only_static_voter() && !self.has_run_alone() {
             let (id, end) = (
                 self.state.origin.id().unwrap_or(Uuid::ZERO),
@@ -60,7 +60,7 @@ impl Raft {
     }
 
     /// Lets a leader that has committed a record with its quorum save their common id.
-    pub(in crate::raft) fn name_history_if_due(&mut self) {
+    pub(crate) fn name_history_if_due(&mut self) {
         let origin = match self.state.origin {
             Origin::Shared(_) => None,
             _ if self.leader_high_watermark().is_none() => None,
@@ -119,7 +119,7 @@ impl Raft {
     }
 
     /// Saves what the leader says about the history that this node is about to copy.
-    pub(in crate::raft) fn save_leaders_claim(&mut self, claim: Option<Claim>) {
+    pub(crate) fn save_leaders_claim(&mut self, claim: Option<Claim>) {
         let (Some(claim), state) = (claim, &mut self.state) else {
             return;
         };

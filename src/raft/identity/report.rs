@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{ErrorCode, NodeId, schema::UnknownTaggedFields};
 use serde::{Deserialize, Serialize};
 
 use super::{Doubt, Kind, Message, Refusal, Verdict};
-use crate::{
-    protocol::{ErrorCode, NodeId, schema::UnknownTaggedFields},
-    raft::{ForeignNode, Raft},
-    time::{Now, Time},
-};
+use crate::{ForeignNode, Raft};
 
 /// At most this many problems are kept. A larger number is an attack, not a mistake.
 const MAX_PROBLEMS: usize = 256;
@@ -22,13 +20,13 @@ const LISTED_MS: u64 = 5 * 60 * 1000;
 const TAG: u32 = 10_002;
 
 #[derive(Clone, Debug, Default)]
-pub(in crate::raft) struct Reported {
+pub(crate) struct Reported {
     logged: BTreeSet<(Option<NodeId>, Problem)>,
     refused: BTreeMap<NodeId, (RefusedLog, Time)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::raft) enum Problem {
+pub(crate) enum Problem {
     /// A request names this cluster. A response does not say to which other one its sender belongs.
     OtherCluster(Option<String>),
     Refused(RefusedLog),
@@ -104,7 +102,7 @@ impl Raft {
         self.log_once(sender, problem);
     }
 
-    pub(in crate::raft) fn log_once(&mut self, peer: Option<NodeId>, problem: Problem) {
+    pub(crate) fn log_once(&mut self, peer: Option<NodeId>, problem: Problem) {
         let logged = &mut self.reported.logged;
         if logged.len() < MAX_PROBLEMS && logged.insert((peer, problem.clone())) {
             tracing::warn!("{}", self.explain(peer, problem));
@@ -165,7 +163,7 @@ impl Raft {
     }
 
     /// Returns the nodes of other clusters that have sent requests.
-    pub(in crate::raft) fn foreign_nodes(&self) -> Vec<ForeignNode> {
+    pub(crate) fn foreign_nodes(&self) -> Vec<ForeignNode> {
         let foreign = |(id, problem): &(Option<NodeId>, Problem)| {
             let Problem::OtherCluster(cluster_id) = problem else {
                 return None;
@@ -180,7 +178,7 @@ impl Raft {
 
     /// Returns the list of refused nodes, if the fields of a request ask for it. A node that has fetched from another
     /// leader since is taken off at its next Fetch here.
-    pub(in crate::raft) fn list_refused(
+    pub(crate) fn list_refused(
         &self,
         now: Now,
         asked: &UnknownTaggedFields,

@@ -6,32 +6,26 @@
 //! Then it sends a BeginQuorumEpoch request, which names the directory id. The node may have a new disk since it
 //! fetched last, and a quorum of one could never commit or undo the addition of a replica that is gone.
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    ErrorCode, NodeId, ReplicaKey, Uuid,
+    api::ApiKey,
+    features::{KRAFT_VERSION, VersionRange},
+    messages::{
+        add_raft_voter::AddRaftVoterRequest,
+        api_versions::{ApiVersionsRequest, ApiVersionsResponse},
+    },
+};
+
 use super::{
     Voter,
     change::{Asker, Joining, Refusal, java_key},
     set::named_endpoints,
 };
-use crate::{
-    protocol::{
-        ErrorCode, NodeId, ReplicaKey, Uuid,
-        api::ApiKey,
-        features::{KRAFT_VERSION, VersionRange},
-        messages::{
-            add_raft_voter::AddRaftVoterRequest,
-            api_versions::{ApiVersionsRequest, ApiVersionsResponse},
-        },
-    },
-    raft::{Purpose, Raft, Token, role::Role},
-    time::Now,
-};
+use crate::{Purpose, Raft, Token, role::Role};
 
 impl Raft {
-    pub(in crate::raft) fn on_add_voter(
-        &mut self,
-        now: Now,
-        token: Token,
-        request: AddRaftVoterRequest,
-    ) {
+    pub(crate) fn on_add_voter(&mut self, now: Now, token: Token, request: AddRaftVoterRequest) {
         let asker = Asker {
             token,
             api: ApiKey::ADD_RAFT_VOTER,
@@ -136,7 +130,7 @@ impl Raft {
     }
 
     /// Handles the supported levels of kraft.version of the new voter.
-    pub(in crate::raft) fn on_api_versions(
+    pub(crate) fn on_api_versions(
         &mut self,
         now: Now,
         from: NodeId,
@@ -184,7 +178,7 @@ impl Raft {
     }
 
     /// Appends the new voter if this is its answer that it is the replica which the leader asked for.
-    pub(in crate::raft) fn complete_addition(&mut self, now: Now, from: NodeId) {
+    pub(crate) fn complete_addition(&mut self, now: Now, from: NodeId) {
         if let Some(joining) = self.joining(from).cloned()
             && let Some(kraft_versions) = joining.kraft_versions
         {
@@ -199,7 +193,7 @@ impl Raft {
     }
 
     /// Gives up the addition if this is the new voter, because it refused BeginQuorumEpoch.
-    pub(in crate::raft) fn on_joining_voter_refuses(&mut self, from: NodeId) {
+    pub(crate) fn on_joining_voter_refuses(&mut self, from: NodeId) {
         if let Some(Joining { key, .. }) = self.joining(from) {
             let key = java_key(*key);
             let message = format!(
@@ -211,7 +205,7 @@ impl Raft {
     }
 
     /// Gives up the addition if this is the new voter, because it did not answer.
-    pub(in crate::raft) fn on_joining_voter_silent(&mut self, from: NodeId) {
+    pub(crate) fn on_joining_voter_silent(&mut self, from: NodeId) {
         if self.joining(from).is_some() {
             self.abort_addition(from, ErrorCode::BROKER_NOT_AVAILABLE.name());
         }

@@ -1,26 +1,22 @@
 //! Changes of the voters by the leader: what AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter have in common. The
 //! checks, their order and their messages are Kafka's (`AddVoterHandler`, `RemoveVoterHandler`, `UpdateVoterHandler`).
 
-use super::{Endpoint, VoterSet};
-use crate::{
-    protocol::{
-        ErrorCode, Offset, ReplicaKey,
-        api::{ApiKey, Response},
-        control_records::ControlRecord,
-        features::VersionRange,
-        messages::{
-            add_raft_voter::AddRaftVoterResponse, remove_raft_voter::RemoveRaftVoterResponse,
-        },
-        record_batch::RecordBatch,
-    },
-    raft::{Effect, Raft, Token, role::Role},
-    time::Now,
-    time::Time,
+use kraftd_base::{time::Now, time::Time};
+use kraftd_protocol::{
+    ErrorCode, Offset, ReplicaKey,
+    api::{ApiKey, Response},
+    control_records::ControlRecord,
+    features::VersionRange,
+    messages::{add_raft_voter::AddRaftVoterResponse, remove_raft_voter::RemoveRaftVoterResponse},
+    record_batch::RecordBatch,
 };
+
+use super::{Endpoint, VoterSet};
+use crate::{Effect, Raft, Token, role::Role};
 
 /// A change that the leader is making. There is at most one.
 #[derive(Clone, Debug)]
-pub(in crate::raft) struct Change {
+pub(crate) struct Change {
     /// The request, until it is answered.
     pub asker: Option<Asker>,
     /// The voter to add, until it is appended.
@@ -33,7 +29,7 @@ pub(in crate::raft) struct Change {
 
 /// A replica that is to become a voter.
 #[derive(Clone, Debug)]
-pub(in crate::raft) struct Joining {
+pub(crate) struct Joining {
     pub key: ReplicaKey,
     pub endpoints: Vec<Endpoint>,
     /// The levels of kraft.version that it supports, once it has said so.
@@ -42,7 +38,7 @@ pub(in crate::raft) struct Joining {
 
 /// A request to add or to remove a voter.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::raft) struct Asker {
+pub(crate) struct Asker {
     pub token: Token,
     pub api: ApiKey,
     /// Whether to answer when the change is committed, or already when it is appended.
@@ -50,7 +46,7 @@ pub(in crate::raft) struct Asker {
 }
 
 /// The error and the message of a refused change.
-pub(in crate::raft) type Refusal = (ErrorCode, String);
+pub(crate) type Refusal = (ErrorCode, String);
 
 impl Raft {
     /// Returns the voters for the next change, if the leader can make one now.
@@ -123,7 +119,7 @@ impl Raft {
     }
 
     /// Answers the request whose change is now committed.
-    pub(in crate::raft) fn complete_change(&mut self) {
+    pub(crate) fn complete_change(&mut self) {
         let committed = self.leader_high_watermark();
         let is_committed = |change: &Change| change.end.is_some() && change.end <= committed;
         let leader = self.role.as_leader();
@@ -136,18 +132,18 @@ impl Raft {
     }
 
     /// Stops waiting for a change that takes too long. If its record is appended, it may still be committed.
-    pub(in crate::raft) fn expire_change(&mut self, now: Now) {
+    pub(crate) fn expire_change(&mut self, now: Now) {
         if self.change_expires_at().is_some_and(|at| at <= now.time) {
             self.finish_change(Err(default_refusal(ErrorCode::REQUEST_TIMED_OUT)));
         }
     }
 
-    pub(in crate::raft) fn change_expires_at(&self) -> Option<Time> {
+    pub(crate) fn change_expires_at(&self) -> Option<Time> {
         let change = self.role.as_leader()?.change.as_ref()?;
         Some(change.expires_at)
     }
 
-    pub(in crate::raft) fn finish_change(&mut self, result: Result<(), Refusal>) {
+    pub(crate) fn finish_change(&mut self, result: Result<(), Refusal>) {
         if let Role::Leader(leader) = &mut self.role
             && let Some(change) = leader.change.take()
             && let Some(asker) = change.asker
@@ -181,7 +177,7 @@ impl Raft {
 }
 
 /// Returns a refusal with the default message of the error code.
-pub(in crate::raft) fn default_refusal(code: ErrorCode) -> Refusal {
+pub(crate) fn default_refusal(code: ErrorCode) -> Refusal {
     (code, code.message().to_owned())
 }
 

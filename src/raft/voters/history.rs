@@ -1,12 +1,13 @@
 //! The voter sets in a log. The newest one counts, whether it is committed or not (KIP-853). When the log is
 //! truncated, the one before it counts again.
 
+use kraftd_protocol::{Offset, OffsetAndEpoch, ReplicaKey, control_records::ControlRecord};
+
 use super::set::VoterSet;
-use crate::protocol::{Offset, OffsetAndEpoch, ReplicaKey, control_records::ControlRecord};
 
 /// The voters, and the level of kraft.version.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::raft) struct Membership {
+pub(crate) struct Membership {
     /// 0 if the voters are static, 1 if they are in the log.
     pub kraft_version: i16,
     pub voters: VoterSet,
@@ -21,7 +22,7 @@ impl Membership {
 }
 
 #[derive(Clone, Debug, Hash)]
-pub(in crate::raft) struct History {
+pub(crate) struct History {
     /// What counts if the log has no voters: those of `controller.quorum.voters`, or those with which the directory
     /// was formatted.
     base: Membership,
@@ -129,11 +130,12 @@ impl History {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::protocol::{
+    use kraftd_protocol::{
         Epoch, NodeId, Uuid,
         control_records::{KRaftVersionRecord, Voter, VotersRecord},
     };
+
+    use super::*;
 
     fn voters(ids: &[i32]) -> ControlRecord {
         let voter = |id: &i32| Voter {

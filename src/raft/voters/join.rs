@@ -5,26 +5,25 @@
 //! support kraft.version 1. A voter reports only kraft.version 0 if it has lost records, or is one of two voters:
 //! [`super::upgrade`] explains why the voters must not be moved then.
 
-use super::KRAFT_VERSIONS;
-use crate::{
-    protocol::{
-        ErrorCode, NodeId,
-        api::{Request, Response},
-        features::VersionRange,
-        messages::{
-            add_raft_voter::{self, AddRaftVoterRequest},
-            remove_raft_voter::RemoveRaftVoterRequest,
-            update_raft_voter::{self, KRaftVersionFeature, UpdateRaftVoterRequest},
-        },
+use kraftd_base::time::{Now, Time};
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    api::{Request, Response},
+    features::VersionRange,
+    messages::{
+        add_raft_voter::{self, AddRaftVoterRequest},
+        remove_raft_voter::RemoveRaftVoterRequest,
+        update_raft_voter::{self, KRaftVersionFeature, UpdateRaftVoterRequest},
     },
-    raft::{Purpose, Raft, identity::report::Problem, role::Role},
-    time::{Now, Time},
 };
+
+use super::KRAFT_VERSIONS;
+use crate::{Purpose, Raft, identity::report::Problem, role::Role};
 
 impl Raft {
     /// Sends a request about this node's membership to the leader, if one is due. Java's nodes do so after each fetch
     /// timeout (`KafkaRaftClient.pollFollower`).
-    pub(in crate::raft) fn ask_for_membership(&mut self, now: Now) {
+    pub(crate) fn ask_for_membership(&mut self, now: Now) {
         if self
             .next_membership_request_at()
             .is_none_or(|at| at > now.time)
@@ -46,7 +45,7 @@ impl Raft {
         }
     }
 
-    pub(in crate::raft) fn next_membership_request_at(&self) -> Option<Time> {
+    pub(crate) fn next_membership_request_at(&self) -> Option<Time> {
         let Role::Follower(follower) = &self.role else {
             return None;
         };
@@ -129,7 +128,7 @@ impl Raft {
 
     /// Handles a leader of Kafka 4.1 or earlier, which would answer only when the new voter is committed. Meanwhile
     /// this node could not fetch.
-    pub(in crate::raft) fn on_joining_unsupported(&mut self, now: Now) {
+    pub(crate) fn on_joining_unsupported(&mut self, now: Now) {
         const ASK_AGAIN_MS: u64 = 3_600_000;
         tracing::warn!(
             "the leader's release does not support controller.quorum.auto.join.enable: add this controller with \
@@ -141,7 +140,7 @@ impl Raft {
     }
 
     /// If `peer` is the leader, makes a static voter send its data again.
-    pub(in crate::raft) fn tell_leader_again(&mut self, peer: NodeId) {
+    pub(crate) fn tell_leader_again(&mut self, peer: NodeId) {
         if let Role::Follower(follower) = &mut self.role
             && self.state.leader == Some(peer)
         {
@@ -150,7 +149,7 @@ impl Raft {
     }
 
     /// Handles the leader's answer. If the leader refused the request, the node asks again later.
-    pub(in crate::raft) fn on_membership_response(&mut self, from: NodeId, response: &Response) {
+    pub(crate) fn on_membership_response(&mut self, from: NodeId, response: &Response) {
         let (error, message) = match response {
             Response::AddRaftVoter(response) => {
                 (response.error_code, response.error_message.as_deref())

@@ -29,13 +29,13 @@ mod upgrade;
 
 pub(super) use change::{Change, default_refusal};
 pub(super) use history::History;
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    NodeId, Offset, Uuid, control_records::ControlRecord, features::VersionRange,
+};
 pub use set::{Endpoint, Voter, VoterSet, majority, needed_logs};
 
 use super::{Peer, Raft, role::Role};
-use crate::{
-    protocol::{NodeId, Offset, Uuid, control_records::ControlRecord, features::VersionRange},
-    time::Now,
-};
 
 /// The levels of kraft.version that a node of this release supports.
 pub const KRAFT_VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
@@ -62,7 +62,7 @@ impl Raft {
         self.voters().has(self.own_key())
     }
 
-    pub(crate) fn is_only_voter(&self) -> bool {
+    pub fn is_only_voter(&self) -> bool {
         self.voters().is_only(self.own_key())
     }
 

@@ -1,21 +1,19 @@
 //! Answers RemoveRaftVoter requests (KIP-853). The order of the checks is Kafka's
 //! (`KafkaRaftClient.handleRemoveVoterRequest`, `RemoveVoterHandler`).
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    ErrorCode, NodeId, ReplicaKey, api::ApiKey, messages::remove_raft_voter::RemoveRaftVoterRequest,
+};
+
 use super::{
     VoterSet,
     change::{Asker, Refusal, java_key},
 };
-use crate::{
-    protocol::{
-        ErrorCode, NodeId, ReplicaKey, api::ApiKey,
-        messages::remove_raft_voter::RemoveRaftVoterRequest,
-    },
-    raft::{Raft, Token, progress::Replica},
-    time::Now,
-};
+use crate::{Raft, Token, progress::Replica};
 
 impl Raft {
-    pub(in crate::raft) fn on_remove_voter(
+    pub(crate) fn on_remove_voter(
         &mut self,
         now: Now,
         token: Token,

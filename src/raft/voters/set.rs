@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::{
+use kraftd_protocol::{
     NodeId, ReplicaKey, Uuid,
     control_records::{self, ControlRecord, KRaftVersionFeature, KRaftVersionRecord, VotersRecord},
     features::VersionRange,
@@ -20,7 +20,7 @@ pub struct Endpoint {
 
 /// Returns the endpoints that a request names, each with the name of its listener, its host and its port. They have the
 /// form and the order that they have in a voter set.
-pub(in crate::raft) fn named_endpoints(
+pub(crate) fn named_endpoints(
     listeners: impl Iterator<Item = (String, String, u16)>,
 ) -> Vec<Endpoint> {
     let endpoints = listeners.map(|(name, host, port)| Endpoint {
@@ -72,7 +72,7 @@ impl VoterSet {
         }
     }
 
-    pub(in crate::raft) fn of_record(record: &VotersRecord) -> VoterSet {
+    pub(crate) fn of_record(record: &VotersRecord) -> VoterSet {
         let voters = record.voters.iter().map(|voter| {
             let endpoints = voter.endpoints.iter().map(|endpoint| Endpoint {
                 listener_name: endpoint.name.clone(),
@@ -160,7 +160,7 @@ impl VoterSet {
 
     /// Describes the problem if a node asks for a local host, such as `localhost`, in a quorum that is not local. Only
     /// the listener on which voters reach each other matters, and only an address that the voter does not have yet.
-    pub(in crate::raft) fn local_address(
+    pub(crate) fn local_address(
         &self,
         id: NodeId,
         endpoints: &[Endpoint],
@@ -180,7 +180,7 @@ impl VoterSet {
     }
 
     /// Refuses a [`VoterSet::local_address`] if the voters run on several machines. Otherwise only logs it.
-    pub(in crate::raft) fn check_address(
+    pub(crate) fn check_address(
         &self,
         id: NodeId,
         endpoints: &[Endpoint],
@@ -249,13 +249,13 @@ impl VoterSet {
     }
 
     /// Returns the set with this voter added, or changed if it is there already.
-    pub(in crate::raft) fn with(&self, id: NodeId, voter: Voter) -> VoterSet {
+    pub(crate) fn with(&self, id: NodeId, voter: Voter) -> VoterSet {
         let mut set = self.clone();
         set.voters.insert(id, voter);
         set
     }
 
-    pub(in crate::raft) fn without(&self, id: NodeId) -> VoterSet {
+    pub(crate) fn without(&self, id: NodeId) -> VoterSet {
         let mut set = self.clone();
         set.voters.remove(&id);
         set

@@ -6,21 +6,20 @@
 //! information in its configuration, so the request changes nothing there. The checks are those of Java
 //! (`KafkaRaftClient.handleUpdateVoterRequest`, `UpdateVoterHandler`).
 
-use super::{Voter, set::named_endpoints};
-use crate::{
-    protocol::{
-        ErrorCode, NodeId, ReplicaKey, Uuid,
-        features::VersionRange,
-        messages::update_raft_voter::{
-            CurrentLeader, KRaftVersionFeature, UpdateRaftVoterRequest, UpdateRaftVoterResponse,
-        },
+use kraftd_base::time::Now;
+use kraftd_protocol::{
+    ErrorCode, NodeId, ReplicaKey, Uuid,
+    features::VersionRange,
+    messages::update_raft_voter::{
+        CurrentLeader, KRaftVersionFeature, UpdateRaftVoterRequest, UpdateRaftVoterResponse,
     },
-    raft::{Effect, Inbound, Raft, Token},
-    time::Now,
 };
 
+use super::{Voter, set::named_endpoints};
+use crate::{Effect, Inbound, Raft, Token};
+
 impl Raft {
-    pub(in crate::raft) fn on_update_voter(
+    pub(crate) fn on_update_voter(
         &mut self,
         now: Now,
         token: Token,

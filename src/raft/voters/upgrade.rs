@@ -4,12 +4,11 @@
 //! the quorum stays static until it has recovered. It also stays static while a voter is down, which may come back with
 //! a loss. The caller must know that all voters support kraft.version 1.
 
+use kraftd_base::time::Now;
+use kraftd_protocol::{NodeId, Uuid, record_batch::RecordBatch};
+
 use super::{KRAFT_VERSIONS, Voter, VoterSet};
-use crate::{
-    protocol::{NodeId, Uuid, record_batch::RecordBatch},
-    raft::{Raft, progress::Replica},
-    time::Now,
-};
+use crate::{Raft, progress::Replica};
 
 impl Raft {
     /// Returns the voters for the log, or the reason why this node cannot move them there now.

@@ -6,15 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_base::words::listed;
+use kraftd_node::{config::Environment, log::adopted::Stage};
 use tracing::{info, warn};
 
 use super::{Task, node::Node, voter};
 use crate::{
-    config::Environment,
     failure::{Outcome, fail},
-    log::adopted::Stage,
     supervisor::{combined::Start, layout::Layout, role_files::RoleFiles},
-    words::listed,
 };
 
 /// How long each step waits for the other voters. Containers that are replaced together stop within ten seconds.

@@ -2,6 +2,9 @@
 
 use std::{thread, time::Duration};
 
+use kraftd_base::words::counted;
+use kraftd_node::log::adopted::Stage;
+use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{node::Node, voter};
@@ -11,9 +14,6 @@ use crate::{
         can_stop::{Demands, Inquiry},
         options_of,
     },
-    log::adopted::Stage,
-    protocol::NodeId,
-    words::counted,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
-use super::quorum::{ANSWER_TIMEOUT, Quorum};
-use crate::{
+use kraftd_node::{
     client::{connection::Connector, target::Target},
     config::Identity,
-    failure::{Outcome, fail},
     log::{
         adopted::{Adoption, Handover},
         ensemble::Ensemble,
     },
+};
+
+use super::quorum::{ANSWER_TIMEOUT, Quorum};
+use crate::{
+    failure::{Outcome, fail},
     machine::running_servers,
     supervisor::layout::BROKER_DIR,
 };

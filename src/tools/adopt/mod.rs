@@ -1,5 +1,5 @@
-//! Takes over a stopped Java node with both roles, or gives it back. [`crate::log::adopted`] has the steps on the disk,
-//! and [`quorum`] those with the other voters. Each step says when it is done.
+//! Takes over a stopped Java node with both roles, or gives it back. [`kraftd_node::log::adopted`] has the steps on the
+//! disk, and [`quorum`] those with the other voters. Each step says when it is done.
 
 pub mod at_start;
 mod check;
@@ -11,13 +11,13 @@ mod voter;
 
 use std::{path::PathBuf, time::Duration};
 
-pub use self::{check::Verdict, node::Node};
-use crate::{
+use kraftd_node::{
     console::say,
-    failure::Outcome,
     log::adopted::{Handover, Stage},
-    supervisor::role_files::BROKER_DIR,
 };
+
+pub use self::{check::Verdict, node::Node};
+use crate::{failure::Outcome, supervisor::role_files::BROKER_DIR};
 
 /// What is to be done with which node. `kraftd adopt --help` explains the fields.
 #[derive(Default)]

@@ -6,11 +6,8 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    Task,
-    quorum::{ANSWER_TIMEOUT, Quorum},
-};
-use crate::{
+use kraftd_base::words::listed;
+use kraftd_node::{
     client::{
         connection::Connector,
         probe::{self, Probe},
@@ -18,8 +15,6 @@ use crate::{
         target::Target,
     },
     config::{Config, Environment, Identity, Voter},
-    failure::{Outcome, fail},
-    inspect::Replica,
     log::{
         adopted::{self, Adoption, Handover, Stage},
         directory,
@@ -29,24 +24,32 @@ use crate::{
         meta_properties::MetaProperties,
         snapshot_file,
     },
+    server::security::Tls,
+    status,
+    transport::PeerError,
+};
+use kraftd_protocol::{
+    NodeId,
+    control_records::{ControlRecord, VotersRecord},
+};
+
+use super::{
+    Task,
+    quorum::{ANSWER_TIMEOUT, Quorum},
+};
+use crate::{
+    failure::{Outcome, fail},
+    inspect::Replica,
     machine::{
         advice_for_owner,
         running_servers::{self, Kind},
     },
-    protocol::{
-        NodeId,
-        control_records::{ControlRecord, VotersRecord},
-    },
-    server::security::Tls,
-    status,
     supervisor::{
         id_offset,
         java_kafka::JavaKafka,
         layout::Layout,
         stored_node::{NodeKind, StoredNode, without_log},
     },
-    transport::PeerError,
-    words::listed,
 };
 
 /// The variables with which operators configure the JVM of a broker.

@@ -6,16 +6,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{
+use kraftd_node::{
     client::{connection::Connector, quorum, target::Target},
     config::Voter,
+};
+use kraftd_protocol::{
+    Epoch, ErrorCode, NodeId, Offset, ReplicaKey,
+    api::{Request, Response},
+    messages::describe_quorum::{DescribeQuorumResponse, ReplicaState, ResponsePartitionData},
+};
+
+use crate::{
     failure::{Outcome, fail},
     inspect::{ReadError, Replica, Start},
-    protocol::{
-        Epoch, ErrorCode, NodeId, Offset, ReplicaKey,
-        api::{Request, Response},
-        messages::describe_quorum::{DescribeQuorumResponse, ReplicaState, ResponsePartitionData},
-    },
 };
 
 /// How long a controller may take to answer. A leader answers a change when it is committed.

@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
+use kraftd_node::log::{adopted::Handover, lost_majority::Survivor};
+
 use super::{Task, advise_on_brokers, node::Node};
-use crate::{
-    failure::Outcome,
-    log::{adopted::Handover, lost_majority::Survivor},
-};
+use crate::failure::Outcome;
 
 /// Gives a stopped node the directory of a controller for `log`. The caller puts the log there, and finishes the
 /// adoption.

@@ -7,28 +7,31 @@ use std::{
     process::{Child, Stdio},
 };
 
+use kraftd_node::{
+    client::connection::Connector,
+    config::{Environment, listeners::host_port},
+    console::say,
+    log::{
+        adopted::{Handover, Stage},
+        lost_majority::{self, NewQuorum, Survivor},
+    },
+};
+use kraftd_protocol::{
+    Epoch, NodeId, ReplicaKey, control_records,
+    messages::{
+        add_raft_voter::{AddRaftVoterRequest, Listener},
+        remove_raft_voter::RemoveRaftVoterRequest,
+    },
+};
+
 use super::{
     node::Node,
     quorum::{ANSWER_TIMEOUT, Step, View},
 };
 use crate::{
-    client::connection::Connector,
-    config::{Environment, listeners::host_port},
-    console::say,
     failure::{Outcome, fail},
     first_voters::FirstVoters,
-    log::{
-        adopted::{Handover, Stage},
-        lost_majority::{self, NewQuorum, Survivor},
-    },
     machine::now_ms,
-    protocol::{
-        Epoch, NodeId, ReplicaKey, control_records,
-        messages::{
-            add_raft_voter::{AddRaftVoterRequest, Listener},
-            remove_raft_voter::RemoveRaftVoterRequest,
-        },
-    },
     supervisor::{
         child_process::kraftd_command,
         combined::{CONTROLLER_FILE, GENERATED_MARK},

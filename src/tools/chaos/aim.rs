@@ -2,6 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_base::words::listed;
+use kraftd_metadata::topics::TopicIdPartition;
+use kraftd_protocol::NodeId;
+
 use super::{
     cluster::Cluster,
     error::{ChaosError, Result},
@@ -9,7 +13,6 @@ use super::{
     messages,
     observer::Seen,
 };
-use crate::{metadata::topics::TopicIdPartition, protocol::NodeId, words::listed};
 
 /// Out of ten faults of any controller, this many hit the active one.
 const AT_ACTIVE_OF_TEN: u64 = 6;

@@ -8,6 +8,9 @@ use std::{
     time::Duration,
 };
 
+use kraftd_node::{config::Environment, log::meta_properties::random_uuid};
+use kraftd_protocol::{NodeId, Uuid};
+
 use super::{
     disk,
     error::{ChaosError, Result, cannot, wait_for},
@@ -20,12 +23,7 @@ use super::{
     recoveries::Recoveries,
     settings,
 };
-use crate::{
-    config::Environment,
-    log::meta_properties::random_uuid,
-    protocol::{NodeId, Uuid},
-    supervisor::child_process::{kraftd_command, run_quietly},
-};
+use crate::supervisor::child_process::{kraftd_command, run_quietly};
 
 /// Enough for a start or a recovery on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(120);

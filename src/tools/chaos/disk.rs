@@ -8,13 +8,14 @@ use std::{
     process::Command,
 };
 
+use kraftd_node::{
+    files,
+    log::{directory, kafka::segments},
+};
+
 use super::{
     error::{Result, cannot},
     sandbox::tool,
-};
-use crate::{
-    files,
-    log::{directory, kafka::segments},
 };
 
 /// The size of a controller's disk. It holds the log's files, and leaves some space for a fault to fill.

@@ -2,13 +2,13 @@
 
 use std::{fmt, ops::Range, str::FromStr, time::Duration};
 
+use kraftd_base::words::listed;
 use serde::{Deserialize, Serialize};
 
 use self::Target::{
     ActiveController, Broker, Brokers, Controller, Controllers, Coordinator, Groups, LastReplica,
     Leader, Service, Standby,
 };
-use crate::words::listed;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {

@@ -7,13 +7,11 @@ use std::{
     time::Duration,
 };
 
-use crate::{
-    client::{
-        connection::{Client, Connector},
-        quorum,
-    },
-    protocol::{NodeId, messages::describe_quorum::ResponsePartitionData},
+use kraftd_node::client::{
+    connection::{Client, Connector},
+    quorum,
 };
+use kraftd_protocol::{NodeId, messages::describe_quorum::ResponsePartitionData};
 
 /// Timeout for connecting, and for each response.
 const TIMEOUT: Duration = Duration::from_millis(500);

@@ -8,14 +8,12 @@ use std::{
     time::Duration,
 };
 
+use kraftd_node::console::complain;
+use kraftd_protocol::{NodeId, Uuid};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use super::fault::Kind;
-use crate::{
-    console::complain,
-    protocol::{NodeId, Uuid},
-};
 
 pub const FILE: &str = "history.jsonl";
 /// The name under which the leader of the quorum appears.

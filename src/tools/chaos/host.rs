@@ -8,6 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_node::{console::complain, server::signals::StopSignals};
 use rustix::process::Signal;
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
@@ -20,9 +21,7 @@ use super::{
     options::{OPTIONS_FILE, Options},
     program::{self, Contained},
 };
-use crate::{
-    console::complain, server::signals::StopSignals, supervisor::child_process::contained,
-};
+use crate::supervisor::child_process::contained;
 
 const POLL: Duration = Duration::from_millis(50);
 /// A service that exits by itself is started at most this often.

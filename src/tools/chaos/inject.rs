@@ -10,13 +10,13 @@ use std::{
     time::Duration,
 };
 
+use kraftd_node::status::socket_path;
 use serde::{Deserialize, Serialize};
 
 use super::{
     error::{Result, cannot},
     fault::Fault,
 };
-use crate::status::socket_path;
 
 /// The environment variable in which the user's program gets the folder of its run.
 pub const RUN_VARIABLE: &str = "CHAOS_RUN_DIR";

@@ -11,12 +11,13 @@ use std::{
     time::Duration,
 };
 
+use kraftd_protocol::NodeId;
+
 use super::{
     error::{ChaosError, Result, cannot},
     sandbox::{RANDOMLY, REJECT, SLOW_QUEUES, tool},
     slow_router::SlowRouter,
 };
-use crate::protocol::NodeId;
 
 /// The host of all clients.
 pub const CLIENTS: NodeId = NodeId(254);

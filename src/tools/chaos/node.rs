@@ -10,6 +10,8 @@ use std::{
     time::Duration,
 };
 
+use kraftd_node::server::signals;
+use kraftd_protocol::NodeId;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::signal::unix::SignalKind;
 
@@ -17,7 +19,7 @@ use super::{
     disk,
     error::{ChaosError, Result, cannot, wait_for},
 };
-use crate::{protocol::NodeId, server::signals, supervisor::child_process::killed_with_parent};
+use crate::supervisor::child_process::killed_with_parent;
 
 /// kraftd must stop within this time. A JVM is killed after it: a broker cannot stop without a quorum.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);

@@ -7,16 +7,16 @@ use std::{
 };
 
 use bytes::Bytes;
+use kraftd_controller::replay;
+use kraftd_metadata::{State, topics::Mark};
+use kraftd_node::client::quorum::{FETCH_VERSION, fetch_request};
+use kraftd_protocol::{
+    BrokerEpoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, record_batch::RecordBatch,
+};
 
 use super::{
     finder::Active,
     history::{Event, History, LeaderChange, QUORUM},
-};
-use crate::{
-    client::quorum::{FETCH_VERSION, fetch_request},
-    controller::replay,
-    metadata::{State, topics::Mark},
-    protocol::{BrokerEpoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, record_batch::RecordBatch},
 };
 
 /// The beginning of the names of the topics that the metadata workload creates.

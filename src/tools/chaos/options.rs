@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -17,7 +18,6 @@ use super::{
     network,
     sandbox::Sandbox,
 };
-use crate::protocol::NodeId;
 
 /// Passes the options into the sandbox.
 pub const OPTIONS_FILE: &str = "run/options.json";

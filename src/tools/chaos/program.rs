@@ -9,10 +9,11 @@ use std::{
     time::Duration,
 };
 
+use kraftd_node::{console, procfs::running_descendants};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{error::wait_for, inject::RUN_VARIABLE, options::Options};
-use crate::{console, procfs::running_descendants, supervisor::child_process::contained};
+use crate::supervisor::child_process::contained;
 
 /// The folder with a link to this kraftd.
 pub const BIN: &str = "run/bin";

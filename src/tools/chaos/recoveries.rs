@@ -6,12 +6,13 @@ use std::{
     time::UNIX_EPOCH,
 };
 
+use kraftd_protocol::{BrokerEpoch, NodeId};
+
 use super::{
     finder::Finder,
     history::{Event, History},
     observer::Observer,
 };
-use crate::protocol::{BrokerEpoch, NodeId};
 
 #[derive(Default)]
 pub struct Recoveries(Mutex<BTreeMap<NodeId, Awaited>>);

@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use kraftd_protocol::NodeId;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{
@@ -20,8 +21,6 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep, sleep_until},
 };
-
-use crate::protocol::NodeId;
 
 /// More than brokers and clients accept by default.
 const MAX_FRAME_BYTES: u32 = 256 << 20;

@@ -8,6 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_base::words::counted;
+use kraftd_protocol::Uuid;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -29,7 +31,6 @@ use super::{
     report,
     verdict::{Verdict, Violation},
 };
-use crate::{protocol::Uuid, words::counted};
 
 /// The pause between two reads of the log, and between two looks at the processes.
 const POLL: Duration = Duration::from_millis(20);

@@ -2,13 +2,14 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use super::options::{Controllers, FIRST_BROKER, Options, Property};
-use crate::{
-    config::{Environment, OWN_KEYS, values::Values},
+use kraftd_base::{
     keys::broker_keys::{BrokerKey, DECIDED_BY_CONTROLLERS, Usage},
     properties::escape,
-    protocol::NodeId,
 };
+use kraftd_node::config::{Environment, OWN_KEYS, values::Values};
+use kraftd_protocol::NodeId;
+
+use super::options::{Controllers, FIRST_BROKER, Options, Property};
 
 /// The keys that place a node, and those on which the workload's clients depend. Users cannot set them.
 pub const RESERVED_KEYS: &[&str] = &[
@@ -50,7 +51,7 @@ pub fn check(options: &Options) -> Result<(), String> {
             &Environment::default(),
         );
         let unknown = values.ok().and_then(|it| it.warnings.into_iter().next());
-        let is_of_kafka_3 = options.is_kafka_3() && crate::config::is_removed(key);
+        let is_of_kafka_3 = options.is_kafka_3() && kraftd_node::config::is_removed(key);
         if let Some(warning) = unknown.filter(|_| !is_of_kafka_3) {
             return Err(warning.text);
         }

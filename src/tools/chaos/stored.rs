@@ -6,6 +6,8 @@ use std::{
     path::Path,
 };
 
+use kraftd_node::{files, log::snapshot_file};
+
 use super::{
     checks::{self, COMMITTED_LOG},
     error::{ChaosError, Result, cannot},
@@ -13,7 +15,6 @@ use super::{
     report,
     verdict::{self, Verdict},
 };
-use crate::{files, log::snapshot_file};
 
 const MAX_VERDICT_BYTES: u64 = 16 << 20;
 

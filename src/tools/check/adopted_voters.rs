@@ -1,8 +1,10 @@
 //! The adoption of a static quorum raises the id of each voter by one offset. The files of the adopted nodes keep the
 //! old ids, but those of other brokers need the new ones.
 
+use kraftd_base::words::joined;
+use kraftd_node::config::Voter;
+
 use super::{Findings, Node, cluster_rules::sorted};
-use crate::{config::Voter, words::joined};
 
 /// Checks the ids in the files of brokers. It then replaces them by the old ids, so that other rules can compare the
 /// files.

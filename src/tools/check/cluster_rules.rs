@@ -2,20 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use super::{Findings, Node, names::Names, one_line};
-use crate::{
-    config::{
-        ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, Voter, address_mismatch,
-        listeners::{Listener, is_any},
-        listens_on_address_of_other_voter,
-        voters::{self, BOOTSTRAP_SERVERS},
-    },
-    keys::broker_keys::{BROKER_KEYS, DECIDED_BY_CONTROLLERS, Usage},
-    protocol::{
-        NodeId,
-        hosts::{Spread, is_local},
-    },
+use kraftd_base::keys::broker_keys::{BROKER_KEYS, DECIDED_BY_CONTROLLERS, Usage};
+use kraftd_node::config::{
+    ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, Voter, address_mismatch,
+    listeners::{Listener, is_any},
+    listens_on_address_of_other_voter,
+    voters::{self, BOOTSTRAP_SERVERS},
 };
+use kraftd_protocol::{
+    NodeId,
+    hosts::{Spread, is_local},
+};
+
+use super::{Findings, Node, names::Names, one_line};
 
 const VOTERS: &str = "controller.quorum.voters";
 

@@ -3,25 +3,25 @@
 
 use std::{fmt, path::PathBuf, sync::Arc};
 
-use rustls::ClientConfig;
-
-use super::{Findings, Node, names::Names, one_line};
-use crate::{
+use kraftd_base::words::shell_word;
+use kraftd_node::{
     config::{Config, ControllerListener, Identity, login_of, tls::Tls as Settings, voters},
     driver::{RestoredAccounts, shared::Credentials},
     log::bootstrap,
-    security::{
-        Principal,
-        certificate::Certificate,
-        sasl::{Login, Mechanism},
-    },
     server::security::{ScramAccounts, SigningKeys, Tls},
     transport::{
         tls::client_config,
         trial::{self, Refused},
     },
-    words::shell_word,
 };
+use kraftd_security::{
+    Principal,
+    certificate::Certificate,
+    sasl::{Login, Mechanism},
+};
+use rustls::ClientConfig;
+
+use super::{Findings, Node, names::Names, one_line};
 
 /// A node as a client of the controllers.
 struct Client<'a> {

@@ -3,24 +3,25 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use super::one_line;
-use crate::{
+use kraftd_base::words::listed;
+use kraftd_metadata::{State, configs::effective_configs::ConfigSource};
+use kraftd_node::{
     client::{
         connection::Connector,
         probe,
         quorum::{self, FETCH_VERSION},
     },
     config::{Voter, java_classes, values::Values},
-    metadata::{State, configs::effective_configs::ConfigSource},
-    protocol::{
-        NodeId,
-        api::ApiKey,
-        features::{self, KRAFT_VERSION, METADATA_VERSION},
-        messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey},
-    },
-    supervisor::layout::way_in,
-    words::listed,
 };
+use kraftd_protocol::{
+    NodeId,
+    api::ApiKey,
+    features::{self, KRAFT_VERSION, METADATA_VERSION},
+    messages::api_versions::{ApiVersionsResponse, FinalizedFeatureKey},
+};
+
+use super::one_line;
+use crate::supervisor::layout::way_in;
 
 /// Set on controllers of Kafka 3.9 until a migration from ZooKeeper is finalized (KIP-866).
 const MIGRATION: &str = "zookeeper.metadata.migration.enable";

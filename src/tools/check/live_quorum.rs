@@ -7,23 +7,26 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::live_nodes::{self, LiveNodes, unsupported_levels};
-use crate::{
+use kraftd_base::words::counted;
+use kraftd_metadata::{State, brokers::registration::PREVIEW};
+use kraftd_node::{
     client::{
         connection::{Connector, RequestError},
         quorum,
         remote_log::RemoteLog,
         target::Target,
     },
+    transport::PeerError,
+};
+use kraftd_protocol::{
+    ErrorCode, Offset, OffsetAndEpoch,
+    features::{METADATA_VERSION, VersionRange},
+};
+
+use super::live_nodes::{self, LiveNodes, unsupported_levels};
+use crate::{
     failure::{Outcome, fail},
     inspect::{ReadError, Replica, Start, first_difference},
-    metadata::{State, brokers::registration::PREVIEW},
-    protocol::{
-        ErrorCode, Offset, OffsetAndEpoch,
-        features::{METADATA_VERSION, VersionRange},
-    },
-    transport::PeerError,
-    words::counted,
 };
 
 /// How often `--follow` looks for new records.

@@ -6,20 +6,20 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_base::words::{listed, shell_word};
+use kraftd_node::{
+    log::{LogError, directory, ensemble::Ensemble, meta_properties, snapshot_file},
+    server::{http, listener},
+    status,
+};
+use kraftd_protocol::{NodeId, control_records::newest_voters};
 use rustix::{
     fs::{Access, access, statvfs},
     io::Errno,
 };
 
 use super::{Findings, Node, handshakes, names::Names, sentence};
-use crate::{
-    log::{LogError, directory, ensemble::Ensemble, meta_properties, snapshot_file},
-    protocol::{NodeId, control_records::newest_voters},
-    server::{http, listener},
-    status,
-    supervisor::java_kafka::JavaKafka,
-    words::{listed, shell_word},
-};
+use crate::supervisor::java_kafka::JavaKafka;
 
 pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
     unknown_names(nodes, names, findings);

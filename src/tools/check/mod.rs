@@ -11,8 +11,7 @@ mod names;
 
 use std::path::{Path, PathBuf};
 
-use self::names::Names;
-use crate::{
+use kraftd_node::{
     config::{
         CheckedFile, Environment, Monitoring, Problem, Voter, Warning, java_classes,
         listeners::{self, Listener, Protocols, in_order, is_any},
@@ -20,13 +19,15 @@ use crate::{
         visible, voters,
     },
     log::LogError,
-    protocol::NodeId,
-    supervisor::{
-        java_kafka::{JavaKafka, JavaKafkaError},
-        layout::Layout,
-        role_files::RoleFiles,
-        stored_node::StoredNode,
-    },
+};
+use kraftd_protocol::NodeId;
+
+use self::names::Names;
+use crate::supervisor::{
+    java_kafka::{JavaKafka, JavaKafkaError},
+    layout::Layout,
+    role_files::RoleFiles,
+    stored_node::StoredNode,
 };
 
 pub fn files(files: &[&Path]) -> Findings {

@@ -3,17 +3,15 @@
 use std::{cell::RefCell, path::Path};
 
 use crc32c::crc32c;
+use kraftd_controller::{LoadedSnapshot, SnapshotBatches};
+use kraftd_node::log::{
+    LogError,
+    backup::{self, Label},
+    snapshot_file::Batches,
+};
+use kraftd_protocol::schema::UnknownTaggedFields;
 
 use super::Progress;
-use crate::{
-    controller::{LoadedSnapshot, SnapshotBatches},
-    log::{
-        LogError,
-        backup::{self, Label},
-        snapshot_file::Batches,
-    },
-    protocol::schema::UnknownTaggedFields,
-};
 
 /// Writes the backup and returns its size. An older backup at `path` is replaced only when the new one is verified.
 pub fn write(

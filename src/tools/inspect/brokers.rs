@@ -2,17 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_metadata::{
+    State,
+    brokers::detection::{self, Detection},
+    overview::BrokerView,
+};
+use kraftd_protocol::{NodeId, messages::describe_quorum::ResponsePartitionData};
 use serde::Serialize;
 
 use super::Since;
-use crate::{
-    metadata::{
-        State,
-        brokers::detection::{self, Detection},
-        overview::BrokerView,
-    },
-    protocol::{NodeId, messages::describe_quorum::ResponsePartitionData},
-};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]

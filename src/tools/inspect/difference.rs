@@ -1,9 +1,7 @@
 //! Compares two states of the metadata, such as a snapshot and a replay of the log.
 
-use crate::{
-    metadata::State,
-    protocol::{BrokerEpoch, NodeId, records::MetadataRecord},
-};
+use kraftd_metadata::State;
+use kraftd_protocol::{BrokerEpoch, NodeId, records::MetadataRecord};
 
 /// Returns the type of the first record in which snapshots of these states would differ. The states themselves always
 /// differ if there is a broker: a snapshot does not have the offset of its registration.
@@ -44,11 +42,12 @@ fn normalized(mut record: MetadataRecord) -> MetadataRecord {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::protocol::{
+    use kraftd_protocol::{
         Offset,
         records::{BrokerFeature, RegisterBrokerRecord},
     };
+
+    use super::*;
 
     fn with_broker(offset: i64, features: [&str; 2]) -> State {
         let feature = |name: &str| BrokerFeature {

@@ -12,14 +12,11 @@ mod since;
 use std::{collections::BTreeMap, sync::Arc};
 
 pub use difference::first_difference;
+use kraftd_metadata::{self as metadata, configs::MIN_INSYNC_REPLICAS};
+use kraftd_node::config::Identity;
+use kraftd_protocol::NodeId;
 pub use replica::{Progress, ReadError, Replica, Start};
 pub use since::Since;
-
-use crate::{
-    config::Identity,
-    metadata::{self, configs::MIN_INSYNC_REPLICAS},
-    protocol::NodeId,
-};
 
 /// Returns options with the `min.insync.replicas` in a node's file.
 pub fn options_of(node: Option<&Identity>) -> metadata::Options {

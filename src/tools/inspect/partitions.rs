@@ -1,18 +1,16 @@
 //! The rows of `kraftd partition list`. Scripts read their JSON, so the serialized names must not change.
 
+use kraftd_metadata::{
+    State,
+    configs::minimum::Minimum,
+    overview::{Condition, PartitionView},
+    partitions::{Partition, offline::Holders},
+    topics::TopicIdPartition,
+};
+use kraftd_protocol::NodeId;
 use serde::Serialize;
 
 use super::Since;
-use crate::{
-    metadata::{
-        State,
-        configs::minimum::Minimum,
-        overview::{Condition, PartitionView},
-        partitions::{Partition, offline::Holders},
-        topics::TopicIdPartition,
-    },
-    protocol::NodeId,
-};
 
 /// Selects partitions. An empty list selects all.
 pub struct Filter<'a> {

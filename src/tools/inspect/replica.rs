@@ -5,17 +5,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use thiserror::Error;
-
-use crate::{
+use kraftd_controller::{LoadedSnapshot, SnapshotLoader, replay_with};
+use kraftd_metadata::{ReplayHook, State};
+use kraftd_node::{
     client::{connection::RequestError, remote_log::RemoteLog, target::Target},
-    controller::{LoadedSnapshot, SnapshotLoader, replay_with},
-    metadata::{ReplayHook, State},
-    protocol::{
-        ErrorCode, OffsetAndEpoch, control_records::ControlRecord, record_batch::RecordBatch,
-    },
     transport::PeerError,
 };
+use kraftd_protocol::{
+    ErrorCode, OffsetAndEpoch, control_records::ControlRecord, record_batch::RecordBatch,
+};
+use thiserror::Error;
 
 /// How long to wait for an election, or for the end of a metadata transaction.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::{
-    metadata::{ReplayHook, State, partitions::Partition, topics::TopicIdPartition},
-    protocol::{NodeId, Offset, Uuid, record_batch::RecordBatch, records::MetadataRecord},
-};
+use kraftd_metadata::{ReplayHook, State, partitions::Partition, topics::TopicIdPartition};
+use kraftd_protocol::{NodeId, Offset, Uuid, record_batch::RecordBatch, records::MetadataRecord};
 
 /// The times of the last changes, in milliseconds since 1970.
 #[derive(Default)]

@@ -7,20 +7,17 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_base::stopping::{BROKER_TIMEOUT, CONTROLLER_TIMEOUT};
+use kraftd_node::{log::directory, status};
 use rustix::process::getpid;
 use tracing::info;
 
 use super::running_servers::{self, Kind, Process};
-use crate::{
-    log::directory,
-    status,
-    stopping::{BROKER_TIMEOUT, CONTROLLER_TIMEOUT},
-    supervisor::{
-        combined::{BROKER_FILE, CONTROLLER_FILE},
-        directory_lock,
-        nodes::POLL,
-        stored_node::{NodeKind, StoredNode},
-    },
+use crate::supervisor::{
+    combined::{BROKER_FILE, CONTROLLER_FILE},
+    directory_lock,
+    nodes::POLL,
+    stored_node::{NodeKind, StoredNode},
 };
 
 /// How long a kraftd may take to notice a signal.

@@ -7,17 +7,17 @@ use std::{
 };
 
 use clap::Parser;
+use kraftd_node::{
+    config::{ConfigError, Environment, Identity, JavaCommand, SERVER_CLASS, values::Values},
+    log::{adopted, directory, directory::LOCK_NAME, meta_properties},
+    procfs::{self, Stat},
+};
+use kraftd_protocol::NodeId;
 use rustix::process::{Pid, geteuid, getpid};
 use serde::{Deserialize, Serialize};
 
 use super::{LAUNCHER, ServerArguments, read_with_timeout};
-use crate::{
-    config::{ConfigError, Environment, Identity, JavaCommand, SERVER_CLASS, values::Values},
-    log::{adopted, directory, directory::LOCK_NAME, meta_properties},
-    procfs::{self, Stat},
-    protocol::NodeId,
-    supervisor::{as_owner, combined, stored_node::StoredNode},
-};
+use crate::supervisor::{as_owner, combined, stored_node::StoredNode};
 
 pub struct Process {
     pub pid: Pid,
@@ -364,7 +364,10 @@ impl Node {
     }
 
     /// Reads the node of a Java server. Java itself validates the rest of the file.
-    fn of_java(values: &Values, is_combined_broker: bool) -> Result<Node, crate::config::Problem> {
+    fn of_java(
+        values: &Values,
+        is_combined_broker: bool,
+    ) -> Result<Node, kraftd_node::config::Problem> {
         Ok(Node {
             id: NodeId(values.number("node.id", 0)?),
             roles: values.list("process.roles")?.into_iter().collect(),

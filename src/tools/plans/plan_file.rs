@@ -6,26 +6,24 @@ use std::{
     path::Path,
 };
 
+use kraftd_base::words::{escaped, shell_word};
+use kraftd_metadata::{
+    State,
+    configs::minimum::Minimum,
+    moves::{
+        command::Command,
+        plan::{Constraints, Goal, Obstacle, Plan},
+        planned_move::{Move, Status},
+    },
+    topics::TopicIdPartition,
+};
+use kraftd_node::files;
+use kraftd_protocol::{NodeId, Uuid};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{proposal::Proposal, remarks};
-use crate::{
-    failure::{Failure, Outcome, fail},
-    files,
-    metadata::{
-        State,
-        configs::minimum::Minimum,
-        moves::{
-            command::Command,
-            plan::{Constraints, Goal, Obstacle, Plan},
-            planned_move::{Move, Status},
-        },
-        topics::TopicIdPartition,
-    },
-    protocol::{NodeId, Uuid},
-    words::{escaped, shell_word},
-};
+use crate::failure::{Failure, Outcome, fail};
 
 const VERSION: u32 = 1;
 /// Enough for the most moves, with the longest names and any indentation.

@@ -2,22 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{
-    failure::{Outcome, fail},
-    metadata::{
-        State,
-        moves::{
-            command::Command,
-            plan::{Constraints, Goal, Plan},
-            planned_move::Move,
-            stored_plan::StoredPlan,
-            survey::Survey,
-            wishes::Mode,
-        },
+use kraftd_base::words::escaped;
+use kraftd_metadata::{
+    State,
+    moves::{
+        command::Command,
+        plan::{Constraints, Goal, Plan},
+        planned_move::Move,
+        stored_plan::StoredPlan,
+        survey::Survey,
+        wishes::Mode,
     },
-    protocol::NodeId,
-    words::escaped,
 };
+use kraftd_protocol::NodeId;
+
+use crate::failure::{Outcome, fail};
 
 pub struct Proposal {
     pub command: Command,

@@ -2,13 +2,11 @@
 
 use std::{fs, path::Path};
 
+use kraftd_base::words::shell_word;
+use kraftd_metadata::{State, moves::planned_move::Move};
 use serde_json::json;
 
-use crate::{
-    failure::Outcome,
-    metadata::{State, moves::planned_move::Move},
-    words::shell_word,
-};
+use crate::failure::Outcome;
 
 /// Writes each move on a line of its own. Returns a message that says how to make them.
 pub fn write(path: &Path, state: &State, moves: &[Move]) -> Outcome<String> {

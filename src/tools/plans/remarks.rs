@@ -2,22 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::proposal::Proposal;
-use crate::{
-    metadata::{
-        State,
-        configs::{MIN_INSYNC_REPLICAS, minimum::Source},
-        moves::{
-            command::Command,
-            plan::{Constraints, Goal, Obstacle, Plan},
-            planned_move::Move,
-            progress::Hindrance,
-            throttle::RATE,
-        },
+use kraftd_base::words::{brokers, counted, escaped, first_of};
+use kraftd_metadata::{
+    State,
+    configs::{MIN_INSYNC_REPLICAS, minimum::Source},
+    moves::{
+        command::Command,
+        plan::{Constraints, Goal, Obstacle, Plan},
+        planned_move::Move,
+        progress::Hindrance,
+        throttle::RATE,
     },
-    protocol::NodeId,
-    words::{brokers, counted, escaped, first_of},
 };
+use kraftd_protocol::NodeId;
+
+use super::proposal::Proposal;
 
 /// Says why the plan cannot run, and what to do about each cause.
 pub fn obstacles(command: &Command, plan: &Plan) -> Option<String> {

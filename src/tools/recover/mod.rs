@@ -6,20 +6,23 @@ mod situation;
 
 use std::path::Path;
 
-pub use self::situation::Situation;
-use crate::{
-    adopt,
+use kraftd_metadata::restore::Plan;
+use kraftd_node::{
     config::Identity,
-    failure::{Outcome, fail},
-    first_voters::FirstVoters,
     log::{
         adopted::Handover,
         directory,
         lost_majority::{self, NewQuorum, Restarted},
         meta_properties::random_uuid,
     },
-    metadata::restore::Plan,
-    protocol::ReplicaKey,
+};
+use kraftd_protocol::ReplicaKey;
+
+pub use self::situation::Situation;
+use crate::{
+    adopt,
+    failure::{Outcome, fail},
+    first_voters::FirstVoters,
     supervisor::layout::Layout,
 };
 

@@ -2,19 +2,20 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use super::Situation;
-use crate::{
-    controller::replay,
-    failure::{Failure, Outcome, fail},
+use kraftd_base::words::escaped;
+use kraftd_controller::replay;
+use kraftd_metadata::{
+    State,
+    configs::UNCLEAN_LEADER_ELECTION_ENABLE,
+    restore::{self, Evidence, Listing, Plan, RestoreError},
+};
+use kraftd_node::{
     files,
     log::lost_majority::{Survivor, skipped_epochs},
-    metadata::{
-        State,
-        configs::UNCLEAN_LEADER_ELECTION_ENABLE,
-        restore::{self, Evidence, Listing, Plan, RestoreError},
-    },
-    words::escaped,
 };
+
+use super::Situation;
+use crate::failure::{Failure, Outcome, fail};
 
 /// Enough for half a million partitions on one broker.
 const MAX_LISTING_BYTES: u64 = 256 << 20;

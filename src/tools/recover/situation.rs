@@ -2,17 +2,17 @@
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
-use crate::{
+use kraftd_base::words::listed;
+use kraftd_metadata::restore::Plan;
+use kraftd_node::{
     client::{connection::Connector, probe},
     config::{Identity, Voter},
     log::{adopted, directory, ensemble::Ensemble, lost_majority::Survivor},
-    machine::advice_for_owner,
-    metadata::restore::Plan,
-    protocol::{NodeId, ReplicaKey, Uuid},
-    raft::needed_logs,
-    supervisor::stored_node,
-    words::listed,
 };
+use kraftd_protocol::{NodeId, ReplicaKey, Uuid};
+use kraftd_raft::needed_logs;
+
+use crate::{machine::advice_for_owner, supervisor::stored_node};
 
 /// How long the other controllers may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(2);

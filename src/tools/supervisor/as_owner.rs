@@ -13,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+use kraftd_node::{config::ENVIRONMENT_OF, console};
 use nix::unistd::{Gid, Uid, close, setgid, setgroups, setuid};
 use rustix::process::{Pid, Signal, geteuid, getppid, setsid};
 
@@ -20,7 +21,6 @@ use super::{
     SupervisorError,
     child_process::{OWN_EXECUTABLE, end_with_parent},
 };
-use crate::{config::ENVIRONMENT_OF, console};
 
 /// How long a command may take if its output is read, and how much of the output is read.
 const TIMEOUT: Duration = Duration::from_secs(5);

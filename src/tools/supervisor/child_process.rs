@@ -18,6 +18,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_base::stopping::BROKER_TIMEOUT;
+use kraftd_node::{
+    config::Environment,
+    console::{self, complain},
+    procfs::{running_descendants, running_strays},
+    server::signals::StopSignals,
+};
 use nix::sys::signal::{SIGQUIT, SigSet, raise};
 use rustix::{
     io::Errno,
@@ -29,13 +36,6 @@ use rustix::{
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::SupervisorError;
-use crate::{
-    config::Environment,
-    console::{self, complain},
-    procfs::{running_descendants, running_strays},
-    server::signals::StopSignals,
-    stopping::BROKER_TIMEOUT,
-};
 
 /// The running program, even if its file has been replaced.
 pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";

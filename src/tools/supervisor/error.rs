@@ -2,7 +2,8 @@
 
 use std::{io, process::ExitStatus};
 
-use crate::{config::NoJava, protocol::NodeId};
+use kraftd_node::config::NoJava;
+use kraftd_protocol::NodeId;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SupervisorError {

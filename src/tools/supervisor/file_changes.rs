@@ -1,6 +1,7 @@
 //! Changes the settings in a configuration file, and keeps its comments and its order.
 
-use crate::{config::values::Values, properties};
+use kraftd_base::properties;
+use kraftd_node::config::values::Values;
 
 /// A property that differs from the original file. If `value` is `None`, the property is left out.
 pub struct Change {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::protocol::NodeId;
+use kraftd_protocol::NodeId;
 
 /// Returns the lowest multiple of 100 that [`fits`].
 pub fn lowest(moving: &[NodeId], taken: &BTreeSet<NodeId>) -> Option<i32> {

@@ -8,13 +8,14 @@ use std::{
     process::Command,
 };
 
-use super::child_process::copy_environment;
-use crate::{
+use kraftd_node::{
     config::{CONTAINER_SWITCH, Environment, JavaCommand, NoJava, RealJava, SERVER_CLASS},
     files,
     log::{bootstrap, lost_majority::Survivor},
-    protocol::features::MetadataVersion,
 };
+use kraftd_protocol::features::MetadataVersion;
+
+use super::child_process::copy_environment;
 
 /// The environment variable that names the installation if the command line does not.
 const VARIABLE: &str = "KAFKA_HOME";

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use crate::{config::Identity, log::adopted::Adoption, words::shell_word};
+use kraftd_base::words::shell_word;
+use kraftd_node::{config::Identity, log::adopted::Adoption};
 
 /// The broker's subdirectory of each log directory. There it is on the same disk, has the same owner, and is
 /// deleted together with the log directory.

@@ -1,7 +1,7 @@
 //! Runs controllers and brokers as child processes, and stops them in the right order.
 //!
 //! [`nodes::supervise`] is the entry point. A node with both roles ([`combined`]) and `kraftd quickstart` use it. The
-//! rules for a graceful shutdown are in [`crate::stopping`].
+//! rules for a graceful shutdown are in [`kraftd_base::stopping`].
 //!
 //! Some helpers run kraftd again with a hidden subcommand (`tethered`, `as-owner-of`). The binary parses these, and
 //! calls back into [`child_process`] and [`as_owner`].

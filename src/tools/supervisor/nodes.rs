@@ -11,21 +11,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
-
-use super::{SupervisorError, child_process::tethered, quorum::Quorum};
-
-pub use crate::stopping::Role;
-use crate::{
+pub use kraftd_base::stopping::Role;
+use kraftd_base::stopping::{LOOK_FOR_LEADER_AFTER, SAME_SIGNAL, must_kill};
+use kraftd_node::{
     console::log_line,
     procfs::{has_exited, running_descendants, running_members},
     server::{
         report, runtime,
         signals::{self, Startup},
     },
-    stopping::{LOOK_FOR_LEADER_AFTER, SAME_SIGNAL, must_kill},
 };
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
+
+use super::{SupervisorError, child_process::tethered, quorum::Quorum};
 
 /// How often the state of child processes is checked.
 pub const POLL: Duration = Duration::from_millis(50);

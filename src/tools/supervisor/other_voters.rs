@@ -5,10 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tracing::info;
-
-use super::stored_node::StoredNode;
-use crate::{
+use kraftd_metadata::State;
+use kraftd_node::{
     client::{
         connection::Connector,
         probe::{self, Probe, Probed},
@@ -16,12 +14,14 @@ use crate::{
         target::Target,
     },
     config::{Identity, Voter, voters::BOOTSTRAP_SERVERS},
-    inspect::{Replica, Start},
     log::{LogError, directory, meta_properties, snapshot_file},
-    metadata::State,
-    protocol::{Epoch, NodeId, hosts::host_port, program::Program},
     status::lines_for_adopted_voters,
 };
+use kraftd_protocol::{Epoch, NodeId, hosts::host_port, program::Program};
+use tracing::info;
+
+use super::stored_node::StoredNode;
+use crate::inspect::{Replica, Start};
 
 /// In a dynamic quorum, the id of a node's own broker is this much above that of the node.
 const ID_DISTANCE: i32 = 100;

@@ -2,13 +2,12 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use tokio::{task::JoinHandle, time::timeout};
-
-use crate::{
+use kraftd_node::{
     client::{connection::Connector, quorum},
     config::{Identity, Voter},
     status::{self, NodeStatus},
 };
+use tokio::{task::JoinHandle, time::timeout};
 
 /// How long a controller may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -108,22 +107,20 @@ mod tests {
         thread,
     };
 
+    use kraftd_protocol::{
+        NodeId, Offset,
+        api::Response,
+        messages::describe_quorum::{
+            DescribeQuorumResponse, ResponsePartitionData, ResponseTopicData,
+        },
+    };
+    use kraftd_security::keystore::{self, StoreType};
     use rustls::{ServerConfig, ServerConnection, StreamOwned, crypto::aws_lc_rs};
 
     use super::*;
-    use crate::{
-        protocol::{
-            NodeId, Offset,
-            api::Response,
-            messages::describe_quorum::{
-                DescribeQuorumResponse, ResponsePartitionData, ResponseTopicData,
-            },
-        },
-        security::keystore::{self, StoreType},
-    };
 
     fn certificate(name: &str) -> PathBuf {
-        let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/certificates");
+        let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/certificates");
         folder.join(name)
     }
 

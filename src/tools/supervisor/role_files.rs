@@ -7,13 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-pub use super::layout::BROKER_DIR;
-use super::{
-    SupervisorError,
-    file_changes::{Change, leave_out, rewrite, set},
-    layout::Layout,
-};
-use crate::{
+use kraftd_base::properties;
+use kraftd_node::{
     config::{
         COLOCATED_BROKER, ConfigError, Endpoints, Environment, Identity, OWN_KEYS, Problem, Voter,
         listeners::{Listener, host_port},
@@ -21,8 +16,14 @@ use crate::{
     },
     files,
     log::meta_properties::{self, MetaProperties},
-    properties,
-    protocol::NodeId,
+};
+use kraftd_protocol::NodeId;
+
+pub use super::layout::BROKER_DIR;
+use super::{
+    SupervisorError,
+    file_changes::{Change, leave_out, rewrite, set},
+    layout::Layout,
 };
 
 /// Both files. The broker needs its own id, because controllers and brokers share one range of ids. It also

@@ -5,8 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::layout::{BROKER_DIR, Layout, way_in};
-use crate::{
+use kraftd_base::words::shell_word;
+use kraftd_node::{
     config::Identity,
     log::{
         LogError,
@@ -15,9 +15,10 @@ use crate::{
         lost_majority::Survivor,
         meta_properties,
     },
-    protocol::NodeId,
-    words::shell_word,
 };
+use kraftd_protocol::NodeId;
+
+use super::layout::{BROKER_DIR, Layout, way_in};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeKind {

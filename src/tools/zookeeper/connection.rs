@@ -17,6 +17,11 @@ use std::{
     time::Duration,
 };
 
+use kraftd_node::{
+    config::ZooKeeper,
+    transport::{tls, tls_error},
+};
+use kraftd_protocol::hosts::host_port;
 use rustix::process::geteuid;
 use rustls::ClientConfig;
 use tokio::{
@@ -28,12 +33,7 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 use zookeeper_client::{Client, Error, SaslOptions};
 
-use crate::{
-    config::ZooKeeper,
-    failure::{Outcome, fail},
-    protocol::hosts::host_port,
-    transport::{tls, tls_error},
-};
+use crate::failure::{Outcome, fail};
 
 /// How long one server may take to open a session.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

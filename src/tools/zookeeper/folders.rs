@@ -8,14 +8,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_base::words::shell_word;
+use kraftd_metadata::{State, topics::TopicIdPartition};
+use kraftd_node::log::{kafka::partition_folder, zookeeper::Note};
+use kraftd_protocol::{NodeId, Uuid};
+
 use super::{Findings, Kind};
-use crate::{
-    failure::{Outcome, fail},
-    log::{kafka::partition_folder, zookeeper::Note},
-    metadata::{State, topics::TopicIdPartition},
-    protocol::{NodeId, Uuid},
-    words::shell_word,
-};
+use crate::failure::{Outcome, fail};
 
 #[derive(Default)]
 pub struct Folders {

@@ -6,27 +6,32 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{Findings, Kind};
-use crate::{
+use kraftd_base::{
+    keys::{
+        broker_keys::{BrokerKey, Usage},
+        config_defs::UNCLEAN_LEADER_ELECTION_ENABLE,
+    },
+    properties,
+    words::joined,
+};
+use kraftd_metadata::State;
+use kraftd_node::{
     config::{
         CheckedFile, Endpoints, Environment, Identity, PROVIDERS, Voter, is_removed,
         listeners::{Protocols, host_port, own_key},
         values::Values,
     },
-    failure::{Outcome, fail},
     files,
-    keys::{
-        broker_keys::{BrokerKey, Usage},
-        config_defs::UNCLEAN_LEADER_ELECTION_ENABLE,
-    },
-    metadata::State,
-    properties,
-    protocol::NodeId,
+};
+use kraftd_protocol::NodeId;
+
+use super::{Findings, Kind};
+use crate::{
+    failure::{Outcome, fail},
     supervisor::{
         file_changes::{Change, leave_out, rewrite, set},
         id_offset::lowest,
     },
-    words::joined,
 };
 
 const AUTHORIZER: &str = "authorizer.class.name";

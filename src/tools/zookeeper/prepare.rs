@@ -1,4 +1,5 @@
-//! Gives the import to a stopped node, or takes it back. [`crate::log::zookeeper`] has the steps on a broker's disks.
+//! Gives the import to a stopped node, or takes it back. [`kraftd_node::log::zookeeper`] has the steps on a broker's
+//! disks.
 
 use std::{
     collections::BTreeSet,
@@ -7,14 +8,11 @@ use std::{
     time::Duration,
 };
 
-use super::{
-    Findings, Kind, folders,
-    new_files::{self, Roles},
-};
-use crate::{
+use kraftd_base::words::{joined, shell_word};
+use kraftd_metadata::restore::Plan;
+use kraftd_node::{
     client::{connection::Connector, probe},
     config::Identity,
-    failure::{Outcome, fail},
     log::{
         adopted::{Adoption, Stage},
         directory,
@@ -25,12 +23,18 @@ use crate::{
         snapshot_file,
         zookeeper::{Directories, Format, Note, Preparation},
     },
+};
+use kraftd_protocol::{NodeId, Uuid};
+
+use super::{
+    Findings, Kind, folders,
+    new_files::{self, Roles},
+};
+use crate::{
+    failure::{Outcome, fail},
     machine::{advice_for_owner, now_ms},
-    metadata::restore::Plan,
-    protocol::{NodeId, Uuid},
     recover::{Situation, carry_out, partitions::stable_state},
     supervisor::layout::BROKER_DIR,
-    words::{joined, shell_word},
 };
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -2,6 +2,8 @@
 
 use std::{collections::VecDeque, time::Duration};
 
+use kraftd_base::words::{bytes, escaped};
+use kraftd_node::config::ZooKeeper;
 use tokio::{runtime, time::timeout};
 use zookeeper_client::{Client, Error, Stat};
 
@@ -10,10 +12,8 @@ use super::{
     connection::{self, LOGIN},
 };
 use crate::{
-    config::ZooKeeper,
     failure::{Failure, Outcome, fail},
     inspect::Progress,
-    words::{bytes, escaped},
 };
 
 const BROKERS: &str = "/brokers/ids";

@@ -18,7 +18,7 @@ fn the_docs_have_the_current_table_of_apis() {
     }
     assert!(
         document == expected || updates,
-        "docs/APIS.md differs from src/core/controller/apis.rs: regenerate it with UPDATE=1 cargo test --test core api_document"
+        "docs/APIS.md differs from src/controller/apis.rs: regenerate it with UPDATE=1 cargo test --test core api_document"
     );
 }
 

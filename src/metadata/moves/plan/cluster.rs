@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_protocol::NodeId;
+
 use super::{Constraints, Goal, Obstacle, board::Lists, racks::Racks, set::Set, space::Room};
-use crate::{
-    metadata::{State, moves::planned_move::Move, partitions::Replicas, topics::TopicIdPartition},
-    protocol::NodeId,
-};
+use crate::{State, moves::planned_move::Move, partitions::Replicas, topics::TopicIdPartition};
 
 pub(super) struct Cluster<'a> {
     pub state: &'a State,

@@ -18,14 +18,12 @@ pub mod space;
 
 use std::collections::BTreeSet;
 
+use kraftd_protocol::{NodeId, Uuid};
 use serde::{Deserialize, Serialize};
 
 use self::{cluster::Cluster, space::Usage};
 use super::planned_move::{Move, sort_by_urgency};
-use crate::{
-    metadata::{State, configs::minimum::Minimum, topics::TopicIdPartition},
-    protocol::{NodeId, Uuid},
-};
+use crate::{State, configs::minimum::Minimum, topics::TopicIdPartition};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    metadata::{moves::planned_move::Move, topics::TopicIdPartition},
-    protocol::NodeId,
-};
+use kraftd_protocol::NodeId;
+
+use crate::{moves::planned_move::Move, topics::TopicIdPartition};
 
 /// What the brokers have reported.
 #[derive(Clone, Debug)]

@@ -2,13 +2,12 @@
 
 use std::sync::Mutex;
 
+use kraftd_controller::{apis, gate};
+use kraftd_metadata::access::Rules;
+use kraftd_protocol::{api::ApiKey, messages::broker_heartbeat::BrokerHeartbeatResponse};
+use kraftd_security::Sender;
+
 use super::lock;
-use crate::{
-    controller::{apis, gate},
-    metadata::access::Rules,
-    protocol::{api::ApiKey, messages::broker_heartbeat::BrokerHeartbeatResponse},
-    security::Sender,
-};
 
 /// A copy of the controller's ACL rules.
 #[derive(Debug, Default)]
@@ -37,8 +36,10 @@ impl AccessRules {
 mod tests {
     use std::sync::Arc;
 
+    use kraftd_metadata::access::acls::Acls;
+    use kraftd_protocol::ErrorCode;
+
     use super::*;
-    use crate::{metadata::access::acls::Acls, protocol::ErrorCode};
 
     /// Otherwise any client could keep a broker alive that has failed.
     #[test]

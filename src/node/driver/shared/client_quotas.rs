@@ -2,18 +2,17 @@
 //! `request_percentage` for a user or a client id (`ClientRequestQuotaManager`).
 
 // `core` has only the addresses, not the sockets.
-use core::net::IpAddr;
 use std::{sync::Mutex, time::Duration};
 
-use super::lock;
-use crate::{
-    metadata::access::{
-        quotas::{Quotas, SharedBy},
-        token_bucket::{Buckets, Rate},
-    },
-    security::Sender,
-    time::Time,
+use core::net::IpAddr;
+use kraftd_base::time::Time;
+use kraftd_metadata::access::{
+    quotas::{Quotas, SharedBy},
+    token_bucket::{Buckets, Rate},
 };
+use kraftd_security::Sender;
+
+use super::lock;
 
 /// How long a client pauses at most after a request.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
@@ -96,15 +95,13 @@ impl ClientQuotas {
 #[cfg(test)]
 mod tests {
     use core::net::Ipv4Addr;
+    use kraftd_metadata::State;
+    use kraftd_protocol::{
+        Offset,
+        records::{ClientQuotaRecord, EntityData, MetadataRecord},
+    };
 
     use super::*;
-    use crate::{
-        metadata::State,
-        protocol::{
-            Offset,
-            records::{ClientQuotaRecord, EntityData, MetadataRecord},
-        },
-    };
 
     /// Returns quotas with this one as the default for all entities of a type.
     fn default_quota(entity_type: &str, key: &str, value: f64) -> ClientQuotas {

@@ -2,11 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Mutex};
 
+use kraftd_metadata::configs::{ConfigResource, Configs, ResourceType};
+use kraftd_protocol::NodeId;
+
 use super::lock;
-use crate::{
-    metadata::configs::{ConfigResource, Configs, ResourceType},
-    protocol::NodeId,
-};
 
 #[derive(Debug, Default)]
 pub struct DynamicConfigs(Mutex<Configs>);

@@ -2,18 +2,17 @@
 
 use std::sync::Mutex;
 
-use super::lock;
-use crate::{
-    driver::RestoredAccounts,
-    metadata::{
-        State,
-        access::{scram::Scram, tokens::Tokens},
-    },
-    protocol::{
-        Offset,
-        records::{DelegationTokenRecord, UserScramCredentialRecord},
-    },
+use kraftd_metadata::{
+    State,
+    access::{scram::Scram, tokens::Tokens},
 };
+use kraftd_protocol::{
+    Offset,
+    records::{DelegationTokenRecord, UserScramCredentialRecord},
+};
+
+use super::lock;
+use crate::driver::RestoredAccounts;
 
 /// A copy of the credentials in the metadata.
 #[derive(Debug, Default)]

@@ -16,18 +16,17 @@ use std::{
     time::Duration,
 };
 
-use super::lock;
-use crate::{
-    metadata::brokers::{
-        Session,
-        heartbeats::{self, KnownBrokers},
-    },
-    protocol::{
-        Offset,
-        messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
-    },
-    time::Time,
+use kraftd_base::time::Time;
+use kraftd_metadata::brokers::{
+    Session,
+    heartbeats::{self, KnownBrokers},
 };
+use kraftd_protocol::{
+    Offset,
+    messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
+};
+
+use super::lock;
 
 /// When a broker was last heard from.
 #[derive(Clone, Copy, Debug)]
@@ -155,14 +154,13 @@ pub fn session_of(heartbeat: &BrokerHeartbeatRequest) -> Session {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::{
-        metadata::State,
-        protocol::{
-            BrokerEpoch, NodeId,
-            records::{MetadataRecord, RegisterBrokerRecord},
-        },
+    use kraftd_metadata::State;
+    use kraftd_protocol::{
+        BrokerEpoch, NodeId,
+        records::{MetadataRecord, RegisterBrokerRecord},
     };
+
+    use super::*;
 
     fn beat() -> BrokerHeartbeatRequest {
         BrokerHeartbeatRequest {

@@ -3,17 +3,16 @@
 
 use std::{collections::BTreeMap, sync::Mutex};
 
-use super::lock;
-use crate::{
-    metadata::{
-        State,
-        brokers::{Brokers, Session, processes::ConnectionEvent},
-        controllers::Controllers,
-    },
-    protocol::{NodeId, Uuid, api::Request, messages::fetch::FetchRequest},
-    raft::VoterSet,
-    security::{Principal, Sender},
+use kraftd_metadata::{
+    State,
+    brokers::{Brokers, Session, processes::ConnectionEvent},
+    controllers::Controllers,
 };
+use kraftd_protocol::{NodeId, Uuid, api::Request, messages::fetch::FetchRequest};
+use kraftd_raft::VoterSet;
+use kraftd_security::{Principal, Sender};
+
+use super::lock;
 
 /// A sender for which connections are reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -120,12 +119,13 @@ impl Inner {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::protocol::{
+    use kraftd_protocol::{
         BrokerEpoch, Offset,
         messages::fetch::{FetchPartition, FetchTopic},
         records::RegisterBrokerRecord,
     };
+
+    use super::*;
 
     #[test]
     fn only_one_sender_fetches_as_a_broker() {

@@ -16,10 +16,11 @@ pub use client_quotas::ClientQuotas;
 pub use configs::DynamicConfigs;
 pub use credentials::Credentials;
 pub use heartbeats::{Contact, Heartbeats, session_of};
+use kraftd_controller::Controller;
+use kraftd_protocol::Offset;
 pub use members::{Member, Members};
 
 use super::RestoredAccounts;
-use crate::{controller::Controller, protocol::Offset};
 
 /// What the connections know about the controller, and what they record for it.
 #[derive(Debug, Default)]

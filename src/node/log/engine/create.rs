@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use kraftd_protocol::{Offset, OffsetAndEpoch, record_batch::RecordBatch};
 use prost::Message;
 use protobuf::well_known_types::BytesValue;
 use raft_engine::LogBatch;
@@ -12,10 +13,7 @@ use super::{
     files::Files,
     open::{FILE_BYTES, start_engine},
 };
-use crate::{
-    log::{LogError, directory::ENGINE_NAME, durable},
-    protocol::{Offset, OffsetAndEpoch, record_batch::RecordBatch},
-};
+use crate::log::{LogError, directory::ENGINE_NAME, durable};
 
 /// Batches are written in parts of about this size, with one sync for each.
 const PART_BYTES: usize = 4 << 20;

@@ -1,11 +1,10 @@
 //! The entries of raft-engine: each consists of a small header and a batch as Kafka sends it.
 
 use bytes::Bytes;
+use kraftd_protocol::record_batch::RecordBatch;
 use prost::{DecodeError, Message};
 use protobuf::well_known_types::BytesValue;
 use raft_engine::MessageExt;
-
-use crate::protocol::record_batch::RecordBatch;
 
 /// Precedes the batch in every entry.
 #[derive(Clone, PartialEq, Message)]

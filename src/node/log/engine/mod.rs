@@ -43,6 +43,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+pub(super) use create::create;
+use entry::Entries;
+use files::Files;
+use kraftd_protocol::{Epoch, Offset, OffsetAndEpoch, record_batch::RecordBatch};
+use kraftd_raft::stored::QuorumState;
+pub use open::FILE_BYTES;
+pub(super) use open::{ENDINGS, open_read_only, saved_start};
 use prost::Message;
 use protobuf::well_known_types::BytesValue;
 use raft_engine::{Command, LogBatch};
@@ -54,15 +61,6 @@ use super::{
     snapshot_file,
     voter_state::VoterState,
 };
-use crate::{
-    protocol::{Epoch, Offset, OffsetAndEpoch, record_batch::RecordBatch},
-    stored::QuorumState,
-};
-pub(super) use create::create;
-use entry::Entries;
-use files::Files;
-pub use open::FILE_BYTES;
-pub(super) use open::{ENDINGS, open_read_only, saved_start};
 
 pub(super) type Engine = raft_engine::Engine<Files>;
 

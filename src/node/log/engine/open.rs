@@ -9,6 +9,11 @@ use std::{
     thread,
 };
 
+use kraftd_protocol::{
+    NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, control_records::ControlRecord,
+    record_batch::RecordBatch,
+};
+use kraftd_raft::stored::{KeptSnapshot, Standing};
 use prost::Message;
 use raft_engine::{Command, Config, LogBatch, ReadableSize, RecoveryMode};
 use tracing::{info, warn};
@@ -18,22 +23,15 @@ use super::{
     entry::{self, Entries},
     files::Files,
 };
-use crate::{
-    log::{
-        LogError, Recovered,
-        directory::MetadataDirectory,
-        durable, kafka, loss,
-        meta_properties::{self, MetaProperties},
-        part_sizes, reader,
-        recovery::{self, ConfiguredVoters, Found, Scan, Step},
-        snapshot_file,
-        voter_state::{self, VoterState},
-    },
-    protocol::{
-        NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, control_records::ControlRecord,
-        record_batch::RecordBatch,
-    },
-    stored::{KeptSnapshot, Standing},
+use crate::log::{
+    LogError, Recovered,
+    directory::MetadataDirectory,
+    durable, kafka, loss,
+    meta_properties::{self, MetaProperties},
+    part_sizes, reader,
+    recovery::{self, ConfiguredVoters, Found, Scan, Step},
+    snapshot_file,
+    voter_state::{self, VoterState},
 };
 
 /// Size at which the engine begins a new file. Files are small because a start reads all of them,

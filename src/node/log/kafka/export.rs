@@ -5,16 +5,15 @@ use std::{
     thread,
 };
 
+use kraftd_protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, Uuid, record_batch::RecordBatch};
+use kraftd_raft::stored::{QuorumState, Standing};
+
 use super::{is_java_log, segments, state_files};
-use crate::{
-    log::{
-        Log, LogError, Recovered,
-        directory::{self, MetadataDirectory},
-        engine::{self, EngineLog},
-        switch::{Replaced, Switch, finish_interrupted, share_first_voters, share_snapshots},
-    },
-    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, Uuid, record_batch::RecordBatch},
-    stored::{QuorumState, Standing},
+use crate::log::{
+    Log, LogError, Recovered,
+    directory::{self, MetadataDirectory},
+    engine::{self, EngineLog},
+    switch::{Replaced, Switch, finish_interrupted, share_first_voters, share_snapshots},
 };
 
 const READ_BYTES: usize = 4 << 20;

@@ -2,6 +2,10 @@
 
 use std::path::Path;
 
+use kraftd_protocol::{
+    Offset, ReplicaKey,
+    features::{MetadataVersion, supported_range},
+};
 use tracing::info;
 
 use super::{
@@ -9,21 +13,15 @@ use super::{
     java_log::{self, JavaLog},
     partition_of_java,
 };
-use crate::{
-    log::{
-        LogError, bootstrap,
-        directory::MetadataDirectory,
-        engine,
-        loss::{Loss, Restart, newest_voters},
-        lost_majority::Survivor,
-        snapshot_file,
-        switch::{Replaced, Switch, finish_interrupted, share_first_voters, share_snapshots},
-        voter_state::VoterState,
-    },
-    protocol::{
-        Offset, ReplicaKey,
-        features::{MetadataVersion, supported_range},
-    },
+use crate::log::{
+    LogError, bootstrap,
+    directory::MetadataDirectory,
+    engine,
+    loss::{Loss, Restart, newest_voters},
+    lost_majority::Survivor,
+    snapshot_file,
+    switch::{Replaced, Switch, finish_interrupted, share_first_voters, share_snapshots},
+    voter_state::VoterState,
 };
 
 /// Replaces the log of a Java controller, if there is one, by one of kraftd with the same records, snapshots, epoch and

@@ -7,21 +7,19 @@
 
 use std::{collections::BTreeSet, fs::File, os::unix::fs::FileExt, path::Path};
 
+use kraftd_protocol::{
+    Epoch, Offset, OffsetAndEpoch,
+    control_records::ControlRecord,
+    record_batch::{MAX_SNAPSHOT_BATCH_BYTES, RecordBatch},
+};
+use kraftd_raft::stored::{QuorumState, Standing};
 use tracing::warn;
 
 use super::{
     segments::{self, Segment},
     state_files::{self, Found},
 };
-use crate::{
-    log::{LogError, snapshot_file},
-    protocol::{
-        Epoch, Offset, OffsetAndEpoch,
-        control_records::ControlRecord,
-        record_batch::{MAX_SNAPSHOT_BATCH_BYTES, RecordBatch},
-    },
-    stored::{QuorumState, Standing},
-};
+use crate::log::{LogError, snapshot_file};
 
 /// What a Java controller has left, as far as kraftd takes it over.
 #[derive(Debug)]

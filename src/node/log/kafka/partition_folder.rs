@@ -9,14 +9,11 @@ use std::{
 
 use bytes::Buf;
 use crc32c::Crc32cReader;
+use kraftd_protocol::{Epoch, Offset, OffsetAndEpoch, Uuid};
 
 use super::segments::{self, Segment};
 pub use super::state_files::read_epochs;
-use crate::{
-    files,
-    log::LogError,
-    protocol::{Epoch, Offset, OffsetAndEpoch, Uuid},
-};
+use crate::{files, log::LogError};
 
 pub(crate) const TOPIC_ID_FILE: &str = "partition.metadata";
 

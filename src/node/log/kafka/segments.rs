@@ -9,10 +9,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{
-    log::{LogError, durable::OWNER_ONLY, snapshot_file},
-    protocol::{Offset, record_batch::RecordBatch},
-};
+use kraftd_protocol::{Offset, record_batch::RecordBatch};
+
+use crate::log::{LogError, durable::OWNER_ONLY, snapshot_file};
 
 const SUFFIX: &str = ".log";
 const DIGITS: usize = 20;
@@ -130,11 +129,12 @@ impl<'a> Writer<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::protocol::{
+    use kraftd_protocol::{
         Epoch,
         records::{MetadataRecord, NoOpRecord},
     };
+
+    use super::*;
 
     #[test]
     fn a_new_segment_begins_when_one_is_full() {

@@ -8,15 +8,13 @@ use std::{
     path::Path,
 };
 
+use kraftd_protocol::{Epoch, NodeId, Offset, ReplicaKey, Uuid};
+use kraftd_raft::stored::QuorumState;
 use serde::Deserialize;
 
-use crate::{
-    log::{
-        Epochs, LogError,
-        durable::{self, OWNER_ONLY},
-    },
-    protocol::{Epoch, NodeId, Offset, ReplicaKey, Uuid},
-    stored::QuorumState,
+use crate::log::{
+    Epochs, LogError,
+    durable::{self, OWNER_ONLY},
 };
 
 pub(in crate::log) const QUORUM_STATE: &str = "quorum-state";

@@ -2,8 +2,9 @@
 
 use std::cmp::Reverse;
 
+use kraftd_protocol::{Epoch, Offset};
+
 use super::Survivor;
-use crate::protocol::{Epoch, Offset};
 
 /// A recovery skips more epochs than this, and so did a founder of format 4. Elections hardly do. A mistake only
 /// makes the operator choose between two logs of one history.
@@ -63,11 +64,10 @@ impl Survivor {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_protocol::{OffsetAndEpoch, Uuid};
+    use kraftd_raft::stored::Origin;
+
     use super::*;
-    use crate::{
-        protocol::{OffsetAndEpoch, Uuid},
-        stored::Origin,
-    };
 
     /// A log with these epochs and their first offsets. It begins with a snapshot if the first offset is not 0.
     fn log(epochs: &[(i32, i64)], committed: i64, end: i64) -> Survivor {

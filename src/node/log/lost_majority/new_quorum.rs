@@ -7,22 +7,21 @@ use std::{
     thread,
 };
 
+use kraftd_protocol::{
+    Epoch, OffsetAndEpoch, ReplicaKey, Uuid,
+    control_records::ControlRecord,
+    record_batch::RecordBatch,
+    records::{AbortTransactionRecord, MetadataRecord, ProducerIdsRecord},
+};
+use kraftd_raft::stored::{Origin, QuorumState, Standing};
+
 use super::Survivor;
-use crate::{
-    log::{
-        LogError,
-        directory::MetadataDirectory,
-        engine,
-        switch::{Replaced, Switch, finish_interrupted},
-        voter_state::VoterState,
-    },
-    protocol::{
-        Epoch, OffsetAndEpoch, ReplicaKey, Uuid,
-        control_records::ControlRecord,
-        record_batch::RecordBatch,
-        records::{AbortTransactionRecord, MetadataRecord, ProducerIdsRecord},
-    },
-    stored::{Origin, QuorumState, Standing},
+use crate::log::{
+    LogError,
+    directory::MetadataDirectory,
+    engine,
+    switch::{Replaced, Switch, finish_interrupted},
+    voter_state::VoterState,
 };
 
 /// The lost voters may have used this many epochs of which the survivors know nothing.
@@ -216,11 +215,12 @@ fn history_id(survivor: &Survivor) -> Uuid {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::protocol::{
+    use kraftd_protocol::{
         Offset,
         records::{BeginTransactionRecord, EndTransactionRecord},
     };
+
+    use super::*;
 
     /// Returns the types of the records that are added to a log with these ones.
     fn added_after(records: &[MetadataRecord]) -> Vec<&'static str> {

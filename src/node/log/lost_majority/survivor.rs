@@ -8,29 +8,28 @@ use std::{
     thread,
 };
 
-use crate::{
-    log::{
-        LogError,
-        backup::Header,
-        kafka::{
-            is_java_log,
-            java_log::{self, JavaLog},
-        },
-        loss::{epoch_mismatch, too_short},
-        meta_properties,
-        reader::{self, LogReader},
-        snapshot_file,
-        switch::share_snapshots,
-        voter_state::VoterState,
+use kraftd_protocol::{
+    Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
+    control_records::{ControlRecord, VotersRecord},
+    features::{METADATA_VERSION, MetadataVersion},
+    record_batch::RecordBatch,
+    records::MetadataRecord,
+};
+use kraftd_raft::stored::{Origin, QuorumState};
+
+use crate::log::{
+    LogError,
+    backup::Header,
+    kafka::{
+        is_java_log,
+        java_log::{self, JavaLog},
     },
-    protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid,
-        control_records::{ControlRecord, VotersRecord},
-        features::{METADATA_VERSION, MetadataVersion},
-        record_batch::RecordBatch,
-        records::MetadataRecord,
-    },
-    stored::{Origin, QuorumState},
+    loss::{epoch_mismatch, too_short},
+    meta_properties,
+    reader::{self, LogReader},
+    snapshot_file,
+    switch::share_snapshots,
+    voter_state::VoterState,
 };
 
 /// `ZkMigrationState.MIGRATION` and `PRE_MIGRATION`.

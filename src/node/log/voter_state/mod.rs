@@ -13,6 +13,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kraftd_protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
+use kraftd_raft::stored::{Origin, Parent, QuorumState, Standing};
 use tracing::debug;
 
 use self::slot::{NewerLog, ParentHistory, Replica, SLOT_BYTES, SLOTS, Slot, encode, read_newest};
@@ -21,10 +23,6 @@ use super::{
     durable::{self, OWNER_ONLY},
     kafka::state_files,
     meta_properties,
-};
-use crate::{
-    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid},
-    stored::{Origin, Parent, QuorumState, Standing},
 };
 
 /// Maximum length of the saved reason for a loss.
@@ -536,7 +534,7 @@ mod tests {
                 id: Uuid([4; 16]),
                 end: end(i64::MAX),
             }),
-            newer_logs: ids(crate::stored::MAX_NEWER_LOGS)
+            newer_logs: ids(kraftd_raft::stored::MAX_NEWER_LOGS)
                 .map(|id| (id, end(i64::MAX)))
                 .collect(),
             ..state(i32::MAX)

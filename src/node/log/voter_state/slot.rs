@@ -10,9 +10,8 @@ use std::{
     io::{self, Read},
 };
 
+use kraftd_protocol::{NodeId, ReplicaKey, Uuid};
 use prost::Message;
-
-use crate::protocol::{NodeId, ReplicaKey, Uuid};
 
 pub(super) const COPY_BYTES: usize = 4096;
 const COPIES: usize = 2;

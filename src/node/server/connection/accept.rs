@@ -10,6 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_base::words::counted;
+use kraftd_protocol::{NodeId, header::COMMAND_CLIENT_ID};
 use thiserror::Error;
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -27,8 +29,6 @@ use super::{
 use crate::{
     config::{Config, ConnectionLimits},
     driver::shared::{Member, SharedState},
-    protocol::{NodeId, header::COMMAND_CLIENT_ID},
-    words::counted,
 };
 
 /// How long to wait after an error before accepting again. Other connections may release file descriptors

@@ -3,6 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kraftd_protocol::{
+    api::{ApiKey, Request, Response},
+    frame,
+    header::RequestHeader,
+    wire::Reader,
+};
+use kraftd_security::sasl::{
+    Authentication, Session,
+    server::{Answer, Context},
+};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
 
@@ -11,20 +21,7 @@ use super::{
     connection_slots::Slot,
     end::{AuthenticationError, End},
 };
-use crate::{
-    protocol::{
-        api::{ApiKey, Request, Response},
-        frame,
-        header::RequestHeader,
-        wire::Reader,
-    },
-    security::sasl::{
-        Authentication, Session,
-        server::{Answer, Context},
-    },
-    server::security::SaslListener,
-    transport::random_text,
-};
+use crate::{server::security::SaslListener, transport::random_text};
 
 /// How long a SASL exchange may take.
 const SASL_TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,12 +2,11 @@
 
 use std::{io::ErrorKind, sync::Arc};
 
+use kraftd_metadata::brokers::{Session, processes::ConnectionEvent};
+use kraftd_protocol::api::Request;
+
 use super::{Acceptor, Connection, end::End};
-use crate::{
-    metadata::brokers::{Session, processes::ConnectionEvent},
-    protocol::api::Request,
-    server::{inbox::Inbox, input::Input},
-};
+use crate::server::{inbox::Inbox, input::Input};
 
 /// A connection that counts for a broker until this is dropped.
 pub struct BrokerLink {

@@ -311,10 +311,10 @@ mod tests {
         task::{Context, Poll, Waker},
     };
 
+    use kraftd_protocol::NodeId;
     use tokio::runtime;
 
     use super::*;
-    use crate::protocol::NodeId;
 
     fn now<F: Future>(future: F) -> Poll<F::Output> {
         pin!(future).poll(&mut Context::from_waker(Waker::noop()))

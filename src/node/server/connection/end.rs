@@ -2,16 +2,16 @@
 
 use std::{io, net::SocketAddr, ops::RangeInclusive, time::Duration};
 
+use kraftd_base::words::counted;
+use kraftd_protocol::{api::ApiKey, wire::Malformed};
+use kraftd_security::sasl::Refusal;
 use thiserror::Error;
 use tracing::{debug, info};
 
 use super::connection_slots::Revoked;
 use crate::{
-    protocol::{api::ApiKey, wire::Malformed},
-    security::sasl::Refusal,
     server::security::{NoKeys, tls::UnmappedName},
     transport::tls_error,
-    words::counted,
 };
 
 /// Why a connection ends.

@@ -25,6 +25,19 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
+use kraftd_controller::{
+    Caller, Lane,
+    apis::{self, Right},
+    limits,
+};
+use kraftd_protocol::{
+    api::{ApiKey, Request, Response},
+    frame,
+    header::RequestHeader,
+    wire::Reader,
+};
+use kraftd_raft::Token;
+use kraftd_security::{Operation, SecurityProtocol, Sender};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -47,22 +60,7 @@ use super::{
     metrics::Authentications,
     security::{SaslListener, Stream, Tls},
 };
-use crate::{
-    controller::{
-        Caller, Lane,
-        apis::{self, Right},
-        limits,
-    },
-    driver::shared::{Member, SharedState},
-    protocol::{
-        api::{ApiKey, Request, Response},
-        frame,
-        header::RequestHeader,
-        wire::Reader,
-    },
-    raft::Token,
-    security::{Operation, SecurityProtocol, Sender},
-};
+use crate::driver::shared::{Member, SharedState};
 
 /// How long a frame may take to arrive in full. This guards against clients that send very slowly (slow loris).
 pub const FRAME_TIMEOUT: Duration = Duration::from_secs(30);

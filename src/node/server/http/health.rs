@@ -5,16 +5,14 @@
 
 use std::time::{Duration, Instant};
 
+use kraftd_controller::Measurements;
+use kraftd_protocol::{Epoch, NodeId, Offset};
+use kraftd_raft::StandingStatus;
 use thiserror::Error;
 
-use crate::{
-    controller::Measurements,
-    protocol::{Epoch, NodeId, Offset},
-    raft::StandingStatus,
-    server::{
-        load::LoadNumbers,
-        metrics::{Source, longest_write},
-    },
+use crate::server::{
+    load::LoadNumbers,
+    metrics::{Source, longest_write},
 };
 
 /// The longest disk write of a healthy node. A write usually takes milliseconds.

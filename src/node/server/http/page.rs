@@ -6,17 +6,15 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_base::meters::Point;
+use kraftd_controller::Measurements;
 use serde_json::{Value, json};
 use tokio::{
     sync::Mutex,
     task::{JoinError, spawn_blocking},
 };
 
-use crate::{
-    controller::Measurements,
-    meters::Point,
-    status::{Report, Reporter},
-};
+use crate::status::{Report, Reporter};
 
 pub const HTML: &str = include_str!("page.html");
 

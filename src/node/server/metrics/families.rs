@@ -3,8 +3,10 @@
 //! Dashboards depend on the rules of the JMX exporter with which they were made. The rules differ in names, in labels,
 //! and in how they show histograms ([`Dialect`]).
 
+use kraftd_base::meters::Histogram;
+
 use super::text::{Labels, Text, Value};
-use crate::{config::Dialect, meters::Histogram, server::load::QUANTILES};
+use crate::{config::Dialect, server::load::QUANTILES};
 
 /// The domain and the type of an MBean, such as `kafka.controller` and `KafkaController`.
 pub type Kind = (&'static str, &'static str);

@@ -12,8 +12,15 @@ mod traffic;
 
 use std::{sync::Arc, time::Duration};
 
+pub use authentications::Authentications;
+use kraftd_base::meters::Totals;
+use kraftd_controller::Measurements;
+use kraftd_metadata::brokers::fencing::FencingCause;
+use kraftd_protocol::{NodeId, Offset, features::METADATA_VERSION};
+use kraftd_raft::LeaderLossCause;
 use prometheus::proto::Metric;
 use tokio::{sync::oneshot, time::timeout};
+pub use traffic::{Traffic, TrafficNumbers};
 
 use self::{
     authentications::add_authentications,
@@ -23,17 +30,7 @@ use self::{
     text::Value,
 };
 use super::{inbox::Inbox, input::Input, load::LoadNumbers, status::DiskWait};
-use crate::{
-    config::Dialect,
-    controller::Measurements,
-    metadata::brokers::fencing::FencingCause,
-    meters::Totals,
-    protocol::{NodeId, Offset, features::METADATA_VERSION},
-    raft::LeaderLossCause,
-};
-
-pub use authentications::Authentications;
-pub use traffic::{Traffic, TrafficNumbers};
+use crate::config::Dialect;
 
 const CONTROLLER: Kind = ("kafka.controller", "KafkaController");
 const EVENTS: Kind = ("kafka.controller", "ControllerEventManager");
@@ -258,7 +255,7 @@ fn add_quorum(families: &mut Families, measured: &Measurements) {
         let observers = quorum.observers.len() as f64;
         families.attribute(RAFT, "number-of-observers", observers);
     }
-    let labels = [("partition", "0"), ("topic", crate::raft::TOPIC)];
+    let labels = [("partition", "0"), ("topic", kraftd_raft::TOPIC)];
     let (start, end) = (quorum.log_start_offset, quorum.log_end_offset);
     families.labelled_gauge(LOG, "LogStartOffset", &labels, start.0 as f64);
     families.labelled_gauge(LOG, "LogEndOffset", &labels, end.0 as f64);

@@ -1,10 +1,9 @@
 //! The metrics of maintenance, drains and rebalances.
 
+use kraftd_controller::Measurements;
+use kraftd_metadata::moves::{progress::Hindrance, wishes::Mode};
+
 use super::families::Families;
-use crate::{
-    controller::Measurements,
-    metadata::moves::{progress::Hindrance, wishes::Mode},
-};
 
 pub(super) fn add_moves(families: &mut Families, measured: &Measurements) {
     let brokers = || measured.metadata.brokers.iter();

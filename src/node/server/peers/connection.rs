@@ -3,6 +3,18 @@
 use std::{io, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
+use kraftd_controller::apis;
+use kraftd_protocol::{
+    ErrorCode,
+    api::{ApiKey, Request, Response},
+    frame,
+    header::ResponseHeader,
+    messages::api_versions::{ApiVersion, ApiVersionsRequest},
+    schema::Message,
+    wire::{Malformed, Reader},
+};
+use kraftd_raft::Claim;
+use kraftd_security::sasl::{LogIn, Login};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::Notify,
@@ -12,18 +24,6 @@ use tokio::{
 
 use super::{LinkContext, failure::Failure};
 use crate::{
-    controller::apis,
-    protocol::{
-        ErrorCode,
-        api::{ApiKey, Request, Response},
-        frame,
-        header::ResponseHeader,
-        messages::api_versions::{ApiVersion, ApiVersionsRequest},
-        schema::Message,
-        wire::{Malformed, Reader},
-    },
-    raft::Claim,
-    security::sasl::{LogIn, Login},
     server::{metrics::Traffic, security::Stream},
     transport::random_text,
 };

@@ -2,13 +2,11 @@
 
 use std::{io, time::Duration};
 
+use kraftd_protocol::wire::Malformed;
+use kraftd_raft::SendError;
 use thiserror::Error;
 
-use crate::{
-    protocol::wire::Malformed,
-    raft::SendError,
-    transport::{PeerError, tls_error},
-};
+use crate::transport::{PeerError, tls_error};
 
 /// Why a request got no usable response. The peer is the subject of each message: "controller 2 at HOST:PORT is ...".
 #[derive(Debug, Error)]

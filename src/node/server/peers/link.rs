@@ -11,6 +11,13 @@ use std::{
     time::Duration,
 };
 
+use kraftd_controller::RequestId;
+use kraftd_protocol::{
+    ErrorCode,
+    api::{Request, Response},
+    quorum_answer::QuorumResponse,
+};
+use kraftd_raft::{self as raft, Peer, SendError};
 use tokio::{
     net::{TcpStream, lookup_host},
     sync::{Notify, mpsc},
@@ -23,16 +30,7 @@ use super::{
     LinkContext, PeerAddress, connection::Connection, failure::Failure,
     slow_response::unless_silent,
 };
-use crate::{
-    controller::RequestId,
-    protocol::{
-        ErrorCode,
-        api::{Request, Response},
-        quorum_answer::QuorumResponse,
-    },
-    raft::{self, Peer, SendError},
-    server::{input::Input, listener, security::Stream},
-};
+use crate::server::{input::Input, listener, security::Stream};
 
 /// How long a link is idle without a connection before it opens one in advance.
 const CONNECT_AFTER: Duration = Duration::from_secs(1);
@@ -425,11 +423,12 @@ impl Link {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::protocol::messages::{
+    use kraftd_protocol::messages::{
         begin_quorum_epoch::BeginQuorumEpochRequest,
         controller_registration::ControllerRegistrationRequest, vote::VoteRequest,
     };
+
+    use super::*;
 
     const TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -17,21 +17,19 @@ mod slow_response;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
+use kraftd_controller::RequestId;
+use kraftd_protocol::{
+    NodeId,
+    api::{ApiKey, Request},
+};
+use kraftd_raft::{Peer, SendError};
+use kraftd_security::sasl::Login;
 use tokio::{runtime::Handle, sync::mpsc, time::Instant};
 
 use self::link::{KnownPeer, Link, Outgoing, Purpose};
 use super::{
     clock::Clock, inbox::Inbox, input::Input, metrics::Traffic, peer_responses::PeerResponses,
     security::Tls,
-};
-use crate::{
-    controller::RequestId,
-    protocol::{
-        NodeId,
-        api::{ApiKey, Request},
-    },
-    raft::{Peer, SendError},
-    security::sasl::Login,
 };
 
 /// Where a peer listens.

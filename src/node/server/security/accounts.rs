@@ -9,21 +9,18 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
+use kraftd_security::{
+    Secret, TokenOptions,
+    sasl::{
+        Accounts, Identity, Login, Mechanism,
+        key_set::KeySet,
+        scram::{Credential, Keys},
+    },
+    scram::{MIN_ITERATIONS, Mechanism as Scram},
+};
 
 use super::signing_keys::SigningKeys;
-use crate::{
-    driver::shared::Credentials,
-    security::{
-        Secret, TokenOptions,
-        sasl::{
-            Accounts, Identity, Login, Mechanism,
-            key_set::KeySet,
-            scram::{Credential, Keys},
-        },
-        scram::{MIN_ITERATIONS, Mechanism as Scram},
-    },
-    transport::random_text,
-};
+use crate::{driver::shared::Credentials, transport::random_text};
 
 /// Maximum number of tokens whose keys are in memory.
 const MAX_TOKEN_KEYS: usize = 10_000;

@@ -8,16 +8,14 @@ pub mod tls;
 
 use std::sync::Arc;
 
-use crate::{
-    config::ControllerListener,
-    driver::shared::Credentials,
-    security::{SecurityProtocol, TokenOptions, sasl::server::Settings},
-};
 pub use accounts::ScramAccounts;
+use kraftd_security::{SecurityProtocol, TokenOptions, sasl::server::Settings};
 pub use signing_keys::{NoKeys, SigningKeys};
 pub use stores::StoreWatcher;
 pub use stream::Stream;
 pub use tls::Tls;
+
+use crate::{config::ControllerListener, driver::shared::Credentials};
 
 /// How a listener authenticates its clients with SASL.
 pub struct SaslListener {

@@ -3,6 +3,11 @@
 
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
+use kraftd_base::words::counted;
+use kraftd_security::{
+    Secret,
+    sasl::{jwt, key_set::KeySet},
+};
 use thiserror::Error;
 use tokio::{
     sync::{Notify, watch},
@@ -17,12 +22,7 @@ use crate::{
         download::{DownloadError, Downloader},
     },
     files,
-    security::{
-        Secret,
-        sasl::{jwt, key_set::KeySet},
-    },
     transport::{tls::client_config, tls_error},
-    words::counted,
 };
 
 /// Larger than the keys of any provider.

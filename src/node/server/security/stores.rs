@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use kraftd_protocol::NodeId;
 use tracing::{info, warn};
 
 use super::Tls;
@@ -17,7 +18,6 @@ use crate::{
         values::Values,
     },
     driver::shared::SharedState,
-    protocol::NodeId,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
+use kraftd_security::{Principal, PrincipalMapping, certificate::Certificate};
 use rustls::{ServerConfig, pki_types::CertificateDer};
 use thiserror::Error;
 use tokio::net::TcpStream;
@@ -17,7 +18,6 @@ use super::{
 };
 use crate::{
     config::{Problem, tls::Tls as Settings},
-    security::{Principal, PrincipalMapping, certificate::Certificate},
     transport::tls::{NodeConfigs, server_name},
 };
 

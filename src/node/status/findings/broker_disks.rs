@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_base::{
+    keys::own_keys::ELECT_REPLACED_REPLICAS,
+    words::{brokers, counted, listed},
+};
+use kraftd_metadata::{health::FailedDisk, replaced_leaders::ReplacedLeader};
+use kraftd_protocol::NodeId;
+
 use super::{
     Code, Commands, Finding, Step,
     offline::{Offline, bring_back, is_active, is_truncated, lost_for_good},
     plural,
-};
-use crate::{
-    keys::own_keys::ELECT_REPLACED_REPLICAS,
-    metadata::{health::FailedDisk, replaced_leaders::ReplacedLeader},
-    protocol::NodeId,
-    words::{brokers, counted, listed},
 };
 
 /// Returns the step that gives brokers empty disks in place of lost ones.

@@ -2,23 +2,22 @@
 
 use std::{collections::BTreeSet, mem};
 
+use kraftd_base::words::{brokers, counted, escaped, joined, listed};
+use kraftd_metadata::{
+    brokers::detection::{Detection, Detections},
+    health::Health,
+    moves::progress::Hindrance,
+    overview::{BrokerView, Condition, PartitionView, Totals},
+    partitions::offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
+};
+use kraftd_protocol::NodeId;
+
 use super::{
     Code, Commands, Finding, Step,
     broker_disks::{self, empty_disk, give_up},
     moves,
     offline::{Offline, holders, is_active, is_registered, is_truncated, lost_for_good},
     plural,
-};
-use crate::{
-    metadata::{
-        brokers::detection::{Detection, Detections},
-        health::Health,
-        moves::progress::Hindrance,
-        overview::{BrokerView, Condition, PartitionView, Totals},
-        partitions::offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
-    },
-    protocol::NodeId,
-    words::{brokers, counted, escaped, joined, listed},
 };
 
 /// Adds the findings that the metadata shows. The `refused` brokers have theirs already.
@@ -325,14 +324,13 @@ fn more_offline(health: &Health) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::{
-        metadata::State,
-        protocol::{
-            Offset, Uuid,
-            records::{MetadataRecord, PartitionRecord, TopicRecord},
-        },
+    use kraftd_metadata::State;
+    use kraftd_protocol::{
+        Offset, Uuid,
+        records::{MetadataRecord, PartitionRecord, TopicRecord},
     };
+
+    use super::*;
 
     /// The health that a node reports with this many partitions without a leader, whose replicas are on this
     /// many brokers.

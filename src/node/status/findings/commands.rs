@@ -1,12 +1,11 @@
 //! Writes the commands of remedies, so that they reach the cluster of the report.
 
+use kraftd_base::words::{brokers, escaped, shell_word};
+use kraftd_metadata::overview::{BrokerState, BrokerView};
+use kraftd_protocol::{NodeId, program::Program};
+
 use super::{Step, named, plural};
-use crate::{
-    metadata::overview::{BrokerState, BrokerView},
-    protocol::{NodeId, program::Program},
-    status::{ADDRESS_VARIABLE, Report},
-    words::{brokers, escaped, shell_word},
-};
+use crate::status::{ADDRESS_VARIABLE, Report};
 
 #[derive(Default)]
 pub(super) struct Commands<'a> {

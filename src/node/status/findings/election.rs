@@ -1,16 +1,15 @@
 //! Findings about a quorum without a leader, and what missing voters mean for the quorum.
 
+use kraftd_base::words::{listed, shell_word};
+use kraftd_protocol::Offset;
+
 use super::{
     Code, Commands, Finding, Step, files::edit, histories::recover, unavailable::is_wrong_node,
     voters,
 };
-use crate::{
-    protocol::Offset,
-    status::{
-        Report, VoterReport,
-        text::{ago, availability, response_text},
-    },
-    words::{listed, shell_word},
+use crate::status::{
+    Report, VoterReport,
+    text::{ago, availability, response_text},
 };
 
 const VOTE: &str = "Vote";

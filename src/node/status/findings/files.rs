@@ -1,13 +1,14 @@
 //! Findings about files that name the wrong voters.
 
+use kraftd_base::words::{joined, listed, shell_word};
+use kraftd_protocol::NodeId;
+
 use super::{Code, Finding, Step, named};
 use crate::{
     client::probe::id_offset,
     config::Voter,
     log::adopted,
-    protocol::NodeId,
     status::{Report, VoterReport},
-    words::{joined, listed, shell_word},
 };
 
 /// Returns sentences that say how to correct the file of a node with one role. `controller` is its id, if it is one.

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use kraftd_protocol::NodeId;
 use serde::Serialize;
 
 use super::Code;
-use crate::protocol::NodeId;
 
 /// The page that explains each code, and has the procedures.
 const PAGE: &str = "docs/TROUBLESHOOTING.md";

@@ -1,12 +1,11 @@
 //! Findings about quorums that do not heal: a lost majority, and nodes that disagree about the history.
 
+use kraftd_base::words::{listed, shell_word};
+use kraftd_protocol::{NodeId, Offset};
+use kraftd_raft::{RefusedLog, needed_logs};
+
 use super::{Code, Finding, Step, named, plural};
-use crate::{
-    protocol::{NodeId, Offset},
-    raft::{RefusedLog, needed_logs},
-    status::{Report, VoterReport},
-    words::{listed, shell_word},
-};
+use crate::status::{Report, VoterReport};
 
 const RECOVER: &str = "Recover a lost majority";
 

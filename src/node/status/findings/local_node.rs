@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
+use kraftd_base::words::shell_word;
+use kraftd_protocol::program::Program;
 use rustix::process::Pid;
 
 use super::{Code, Finding, Step};
 use crate::{
     procfs::has_exited,
-    protocol::program::Program,
     status::{NodeError, Report, SOCKET_NAME, text::span},
-    words::shell_word,
 };
 
 pub(super) fn slow_disk(report: &Report) -> Option<Finding> {

@@ -21,10 +21,12 @@ pub use code::Code;
 pub use files::lines_for_adopted_voters;
 pub(super) use finding::VERBATIM;
 pub use finding::{Finding, Step};
+use kraftd_base::words::listed;
+use kraftd_metadata::health::Health;
+use kraftd_protocol::NodeId;
 
 use self::commands::Commands;
 use super::Report;
-use crate::{metadata::health::Health, protocol::NodeId, words::listed};
 
 pub(super) fn findings(report: &Report) -> Vec<Finding> {
     // Most other findings would only be its effects.

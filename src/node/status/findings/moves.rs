@@ -2,18 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{Code, Commands, Finding, Step};
-use crate::{
-    metadata::{
-        health::Health,
-        moves::{
-            progress::{Hindrance, Progress},
-            wishes::Mode,
-        },
+use kraftd_base::words::{brokers, joined};
+use kraftd_metadata::{
+    health::Health,
+    moves::{
+        progress::{Hindrance, Progress},
+        wishes::Mode,
     },
-    protocol::NodeId,
-    words::{brokers, joined},
 };
+use kraftd_protocol::NodeId;
+
+use super::{Code, Commands, Finding, Step};
 
 pub(super) fn findings(health: &Health, commands: &Commands) -> Vec<Finding> {
     let mut found = Vec::new();

@@ -2,19 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use super::{Commands, Finding, Step};
-use crate::{
-    metadata::{
-        health::{Health, Partitions},
-        overview::BrokerState,
-        partitions::{
-            election::Wait,
-            offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
-        },
+use kraftd_base::words::{brokers, joined, listed};
+use kraftd_metadata::{
+    health::{Health, Partitions},
+    overview::BrokerState,
+    partitions::{
+        election::Wait,
+        offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
     },
-    protocol::NodeId,
-    words::{brokers, joined, listed},
 };
+use kraftd_protocol::NodeId;
+
+use super::{Commands, Finding, Step};
 
 /// Maximum number of partitions that a sentence names.
 const MAX_NAMES: usize = 10;

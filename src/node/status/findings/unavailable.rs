@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_protocol::{ErrorCode, NodeId};
+
 use super::{
     Code, Commands, Finding, Step, histories::recover, named, plural, voters::is_replaced,
 };
 use crate::{
-    protocol::{ErrorCode, NodeId},
     status::{NodeError, Report, SOCKET_NAME, VoterReport},
     transport::PeerError,
 };

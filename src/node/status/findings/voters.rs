@@ -1,12 +1,13 @@
 //! Findings about running controllers that do not count as voters yet, or that are behind.
 
+use kraftd_base::words::{bytes, counted, listed, shell_word};
+use kraftd_protocol::NodeId;
+use kraftd_raft::{Recovery, StandingStatus};
+
 use super::{Code, Commands, Finding, Step, named};
 use crate::{
     log::adopted,
-    protocol::NodeId,
-    raft::{Recovery, StandingStatus},
     status::{NodeStatus, Report, VoterReport, text::ago},
-    words::{bytes, counted, listed, shell_word},
 };
 
 /// A replica that was caught up within this time is not reported as lagging.

@@ -5,6 +5,8 @@ mod states;
 
 use std::{collections::BTreeSet, fs};
 
+use kraftd_base::words::{counted, listed};
+use kraftd_protocol::{NodeId, record_batch::RecordBatch};
 use rustix::process::Signal;
 
 use super::{
@@ -14,10 +16,6 @@ use super::{
     messages, metadata,
     observer::{Interruption, LogCopy},
     verdict::{NO_MESSAGES, Verdict, Violation},
-};
-use crate::{
-    protocol::{NodeId, record_batch::RecordBatch},
-    words::{counted, listed},
 };
 
 /// The batches of the metadata log, for `kraftd chaos check`.

@@ -9,14 +9,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{
-    chaos::{
-        observer::is_real,
-        verdict::{Verdict, Violation},
-    },
-    log::kafka::segments::{self, Segment},
-    metadata::State,
-    protocol::NodeId,
+use kraftd_metadata::State;
+use kraftd_node::log::kafka::segments::{self, Segment};
+use kraftd_protocol::NodeId;
+
+use crate::chaos::{
+    observer::is_real,
+    verdict::{Verdict, Violation},
 };
 
 /// The offsets of a batch, and a checksum of its bytes.

@@ -3,13 +3,12 @@
 
 use std::path::Path;
 
-use crate::{
-    controller::replay,
-    inspect::first_difference,
-    log::{directory, snapshot_file},
-    metadata::State,
-    protocol::{Offset, record_batch::RecordBatch},
-};
+use kraftd_controller::replay;
+use kraftd_metadata::State;
+use kraftd_node::log::{directory, snapshot_file};
+use kraftd_protocol::{Offset, record_batch::RecordBatch};
+
+use crate::inspect::first_difference;
 
 /// Returns whether there was a snapshot to compare, or how it differs. The controller must not run.
 pub fn compare(disk: &Path, log: &[RecordBatch]) -> Result<bool, String> {
@@ -54,8 +53,9 @@ fn state(batches: &[RecordBatch]) -> Result<State, String> {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_protocol::{Epoch, records::ProducerIdsRecord};
+
     use super::*;
-    use crate::protocol::{Epoch, records::ProducerIdsRecord};
 
     #[test]
     fn a_snapshot_must_have_the_result_of_the_log() {

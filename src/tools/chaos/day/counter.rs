@@ -2,14 +2,13 @@
 
 use std::{collections::BTreeSet, mem};
 
-use super::Counts;
-use crate::{
-    chaos::observer::Observer,
-    protocol::{
-        BrokerEpoch, Epoch, NodeId,
-        records::{FENCE, MetadataRecord},
-    },
+use kraftd_protocol::{
+    BrokerEpoch, Epoch, NodeId,
+    records::{FENCE, MetadataRecord},
 };
+
+use super::Counts;
+use crate::chaos::observer::Observer;
 
 pub struct Counter<'a> {
     observer: &'a Observer,

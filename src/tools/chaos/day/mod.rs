@@ -11,6 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
 use self::{clients::Clients, counter::Counter};
@@ -22,7 +23,6 @@ use super::{
     nemesis::Nemesis,
     options::Options,
 };
-use crate::protocol::NodeId;
 
 /// The pause between two reads of the metadata log.
 const POLL: Duration = Duration::from_millis(200);

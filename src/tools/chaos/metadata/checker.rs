@@ -4,18 +4,17 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_base::words::listed;
+use kraftd_protocol::{Offset, Uuid, record_batch::RecordBatch, records::MetadataRecord};
+
 use super::{
     requests::PHANTOM,
     workload::{COUNTER, REGISTERS},
 };
-use crate::{
-    chaos::{
-        history::{Action, Operation, Outcome, seconds},
-        observer::PHANTOM_TOPICS,
-        verdict::{Verdict, Violation},
-    },
-    protocol::{Offset, Uuid, record_batch::RecordBatch, records::MetadataRecord},
-    words::listed,
+use crate::chaos::{
+    history::{Action, Operation, Outcome, seconds},
+    observer::PHANTOM_TOPICS,
+    verdict::{Verdict, Violation},
 };
 
 /// Number of producer ids in a block.

@@ -2,23 +2,21 @@
 
 use std::net::SocketAddr;
 
-use crate::{
-    log::meta_properties::random_uuid,
-    metadata::{State, configs::ResourceType},
-    protocol::{
-        BrokerEpoch, ErrorCode, NodeId, Offset, Uuid,
-        api::{Request, Response},
-        features::KRAFT_VERSION,
-        messages::{
-            allocate_producer_ids::AllocateProducerIdsRequest,
-            broker_heartbeat::BrokerHeartbeatRequest,
-            broker_registration::{BrokerRegistrationRequest, Feature, Listener},
-            create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest},
-            delete_topics::{DeleteTopicState, DeleteTopicsRequest},
-            describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
-            incremental_alter_configs::{
-                AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-            },
+use kraftd_metadata::{State, configs::ResourceType};
+use kraftd_node::log::meta_properties::random_uuid;
+use kraftd_protocol::{
+    BrokerEpoch, ErrorCode, NodeId, Offset, Uuid,
+    api::{Request, Response},
+    features::KRAFT_VERSION,
+    messages::{
+        allocate_producer_ids::AllocateProducerIdsRequest,
+        broker_heartbeat::BrokerHeartbeatRequest,
+        broker_registration::{BrokerRegistrationRequest, Feature, Listener},
+        create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest},
+        delete_topics::{DeleteTopicState, DeleteTopicsRequest},
+        describe_configs::{DescribeConfigsRequest, DescribeConfigsResource},
+        incremental_alter_configs::{
+            AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
         },
     },
 };

@@ -17,19 +17,17 @@ use std::{
     time::Duration,
 };
 
+use kraftd_protocol::{BrokerEpoch, ErrorCode, Uuid};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::requests::{self, PHANTOM, Versioned};
-use crate::{
-    chaos::{
-        cluster::{Cluster, Shared},
-        error::Result,
-        finder::{Active, Finder},
-        history::{Action, Call, Event, Operation, Outcome},
-        observer::PHANTOM_TOPICS,
-    },
-    protocol::{BrokerEpoch, ErrorCode, Uuid},
+use crate::chaos::{
+    cluster::{Cluster, Shared},
+    error::Result,
+    finder::{Active, Finder},
+    history::{Action, Call, Event, Operation, Outcome},
+    observer::PHANTOM_TOPICS,
 };
 
 pub const COUNTER: &str = "producer-ids";

@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
+use kraftd_protocol::NodeId;
+
 use super::Nemesis;
-use crate::{
-    chaos::{
-        error::{ChaosError, Result, wait_for},
-        fault::{Action, Fault},
-        link::{Link, Order},
-        messages::Evictor,
-        relay::{Hindrance, Relay},
-    },
-    protocol::NodeId,
+use crate::chaos::{
+    error::{ChaosError, Result, wait_for},
+    fault::{Action, Fault},
+    link::{Link, Order},
+    messages::Evictor,
+    relay::{Hindrance, Relay},
 };
 
 /// As in Kubernetes.

@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
+use kraftd_protocol::NodeId;
+
 use super::Nemesis;
-use crate::{
-    chaos::{
-        cluster::TIMEOUT,
-        disk,
-        error::{Result, wait_for},
-        fault::{Action, Fault, Kind, Target},
-        metadata::workload::flood,
-    },
-    protocol::NodeId,
+use crate::chaos::{
+    cluster::TIMEOUT,
+    disk,
+    error::{Result, wait_for},
+    fault::{Action, Fault, Kind, Target},
+    metadata::workload::flood,
 };
 
 /// How long kraftd may take to start with a corrupt disk, or to refuse it.

@@ -12,6 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_protocol::NodeId;
+
 pub use self::clients::Reach;
 use self::{disks::Damage, operations::Assignments};
 use super::{
@@ -23,7 +25,6 @@ use super::{
     link::Order,
     messages::PARTITIONS,
 };
-use crate::protocol::NodeId;
 
 /// How long kraftd may take to serve again after the faults have ended.
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
+use kraftd_base::words::listed;
+use kraftd_protocol::NodeId;
+
 use super::Nemesis;
-use crate::{
-    chaos::{
-        aim,
-        error::Result,
-        fault::{Action, Fault},
-        network::{CLIENTS, Trouble},
-    },
-    protocol::NodeId,
-    words::listed,
+use crate::chaos::{
+    aim,
+    error::Result,
+    fault::{Action, Fault},
+    network::{CLIENTS, Trouble},
 };
 
 impl Nemesis<'_> {

@@ -2,22 +2,21 @@
 
 use std::{thread, time::Duration};
 
-use super::Nemesis;
-use crate::{
-    chaos::{cluster::voter_directory_id, error::Result, observer::is_real},
-    metadata::topics::TopicIdPartition,
-    protocol::{
-        NodeId,
-        api::Request,
-        messages::{
-            add_raft_voter::{AddRaftVoterRequest, Listener},
-            alter_partition_reassignments::{
-                AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
-            },
-            remove_raft_voter::RemoveRaftVoterRequest,
+use kraftd_metadata::topics::TopicIdPartition;
+use kraftd_protocol::{
+    NodeId,
+    api::Request,
+    messages::{
+        add_raft_voter::{AddRaftVoterRequest, Listener},
+        alter_partition_reassignments::{
+            AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
         },
+        remove_raft_voter::RemoveRaftVoterRequest,
     },
 };
+
+use super::Nemesis;
+use crate::chaos::{cluster::voter_directory_id, error::Result, observer::is_real};
 
 /// Kafka 3.9 has only this version of these requests.
 const VERSION: i16 = 0;

@@ -1,12 +1,10 @@
 //! Faults of the processes of nodes.
 
+use kraftd_protocol::NodeId;
 use rustix::process::Signal;
 
 use super::Nemesis;
-use crate::{
-    chaos::{error::Result, fault::Action},
-    protocol::NodeId,
-};
+use crate::chaos::{error::Result, fault::Action};
 
 impl Nemesis<'_> {
     pub(super) fn hit_processes(&mut self, ids: &[NodeId], action: Action) -> Result<()> {

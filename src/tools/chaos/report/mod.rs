@@ -11,6 +11,9 @@ use std::{
     path::Path,
 };
 
+use kraftd_base::words::{counted, listed};
+use kraftd_node::console::say;
+
 use self::outages::Outage;
 use super::{
     error::{Result, cannot},
@@ -18,10 +21,6 @@ use super::{
     messages::polls,
     options::Controllers,
     verdict::{self, Verdict, Violation},
-};
-use crate::{
-    console::say,
-    words::{counted, listed},
 };
 
 pub const PAGE: &str = "report.html";

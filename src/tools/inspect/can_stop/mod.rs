@@ -7,22 +7,20 @@ use std::{
     time::Instant,
 };
 
+use kraftd_metadata::{Options, State, configs::minimum::Source, partitions::Partition};
+use kraftd_node::client::{
+    connection::{Connector, RequestError},
+    quorum,
+};
+use kraftd_protocol::{
+    ErrorCode, NodeId,
+    messages::describe_quorum::{ReplicaState, ResponsePartitionData},
+};
 use serde::Serialize;
 
 use self::voters::Colocations;
 pub use self::voters::LostMajority;
 use super::Replica;
-use crate::{
-    client::{
-        connection::{Connector, RequestError},
-        quorum,
-    },
-    metadata::{Options, State, configs::minimum::Source, partitions::Partition},
-    protocol::{
-        ErrorCode, NodeId,
-        messages::describe_quorum::{ReplicaState, ResponsePartitionData},
-    },
-};
 
 /// A broker fetches the metadata at least every 500 ms.
 pub const MAX_SILENCE_MS: i64 = 2_000;

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-
-use crate::{
+use kraftd_metadata::{State, brokers::colocated};
+use kraftd_node::{
     client::{connection::Connector, quorum},
     config::Voter,
-    metadata::{State, brokers::colocated},
-    protocol::{NodeId, messages::describe_quorum::DescribeQuorumResponse},
-    raft::majority,
 };
+use kraftd_protocol::{NodeId, messages::describe_quorum::DescribeQuorumResponse};
+use kraftd_raft::majority;
+use serde::Serialize;
 
 /// Scripts read its JSON, so the serialized names must not change.
 #[derive(Debug, Serialize)]

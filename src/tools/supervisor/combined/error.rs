@@ -2,13 +2,14 @@
 
 use std::path::PathBuf;
 
-use crate::{
+use kraftd_base::words::shell_word;
+use kraftd_node::{
     config::ConfigError,
     log::LogError,
     server::{http, listener::BindError},
-    supervisor::{SupervisorError, java_kafka::JavaKafkaError},
-    words::shell_word,
 };
+
+use crate::supervisor::{SupervisorError, java_kafka::JavaKafkaError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {

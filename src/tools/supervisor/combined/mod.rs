@@ -15,6 +15,7 @@ use std::{
     process::{Command, ExitCode},
 };
 
+use kraftd_node::{config::Identity, log::directory, server::signals::Startup};
 use tracing::info;
 
 pub use self::error::StartError;
@@ -29,7 +30,6 @@ use super::{
     nodes::{Nodes, Role, supervise},
     stored_node::StoredNode,
 };
-use crate::{config::Identity, log::directory, server::signals::Startup};
 
 /// The names of the generated files, in the directory of the metadata log.
 pub const CONTROLLER_FILE: &str = "controller.properties";

@@ -8,25 +8,25 @@ use std::{
     time::Duration,
 };
 
+use kraftd_node::{
+    config::{Environment, ExporterAgent, Identity},
+    log::{LogError, adopted, directory, ensemble::Ensemble},
+    server::{http::joint::JointPort, listener},
+};
+use kraftd_protocol::features::MetadataVersion;
 use rustix::fs::{MemfdFlags, memfd_create};
 use tracing::info;
 
 use super::{BROKER_FILE, CONTROLLER_FILE, GENERATED_MARK, Start, StartError};
-use crate::{
-    config::{Environment, ExporterAgent, Identity},
-    log::{LogError, adopted, directory, ensemble::Ensemble},
-    protocol::features::MetadataVersion,
-    server::{http::joint::JointPort, listener},
-    supervisor::{
-        SupervisorError,
-        child_process::{kraftd_command, run_quietly},
-        directory_lock,
-        java_kafka::JavaKafka,
-        layout::Layout,
-        other_voters::refuse_founding,
-        role_files::{RoleFile, RoleFiles},
-        stored_node::StoredNode,
-    },
+use crate::supervisor::{
+    SupervisorError,
+    child_process::{kraftd_command, run_quietly},
+    directory_lock,
+    java_kafka::JavaKafka,
+    layout::Layout,
+    other_voters::refuse_founding,
+    role_files::{RoleFile, RoleFiles},
+    stored_node::StoredNode,
 };
 
 /// How long to wait for the directory lock. A check of the same file holds it for a moment.

@@ -2,23 +2,19 @@
 
 use std::time::{Duration, Instant};
 
+use kraftd_base::words::shell_word;
+use kraftd_node::{config::Identity, console::log_line, log::bootstrap};
 use tracing::info;
 
 use super::preflight::CombinedNode;
-use crate::{
-    config::Identity,
-    console::log_line,
-    log::bootstrap,
-    supervisor::{
-        SupervisorError,
-        child_process::kraftd_command,
-        java_kafka::with_option,
-        nodes::{Nodes, Role},
-        other_voters::{Others, metadata},
-        quorum::Quorum,
-        stored_node::NodeKind,
-    },
-    words::shell_word,
+use crate::supervisor::{
+    SupervisorError,
+    child_process::kraftd_command,
+    java_kafka::with_option,
+    nodes::{Nodes, Role},
+    other_voters::{Others, metadata},
+    quorum::Quorum,
+    stored_node::NodeKind,
 };
 
 /// How often the controllers are asked whether there is a leader.

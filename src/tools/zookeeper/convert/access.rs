@@ -3,19 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
+use kraftd_protocol::records::{
+    AccessControlEntryRecord, ClientQuotaRecord, DelegationTokenRecord, EntityData,
+    UserScramCredentialRecord,
+};
+use kraftd_security::acl::{Operation, PatternType, Permission, ResourceType};
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
 use super::{
     Converter, Flaw, Znode, check_version, json,
     settings::{self, DEFAULT},
-};
-use crate::{
-    protocol::records::{
-        AccessControlEntryRecord, ClientQuotaRecord, DelegationTokenRecord, EntityData,
-        UserScramCredentialRecord,
-    },
-    security::acl::{Operation, PatternType, Permission, ResourceType},
 };
 
 const CLIENT_QUOTAS: &[&str] = &[

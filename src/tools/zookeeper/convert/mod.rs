@@ -11,20 +11,18 @@ mod topics;
 use std::collections::{BTreeMap, BTreeSet};
 
 use aws_lc_rs::digest::{SHA256, digest};
+use kraftd_base::words::escaped;
+use kraftd_controller::LoadedSnapshot;
+use kraftd_metadata::{State, activation::feature_records};
+use kraftd_protocol::{
+    Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
+    features::{METADATA_VERSION, MetadataVersion},
+    records::{BrokerFeature, MetadataRecord, ProducerIdsRecord, RegisterBrokerRecord},
+};
+use kraftd_security::Secret;
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{Findings, Kind, Tree, Znode};
-use crate::{
-    controller::LoadedSnapshot,
-    metadata::{State, activation::feature_records},
-    protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
-        features::{METADATA_VERSION, MetadataVersion},
-        records::{BrokerFeature, MetadataRecord, ProducerIdsRecord, RegisterBrokerRecord},
-    },
-    security::Secret,
-    words::escaped,
-};
 
 /// Kafka's own migration ends at this version, too. Brokers of Kafka 3.9 and 4 support it.
 const VERSION: MetadataVersion = MetadataVersion::V3_9_IV0;

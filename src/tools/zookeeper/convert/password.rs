@@ -8,8 +8,7 @@ use aws_lc_rs::{
     pbkdf2,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
-
-use crate::security::Secret;
+use kraftd_security::Secret;
 
 /// Kafka 3.9 encrypts the values of all keys that end like these.
 const KEYS: [&str; 7] = [

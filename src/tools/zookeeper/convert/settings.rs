@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
-
-use super::{Converter, Flaw, Kind, Znode, broker_id, check_version, password};
-use crate::{
-    config::is_removed,
+use kraftd_base::{
     keys::{
         broker_keys::BrokerKey,
         config_defs::{ConfigKey, TOPIC_KEYS, UNCLEAN_LEADER_ELECTION_ENABLE, find},
     },
-    metadata::configs::ResourceType,
-    protocol::records::ConfigRecord,
     words::escaped,
 };
+use kraftd_metadata::configs::ResourceType;
+use kraftd_node::config::is_removed;
+use kraftd_protocol::records::ConfigRecord;
+use serde::Deserialize;
+
+use super::{Converter, Flaw, Kind, Znode, broker_id, check_version, password};
 
 /// The name of the znode with the settings of all brokers, users or clients.
 pub const DEFAULT: &str = "<default>";

@@ -2,18 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_base::words::escaped;
+use kraftd_metadata::topics::topic_names;
+use kraftd_protocol::{
+    Epoch, NodeId, Uuid,
+    ids::METADATA_TOPIC,
+    records::{PartitionRecord, TopicRecord},
+};
 use serde::Deserialize;
 
 use super::{Converter, Flaw, Kind, Znode, check_version, json};
-use crate::{
-    metadata::topics::topic_names,
-    protocol::{
-        Epoch, NodeId, Uuid,
-        ids::METADATA_TOPIC,
-        records::{PartitionRecord, TopicRecord},
-    },
-    words::escaped,
-};
 
 type Replicas = BTreeMap<i32, Vec<NodeId>>;
 

@@ -1,0 +1,61 @@
+//! Tells the sessions of brokers about elections and fetches, and has the brokers probed that are in their
+//! [first session](kraftd_metadata::brokers::first_sessions).
+
+use std::mem::take;
+
+use kraftd_base::time::Now;
+use kraftd_metadata::brokers::Session;
+use kraftd_protocol::NodeId;
+
+use super::Controller;
+
+impl Controller {
+    /// Must be called when this controller has become active.
+    pub(super) fn begin_first_sessions(&mut self, now: Now) {
+        let session_ms = self.options.metadata.session_timeout_ms;
+        let request_ms = self.options.raft.request_timeout_ms;
+        if let Some(active) = &mut self.active {
+            let brokers = &self.replayed.state().brokers;
+            active.leader.sessions.first = self
+                .missed_brokers
+                .next(brokers, now.time, session_ms, request_ms);
+        }
+    }
+
+    /// Must be called at each change of the leader, before this controller drops its active state.
+    pub(super) fn remember_missed_brokers(&mut self, now: Now) {
+        if let Some(active) = &mut self.active {
+            self.missed_brokers = take(&mut active.leader.sessions.first);
+        }
+        let brokers = &self.replayed.state().brokers;
+        self.missed_brokers.on_leader_change(brokers, now.time);
+    }
+
+    /// Must be called for each Fetch of an authorized sender.
+    pub(super) fn note_fetch(&mut self, now: Now, id: NodeId) {
+        let Some(sessions) = self.active.as_mut().map(|it| &mut it.leader.sessions) else {
+            return;
+        };
+        sessions.on_fetch(now.time, self.raft.is_only_voter());
+        if sessions.first.awaits_any()
+            && let Some(broker) = self.replayed.state().brokers.get(id)
+        {
+            sessions.first.on_fetch((id, broker.epoch), now.time);
+        }
+    }
+
+    pub(super) fn note_sign_of_life(&mut self, now: Now, session: Session) {
+        if let Some(leader) = self.active.as_mut().map(|it| &mut it.leader) {
+            leader.sessions.first.on_sign_of_life(session, now.time);
+        }
+    }
+
+    /// Asks the brokers that have not found this active controller yet for a sign of life.
+    pub(super) fn ask_awaited_brokers(&mut self, now: Now) {
+        if let Some(active) = &self.active {
+            for session in active.leader.sessions.first.awaited() {
+                self.processes.ask_for_life(now.time, session);
+            }
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Passes each request to its handler in [`apis`], unless the request is not permitted, too large or expired.
+
+use kraftd_base::time::Now;
+use kraftd_metadata::{ApiError, brokers::detection};
+use kraftd_protocol::{
+    ErrorCode,
+    api::{ApiKey, Request},
+};
+
+use super::{
+    Controller,
+    apis::{self, Api, Handler, Timeout},
+    caller::{Caller, ReplyTo},
+    decisions::log_voter_change,
+    envelope::{self, Forwarded},
+    gate, limits,
+    reads::View,
+};
+
+impl Controller {
+    pub(super) fn serve(&mut self, now: Now, caller: &Caller, reply_to: ReplyTo, request: Request) {
+        let api = apis::row_of(&request);
+        let admitted = gate::check(&self.rules, api, &caller.sender);
+        if let Err(ApiError { code, message }) =
+            admitted.and_then(|()| limits::check(&caller.sender, &request))
+        {
+            let refusal = reply_to.fail(&request, code, &message);
+            return self.effects.push_back(refusal);
+        }
+        if self.is_expired(now, caller, api, &request) {
+            self.recorder.expired(&request);
+            let code = ErrorCode::REQUEST_TIMED_OUT;
+            return self
+                .effects
+                .push_back(reply_to.fail(&request, code, code.message()));
+        }
+        match api.handler {
+            Handler::Raft => {
+                if let Some(forwarding) = reply_to.forwarding {
+                    self.forwardings.insert(reply_to.token, forwarding);
+                }
+                let version = reply_to.api_version;
+                log_voter_change(&caller.sender, &request);
+                if let ApiKey::ADD_RAFT_VOTER
+                | ApiKey::REMOVE_RAFT_VOTER
+                | ApiKey::UPDATE_RAFT_VOTER = request.api_key()
+                {
+                    self.append_waiting(now);
+                }
+                if let Request::Fetch(fetch) = &request {
+                    self.note_fetch(now, fetch.replica());
+                    self.warn_if_unregistered(now, fetch.replica());
+                    let topics = &self.replayed.state().topics;
+                    self.raft
+                        .before_fetch(fetch, |id| topics.has_replica_on(id));
+                }
+                let wants_detections =
+                    matches!(&request, Request::DescribeQuorum(it) if detection::is_asked(it));
+                self.raft
+                    .on_request(now, reply_to.token, version, &caller.listener_name, request);
+                if wants_detections {
+                    self.drain_raft(now);
+                    self.describe_brokers(now, reply_to.token);
+                }
+            }
+            Handler::Read(read) => {
+                let view = View {
+                    state: self.stable_state(),
+                    features_epoch: self.replayed.features_epoch(),
+                    options: &self.options,
+                    leader: self.leader,
+                    api_version: reply_to.api_version,
+                    listener_name: &caller.listener_name,
+                    access: self.rules.access(api.key, &caller.sender),
+                };
+                let response = read(&view, &request);
+                self.effects.push_back(reply_to.answer(response));
+            }
+            Handler::Write(write) => self.write(now, caller, reply_to, request, write),
+            Handler::Envelope => self.open_envelope(now, caller, reply_to, &request),
+            Handler::BrokersOnly => {
+                let code = ErrorCode::UNKNOWN_SERVER_ERROR;
+                let refusal = reply_to.fail(&request, code, code.message());
+                self.effects.push_back(refusal);
+            }
+        }
+    }
+
+    fn is_expired(&self, now: Now, caller: &Caller, api: &Api, request: &Request) -> bool {
+        let timeout_ms = match api.timeout {
+            Timeout::None => return false,
+            Timeout::OfRequest(timeout_ms) => u64::try_from(timeout_ms(request)).unwrap_or(0),
+            Timeout::Heartbeat => self.options.broker_heartbeat_interval_ms / 2,
+        };
+        now.time.ms_since(caller.received) > timeout_ms
+    }
+
+    /// Handles the request in an envelope as if its sender had sent it directly to this node.
+    fn open_envelope(&mut self, now: Now, caller: &Caller, reply_to: ReplyTo, request: &Request) {
+        let Request::Envelope(envelope) = request else {
+            unreachable!(
+                "the row of Envelope was chosen for {}",
+                request.api_key().name()
+            )
+        };
+        match envelope::open(envelope, &caller.sender, self.rules.has_authorizer()) {
+            Err(code) => {
+                self.effects
+                    .push_back(reply_to.answer(envelope::refuse(code).into()));
+            }
+            Ok(Forwarded {
+                forwarding,
+                sender,
+                request,
+            }) => {
+                let caller = Caller {
+                    api_version: forwarding.api_version,
+                    sender,
+                    ..caller.clone()
+                };
+                let reply_to = ReplyTo {
+                    api_version: caller.api_version,
+                    forwarding: Some(forwarding),
+                    ..reply_to
+                };
+                self.serve(now, &caller, reply_to, request);
+            }
+        }
+    }
+}
