@@ -31,7 +31,7 @@ if [ "${1:-}" = "--java" ]; then
     need javac openjdk-17-jdk-headless
     need mvn maven
     need unzip unzip
-    # For several hosts on one machine (tests/java/lesson.rs, tests/faults).
+    # For several hosts on one machine (tests/java/tutorial.rs, tests/faults).
     need ip iproute2
     need unshare util-linux
     # Records what the log writes (tests/crash_lab).

@@ -11,4 +11,4 @@ cargo test --locked --workspace --lib --bins --test crash_lab --test hostile
 cargo test --locked --test it -- --test-threads $(($(nproc) + 4))
 cargo test --locked --test core -- --skip simulation:: --skip search::
 KRAFTD_SEEDS=20 cargo test --locked --test core -- raft_survives controllers_survive
-cargo test --locked --test java first_light::
+cargo test --locked --test java failover_under_load::

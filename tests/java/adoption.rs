@@ -5,9 +5,9 @@ use std::{collections::BTreeSet, fs, process::Command, time::Instant};
 use super::{
     cluster::shared_turn,
     kafka,
-    lesson::{HOSTS, TIMEOUT},
     process::{Process, run_to_end, tail, wait_for},
     site::{DATA, FILE, FIRST_VOTERS, KRAFTD, Site},
+    tutorial::{HOSTS, TIMEOUT},
 };
 
 #[test]

@@ -7,8 +7,8 @@ use kraftd::protocol::Offset;
 use testing::{metadata_world::World, script::Command};
 
 use crate::{
+    broker_scenarios::{Day, disks::move_replica},
     conformance::to_hex,
-    days::{Day, disks::move_replica},
     kafka::{NEWEST_VERSION, RELEASE},
     oracle::Oracle,
 };

@@ -6,7 +6,7 @@ use std::{fs, path::Path, process::Stdio, time::Duration};
 
 use super::{
     cluster::{Cluster, Kind, Node, Settings, java, kraftd, shared_turn},
-    first_light::{Admin, TOPIC},
+    failover_under_load::{Admin, TOPIC},
     kafka::RELEASE,
     load::helper,
     process::{run_to_end, wait_for},

@@ -19,7 +19,7 @@ use super::{
     cluster::{
         Cluster, ELECTION_TIMEOUT, Kind, Leader, Node, START_TIMEOUT, Settings, kraftd, turn,
     },
-    first_light::complaints,
+    failover_under_load::complaints,
     kafka::RELEASE,
     live_quorum::Follower,
     process::{run_to_end, tail, wait_for},

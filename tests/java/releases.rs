@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, java, turn},
-    first_light::{self, Admin, MESSAGES_PER_SECOND, PARTITIONS, TOPIC},
+    failover_under_load::{self, Admin, MESSAGES_PER_SECOND, PARTITIONS, TOPIC},
     kafka::{NEWEST_VERSION, RELEASE},
     load::Load,
     process::{run_to_end, wait_for},
@@ -60,7 +60,7 @@ fn brokers_of_3_3_and_3_9_are_upgraded_as_with_java() {
 fn brokers_of_two_releases_work_as_with_java() {
     let _turn = turn();
     let (oldest, version) = RELEASES[0];
-    first_light::compare(|kind| settings(kind, [oldest, RELEASE], version), MESSAGES);
+    failover_under_load::compare(|kind| settings(kind, [oldest, RELEASE], version), MESSAGES);
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn brokers_of_two_releases_work_as_with_java() {
 fn brokers_of_each_release_work_as_with_java() {
     let _turn = turn();
     for (release, version) in RELEASES {
-        first_light::compare(|kind| settings(kind, [release; 2], version), MESSAGES);
+        failover_under_load::compare(|kind| settings(kind, [release; 2], version), MESSAGES);
     }
 }
 
@@ -185,7 +185,7 @@ fn upgrade(
     let mut complaints = BTreeSet::new();
     for broker in &mut cluster.brokers {
         broker.stop(STOP_TIMEOUT);
-        complaints.extend(first_light::complaints(&broker.log_text()));
+        complaints.extend(failover_under_load::complaints(&broker.log_text()));
     }
     (features, complaints)
 }

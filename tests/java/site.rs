@@ -7,8 +7,8 @@ use testing::repository;
 use super::{
     hosts::Hosts,
     kafka,
-    lesson::{TIMEOUT, install_kraftd, java_kafka, profile, server_properties},
     process::{run_to_end, tail, wait_for},
+    tutorial::{TIMEOUT, install_kraftd, java_kafka, profile, server_properties},
 };
 
 pub const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";

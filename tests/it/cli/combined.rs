@@ -1,5 +1,5 @@
 //! Starting a node whose file has both roles. Without a Java Kafka, the start is refused. With one, a controller
-//! process and a broker process start and stop together. Here a shell script replaces Java; tests/java/lesson.rs uses
+//! process and a broker process start and stop together. Here a shell script replaces Java; tests/java/tutorial.rs uses
 //! the real one.
 
 mod edits;
@@ -193,7 +193,7 @@ fn a_start_without_java_reports_the_alternatives() {
         Some(Path::new("")),
         &refusal("No Kafka installation was specified."),
     );
-    // In the tutorial (tests/java/lesson.rs), KAFKA_HOME is the folder in which kraftd is installed.
+    // In the tutorial (tests/java/tutorial.rs), KAFKA_HOME is the folder in which kraftd is installed.
     let ours = site.home().to_owned();
     let why = format!(
         "KAFKA_HOME: {} is not a Kafka installation: it has no libs/kafka_*.jar. Unpack Kafka and specify its folder.",

@@ -14,8 +14,8 @@ use super::{
     stage::{Quorum, Stage, TIMEOUT},
 };
 use crate::{
-    lesson::HOSTS,
     site::{FILE, KRAFTD, Site},
+    tutorial::HOSTS,
 };
 
 #[test]

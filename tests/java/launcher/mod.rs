@@ -19,7 +19,7 @@ use crate::{
     cluster::{SMALL_JVM, START_TIMEOUT},
     kafka::{self, QUIET_JVM, RELEASE},
     process::{Process, new_command, tail, wait_for},
-    resident::Resident,
+    verifying_client::VerifyingClient,
 };
 
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
@@ -102,14 +102,14 @@ impl Container {
     }
 
     /// Starts an application that writes its log into this folder.
-    fn application(&self, servers: &str) -> Resident {
+    fn application(&self, servers: &str) -> VerifyingClient {
         let mut command = kafka::jvm(
             RELEASE,
             SMALL_JVM,
-            &repository("tests/java/oracles/Resident.java").to_string_lossy(),
+            &repository("tests/java/oracles/VerifyingClient.java").to_string_lossy(),
         );
         command.arg(servers);
-        Resident::start(command, self.path("application.log"))
+        VerifyingClient::start(command, self.path("application.log"))
     }
 }
 

@@ -1,4 +1,5 @@
-//! `kraftd storage list-partitions`, and a backup that is restored with its output. tests/java/lives has real brokers.
+//! `kraftd storage list-partitions`, and a backup that is restored with its output. tests/java/random_migrations has
+//! real brokers.
 
 use std::{
     fs,

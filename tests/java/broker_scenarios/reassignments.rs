@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{Day, Partition, TIMEOUT};
-use crate::{bad_night, process::wait_for, releases, requests};
+use crate::{inspection_commands, process::wait_for, releases, requests};
 
 const THROTTLED: &str = "leader.replication.throttled.replicas=*";
 
@@ -153,7 +153,7 @@ fn brokers_serve_and_restart_beside_a_plan_of_100_000_moves() {
         day.cluster
             .ask_leader(7, &requests::create(vec![topic], false), |_| true);
     }
-    let (code, said) = bad_night::run_quietly(
+    let (code, said) = inspection_commands::run_quietly(
         &day.cluster,
         "broker drain 201 --to 202 --execute --no-wait",
     );

@@ -200,11 +200,11 @@ fn follow(release: &str, version: &str, unpack: impl Fn(&Path, &dyn Fn(&str))) {
         let file = module.join("kafka2/config/kraft/server.properties");
         fs::write(file, server_properties(host)).expect("writes");
     }
-    let lesson = Lesson { hosts };
-    lesson.format_and_start(version);
-    lesson.write_and_read();
-    lesson.by_script();
-    lesson.by_cluster_command();
+    let tutorial = Tutorial { hosts };
+    tutorial.format_and_start(version);
+    tutorial.write_and_read();
+    tutorial.by_script();
+    tutorial.by_cluster_command();
 }
 
 /// Creates a folder with Java's Kafka, laid out like its tarball.
@@ -221,11 +221,11 @@ pub fn java_kafka(home: &Path, release: &str) {
     symlink(jars.trim_end_matches("/*"), home.join("libs")).expect("links");
 }
 
-struct Lesson {
+struct Tutorial {
     hosts: Hosts,
 }
 
-impl Lesson {
+impl Tutorial {
     /// Runs a command line in the tutorial's folder, and returns its output and status.
     fn typed(&self, host: &str, line: &str) -> Output {
         self.hosts

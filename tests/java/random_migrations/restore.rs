@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::operator::{METADATA_DISK, Operator};
-use crate::{lesson::TIMEOUT, process::wait_for, site::DATA};
+use crate::{process::wait_for, site::DATA, tutorial::TIMEOUT};
 
 const START: &str = "kafka-server-start.sh -daemon FILE";
 

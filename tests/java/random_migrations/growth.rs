@@ -10,9 +10,9 @@ use crate::{
     cluster::shared_turn,
     hosts::Hosts,
     kafka,
-    lesson::{HOSTS, TIMEOUT, java_kafka, profile, server_properties, unpack_tarball},
     process::{Process, tail, wait_for},
     site::{CLUSTER_ID, Site},
+    tutorial::{HOSTS, TIMEOUT, java_kafka, profile, server_properties, unpack_tarball},
 };
 
 const CONTROLLERS: [&str; 3] = ["hadoop105", "hadoop106", "hadoop107"];

@@ -6,9 +6,9 @@ use kraftd::properties;
 
 use crate::{
     kafka,
-    lesson::{HOSTS, TIMEOUT},
     process::wait_for,
     site::{CLUSTER_ID, DATA, FILE, FIRST_VOTERS, KRAFTD, Site},
+    tutorial::{HOSTS, TIMEOUT},
 };
 
 pub const METADATA_DISK: &str = "/opt/metadata";

@@ -28,7 +28,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
  * An application that runs for the whole life of a cluster, so its producer remembers all epochs. Each topic has one partition
  * with numbered messages. It reads commands from its standard input, and prints "done" after each. It exits if one fails.
  */
-public class Resident {
+public class VerifyingClient {
     static final Duration TIMEOUT = Duration.ofSeconds(120);
 
     final String servers;
@@ -39,23 +39,23 @@ public class Resident {
     /** How many of them each group has read. */
     final Map<String, Map<String, Integer>> positions = new HashMap<>();
 
-    Resident(String servers) {
+    VerifyingClient(String servers) {
         this.servers = servers;
         admin = Admin.create(Map.of("bootstrap.servers", servers));
         producer = newProducer();
     }
 
     public static void main(String[] arguments) throws Exception {
-        var resident = new Resident(arguments[0]);
+        var client = new VerifyingClient(arguments[0]);
         var input = new BufferedReader(new InputStreamReader(System.in));
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             String[] words = line.split(" ");
             var brokers = Arrays.stream(words).skip(2).map(Integer::valueOf).toList();
             switch (words[0]) {
-                case "create" -> resident.create(words[1], brokers);
-                case "assign" -> resident.assign(words[1], brokers);
-                case "write" -> resident.write();
-                case "read" -> resident.read(words[1]);
+                case "create" -> client.create(words[1], brokers);
+                case "assign" -> client.assign(words[1], brokers);
+                case "write" -> client.write();
+                case "read" -> client.read(words[1]);
                 default -> throw new IllegalArgumentException(line);
             }
             System.out.println("done: " + line);

@@ -1,4 +1,4 @@
-//! The commands for a bad night, with real brokers. With `--nocapture`, the tests print what an operator sees.
+//! The commands that inspect a cluster, with real brokers. With `--nocapture`, the tests print what an operator sees.
 
 use std::{fs, path::Path, process::Output, sync::Arc, time::Duration};
 
@@ -130,7 +130,7 @@ fn create_topics(cluster: &Cluster) {
 }
 
 #[test]
-fn each_question_of_a_bad_night_takes_one_command() {
+fn each_question_about_an_outage_takes_one_command() {
     let _turn = shared_turn();
     let mut cluster = Cluster::start(&secured());
     for operation in [Operation::CLUSTER_ACTION, Operation::DESCRIBE] {

@@ -1,21 +1,21 @@
-//! Drives `oracles/Resident.java`, an application that checks every message that it has written.
+//! Drives `oracles/VerifyingClient.java`, an application that checks every message that it has written.
 
 use std::{fs, io::Write, path::PathBuf, process::Command};
 
 use crate::{
-    lesson::TIMEOUT,
     process::{Process, tail, wait_for},
+    tutorial::TIMEOUT,
 };
 
-pub struct Resident {
+pub struct VerifyingClient {
     process: Process,
     log: PathBuf,
     commands: usize,
 }
 
-impl Resident {
-    pub fn start(command: Command, log: PathBuf) -> Resident {
-        Resident {
+impl VerifyingClient {
+    pub fn start(command: Command, log: PathBuf) -> VerifyingClient {
+        VerifyingClient {
             process: Process::start("the application", command, &log),
             log,
             commands: 0,

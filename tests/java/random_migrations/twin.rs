@@ -15,10 +15,10 @@ use serde_json::Value;
 use super::operator::{Operator, QUICK, VOTERS};
 use crate::{
     kafka,
-    lesson::{TIMEOUT, profile},
     process::{Process, tail, wait_for},
-    resident::Resident,
     site::{CLUSTER_ID, FIRST_VOTERS, Site},
+    tutorial::{TIMEOUT, profile},
+    verifying_client::VerifyingClient,
 };
 
 pub type Host = &'static str;
@@ -64,7 +64,7 @@ pub struct Twin {
     scripts: Way,
     services: BTreeMap<Host, Service>,
     starts: usize,
-    application: Option<Resident>,
+    application: Option<VerifyingClient>,
 }
 
 impl Twin {
@@ -113,7 +113,8 @@ impl Twin {
             .iter()
             .map(|it| format!(" {}", it["id"]));
         let log = twin.operator.shared("application.log");
-        let mut application = Resident::start(twin.operator.site.application("Resident"), log);
+        let mut application =
+            VerifyingClient::start(twin.operator.site.application("VerifyingClient"), log);
         application.tell(&format!("create orders{}", String::from_iter(ids)));
         twin.application = Some(application);
         twin.check_messages();

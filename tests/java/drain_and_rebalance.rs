@@ -7,9 +7,9 @@ use kraftd::protocol::NodeId;
 use testing::{metadata_world::throttles, repository};
 
 use super::{
-    bad_night::run,
     cluster::{Cluster, Kind, Node, START_TIMEOUT, Settings, shared_turn},
     directories::change_kind,
+    inspection_commands::run,
     kafka::{self, RELEASE},
     load::Load,
     process::{run_to_end, wait_for},

@@ -38,7 +38,7 @@ fn with_tiered_storage() -> (Day, TempDir) {
     compile.args(["-proc:none", "-cp", &kafka::classpath(RELEASE), "-d"]);
     compile
         .arg(remote.path())
-        .arg(repository("tests/java/days/FolderStorage.java"));
+        .arg(repository("tests/java/broker_scenarios/FolderStorage.java"));
     run_to_end("javac", compile);
     let enable = "remote.log.storage.system.enable=true";
     let mut settings = Day::settings(2, (RELEASE, NEWEST_VERSION)).with(enable);

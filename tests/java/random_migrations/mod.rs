@@ -18,7 +18,7 @@ use rand_chacha::ChaCha8Rng;
 use testing::seeds;
 
 use self::{operator::Operator, restore::Evidence};
-use crate::{cluster::shared_turn, kafka, lesson::HOSTS, resident::Resident};
+use crate::{cluster::shared_turn, kafka, tutorial::HOSTS, verifying_client::VerifyingClient};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
@@ -82,7 +82,7 @@ fn steps(rng: &mut ChaCha8Rng) -> Vec<Step> {
 
 struct Life {
     rng: ChaCha8Rng,
-    application: Resident,
+    application: VerifyingClient,
     operator: Operator,
     /// The replicas of each topic.
     topics: Vec<Vec<i32>>,
@@ -99,8 +99,8 @@ impl Life {
             "seed {seed}: Kafka {release}, static voters: {is_static}, metadata on its own disk: {has_metadata_disk}"
         );
         let operator = Operator::found(release, is_static, has_metadata_disk);
-        let application = Resident::start(
-            operator.site.application("Resident"),
+        let application = VerifyingClient::start(
+            operator.site.application("VerifyingClient"),
             operator.shared("application.log"),
         );
         let mut life = Life {
