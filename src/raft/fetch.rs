@@ -1,5 +1,20 @@
 //! Answers Fetch requests. The leader compares the logs, and then sends records or waits for new ones (long
 //! poll). Other voters refuse the request and name the leader.
+//!
+//! # Why a Fetch can count as an acknowledgement
+//!
+//! A follower sends a Fetch only when its whole log is durable ([`super::replicate`]). The request names the end of
+//! that log, and the epoch of its last record. The leader counts it under three conditions:
+//!
+//! 1. *The request has the leader's epoch.* So the follower had not voted for a successor when it sent the request. If
+//!    it does so later, it first compares the candidate's log with these records.
+//! 2. *The leader's log has a record with that epoch at that offset.* Only one leader writes in an epoch, and it writes
+//!    each offset once. So both logs have the same last record. Each follower has passed this check before it appended,
+//!    so all earlier records are the same, too (Raft, section 5.3).
+//! 3. *The sender is the voter that it claims to be* ([`super::identity`]).
+//!
+//! [`super::progress`] then commits what a majority has acknowledged. The leader may send records before they are on
+//! its own disk, because it counts itself only for those that are. Replicas apply only committed records.
 
 use kraftd_base::time::{Now, Time};
 use kraftd_protocol::{

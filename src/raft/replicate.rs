@@ -1,5 +1,17 @@
 //! Fetches from the leader. A follower appends the records that it gets, truncates the ones that the leader
 //! does not have, and downloads a snapshot if the leader's log no longer goes back far enough.
+//!
+//! # Why a follower loses no committed record
+//!
+//! 1. *It acknowledges only durable records.* Its next Fetch is the acknowledgement, so that waits for the sync
+//!    ([`Raft::next_fetch_at`]).
+//! 2. *It appends only to a prefix of the leader's log.* The leader sends records only after it has found the end of
+//!    this log in its own ([`super::fetch`]). Each batch must begin exactly at that end.
+//! 3. *It truncates only what the leader lacks.* A leader has every committed record ([`super::vote`]), so these
+//!    records were never committed. If the follower knows that one of them was, a majority has lost data. It then stops
+//!    and keeps its log, which may be the last copy ([`Raft::cut_log`]).
+//! 4. *It applies only the leader's records.* It takes the high watermark only from a response that has accepted the
+//!    end of its log. Before that, the offsets below the watermark could hold the records of a deposed leader.
 
 use bytes::Bytes;
 use kraftd_base::time::{Now, Time};

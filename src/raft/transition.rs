@@ -1,4 +1,19 @@
 //! Transitions between roles. No other code changes the epoch, the vote or the role.
+//!
+//! # Why a restart breaks no promise
+//!
+//! The epoch, the vote and the known leader form the [`QuorumState`]. [`Raft::transition`] checks three rules for it,
+//! on which [`super::vote`] and [`super::fetch`] rely:
+//!
+//! 1. *The epoch never decreases.* Otherwise a voter could help a deposed leader to commit.
+//! 2. *Within an epoch, a vote never changes.* Otherwise two candidates could each count it.
+//! 3. *Within an epoch, the leader never changes.* So an epoch and an offset identify a record.
+//!
+//! A transition queues the save of a new epoch or vote before any message that depends on it. The caller performs no
+//! later effect until that save is durable. So no other node has seen a state that a crash can take back.
+//!
+//! A leader that restarts does not lead its epoch again ([`Raft::begin`]). It may have sent records that were not on
+//! its own disk yet, and would write different ones at the same offsets.
 
 use kraftd_base::time::Now;
 use kraftd_protocol::{

@@ -1,4 +1,19 @@
 //! Sends and answers Vote requests: pre-votes (KIP-996) and votes.
+//!
+//! # Why elections are safe
+//!
+//! 1. *An epoch has at most one leader.* A leader needs the votes of a majority, and two majorities share a voter. That
+//!    voter votes once in an epoch ([`Raft::grants_vote`]). It saves the vote before it answers, so a restart does not
+//!    let it vote again.
+//! 2. *A leader has every committed record.* A committed record is on a majority, so one of the leader's voters has it.
+//!    That voter refuses a candidate whose log ends before its own. Ends are compared by epoch first, and then by
+//!    offset. The candidate's log therefore continues the voter's, or comes from a later leader, which had the record
+//!    for the same reason (Raft, section 5.4.1).
+//! 3. *A pre-vote promises nothing.* It is not saved, and a voter may grant several. It only keeps a voter that cannot
+//!    win from opening an epoch, which would depose a healthy leader. A wrong pre-vote costs time, but no record.
+//!
+//! The first two rules assume that a voter keeps its disk, and that all logs have one origin. [`super::amnesia`] and
+//! [`super::identity`] cover the other cases.
 
 use kraftd_base::time::{Now, Time};
 use kraftd_protocol::{
@@ -98,6 +113,7 @@ impl Raft {
         if candidate == self.own_key() && voter == candidate.id && request.pre_vote {
             return self.answer_copy();
         }
+        // This voter remembers only its vote in the current epoch. In an earlier one, it could vote a second time.
         if request.replica_epoch < self.state.epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
@@ -110,6 +126,8 @@ impl Raft {
                 false => Ok(false),
             };
         }
+        // The voter enters the epoch before it votes. From then on, it acknowledges nothing to an earlier leader. So
+        // that leader cannot commit a record with its help after the logs were compared.
         if request.replica_epoch > self.state.epoch {
             let was_leader = self.is_leader();
             self.become_unattached(
@@ -196,6 +214,7 @@ impl Raft {
         }
     }
 
+    /// Returns whether this voter votes for `candidate`, whose log ends at `end`, in the current epoch.
     fn grants_vote(&self, candidate: ReplicaKey, end: OffsetAndEpoch) -> bool {
         let complete = end >= self.min_candidate_end();
         if !self.may_vote_for(end) {
@@ -204,6 +223,7 @@ impl Raft {
         match &self.role {
             Role::Unattached(_) | Role::Prospective(_) if self.state.leader.is_none() => {
                 match self.state.voted {
+                    // The first answer may have been lost. To repeat it gives no second vote.
                     Some(voted) => voted.matches(candidate),
                     None => complete,
                 }
