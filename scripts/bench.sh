@@ -15,7 +15,7 @@ KRAFTD_BINARY=$(realpath "target/$(uname -m)-unknown-linux-musl/dist/kraftd")
 export KRAFTD_BINARY
 if [ "$name" = limits ]; then
     # These tests print times. Here they also fail if one is above its limit.
-    KRAFTD_TIME_LIMITS=1 exec cargo test --locked --test faults --test java -- --include-ignored --nocapture --test-threads 1 \
+    KRAFTD_TIME_LIMITS=1 exec scripts/run-tests.sh --test faults --test java -- --include-ignored --nocapture --test-threads 1 \
         hand_over:: is_not_ready silent_leader two_unreachable_voters
 fi
 cargo bench --locked --bench "$name" -- "$@"

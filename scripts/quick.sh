@@ -6,4 +6,4 @@ cd "$(dirname "$0")/.."
 # One build for both runs keeps all cores busy.
 cargo test --locked --workspace --lib --bins --test core --no-run
 cargo test --locked --workspace --quiet --lib --bins
-KRAFTD_SEEDS=4 cargo test --locked --quiet --test core -- _scripts raft_survives controllers_survive
+KRAFTD_SEEDS=4 scripts/run-tests.sh --quiet --test core -- _scripts raft_survives controllers_survive

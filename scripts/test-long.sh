@@ -24,7 +24,7 @@ logs=target/test-long
 with_seeds() {
     range=$seed..$((seed + $1))
     shift
-    KRAFTD_SEEDS=$range cargo test --locked --test core -- "$@"
+    KRAFTD_SEEDS=$range scripts/run-tests.sh --test core -- "$@"
 }
 
 simulation() {
@@ -34,11 +34,11 @@ simulation() {
     with_seeds 40 voters_in_the_log_survive
     with_seeds 2 under_overload same_seed
     with_seeds 1000 raft::scripts::random::
-    PROPTEST_RNG_SEED=$seed HISTORIES=5000 cargo test --locked --test core -- no_leader_lacks no_move_loses
+    PROPTEST_RNG_SEED=$seed HISTORIES=5000 scripts/run-tests.sh --test core -- no_leader_lacks no_move_loses
 }
 
 search() {
-    KRAFTD_SEARCH_SECONDS=120 cargo test --locked --test core no_order_of_events -- --nocapture
+    KRAFTD_SEARCH_SECONDS=120 scripts/run-tests.sh --test core -- no_order_of_events --nocapture
 }
 
 bug_bank() {
@@ -56,19 +56,19 @@ dependencies() {
 }
 
 java() {
-    cargo test --locked --test java -- --ignored --skip with_the_tarball --skip two_faults
-    KRAFTD_SEEDS=$seed..$((seed + 3)) cargo test --locked --test java random_commands
-    KRAFTD_SEEDS=$seed..$((seed + 4)) cargo test --locked --test java -- --ignored a_life_keeps a_runbook_ends
-    KRAFTD_SEEDS=$seed..$((seed + 20)) cargo test --locked --test java two_faults -- --ignored
-    KRAFTD_SEEDS=244 cargo test --locked --test it follows_an_interrupted
+    scripts/run-tests.sh --test java -- --ignored --skip with_the_tarball --skip two_faults
+    KRAFTD_SEEDS=$seed..$((seed + 3)) scripts/run-tests.sh --test java -- random_commands
+    KRAFTD_SEEDS=$seed..$((seed + 4)) scripts/run-tests.sh --test java -- --ignored a_life_keeps a_runbook_ends
+    KRAFTD_SEEDS=$seed..$((seed + 20)) scripts/run-tests.sh --test java -- two_faults --ignored
+    KRAFTD_SEEDS=244 scripts/run-tests.sh --test it -- follows_an_interrupted
 }
 
 faults() {
-    cargo test --locked --test faults survive -- --ignored
-    KRAFTD_SEED=$seed cargo test --locked --test faults survive -- --ignored
-    KRAFTD_SEED=$seed cargo test --locked --test faults documented_ -- --ignored
-    KRAFTD_SEED=$seed cargo test --locked --test it random_signals
-    KRAFTD_SEED=$seed cargo test --locked --test faults silence:: -- --ignored --skip in_the_sandbox --show-output
+    scripts/run-tests.sh --test faults -- survive --ignored
+    KRAFTD_SEED=$seed scripts/run-tests.sh --test faults -- survive --ignored
+    KRAFTD_SEED=$seed scripts/run-tests.sh --test faults -- documented_ --ignored
+    KRAFTD_SEED=$seed scripts/run-tests.sh --test it -- random_signals
+    KRAFTD_SEED=$seed scripts/run-tests.sh --test faults -- silence:: --ignored --skip in_the_sandbox --show-output
 }
 
 shop() {
@@ -77,7 +77,7 @@ shop() {
 }
 
 twins() {
-    cargo test --locked --test faults never_worse_than_java -- --ignored
+    scripts/run-tests.sh --test faults -- never_worse_than_java --ignored
     # shellcheck disable=SC2046 # a list of seeds
     scripts/twins.sh $(seq "$seed" $((seed + 4)))
     # shellcheck disable=SC2046 # a list of seeds
@@ -85,7 +85,7 @@ twins() {
 }
 
 monitoring() {
-    cargo test --locked --test it -- --ignored server::page server::dashboards
+    scripts/run-tests.sh --test it -- --ignored server::page server::dashboards
 }
 
 build_packages() {
@@ -96,7 +96,7 @@ try_packages() {
     scripts/bare-debian.sh
     scripts/try-deb.sh
     # This test also downloads the jars for the next one.
-    cargo test --locked --test java with_the_tarball -- --ignored
+    scripts/run-tests.sh --test java -- with_the_tarball --ignored
     scripts/try-image.sh target/kafka/4.4.0
 }
 

@@ -9,6 +9,6 @@ cargo test --locked --workspace --no-run
 cargo test --locked --workspace --lib --bins --test crash_lab --test hostile
 # These tests mostly wait for their processes.
 cargo test --locked --test it -- --test-threads $(($(nproc) + 4))
-cargo test --locked --test core -- --skip simulation:: --skip search::
-KRAFTD_SEEDS=20 cargo test --locked --test core -- raft_survives controllers_survive
-cargo test --locked --test java failover_under_load::
+scripts/run-tests.sh --test core -- --skip simulation:: --skip search::
+KRAFTD_SEEDS=20 scripts/run-tests.sh --test core -- raft_survives controllers_survive
+scripts/run-tests.sh --test java -- failover_under_load::

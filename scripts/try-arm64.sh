@@ -51,4 +51,4 @@ until "$arm64" status "$folder/1.properties" | grep 'the leader is 1, .* high wa
     [ "$(date +%s)" -lt $deadline ] || { tail "$folder"/*.log && exit 1; }
     sleep 1
 done
-KRAFTD_BINARY=$arm64 cargo test --locked --test it -- stored_formats:: a_stored_drain_goes_on_without_a_command
+KRAFTD_BINARY=$arm64 scripts/run-tests.sh --test it -- stored_formats:: a_stored_drain_goes_on_without_a_command

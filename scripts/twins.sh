@@ -9,4 +9,4 @@ case "${arguments#--brokers }" in
 "" | *[!0-9\ ]*) echo "usage: $0 [--brokers] SEED..., such as $0 \$(seq 100 119)" >&2 && exit 2 ;;
 esac
 scripts/setup.sh --java
-KRAFTD_TWINS=$arguments cargo test --locked --quiet --test faults never_worse_than_java -- --ignored --nocapture
+KRAFTD_TWINS=$arguments scripts/run-tests.sh --quiet --test faults -- never_worse_than_java --ignored --nocapture

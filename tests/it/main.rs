@@ -65,6 +65,7 @@ mod server {
 mod bug_bank;
 mod mistakes;
 mod stopping;
+mod test_filters;
 mod tidy;
 
 use testing::programs;
