@@ -5,6 +5,10 @@ set -eu
 cd "$(dirname "$0")/.."
 echo "This takes about 10 minutes on two cores, and 5 once everything is built." >&2
 scripts/setup.sh --java
+# Each commit gives the property tests other cases, and always the same ones.
+commit=$(git rev-parse --short=8 HEAD 2>/dev/null || echo 0)
+export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-$((0x$commit))}"
+echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED" >&2
 cargo test --locked --workspace --no-run
 cargo test --locked --workspace --lib --bins --test crash_lab --test hostile
 # These tests mostly wait for their processes.
