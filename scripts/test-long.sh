@@ -12,6 +12,7 @@
 #   shop            `kraftd chaos` finds the five mistakes of examples/shop
 #   twins           new days with real brokers, under Java's controllers and under kraftd
 #   monitoring      the web page in a browser, and dashboards in Prometheus
+#   limits          the time limits of hand-overs, elections and commands, with the packaged binary
 #   try-packages    installs and runs what build-packages has built
 #   arm64           builds the packages for arm64, and runs the tarball under qemu
 #   kubernetes      Secrets from a real kube-apiserver
@@ -92,6 +93,10 @@ build_packages() {
     scripts/package.sh tarball image deb
 }
 
+limits() {
+    scripts/bench.sh limits
+}
+
 try_packages() {
     scripts/bare-debian.sh
     scripts/try-deb.sh
@@ -131,7 +136,7 @@ run() {
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
 beside_java="bug-bank build-packages simulation search dependencies fuzz"
 # These parts measure time, or need the packages.
-alone="faults shop twins monitoring try-packages arm64 kubernetes"
+alone="faults shop twins monitoring limits try-packages arm64 kubernetes"
 all="java $beside_java $alone"
 for part; do
     case " $all " in
