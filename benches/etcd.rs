@@ -79,7 +79,10 @@ fn main() {
 fn build() -> PathBuf {
     let program = kafka::target_dir().join("etcd");
     let mut build = Command::new("go");
-    build.arg("build").arg("-o").arg(&program).arg(".");
+    build
+        .args(["build", "-buildvcs=false", "-o"])
+        .arg(&program)
+        .arg(".");
     build.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("benches/etcd"));
     run_to_end("go build", build);
     program

@@ -20,7 +20,10 @@ pub fn build() -> PathBuf {
     let _lock = lock("porcupine");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/faults/porcupine");
     let mut command = new_command("go");
-    command.arg("build").arg("-o").arg(&program).arg(".");
+    command
+        .args(["build", "-buildvcs=false", "-o"])
+        .arg(&program)
+        .arg(".");
     let output = command
         .current_dir(source)
         .output_in_time()

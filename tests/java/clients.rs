@@ -181,7 +181,10 @@ fn build() -> Vec<Client> {
     let go = built.join("go");
     fs::create_dir_all(&go).expect("a folder for the programs");
     let mut build = new_command("go");
-    build.arg("build").arg("-o").arg(&go).arg("./...");
+    build
+        .args(["build", "-buildvcs=false", "-o"])
+        .arg(&go)
+        .arg("./...");
     build.current_dir(source.join("go"));
     run_to_end("the build of the clients in Go", build);
 
