@@ -16,7 +16,9 @@ use kraftd::{
     protocol::NodeId,
     security::Secret,
     words::{bytes, counted, listed, shell_word},
-    zookeeper::{self, Findings, Import, Kind, NewFile, NewFiles, Options, folders, prepare::Node},
+    zookeeper::{
+        self, Findings, Import, Kind, NewFile, NewFiles, Options, folders, prepare::StoppedNode,
+    },
 };
 
 use super::progress::Bar;
@@ -338,7 +340,8 @@ fn load_new_file(file: &Path) -> Outcome<Identity> {
 fn change_node(arguments: &Arguments, file: &Path) -> Outcome {
     let identity = load_new_file(file)?;
     let id = identity.node_id;
-    let node = Node::open(file, &identity).map_err(|it| format!("Nothing was changed. {it}"))?;
+    let node =
+        StoppedNode::open(file, &identity).map_err(|it| format!("Nothing was changed. {it}"))?;
     let Some(backup) = &arguments.prepare else {
         match identity.is_broker {
             true if node.undo()? => say!(

@@ -11,7 +11,7 @@ use kraftd::{
     failure::Outcome,
 };
 
-use super::launcher::Node;
+use super::launcher::LaunchedNode;
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -53,12 +53,13 @@ pub fn run(arguments: &Arguments) -> Outcome {
 }
 
 /// If the file has errors, kraftd runs the command and reports them.
-fn plain_broker(file: PathBuf, overrides: Vec<String>) -> Option<Node> {
+fn plain_broker(file: PathBuf, overrides: Vec<String>) -> Option<LaunchedNode> {
     let values = Values::read(&file, &overrides, &Environment::of_process()).ok()?;
     let java = JavaCommand {
         options: Vec::new(),
     };
-    Node::read(java, file, overrides).filter(|it| is_of_broker(&values) && it.is_plain_broker())
+    LaunchedNode::read(java, file, overrides)
+        .filter(|it| is_of_broker(&values) && it.is_plain_broker())
 }
 
 fn is_of_broker(values: &Values) -> bool {

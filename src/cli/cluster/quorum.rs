@@ -18,7 +18,7 @@ struct Report {
     leader: Option<Leader>,
     voters: Vec<Voter>,
     /// The host's own node, if it runs.
-    node: Option<Node>,
+    node: Option<ReportedNode>,
 }
 
 /// The leader, according to itself.
@@ -32,7 +32,7 @@ pub struct Leader {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Node {
+struct ReportedNode {
     node_id: NodeId,
 }
 

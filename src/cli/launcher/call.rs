@@ -5,13 +5,13 @@ use std::{ffi::OsString, path::PathBuf};
 use clap::Parser;
 use kraftd::config::{JavaCommand, SERVER_CLASS};
 
-use super::node::Node;
+use super::node::LaunchedNode;
 use crate::cli::storage::format;
 
 const STORAGE_TOOL: &str = "kafka.tools.StorageTool";
 
 pub struct Call {
-    pub node: Node,
+    pub node: LaunchedNode,
     pub action: Action,
 }
 
@@ -68,7 +68,7 @@ impl Call {
             }
             _ => return None,
         };
-        let node = Node::read(java, file, overrides)?;
+        let node = LaunchedNode::read(java, file, overrides)?;
         Some(Call { node, action })
     }
 }

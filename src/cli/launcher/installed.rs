@@ -9,7 +9,7 @@ use kraftd::{
     machine::ServerArguments,
 };
 
-use super::{exec, node::Node, switch::installed_script};
+use super::{exec, node::LaunchedNode, switch::installed_script};
 
 /// The launcher's folder in an installation.
 pub const FOLDER: &str = "libexec/launcher";
@@ -28,7 +28,8 @@ pub fn start_through_kafka(arguments: &ServerArguments) -> Outcome {
     let java = JavaCommand {
         options: Vec::new(),
     };
-    let is_node = || Node::read(java, file.to_owned(), arguments.overrides.clone()).is_some();
+    let is_node =
+        || LaunchedNode::read(java, file.to_owned(), arguments.overrides.clone()).is_some();
     let Some(script) = installed_script().filter(|_| is_plain && !is_launched && is_node()) else {
         return Ok(());
     };

@@ -23,7 +23,7 @@ use kraftd::{
 };
 use tracing::{info, warn};
 
-pub use self::node::Node;
+pub use self::node::LaunchedNode;
 use self::{
     call::{Action, Call},
     switch::{SWITCH, Switch, installed_script},
@@ -114,7 +114,7 @@ fn again(java: &JavaCommand, words: &[OsString]) -> Outcome<Command> {
     Ok(command)
 }
 
-fn start(node: &Node, switch: Switch) -> Outcome<Next> {
+fn start(node: &LaunchedNode, switch: Switch) -> Outcome<Next> {
     let (startup, file) = (Startup::begin()?, node.file.display());
     Logging::from_env()
         .unwrap_or_default()
@@ -158,7 +158,7 @@ fn start(node: &Node, switch: Switch) -> Outcome<Next> {
 }
 
 /// Fails if [`start`] would, as far as this node alone can tell. Changes nothing.
-fn check(node: &Node, switch: Switch) -> Outcome {
+fn check(node: &LaunchedNode, switch: Switch) -> Outcome {
     for unknown in Environment::of_process().unknown_variables() {
         complain!("{unknown}");
     }
@@ -175,7 +175,7 @@ fn check(node: &Node, switch: Switch) -> Outcome {
 }
 
 /// Returns the warning with which Java runs a node that kraftd cannot take. Fails if Java must not run it.
-fn fall_back(node: &Node, switch: Switch, reason: &Failure) -> Outcome<String> {
+fn fall_back(node: &LaunchedNode, switch: Switch, reason: &Failure) -> Outcome<String> {
     let file = node.file.display();
     if node.is_taken() {
         Err(with_way_back(node, reason))
@@ -192,7 +192,7 @@ fn fall_back(node: &Node, switch: Switch, reason: &Failure) -> Outcome<String> {
     }
 }
 
-fn log_rehearsal(node: &Node) {
+fn log_rehearsal(node: &LaunchedNode) {
     let decision = format!(
         "{SWITCH}=check: Java runs the node of {}",
         node.file.display()
@@ -208,7 +208,7 @@ fn log_rehearsal(node: &Node) {
 
 /// Strimzi deletes Java's vote between this step and the start. So this step takes over the log, together with the
 /// vote.
-fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Next> {
+fn format_and_take_over(node: &LaunchedNode, arguments: format::Arguments) -> Outcome<Next> {
     let done = node.setup().and_then(|setup| {
         format::run(arguments)?;
         if let Setup::Controller(config) = setup
@@ -233,7 +233,7 @@ fn format_and_take_over(node: &Node, arguments: format::Arguments) -> Outcome<Ne
     }
 }
 
-fn with_way_back(node: &Node, error: &Failure) -> Failure {
+fn with_way_back(node: &LaunchedNode, error: &Failure) -> Failure {
     match node.can_return() {
         true => format!("{error}\nTo run this node on Java, start it with {SWITCH}=off.").into(),
         false => error.to_string().into(),

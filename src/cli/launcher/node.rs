@@ -34,7 +34,7 @@ use crate::cli::{
 const OLDEST_PEER: (u32, u32) = (3, 9);
 
 /// The roles and the directories of a node. kraftd may refuse the rest of its file.
-pub struct Node {
+pub struct LaunchedNode {
     pub java: JavaCommand,
     pub file: PathBuf,
     overrides: Vec<String>,
@@ -45,8 +45,8 @@ pub struct Node {
     log_dirs: Vec<PathBuf>,
 }
 
-impl Node {
-    pub fn read(java: JavaCommand, file: PathBuf, overrides: Vec<String>) -> Option<Node> {
+impl LaunchedNode {
+    pub fn read(java: JavaCommand, file: PathBuf, overrides: Vec<String>) -> Option<LaunchedNode> {
         // Java could not read a pipe a second time.
         if !file.is_file() {
             return None;
@@ -65,7 +65,7 @@ impl Node {
             values.metadata_log_dir()?,
         );
         let is = |role: &str| roles.iter().any(|it| it == role);
-        Some(Node {
+        Some(LaunchedNode {
             java,
             file,
             overrides,
@@ -116,7 +116,7 @@ impl Node {
         Ok(other_voters::refuse_founding(&stored, &node, None, true)?)
     }
 
-    /// Whether a blank node with both roles needs no step of the launcher, because [`Node::serve`] makes it what the
+    /// Whether a blank node with both roles needs no step of the launcher, because [`Self::serve`] makes it what the
     /// other voters are. If they do not say, installed scripts give it a broker of its own. `ask` gets their answer.
     pub fn follows_others(&self, ask: fn(&Identity) -> Others) -> bool {
         self.others(ask).is_some_and(|others| match others {
@@ -275,7 +275,7 @@ impl Node {
         Ok(setup)
     }
 
-    /// Fails if [`Node::take`] would, even with the help of the other voters. Otherwise returns what the operator
+    /// Fails if [`Self::take`] would, even with the help of the other voters. Otherwise returns what the operator
     /// should know. Changes nothing.
     pub fn rehearse(&self) -> Outcome<Vec<String>> {
         let Setup::Controller(config) = self.setup()? else {
@@ -298,7 +298,7 @@ impl Node {
         cli::server::serve(&self.arguments(false), &self.file, setup, startup)
     }
 
-    /// Fails if [`Node::serve`] would.
+    /// Fails if [`Self::serve`] would.
     pub fn check(&self) -> Outcome {
         cli::server::check(&self.arguments(true), &self.file, &self.setup()?)
     }
@@ -382,7 +382,7 @@ mod tests {
             let java = JavaCommand {
                 options: Vec::new(),
             };
-            let node = Node {
+            let node = LaunchedNode {
                 java,
                 file: PathBuf::new(),
                 overrides: Vec::new(),

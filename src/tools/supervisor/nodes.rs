@@ -43,7 +43,7 @@ const HANGS_AFTER: Duration = Duration::from_secs(1);
 
 /// The running child processes.
 pub struct Nodes {
-    running: Vec<Node>,
+    running: Vec<SupervisedNode>,
     /// The controllers on which the brokers depend.
     pub quorum: Quorum,
     /// Whether to restart a killed controller, and to continue without one that has shut down after a request.
@@ -55,7 +55,7 @@ pub struct Nodes {
     tether: (PipeReader, PipeWriter),
 }
 
-struct Node {
+struct SupervisedNode {
     role: Role,
     name: String,
     command: Command,
@@ -121,7 +121,7 @@ fn last_line(log: &Path) -> io::Result<String> {
     Ok(end.lines().last().unwrap_or_default().to_owned())
 }
 
-impl Node {
+impl SupervisedNode {
     fn has_ended(&mut self) -> bool {
         !matches!(self.child.try_wait(), Ok(None))
     }
@@ -226,7 +226,7 @@ impl Nodes {
         // nodes in order.
         let child = command.process_group(0).spawn()?;
         let name = name.to_owned();
-        self.running.push(Node {
+        self.running.push(SupervisedNode {
             role,
             name,
             command,
@@ -280,7 +280,7 @@ impl Nodes {
     /// Waits until all controllers have shut down after a request, if there are any. Fails if a process has ended for
     /// another reason.
     pub async fn watch(&mut self) -> Result<(), SupervisorError> {
-        let serves = |node: &Node| node.role == Role::Controller && !node.was_stopped;
+        let serves = |node: &SupervisedNode| node.role == Role::Controller && !node.was_stopped;
         let has_controllers = self.running.iter().any(serves);
         while !has_controllers || self.running.iter().any(serves) {
             self.check_after(POLL).await?;
@@ -298,7 +298,7 @@ impl Nodes {
     async fn pause(&mut self, pause: Duration) {
         let quit = self.quit_signals.recv();
         if tokio::time::timeout(pause, quit).await.is_ok() {
-            let nodes = self.running.iter().map(Node::group);
+            let nodes = self.running.iter().map(SupervisedNode::group);
             let processes = nodes.flat_map(|node| [vec![node], running_descendants(node)].concat());
             for process in processes {
                 if signals::handles(process, SignalKind::quit()) {
@@ -324,7 +324,8 @@ impl Nodes {
         let mut next_search = last_led;
         let mut search = None;
         let mut exited: Option<Instant> = None;
-        let has_failed = |node: &mut Node| node.role == Role::Controller && node.has_ended();
+        let has_failed =
+            |node: &mut SupervisedNode| node.role == Role::Controller && node.has_ended();
         let mut has_lost_only_voter =
             self.quorum.voters.len() == 1 && self.running.iter_mut().any(has_failed);
         while let Some(node) = self.running.last_mut()
@@ -377,7 +378,7 @@ impl Nodes {
         while begun.elapsed() < SAME_SIGNAL + INTERRUPT_TIMEOUT {
             let nodes = self.running.iter_mut();
             let mut controllers = nodes.filter(|node| node.role == Role::Controller);
-            if !controllers.any(Node::runs) {
+            if !controllers.any(SupervisedNode::runs) {
                 break;
             }
             if begun.elapsed() >= SAME_SIGNAL {
@@ -399,8 +400,11 @@ impl Nodes {
             return;
         };
         let begun = Instant::now();
-        let runs = |node: &mut Node| !node.has_ended() || !running_members(node.group()).is_empty();
-        let hangs = |node: &Node| begun.elapsed() > HANGS_AFTER && has_exited(node.group());
+        let runs = |node: &mut SupervisedNode| {
+            !node.has_ended() || !running_members(node.group()).is_empty()
+        };
+        let hangs =
+            |node: &SupervisedNode| begun.elapsed() > HANGS_AFTER && has_exited(node.group());
         while runs(node) && !hangs(node) && begun.elapsed() < KILL_TIMEOUT {
             node.kill();
             tokio::time::sleep(POLL).await;

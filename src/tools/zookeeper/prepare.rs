@@ -40,7 +40,7 @@ use crate::{
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A stopped node with its new file.
-pub struct Node<'a> {
+pub struct StoppedNode<'a> {
     file: &'a Path,
     identity: &'a Identity,
     adoption: Option<Adoption>,
@@ -57,9 +57,9 @@ pub struct Prepared {
     pub controller_id: Option<NodeId>,
 }
 
-impl<'a> Node<'a> {
+impl<'a> StoppedNode<'a> {
     /// Fails if the node is running, or is past the point of no return.
-    pub fn open(file: &'a Path, identity: &'a Identity) -> Outcome<Node<'a>> {
+    pub fn open(file: &'a Path, identity: &'a Identity) -> Outcome<StoppedNode<'a>> {
         let (id, dir) = (identity.node_id, &identity.metadata_log_dir);
         if let Some(advice) = identity
             .all_dirs()
@@ -68,7 +68,7 @@ impl<'a> Node<'a> {
         {
             return fail!("{advice}.");
         }
-        let node = Node {
+        let node = StoppedNode {
             file,
             identity,
             adoption: Adoption::read(dir)?,

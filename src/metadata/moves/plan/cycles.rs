@@ -17,13 +17,13 @@ type Cost = [i32; 3];
 
 #[derive(Clone, Copy, PartialEq)]
 struct Edge {
-    from: Node,
-    to: Node,
+    from: Vertex,
+    to: Vertex,
     cost: Cost,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Node {
+enum Vertex {
     /// Connects a broker that loses a replica with one that gains one.
     Cluster,
     Broker(usize),
@@ -72,22 +72,22 @@ fn edges_of(board: &Board, topic: usize, rule: &impl Rule) -> Vec<Edge> {
     }
     let (counts, mut edges) = (board.counts(topic), Vec::new());
     for broker in board.members.iter() {
-        let (node, count) = (Node::TopicOn(topic, broker), counts[broker]);
+        let (vertex, count) = (Vertex::TopicOn(topic, broker), counts[broker]);
         edges.push(Edge {
-            from: Node::Broker(broker),
-            to: node,
+            from: Vertex::Broker(broker),
+            to: vertex,
             cost: [1 - 2 * count, 0, 0],
         });
         edges.push(Edge {
-            from: node,
-            to: Node::Broker(broker),
+            from: vertex,
+            to: Vertex::Broker(broker),
             cost: [1 + 2 * count, 0, 0],
         });
         for to in board.members.iter() {
             let moves = reach[broker].iter().position(|set| set.contains(to));
             edges.extend(moves.map(|it| Edge {
-                from: node,
-                to: Node::TopicOn(topic, to),
+                from: vertex,
+                to: Vertex::TopicOn(topic, to),
                 cost: [0, 0, it as i32 - 1],
             }));
         }
@@ -97,30 +97,30 @@ fn edges_of(board: &Board, topic: usize, rule: &impl Rule) -> Vec<Edge> {
 
 fn find_cycle(board: &Board, of_topics: &[Vec<Edge>], minds_moves: bool) -> Option<Vec<Edge>> {
     let brokers = board.totals.len();
-    let index = |node| match node {
-        Node::Cluster => 0,
-        Node::Broker(broker) => 1 + broker,
-        Node::TopicOn(topic, broker) => 1 + (1 + topic) * brokers + broker,
+    let index = |vertex| match vertex {
+        Vertex::Cluster => 0,
+        Vertex::Broker(broker) => 1 + broker,
+        Vertex::TopicOn(topic, broker) => 1 + (1 + topic) * brokers + broker,
     };
     let of_broker = |broker| {
-        let (node, total) = (Node::Broker(broker), board.totals[broker]);
+        let (vertex, total) = (Vertex::Broker(broker), board.totals[broker]);
         [
             Edge {
-                from: Node::Cluster,
-                to: node,
+                from: Vertex::Cluster,
+                to: vertex,
                 cost: [0, 1 - 2 * total, 0],
             },
             Edge {
-                from: node,
-                to: Node::Cluster,
+                from: vertex,
+                to: Vertex::Cluster,
                 cost: [0, 1 + 2 * total, 0],
             },
         ]
     };
     let of_totals: Vec<Edge> = board.members.iter().flat_map(of_broker).collect();
-    let nodes = index(Node::TopicOn(of_topics.len(), 0));
+    let vertices = index(Vertex::TopicOn(of_topics.len(), 0));
     let (mut distances, mut arrivals): (Vec<Cost>, Vec<Option<Edge>>) =
-        (vec![[0; 3]; nodes], vec![None; nodes]);
+        (vec![[0; 3]; vertices], vec![None; vertices]);
     loop {
         let mut last = None;
         for edge in of_totals.iter().chain(of_topics.iter().flatten()) {
@@ -132,10 +132,10 @@ fn find_cycle(board: &Board, of_topics: &[Vec<Edge>], minds_moves: bool) -> Opti
                     (distance, Some(*edge), Some(*edge));
             }
         }
-        // If the shortest path to a node never begins, it runs in a cycle of negative cost.
+        // If the shortest path to a vertex never begins, it runs in a cycle of negative cost.
         let backwards =
             |edge| std::iter::successors(Some(edge), |it: &Edge| arrivals[index(it.from)]);
-        if let Some(first) = backwards(last?).nth(nodes) {
+        if let Some(first) = backwards(last?).nth(vertices) {
             let others = backwards(first).skip(1).take_while(|edge| *edge != first);
             return Some(others.chain([first]).collect());
         }
@@ -151,7 +151,7 @@ fn follow(
 ) -> Result<Vec<usize>, (usize, Edge)> {
     let mut done = Vec::new();
     for edge in cycle.iter().rev() {
-        let (Node::TopicOn(topic, from), Node::TopicOn(_, to)) = (edge.from, edge.to) else {
+        let (Vertex::TopicOn(topic, from), Vertex::TopicOn(_, to)) = (edge.from, edge.to) else {
             continue;
         };
         let fits = |partition: &usize| {
