@@ -86,11 +86,11 @@ impl Raft {
             Role::Leader(leader) => {
                 (leader.epoch_start, leader.progress.high_watermark()).hash(hasher);
                 let Fetchers {
-                    namesakes,
+                    duplicate_ids,
                     history_ids,
                     suspects,
                 } = &leader.fetchers;
-                namesakes.fingerprint(now, hasher);
+                duplicate_ids.fingerprint(now, hasher);
                 (history_ids, suspects).hash(hasher);
                 leader.change.as_ref().map(|change| change.end).hash(hasher);
                 for (id, replica) in leader.progress.voters() {

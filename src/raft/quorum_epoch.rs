@@ -198,7 +198,7 @@ impl Raft {
     fn announcement_at(&self, leader: &Leader, peer: NodeId) -> Option<Time> {
         let period_ms = self.options.fetch_timeout_ms / 2;
         let ready_at = self.requests.ready_at(peer)?;
-        if leader.fetchers.namesakes.has_doubts(peer) {
+        if leader.fetchers.duplicate_ids.has_doubts(peer) {
             return Some(ready_at);
         }
         let replica = leader.progress.voters().find(|(id, _)| *id == peer);

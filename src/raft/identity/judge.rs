@@ -26,7 +26,7 @@ pub(crate) enum Doubt {
     /// The candidate has a record of a later epoch, but lacks committed ones.
     ShortLog,
     /// The sender has the id of a static voter, but may be another node.
-    Namesake,
+    DuplicateId,
     /// The request was for another replica than the one that got it.
     OtherReplica,
     /// Nothing shows which replica has answered.
@@ -98,8 +98,8 @@ impl Raft {
             Verdict::Refuse(Refusal::NewerLog)
         } else if self.would_strand(message, end) {
             Verdict::Refuse(Refusal::AskElsewhere)
-        } else if self.may_be_namesake(now, replica) {
-            Verdict::DoNotCount(Doubt::Namesake)
+        } else if self.may_have_duplicate_id(now, replica) {
+            Verdict::DoNotCount(Doubt::DuplicateId)
         } else {
             Verdict::Accept
         }

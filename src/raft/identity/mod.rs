@@ -6,17 +6,17 @@
 //!
 //! - [`origin`]: the id of this node's history, which it sends as a [`claim`]
 //! - [`newer_logs`]: replicas that have records which no leader of this quorum has written
-//! - [`namesakes`]: the directories that fetch under the id of a static voter
+//! - [`duplicate_ids`]: the directories that fetch under the id of a static voter
 //! - [`founder`]: a node that was formatted as the only voter
 //! - [`moved`]: voters at new addresses, and copies of voters
 //! - [`report`]: what the log and `kraftd status` say about refused peers
 
 pub mod claim;
+mod duplicate_ids;
 mod founder;
 mod judge;
 mod message;
 mod moved;
-mod namesakes;
 mod newer_logs;
 mod origin;
 pub mod report;
@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use kraftd_base::time::Now;
 use kraftd_protocol::{NodeId, Uuid};
 
-use self::{judge::Stop, message::Kind, namesakes::Namesakes, newer_logs::Suspect};
+use self::{duplicate_ids::DuplicateIds, judge::Stop, message::Kind, newer_logs::Suspect};
 pub(super) use self::{
     judge::{Doubt, Refusal, Verdict},
     message::Message,
@@ -37,7 +37,7 @@ use super::{Raft, role::Role};
 /// What a leader has learned in its epoch about the nodes that fetch from it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Fetchers {
-    pub namesakes: Namesakes,
+    pub duplicate_ids: DuplicateIds,
     /// The history id of each voter that has sent a claim. Collected only while the leader has no id.
     pub history_ids: BTreeMap<NodeId, Option<Uuid>>,
     pub suspects: BTreeMap<NodeId, Suspect>,

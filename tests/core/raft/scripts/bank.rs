@@ -23,7 +23,7 @@ const BUGS: &[(&str, &str)] = &[
         "voters_upgraded_behind_a_deposed_leader",
     ),
     ("SilenceDenies", "static_voter_at_new_address"),
-    ("NamesakeCounts", "broker_with_a_voters_id"),
+    ("DuplicateIdCounts", "broker_with_a_voters_id"),
     ("NewcomerTrusted", "blank_without_voter_list"),
     ("ResetIsProof", "leader_reset"),
     ("RivalNotAsked", "slow_saves"),

@@ -19,7 +19,7 @@ use crate::{Raft, role::Role};
 
 /// What a leader knows about the directories that fetch under the id of each other voter.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Namesakes(BTreeMap<NodeId, Directories>);
+pub(crate) struct DuplicateIds(BTreeMap<NodeId, Directories>);
 
 #[derive(Clone, Debug, Default)]
 struct Directories {
@@ -41,7 +41,7 @@ impl Directories {
     }
 }
 
-impl Namesakes {
+impl DuplicateIds {
     pub fn has_doubts(&self, voter: NodeId) -> bool {
         self.0.get(&voter).is_some_and(|it| it.doubted.is_some())
     }
@@ -64,9 +64,9 @@ impl Raft {
             && replica.directory_id != Uuid::ZERO
     }
 
-    pub(super) fn may_be_namesake(&self, now: Now, replica: ReplicaKey) -> bool {
+    pub(super) fn may_have_duplicate_id(&self, now: Now, replica: ReplicaKey) -> bool {
         let leader = self.role.as_leader();
-        let known = leader.and_then(|it| it.fetchers.namesakes.0.get(&replica.id));
+        let known = leader.and_then(|it| it.fetchers.duplicate_ids.0.get(&replica.id));
         self.names_directory_of_static_voter(replica)
             && known.is_some_and(|it| !it.counts(now.time, replica.directory_id))
     }
@@ -76,12 +76,12 @@ impl Raft {
             replica.directory_id,
             now.time.plus_ms(self.options.fetch_timeout_ms),
         );
-        let is_doubted = verdict == Verdict::DoNotCount(Doubt::Namesake);
+        let is_doubted = verdict == Verdict::DoNotCount(Doubt::DuplicateId);
         if (is_doubted || verdict == Verdict::Accept)
             && self.names_directory_of_static_voter(replica)
             && let Some(fetchers) = self.fetchers_mut()
         {
-            let known = fetchers.namesakes.0.entry(replica.id).or_default();
+            let known = fetchers.duplicate_ids.0.entry(replica.id).or_default();
             let other = known
                 .fetching
                 .into_iter()
@@ -96,7 +96,7 @@ impl Raft {
 
     /// Returns the directory that the next BeginQuorumEpoch request to this voter asks about, if any.
     pub(crate) fn take_doubted_directory(&mut self, voter: NodeId) -> Option<Uuid> {
-        let known = self.fetchers_mut()?.namesakes.0.get_mut(&voter)?;
+        let known = self.fetchers_mut()?.duplicate_ids.0.get_mut(&voter)?;
         known.doubted.take().filter(|_| self.has_static_voters())
     }
 
@@ -110,7 +110,7 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        let Some(known) = leader.fetchers.namesakes.0.get_mut(&voter) else {
+        let Some(known) = leader.fetchers.duplicate_ids.0.get_mut(&voter) else {
             return;
         };
         let Some(directory) = asked else {
