@@ -5,14 +5,17 @@
 //! the thread that has such an input handles it itself (the [`Shortcut`]). The inbox lets only one thread at a time use
 //! the node.
 
+mod monitor;
+
 use std::{
-    sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::OnceLock,
     time::{Duration, Instant},
 };
 
 use kraftd_controller::{Lane, Lanes};
 use kraftd_raft as raft;
 
+use self::monitor::{Monitor, StdMonitor};
 use super::{
     clock::Clock,
     input::Input,
@@ -39,16 +42,14 @@ pub type Shortcut = Box<dyn Fn(Instant, Input) -> Idle + Send + Sync>;
 /// whose clients have disconnected are therefore removed before there are many. Votes, messages from leaders
 /// and heartbeats are kept all the same. They accumulate slowly, since a node sends one per interval, and only
 /// while the disk is stalled.
-#[derive(Default)]
-pub struct Inbox {
-    waiting: Mutex<Waiting>,
+pub struct Inbox<M = StdMonitor<Waiting>> {
+    waiting: M,
     clock: Clock,
-    arrived: Condvar,
     shortcut: OnceLock<Shortcut>,
 }
 
 #[derive(Default)]
-struct Waiting {
+pub struct Waiting {
     lanes: Lanes<Arrived>,
     /// The number of inputs left after the last purge.
     wanted: usize,
@@ -73,13 +74,23 @@ const FEW: usize = 64;
 /// later, so they need not wake it.
 const FIRST_WAIT: Duration = Duration::from_millis(raft::HIGH_WATERMARK_DELAY_MS);
 
-impl Inbox {
+impl Default for Inbox {
+    fn default() -> Inbox {
+        Inbox {
+            waiting: StdMonitor::default(),
+            clock: Clock::default(),
+            shortcut: OnceLock::new(),
+        }
+    }
+}
+
+impl<M: Monitor<Waiting>> Inbox<M> {
     pub fn set_shortcut(&self, shortcut: Shortcut) {
         assert!(self.shortcut.set(shortcut).is_ok(), "there is one node");
     }
 
     pub fn push(&self, input: Input) {
-        let mut waiting = self.waiting();
+        let mut waiting = self.waiting.lock();
         if waiting.is_closed {
             return;
         }
@@ -112,25 +123,25 @@ impl Inbox {
             waiting.wanted = waiting.lanes.len();
         }
         drop(waiting);
-        self.arrived.notify_one();
+        self.waiting.notify_one();
     }
 
     /// Ends a shortcut, and wakes the controller thread if it would otherwise be late.
     fn end_shortcut(&self, idle: Idle) {
-        let mut waiting = self.waiting();
+        let mut waiting = self.waiting.lock();
         waiting.load.rest();
         waiting.idle = Some(idle);
         let is_earlier = |deadline| waiting.wakes_at.is_none_or(|wakes_at| deadline < wakes_at);
         if !waiting.lanes.is_empty() || idle.deadline.is_some_and(is_earlier) {
             drop(waiting);
-            self.arrived.notify_one();
+            self.waiting.notify_one();
         }
     }
 
     /// Returns the next input, or `None` if the deadline comes first. Other threads may use the node during this call,
     /// and change the deadline.
     pub fn next(&self, idle: Idle) -> Option<Input> {
-        let mut waiting = self.waiting();
+        let mut waiting = self.waiting.lock();
         waiting.load.rest();
         waiting.idle = Some(idle);
         let mut first_wake_at = Some(Instant::now() + FIRST_WAIT);
@@ -143,16 +154,8 @@ impl Inbox {
                 break;
             }
             waiting.wakes_at = deadline.into_iter().chain(first_wake_at.take()).min();
-            waiting = match waiting.wakes_at {
-                None => self
-                    .arrived
-                    .wait(waiting)
-                    .unwrap_or_else(PoisonError::into_inner),
-                Some(at) => {
-                    let woken = self.arrived.wait_timeout(waiting, at - now);
-                    woken.unwrap_or_else(PoisonError::into_inner).0
-                }
-            };
+            let timeout = waiting.wakes_at.map(|at| at - now);
+            waiting = self.waiting.wait(waiting, timeout);
         }
         let next = waiting.lanes.pop(self.clock.time());
         waiting.load.work(next.as_ref().map(|arrived| arrived.at));
@@ -170,20 +173,19 @@ impl Inbox {
 
     /// Drops all inputs from now on, those that wait included. This closes the connections that sent them.
     pub fn close(&self) {
-        let mut waiting = self.waiting();
+        let mut waiting = self.waiting.lock();
         waiting.is_closed = true;
         waiting.lanes = Lanes::default();
     }
 
     /// Returns how the controller thread has spent its time.
     pub fn load(&self) -> LoadNumbers {
-        self.waiting().load.numbers()
-    }
-
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock().load.numbers()
     }
 }
+
+#[cfg(test)]
+mod interleavings;
 
 #[cfg(test)]
 mod tests {
@@ -229,7 +231,7 @@ mod tests {
                 waiting.push(answer);
             }
         }
-        let left = inbox.waiting().lanes.len();
+        let left = inbox.waiting.lock().lanes.len();
         assert!(left <= 3 * FEW, "{left}");
         let taken = std::iter::from_fn(|| inbox.next_within(Duration::ZERO));
         let wanted = taken
@@ -251,7 +253,7 @@ mod tests {
         thread::scope(|scope| {
             let controller = scope.spawn(|| inbox.next(idle));
             let deadline = Instant::now() + Duration::from_secs(30);
-            while inbox.waiting().idle.is_none() {
+            while inbox.waiting.lock().idle.is_none() {
                 assert!(Instant::now() < deadline, "the thread does not wait");
                 thread::yield_now();
             }
@@ -286,7 +288,11 @@ mod tests {
             let inbox = same.upgrade().expect("the inbox");
             inbox.push(durable());
             thread::sleep(10 * FIRST_WAIT);
-            assert_eq!(inbox.waiting().lanes.len(), 1, "two threads use the node");
+            assert_eq!(
+                inbox.waiting.lock().lanes.len(),
+                1,
+                "two threads use the node"
+            );
             OPEN
         }));
         assert!(after_quick_input(&inbox, OPEN).is_some());
