@@ -129,6 +129,10 @@ impl Transition {
     /// The running broker registers again, with these directories. Its replicas in any other one leave the ISR.
     pub(crate) fn keep_only(&mut self, directories: &[Uuid]) {
         let (id, topics, before) = (self.id, &self.state.topics, self.broker());
+        // The usual case must not examine all partitions of the broker.
+        if before.directories == directories {
+            return;
+        }
         let after = Broker {
             directories: directories.to_vec(),
             ..before.clone()
@@ -137,11 +141,16 @@ impl Transition {
         let used = in_sync.filter_map(|(_, partition)| partition.directory(id));
         let gone =
             BTreeSet::from_iter(used.filter(|it| before.has_online(*it) && !after.has_online(*it)));
-        for directory in gone {
-            self.edit([Mark::InIsr(id)], Edit::LeaveDirectory(directory));
-            self.then([Part::Log(format!(
-                "handleDirectoriesOffline[{id}:{directory}]"
-            ))]);
+        self.leave_directories(gone);
+    }
+
+    fn leave_directories(&mut self, directories: impl IntoIterator<Item = Uuid>) {
+        let id = self.id;
+        for directory in directories {
+            self.then([
+                Part::Edit(Mark::InIsr(id), Edit::LeaveDirectory(directory)),
+                Part::Log(format!("handleDirectoriesOffline[{id}:{directory}]")),
+            ]);
         }
     }
 
@@ -160,12 +169,7 @@ impl Transition {
             list(&newly_offline),
             list(&online)
         );
-        for directory in newly_offline {
-            self.then([
-                Part::Edit(Mark::InIsr(id), Edit::LeaveDirectory(directory)),
-                Part::Log(format!("handleDirectoriesOffline[{id}:{directory}]")),
-            ]);
-        }
+        self.leave_directories(newly_offline);
         let log = Part::Log(format!("handleDirectoriesOffline[{id}]"));
         self.then([
             Part::Edit(Mark::Unreported(id), Edit::Lose),
