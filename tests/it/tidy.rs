@@ -267,7 +267,9 @@ fn modules_import_only_what_the_table_allows() {
     let mut breaches = Vec::new();
     let rows = modules.iter().map(|module| module.name.as_str());
     let all = Vec::from_iter(rows.chain(OUTSIDE_TABLE.map(|(name, _)| name)));
-    let is_in_table = |it: &Source| IN_TABLE.contains(&it.folder.as_str()) && it.module != "lib";
+    let is_in_table = |it: &Source| {
+        IN_TABLE.contains(&it.folder.as_str()) && !["lib", "aliases"].contains(&it.module.as_str())
+    };
     for source in sources().into_iter().filter(is_in_table) {
         let path = source.path.display();
         let Some(own) = modules.iter().find(|module| module.name == source.module) else {
@@ -287,6 +289,42 @@ fn modules_import_only_what_the_table_allows() {
                         own.name
                     ));
                 }
+            }
+        }
+    }
+    assert_none(
+        "dependencies point one way (docs/ARCHITECTURE.md)",
+        breaches,
+    );
+}
+
+/// Cargo cannot check these arrows, because they begin or end inside a crate.
+#[test]
+fn the_core_uses_only_the_parts_of_base_that_it_needs() {
+    let mut breaches = Vec::new();
+    let sources = sources().into_iter();
+    for source in sources.filter(|it| CORE.contains(&it.folder.as_str())) {
+        let may_use: &[&str] = match source.folder.as_str() {
+            "security" | "metadata" => &["keys"],
+            "controller" => &["keys", "meters"],
+            _ => &[],
+        };
+        let is_allowed = |part: &str| {
+            FOR_ALL.contains(&part) || may_use.contains(&part) || source.module == part
+        };
+        let forbidden = OUTSIDE_TABLE
+            .iter()
+            .filter(|(part, path)| path.starts_with("kraftd_base") && !is_allowed(part));
+        for (number, line) in named(&source.code) {
+            let line = match source.folder.as_str() {
+                "base" => line.replace("crate::", "kraftd_base::"),
+                _ => line,
+            };
+            let uses_raft = source.module == "stored"
+                && line.contains("crate::")
+                && !line.contains("crate::stored");
+            if uses_raft || forbidden.clone().any(|(part, _)| names(&line, part)) {
+                breaches.push(format!("{}:{number}: {line}", source.path.display()));
             }
         }
     }
