@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use kraftd::{
-    adopt::{Node, Task, Verdict, adopt, advise_on_brokers, check, lone_broker, undo},
+    adopt::{StoppedNode, Task, Verdict, adopt, advise_on_brokers, check, lone_broker, undo},
     config::Identity,
     console::say,
     failure::{Outcome, fail},
@@ -62,7 +62,7 @@ pub fn run(arguments: Arguments) -> Outcome {
         timeout: arguments.timeout,
         is_user_of_node: false,
     };
-    let node = &Node::read(&task)?;
+    let node = &StoppedNode::read(&task)?;
     check(node)?;
     if arguments.json {
         return print(Verdict::of(node), true);
@@ -100,7 +100,7 @@ fn give_back_broker(arguments: &Arguments, broker: &Identity, adoption: Adoption
 }
 
 /// Says what the command does, and how the nodes take turns.
-fn intention(node: &Node) -> String {
+fn intention(node: &StoppedNode) -> String {
     let (id, controller_id, file) = (node.id(), node.adoption.controller_id, node.file());
     let turns = match node.adoption.has_voters_in_log {
         true => "The quorum is dynamic, so the cluster changes one node at a time.",
@@ -123,7 +123,7 @@ fn intention(node: &Node) -> String {
     }
 }
 
-fn advise_after_adoption(node: &Node) {
+fn advise_after_adoption(node: &StoppedNode) {
     let (id, file) = (node.id(), node.file());
     advise_on_brokers(node);
     say!("Adopted node {id}. Start it with kraftd and the same file, {file}.");
@@ -139,7 +139,7 @@ fn advise_after_adoption(node: &Node) {
     }
 }
 
-fn advise_after_return(node: &Node) {
+fn advise_after_return(node: &StoppedNode) {
     let (id, file) = (node.id(), node.file());
     advise_on_brokers(node);
     say!("Gave node {id} back. Start it with Java's Kafka and the same file, {file}.");

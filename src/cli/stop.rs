@@ -15,7 +15,7 @@ use kraftd::{
     failure::{Failure, Outcome, fail},
     machine::{
         read_with_timeout,
-        running_servers::{self, Kind, Node, Process, Server},
+        running_servers::{self, Kind, Process, RunningNode, Server},
     },
     procfs,
     protocol::NodeId,
@@ -271,8 +271,9 @@ impl Arguments {
                 .iter()
                 .any(|(_, it)| it.as_ref().is_some_and(|it| it.id == id))
         };
-        let has = |node: &Node, id| node.id == id || node.second_id == Some(id) && !is_first(id);
-        let is_wanted = |node: &Node| {
+        let has =
+            |node: &RunningNode, id| node.id == id || node.second_id == Some(id) && !is_first(id);
+        let is_wanted = |node: &RunningNode| {
             self.node_id
                 .map_or_else(|| self.has_roles(node), |id| has(node, id))
         };
@@ -305,7 +306,7 @@ impl Arguments {
         !is_in_container
     }
 
-    fn has_roles(&self, node: &Node) -> bool {
+    fn has_roles(&self, node: &RunningNode) -> bool {
         self.process_role.as_ref().is_none_or(|roles| {
             let asked: BTreeSet<&str> = roles.split(',').map(str::trim).collect();
             asked == node.roles.iter().map(String::as_str).collect()
@@ -326,7 +327,7 @@ fn generated_from(file: PathBuf) -> Vec<String> {
 }
 
 /// Reads which node a server is, or says why it cannot.
-fn node_of(server: &Server) -> Option<Node> {
+fn node_of(server: &Server) -> Option<RunningNode> {
     let (pid, file) = (server.pid.as_raw_nonzero(), server.file.display());
     let node = server.node().inspect_err(|error| {
         complain!("process {pid} was not stopped, because its node id is unknown: {file}: {error}");

@@ -116,8 +116,8 @@ impl Active {
                 recorder.fenced(now, broker, cause);
             }
         }
-        let are_open = self.newest(replayed).has_open_wishes();
-        self.periodic.follow_wishes(now, are_open);
+        let are_open = self.newest(replayed).has_open_operator_requests();
+        self.periodic.follow_operator_requests(now, are_open);
         decisions.log(self.newest(replayed));
     }
 
@@ -439,7 +439,7 @@ impl Controller {
             Task::ElectMissingLeaders => periodic::elect_missing_leaders,
             Task::RemoveExpiredTokens => delegation_tokens::remove_expired,
             Task::HandOverLeaders => maintenance::hand_over,
-            Task::ReturnLeadersEarly => balance::return_after_wishes,
+            Task::ReturnLeadersEarly => balance::return_after_operator_requests,
             Task::MoveReplicas => {
                 let (job, _) =
                     self.operate(now, 0, None, |state, cx| Ok(mover::step(state, cx)))?;

@@ -1,6 +1,6 @@
-//! The table of the APIs that a controller serves: the versions of each API, how long a request may wait, the right
-//! that its sender needs, its handler, its error response, and its limits. ApiVersions responses are derived from this
-//! table, and so is docs/APIS.md. A request for any other API closes the connection.
+//! The table of the APIs that a controller serves: the versions of each API, how long a request may wait, the
+//! permission that its sender needs, its handler, its error response, and its limits. ApiVersions responses are
+//! derived from this table, and so is docs/APIS.md. A request for any other API closes the connection.
 //!
 //! Some clients send requests for APIs that no node has advertised, and brokers forward them. Every API that
 //! brokers forward has a row, even if all its requests are refused. The client can then show an error, while a
@@ -48,34 +48,42 @@ pub struct Api {
     pub lane: Lane,
     /// How long a request may wait to be handled before it is answered with REQUEST_TIMED_OUT.
     pub(super) timeout: Timeout,
-    pub right: Right,
+    #[deprecated = "use `Api::permission`"]
+    pub right: RequiredPermission,
     pub(super) handler: Handler,
     /// Builds the response to a request that failed as a whole.
     error_response: fn(&Request, Failure) -> Response,
     pub(super) limits: Limits,
 }
 
-/// The right that an API needs.
+impl Api {
+    #[expect(deprecated)]
+    pub fn permission(&self) -> RequiredPermission {
+        self.right
+    }
+}
+
+/// The permission that an API needs.
 #[derive(Clone, Copy, Debug)]
-pub enum Right {
+pub enum RequiredPermission {
     /// Every client may use the API.
     None,
-    /// The right to an operation on the cluster.
+    /// The permission for an operation on the cluster.
     Cluster(Operation),
-    /// Like [`Right::Cluster`]. Without an authorizer, every request is refused with this message.
+    /// Like [`RequiredPermission::Cluster`]. Without an authorizer, every request is refused with this message.
     Acls(Operation, &'static str),
-    /// Each item of a request needs a right of its own, which the handler checks. The text describes it.
+    /// Each item of a request needs a permission of its own, which the handler checks. The text describes it.
     Items(&'static str),
 }
 
-impl fmt::Display for Right {
+impl fmt::Display for RequiredPermission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Right::None => f.write_str("none"),
-            Right::Cluster(operation) | Right::Acls(operation, _) => {
+            RequiredPermission::None => f.write_str("none"),
+            RequiredPermission::Cluster(operation) | RequiredPermission::Acls(operation, _) => {
                 write!(f, "{operation} on the cluster")
             }
-            Right::Items(text) => f.write_str(text),
+            RequiredPermission::Items(text) => f.write_str(text),
         }
     }
 }
@@ -189,21 +197,22 @@ macro_rules! error_from {
     };
 }
 
-/// Declares the table, sorted by key. A row is `key versions, forwardable, lane, timeout, right, handler, error
+/// Declares the table, sorted by key. A row is `key versions, forwardable, lane, timeout, permission, handler, error
 /// response, limits`.
 macro_rules! apis {
     ($(
-        $KEY:ident $versions:expr, $forwardable:expr, $lane:expr, $timeout:expr, $right:expr, $handler:expr,
+        $KEY:ident $versions:expr, $forwardable:expr, $lane:expr, $timeout:expr, $permission:expr, $handler:expr,
         $error_response:expr, $limits:expr;
     )*) => {
         /// All APIs that are served, sorted by key.
+        #[expect(deprecated)]
         pub const APIS: &[Api] = &[ $( Api {
             key: ApiKey::$KEY,
             versions: $versions,
             forwardable: $forwardable,
             lane: $lane,
             timeout: $timeout,
-            right: $right,
+            right: $permission,
             handler: $handler,
             error_response: $error_response,
             limits: $limits,
@@ -214,50 +223,51 @@ macro_rules! apis {
 const FORWARDABLE: bool = true;
 const DIRECT: bool = false;
 
-/// The right of brokers and other controllers.
-const CLUSTER_ACTION: Right = Right::Cluster(Operation::CLUSTER_ACTION);
-const ALTER: Right = Right::Cluster(Operation::ALTER);
-const DESCRIBE: Right = Right::Cluster(Operation::DESCRIBE);
-const ALTER_CONFIGS: Right = Right::Items(
+/// The permission of brokers and other controllers.
+const CLUSTER_ACTION: RequiredPermission = RequiredPermission::Cluster(Operation::CLUSTER_ACTION);
+const ALTER: RequiredPermission = RequiredPermission::Cluster(Operation::ALTER);
+const DESCRIBE: RequiredPermission = RequiredPermission::Cluster(Operation::DESCRIBE);
+const ALTER_CONFIGS: RequiredPermission = RequiredPermission::Items(
     "ALTER_CONFIGS on the topic or group, or on the cluster for brokers and client metrics",
 );
-const DESCRIBE_CONFIGS: Right = Right::Items(
+const DESCRIBE_CONFIGS: RequiredPermission = RequiredPermission::Items(
     "DESCRIBE_CONFIGS on the topic or group, or on the cluster for brokers and client metrics",
 );
-const OWN_TOKENS: Right = Right::Items("to own the token, or to be one of its renewers");
+const OWN_TOKENS: RequiredPermission =
+    RequiredPermission::Items("to own the token, or to be one of its renewers");
 /// Kafka's message if there is no authorizer.
 const NO_AUTHORIZER: &str = "No Authorizer is configured.";
 
 apis! {
     FETCH 4..=18, DIRECT, Lane::Quorum, Timeout::None, CLUSTER_ACTION, Handler::Raft,
         error_from!(Fetch, error_response::fetch), ONE_NODE;
-    SASL_HANDSHAKE 0..=1, DIRECT, Lane::Admin, Timeout::None, Right::None,
+    SASL_HANDSHAKE 0..=1, DIRECT, Lane::Admin, Timeout::None, RequiredPermission::None,
         read!(SaslHandshake, reads::sasl_handshake),
         error_in!(sasl_handshake::SaslHandshakeResponse), USUAL;
-    API_VERSIONS 0..=5, DIRECT, Lane::Broker, Timeout::None, Right::None,
+    API_VERSIONS 0..=5, DIRECT, Lane::Broker, Timeout::None, RequiredPermission::None,
         read!(ApiVersions, api_versions),
         error_in!(api_versions::ApiVersionsResponse), USUAL;
     CREATE_TOPICS 2..=7, FORWARDABLE, Lane::Admin, timeout_of!(CreateTopics),
-        Right::Items("CREATE on the cluster or on the topic"),
+        RequiredPermission::Items("CREATE on the cluster or on the topic"),
         write!(CreateTopics, create_topics::create_topics),
         error_from!(CreateTopics, error_response::create_topics),
         USUAL.items(MAX_ITEMS, of_body!(CreateTopics, |it| sum(&it.topics, |it| weight(&it.configs))));
     DELETE_TOPICS 1..=6, FORWARDABLE, Lane::Admin, timeout_of!(DeleteTopics),
-        Right::Items("DELETE on the cluster or on the topic"),
+        RequiredPermission::Items("DELETE on the cluster or on the topic"),
         write!(DeleteTopics, delete_topics::delete_topics),
         error_from!(DeleteTopics, error_response::delete_topics),
         USUAL.items(MAX_ITEMS, of_body!(DeleteTopics, |it| it.topics.len() + it.topic_names.len()));
     DESCRIBE_ACLS 1..=3, DIRECT, Lane::Admin, Timeout::None,
-        Right::Acls(Operation::DESCRIBE, "No Authorizer is configured on the broker"),
+        RequiredPermission::Acls(Operation::DESCRIBE, "No Authorizer is configured on the broker"),
         read!(DescribeAcls, reads::describe_acls),
         error_in!(describe_acls::DescribeAclsResponse, message), USUAL;
     CREATE_ACLS 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
-        Right::Acls(Operation::ALTER, NO_AUTHORIZER),
+        RequiredPermission::Acls(Operation::ALTER, NO_AUTHORIZER),
         write!(CreateAcls, create_acls::create_acls),
         error_from!(CreateAcls, error_response::create_acls),
         USUAL.items(MAX_CHEAP_ITEMS, of_body!(CreateAcls, |it| it.creations.len()));
     DELETE_ACLS 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
-        Right::Acls(Operation::ALTER, NO_AUTHORIZER),
+        RequiredPermission::Acls(Operation::ALTER, NO_AUTHORIZER),
         write!(DeleteAcls, delete_acls::delete_acls),
         error_from!(DeleteAcls, error_response::delete_acls),
         USUAL.items(MAX_ITEMS, of_body!(DeleteAcls, |it| it.filters.len()));
@@ -269,16 +279,16 @@ apis! {
         write!(AlterConfigs, configs::alter_configs),
         error_from!(AlterConfigs, error_response::alter_configs),
         USUAL.items(MAX_ITEMS, of_body!(AlterConfigs, |it| sum(&it.resources, |it| weight(&it.configs))));
-    SASL_AUTHENTICATE 0..=2, DIRECT, Lane::Admin, Timeout::None, Right::None,
+    SASL_AUTHENTICATE 0..=2, DIRECT, Lane::Admin, Timeout::None, RequiredPermission::None,
         read!(SaslAuthenticate, reads::sasl_authenticate),
         error_in!(sasl_authenticate::SaslAuthenticateResponse, message), USUAL;
     CREATE_PARTITIONS 0..=3, FORWARDABLE, Lane::Admin, timeout_of!(CreatePartitions),
-        Right::Items("ALTER on the topic"),
+        RequiredPermission::Items("ALTER on the topic"),
         write!(CreatePartitions, create_partitions::create_partitions),
         error_from!(CreatePartitions, error_response::create_partitions),
         USUAL.items(MAX_ITEMS, of_body!(CreatePartitions, |it| it.topics.len()));
     CREATE_DELEGATION_TOKEN 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
-        Right::Items("CREATE_TOKENS on the user, if the token is for another user"),
+        RequiredPermission::Items("CREATE_TOKENS on the user, if the token is for another user"),
         write!(CreateDelegationToken, delegation_tokens::create_delegation_token),
         error_from!(CreateDelegationToken, error_response::create_delegation_token), USUAL;
     RENEW_DELEGATION_TOKEN 1..=2, FORWARDABLE, Lane::Admin, Timeout::None, OWN_TOKENS,
@@ -287,7 +297,7 @@ apis! {
     EXPIRE_DELEGATION_TOKEN 1..=2, FORWARDABLE, Lane::Admin, Timeout::None, OWN_TOKENS,
         write!(ExpireDelegationToken, delegation_tokens::expire_delegation_token),
         error_in!(expire_delegation_token::ExpireDelegationTokenResponse), USUAL;
-    DESCRIBE_DELEGATION_TOKEN 1..=3, DIRECT, Lane::Admin, Timeout::None, Right::None,
+    DESCRIBE_DELEGATION_TOKEN 1..=3, DIRECT, Lane::Admin, Timeout::None, RequiredPermission::None,
         Handler::BrokersOnly,
         error_in!(describe_delegation_token::DescribeDelegationTokenResponse), USUAL;
     ELECT_LEADERS 0..=2, FORWARDABLE, Lane::Admin, timeout_of!(ElectLeaders), ALTER,
@@ -309,11 +319,11 @@ apis! {
         read!(ListPartitionReassignments, reads::list_partition_reassignments),
         error_from!(ListPartitionReassignments, error_response::list_partition_reassignments), WHOLE_CLUSTER;
     ALTER_CLIENT_QUOTAS 0..=1, FORWARDABLE, Lane::Admin, Timeout::None,
-        Right::Cluster(Operation::ALTER_CONFIGS),
+        RequiredPermission::Cluster(Operation::ALTER_CONFIGS),
         write!(AlterClientQuotas, alter_quotas::alter_client_quotas),
         error_from!(AlterClientQuotas, error_response::alter_client_quotas),
         USUAL.items(MAX_ITEMS, of_body!(AlterClientQuotas, |it| sum(&it.entries, |it| it.ops.len())));
-    DESCRIBE_USER_SCRAM_CREDENTIALS 0..=0, DIRECT, Lane::Admin, Timeout::None, Right::None,
+    DESCRIBE_USER_SCRAM_CREDENTIALS 0..=0, DIRECT, Lane::Admin, Timeout::None, RequiredPermission::None,
         Handler::BrokersOnly,
         error_in!(describe_user_scram_credentials::DescribeUserScramCredentialsResponse, null_message), USUAL;
     ALTER_USER_SCRAM_CREDENTIALS 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, ALTER,
@@ -476,6 +486,9 @@ pub fn unsupported_api_versions() -> ApiVersionsResponse {
         ..Default::default()
     }
 }
+
+#[deprecated = "use `RequiredPermission`"]
+pub type Right = RequiredPermission;
 
 #[cfg(test)]
 mod tests {

@@ -1,18 +1,18 @@
-//! The gate that every request passes before it is handled: does its sender have the right that the API needs?
+//! The gate that every request passes before it is handled. It checks that the sender has the API's permission.
 //! Connections answer some heartbeats themselves, and call [`check`] before that, too.
 
 use kraftd_metadata::{ApiError, access::Rules};
 use kraftd_protocol::{ErrorCode, api::ApiKey};
 use kraftd_security::Sender;
 
-use super::apis::{Api, Right};
+use super::apis::{Api, RequiredPermission};
 
 /// Returns the error for a request whose sender may not use the API.
 pub fn check(rules: &Rules, api: &Api, sender: &Sender) -> Result<(), ApiError> {
     let access = rules.access(api.key, sender);
-    let operation = match api.right {
-        Right::None => return Ok(()),
-        Right::Acls(_, message) if !rules.has_authorizer() => {
+    let operation = match api.permission() {
+        RequiredPermission::None => return Ok(()),
+        RequiredPermission::Acls(_, message) if !rules.has_authorizer() => {
             // Consoles read the ACLs all the time.
             if api.key != ApiKey::DESCRIBE_ACLS {
                 tracing::info!(
@@ -21,8 +21,10 @@ pub fn check(rules: &Rules, api: &Api, sender: &Sender) -> Result<(), ApiError> 
             }
             return Err(ApiError::new(ErrorCode::SECURITY_DISABLED, message));
         }
-        Right::Cluster(operation) | Right::Acls(operation, _) => Some(operation),
-        Right::Items(_) => None,
+        RequiredPermission::Cluster(operation) | RequiredPermission::Acls(operation, _) => {
+            Some(operation)
+        }
+        RequiredPermission::Items(_) => None,
     };
     if !access.is_decidable() {
         let message =

@@ -9,7 +9,7 @@ use kraftd_base::{
 };
 use kraftd_metadata::{
     brokers::{Broker, detection::Detections, fencing::FencingCause},
-    moves::{progress::Progress, wishes::Mode},
+    moves::{operator_requests::Mode, progress::Progress},
     overview,
     topics::counts::Elections,
 };
@@ -437,7 +437,7 @@ impl Controller {
             id,
             is_fenced: broker.fenced,
             in_controlled_shutdown: broker.in_controlled_shutdown,
-            mode: state.wishes.mode(id),
+            mode: state.operator_requests().mode(id),
             heartbeat_ms_ago: active
                 .and_then(|active| active.leader.sessions.last_contact((id, broker.epoch)))
                 .map(|at| now.time.ms_since(at)),

@@ -67,7 +67,7 @@ pub(super) enum Task {
 }
 
 /// These tasks run only while an operator has asked for something.
-const OF_WISHES: [Task; 2] = [Task::HandOverLeaders, Task::MoveReplicas];
+const OF_OPERATOR_REQUESTS: [Task; 2] = [Task::HandOverLeaders, Task::MoveReplicas];
 
 /// When each task runs next.
 pub(super) struct Periodic {
@@ -157,12 +157,12 @@ impl Periodic {
         };
     }
 
-    /// Starts or stops the tasks that fulfil wishes.
-    pub(super) fn follow_wishes(&mut self, now: Now, are_open: bool) {
+    /// Starts or stops the tasks that fulfil operators' requests.
+    pub(super) fn follow_operator_requests(&mut self, now: Now, are_open: bool) {
         if are_open == self.interval_ms.contains_key(&Task::MoveReplicas) {
             return;
         }
-        for task in OF_WISHES {
+        for task in OF_OPERATOR_REQUESTS {
             if are_open {
                 self.interval_ms.insert(task, mover::INTERVAL_MS);
                 self.due.insert(task, now.time.plus_ms(AGAIN_SOON_MS));

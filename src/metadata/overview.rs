@@ -10,7 +10,7 @@ use super::{
     Options, State,
     brokers::Broker,
     configs::minimum::Minimum,
-    moves::{progress::Progress, wishes::Mode},
+    moves::{operator_requests::Mode, progress::Progress},
     partitions::{Partition, offline::MAX_PARTITIONS},
     topics::TopicIdPartition,
 };
@@ -168,7 +168,7 @@ impl BrokerView {
         let first = broker.endpoints.first();
         BrokerView {
             id,
-            mode: state.wishes.mode(id),
+            mode: state.operator_requests().mode(id),
             address: first.map(|it| it.address()),
             is_secured: first.is_some_and(|it| it.security_protocol != PLAINTEXT),
             rack: state.brokers.rack(id).map(str::to_owned),

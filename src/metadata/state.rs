@@ -15,7 +15,7 @@ use super::{
     configs::{ConfigResource, Configs, MIN_INSYNC_REPLICAS, ResourceType},
     controllers::Controllers,
     features::Features,
-    moves::wishes::Wishes,
+    moves::operator_requests::OperatorRequests,
     producer_ids::ProducerIds,
     replaced_leaders::ReplacedLeaders,
     topics::Topics,
@@ -69,7 +69,8 @@ pub struct State {
     pub scram: Scram,
     pub tokens: Tokens,
     pub replaced_leaders: ReplacedLeaders,
-    pub wishes: Wishes,
+    #[deprecated = "use `State::operator_requests`"]
+    pub wishes: OperatorRequests,
     transaction: Option<Transaction>,
 }
 
@@ -138,6 +139,7 @@ impl State {
             }
             Config(record) => {
                 self.configs.replay(record, &self.topics);
+                #[expect(deprecated)]
                 self.wishes.replay(record);
                 if record.name == MIN_INSYNC_REPLICAS
                     && record.resource_type == ResourceType::TOPIC.0

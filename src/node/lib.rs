@@ -23,3 +23,5 @@ pub mod history;
 pub mod status;
 
 pub mod server;
+
+mod aliases;

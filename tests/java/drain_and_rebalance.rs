@@ -131,7 +131,7 @@ fn three_brokers_grow_to_four_and_shrink_to_three() {
         load.finish()
     );
 
-    // The log has the wishes, the ledger and the throttles.
+    // The log has the requests, the ledger and the throttles.
     let before = cluster.metadata().topics.counts().partitions;
     cluster.controllers[2].kill();
     thread::scope(|scope| {

@@ -10,7 +10,9 @@ use std::{
 use kraftd::{
     console::complain,
     failure::{Failure, Outcome, fail},
-    inspect::can_stop::{Demands, Harm, Inquiry, LostMajority, MAX_SILENCE_MS, Obstacle, Question},
+    inspect::can_stop::{
+        AffectedPartition, Demands, Harm, Inquiry, LostMajority, MAX_SILENCE_MS, Question,
+    },
     metadata::{
         State,
         configs::{MIN_INSYNC_REPLICAS, minimum::Source},
@@ -180,7 +182,7 @@ fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io:
 }
 
 /// Sums up what would happen to the partitions.
-fn harms<'a>(obstacles: impl Iterator<Item = Obstacle<'a>>) -> String {
+fn harms<'a>(obstacles: impl Iterator<Item = AffectedPartition<'a>>) -> String {
     let mut counts = BTreeMap::new();
     obstacles.for_each(|it| *counts.entry(it.harm).or_insert(0) += 1);
     let clause = |(harm, count): (Harm, usize)| {
@@ -269,20 +271,20 @@ fn write_assumptions(out: &mut dyn Write, state: &State, question: &Question) ->
     Ok(())
 }
 
-fn cells(obstacle: Obstacle) -> [String; 5] {
-    let reason = match obstacle.harm {
+fn cells(affected: AffectedPartition) -> [String; 5] {
+    let reason = match affected.harm {
         Harm::Offline => "no replica would stay in sync".to_owned(),
         Harm::UnderReplicated => "not all replicas are in sync".to_owned(),
         Harm::UnderMinIsr => format!(
             "{} would be in sync, {} needed",
-            obstacle.remaining, obstacle.min_isr
+            affected.remaining, affected.min_isr
         ),
     };
     [
-        obstacle.topic.to_owned(),
-        obstacle.partition.to_string(),
-        joined(obstacle.replicas),
-        joined(obstacle.isr),
+        affected.topic.to_owned(),
+        affected.partition.to_string(),
+        joined(affected.replicas),
+        joined(affected.isr),
         reason,
     ]
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use kraftd::{
     config::listeners::host_port,
-    metadata::moves::{command::Command, plan::Goal, wishes::UNLIMITED},
+    metadata::moves::{command::Command, operator_requests::UNLIMITED, plan::Goal},
     protocol::NodeId,
     words::{joined, shell_word},
 };

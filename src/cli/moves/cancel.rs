@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use kraftd::{
-    client::wishes::Setting,
+    client::operator_requests::Setting,
     failure::Outcome,
     metadata::{
         State,
         moves::{
             command::Command,
+            operator_requests::{DRAIN, REBALANCE},
             plan::Goal,
             planned_move::Move,
             stored_plan::StoredPlan,
             survey::Survey,
-            wishes::{DRAIN, REBALANCE},
         },
     },
     protocol::NodeId,
@@ -27,10 +27,10 @@ pub fn drain(session: &mut Session, ids: &BTreeSet<NodeId>) -> Outcome {
     if let Some(plan) = reduced_plan(session.state(), ids) {
         session.send_plan(Some(&plan), None)?;
     }
-    let wishes = &session.state().wishes;
-    let open = ids.iter().filter(|id| wishes.avoids(**id));
+    let requests = session.state().operator_requests();
+    let open = ids.iter().filter(|id| requests.avoids(**id));
     let mut settings: Vec<Setting> = open.map(|id| (Some(*id), DRAIN, None)).collect();
-    let of_some_topics = wishes
+    let of_some_topics = requests
         .running_rebalance()
         .filter(|it| it.goal == Goal::Drain(ids.clone()));
     settings.extend(of_some_topics.map(|_| (None, REBALANCE, None)));
@@ -40,7 +40,7 @@ pub fn drain(session: &mut Session, ids: &BTreeSet<NodeId>) -> Outcome {
 pub fn rebalance(session: &mut Session) -> Outcome {
     let setting = session
         .state()
-        .wishes
+        .operator_requests()
         .rebalance
         .then_some((None, REBALANCE, None));
     cancel(session, setting.as_slice(), "rebalance")
@@ -70,7 +70,7 @@ fn cancel(session: &mut Session, settings: &[Setting], what: &str) -> Outcome {
 
 /// Returns the plan for the other drains, if some of their moves also take replicas off the `staying` brokers.
 fn reduced_plan(state: &State, staying: &BTreeSet<NodeId>) -> Option<StoredPlan> {
-    let command = state.wishes.plan()?.command.as_ref()?;
+    let command = state.operator_requests().plan()?.command.as_ref()?;
     let mut pending = Survey::of(state).pending;
     pending.retain(|it| it.old_brokers().any(|id| !staying.contains(&id)));
     // The `--to` of the last command names the targets of its own brokers.
@@ -81,7 +81,7 @@ fn reduced_plan(state: &State, staying: &BTreeSet<NodeId>) -> Option<StoredPlan>
             .iter()
             .filter_map(|it| reduced(state, it, staying, is_spare)),
     );
-    let all = BTreeSet::from_iter(state.wishes.draining());
+    let all = BTreeSet::from_iter(state.operator_requests().draining());
     let rest = Command::of(Goal::Drain(&all - staying));
     (reduced != pending).then(|| StoredPlan::new(state, Some(rest), all, &reduced))
 }

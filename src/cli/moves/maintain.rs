@@ -1,12 +1,12 @@
 //! `kraftd broker maintain` and `kraftd broker resume`
 
 use kraftd::{
-    client::wishes::elect_preferred,
+    client::operator_requests::elect_preferred,
     failure::Outcome,
     inspect::Replica,
     metadata::{
         State,
-        moves::wishes::{MAINTENANCE, Mode, ON},
+        moves::operator_requests::{MAINTENANCE, Mode, ON},
         partitions::Partition,
         topics::{Mark, TopicIdPartition},
     },
@@ -68,7 +68,7 @@ pub fn maintain(
     let others = Vec::from_iter(
         session
             .state()
-            .wishes
+            .operator_requests()
             .maintained()
             .filter(|id| !ids.contains(id)),
     );
@@ -104,23 +104,25 @@ pub fn resume(
         })?;
     }
     let state = session.state();
-    report(&session, ids, |id, leaders| match state.wishes.mode(id) {
-        Some(Mode::Draining) => format!(
-            "Broker {id} has no maintenance now, but is still being drained. To end that, run: kraftd broker drain {id} --cancel"
-        ),
-        Some(mode) => format!(
-            "Broker {id} has no maintenance now, but is still {mode}. To let it get replicas again, run: kraftd broker drain {id} --cancel"
-        ),
-        None if !state.brokers.is_active(id) => {
-            format!("Broker {id} may lead and get replicas again, but it is down.")
+    report(&session, ids, |id, leaders| {
+        match state.operator_requests().mode(id) {
+            Some(Mode::Draining) => format!(
+                "Broker {id} has no maintenance now, but is still being drained. To end that, run: kraftd broker drain {id} --cancel"
+            ),
+            Some(mode) => format!(
+                "Broker {id} has no maintenance now, but is still {mode}. To let it get replicas again, run: kraftd broker drain {id} --cancel"
+            ),
+            None if !state.brokers.is_active(id) => {
+                format!("Broker {id} may lead and get replicas again, but it is down.")
+            }
+            None if !state.topics.has_replica_on(id) => format!(
+                "Broker {id} is in service, but has no replicas. `kraftd rebalance` gives it some."
+            ),
+            None => format!(
+                "Broker {id} is in service, and leads {}.",
+                counted(leaders, "partition")
+            ),
         }
-        None if !state.topics.has_replica_on(id) => format!(
-            "Broker {id} is in service, but has no replicas. `kraftd rebalance` gives it some."
-        ),
-        None => format!(
-            "Broker {id} is in service, and leads {}.",
-            counted(leaders, "partition")
-        ),
     })
 }
 
@@ -129,7 +131,7 @@ fn return_leaders(replica: &mut Replica<()>, ids: &[NodeId], most: &mut usize) -
     let state = &replica.content.state;
     let ids = ids.iter().copied().filter(|id| state.brokers.contains(*id));
     let (behind, mut ready): (Vec<NodeId>, Vec<NodeId>) = ids.partition(|id| is_behind(state, *id));
-    ready.retain(|id| !state.wishes.maintains(*id));
+    ready.retain(|id| !state.operator_requests().maintains(*id));
     let keys = || {
         ready
             .iter()
@@ -190,7 +192,7 @@ fn report(session: &Session, ids: &[NodeId], line: impl Fn(NodeId, usize) -> Str
     let rows = ids.iter().map(|id| (*id, state.topics.led_by(*id).count()));
     if session.arguments.json {
         let rows = rows.map(
-            |(id, leaders)| json!({"id": id, "mode": state.wishes.mode(id), "leaders": leaders}),
+            |(id, leaders)| json!({"id": id, "mode": state.operator_requests().mode(id), "leaders": leaders}),
         );
         return output::print_json(json!({}), "brokers", rows);
     }

@@ -17,9 +17,9 @@ use kraftd::{
         configs::minimum::Minimum,
         moves::{
             command::Command,
+            operator_requests::UNLIMITED,
             plan::{Constraints, Goal},
             planned_move::{Move, Status},
-            wishes::UNLIMITED,
         },
     },
     plans::{PlanFile, Proposal, reassignment_file, remarks},
@@ -125,13 +125,17 @@ fn show(session: &Session, arguments: &Arguments, proposal: &Proposal) -> Outcom
     let preview = Preview::new(state, &proposal.plan, proposal.constraints.usage.as_ref());
     let throttle = arguments
         .throttle
-        .map_or(state.wishes.throttle(), |it| it.0);
+        .map_or(state.operator_requests().throttle(), |it| it.0);
     match arguments.session.json {
         true => preview.print_json()?,
         false => output::print(|out| preview.write(out, throttle))?,
     }
     let drains = &proposal.encoded.header.drains;
-    let is_running = !drains.is_empty() && state.wishes.draining().eq(drains.iter().copied());
+    let is_running = !drains.is_empty()
+        && state
+            .operator_requests()
+            .draining()
+            .eq(drains.iter().copied());
     let keeps_moves = proposal.is_stored || arguments.targets.is_empty();
     match remarks::obstacles(&proposal.command, &proposal.plan) {
         // The operator must be able to change the throttle.
@@ -177,8 +181,11 @@ fn execute(
         return Ok(());
     }
     watch(session, gauge, |state| match proposal.command.emptied() {
-        Some(ids) => state.wishes.draining().any(|id| ids.contains(&id)),
-        None => state.wishes.rebalance,
+        Some(ids) => state
+            .operator_requests()
+            .draining()
+            .any(|id| ids.contains(&id)),
+        None => state.operator_requests().rebalance,
     })?;
     conclude(session, proposal, Some(&awaited))
 }
@@ -234,7 +241,7 @@ fn conclude_drain(session: &Session, ids: &BTreeSet<NodeId>) -> Outcome {
         ));
         return Ok(());
     };
-    Err(match state.wishes.avoids(*id) {
+    Err(match state.operator_requests().avoids(*id) {
         true => format!(
             "All planned moves have ended, but broker {id} still has replicas: they are offline, or were not in the plan. Keep its \
              disks. To list them, run `kraftd partition list --broker {id}`. To move those that have a leader, run this command again."

@@ -10,7 +10,7 @@ use kraftd::{
     metadata::{
         State,
         moves::{
-            plan::{Obstacle, Plan, space::Usage},
+            plan::{Plan, UnmovableReason, space::Usage},
             planned_move::Move,
         },
         topics::TopicIdPartition,
@@ -157,12 +157,12 @@ impl<'a> Preview<'a> {
     }
 
     pub fn print_json(&self) -> Outcome {
-        let obstacle = |(key, obstacle): &(TopicIdPartition, Obstacle)| json!({"topic": self.topic(*key), "partition": key.partition_id, "reason": obstacle});
+        let unmovable = |(key, reason): &(TopicIdPartition, UnmovableReason)| json!({"topic": self.topic(*key), "partition": key.partition_id, "reason": reason});
         let spread = |(each, partitions)| json!({"replicasInEach": each, "partitions": partitions});
         let head = json!({
             "brokers": Vec::from_iter(self.brokers.values()),
-            "obstacles": Vec::from_iter(self.plan.obstacles.iter().map(obstacle)),
-            "skipped": Vec::from_iter(self.plan.skipped.iter().map(obstacle)),
+            "obstacles": Vec::from_iter(self.plan.obstacles.iter().map(unmovable)),
+            "skipped": Vec::from_iter(self.plan.skipped.iter().map(unmovable)),
             "racks": Vec::from_iter(self.spreads.iter().map(spread)),
             "isSpaceChecked": self.is_space_checked,
         });
@@ -307,24 +307,24 @@ impl<'a> Preview<'a> {
     fn write_hindered(
         &self,
         out: &mut dyn Write,
-        partitions: &[(TopicIdPartition, Obstacle)],
+        partitions: &[(TopicIdPartition, UnmovableReason)],
     ) -> io::Result<()> {
         let mut table = vec![["TOPIC", "PARTITION", "REPLICAS", "REASON"].map(str::to_owned)];
-        for (key, obstacle) in partitions.iter().take(MAX_ROWS) {
+        for (key, reason) in partitions.iter().take(MAX_ROWS) {
             let replicas = self
                 .state
                 .topics
                 .partition(*key)
                 .map(|it| joined(it.target()));
-            let reason = match obstacle {
-                Obstacle::TooFewBrokers => "fewer brokers than replicas would remain",
-                Obstacle::TooFewRacks => {
+            let reason = match reason {
+                UnmovableReason::TooFewBrokers => "fewer brokers than replicas would remain",
+                UnmovableReason::TooFewRacks => {
                     "its replicas would be in fewer racks, or more of them in one"
                 }
-                Obstacle::NoSpace => "no suitable broker has space for it",
-                Obstacle::UnknownSize => "its leader has not reported its size",
-                Obstacle::Offline => "it is offline",
-                Obstacle::MinIsrAboveReplicationFactor => {
+                UnmovableReason::NoSpace => "no suitable broker has space for it",
+                UnmovableReason::UnknownSize => "its leader has not reported its size",
+                UnmovableReason::Offline => "it is offline",
+                UnmovableReason::MinIsrAboveReplicationFactor => {
                     "min.insync.replicas is above its old or new replication factor, so a move would stop producers"
                 }
             };

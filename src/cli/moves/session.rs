@@ -1,4 +1,4 @@
-//! A command's connection to the cluster while it sends a wish and waits for the result.
+//! A command's connection to the cluster while it sends a request and waits for the result.
 
 use std::{
     fmt::Display,
@@ -7,15 +7,15 @@ use std::{
 };
 
 use kraftd::{
-    client::wishes::{self, Setting},
+    client::operator_requests::{self, Setting},
     console::{complain, say},
     failure::{Outcome, fail},
     inspect::{Replica, Start},
     metadata::{
         State,
         moves::{
+            operator_requests::{REBALANCE, THROTTLE},
             stored_plan::StoredPlan,
-            wishes::{REBALANCE, THROTTLE},
         },
     },
     protocol::ErrorCode,
@@ -28,7 +28,7 @@ use crate::cli::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How often a wish is sent if the leader changes.
+/// How often a request is sent if the leader changes.
 const ATTEMPTS: usize = 5;
 /// A reason to wait is printed if it lasts for this long.
 const NOTE_DELAY: Duration = Duration::from_secs(2);
@@ -91,7 +91,7 @@ impl<'a> Session<'a> {
     /// Changes settings, and returns when the copy of the metadata has them.
     pub fn send(&mut self, settings: &[Setting]) -> Outcome {
         for attempt in 1.. {
-            match wishes::send(&mut self.replica.leader, settings) {
+            match operator_requests::send(&mut self.replica.leader, settings) {
                 Ok(()) => break,
                 Err(error) if attempt < ATTEMPTS && may_pass(error.code) => {
                     thread::sleep(POLL_INTERVAL);
@@ -134,7 +134,7 @@ impl<'a> Session<'a> {
             }
             let epoch = Some(self.replica.content.id.epoch);
             if pending.needs_kraftd && checked_epoch != epoch {
-                match wishes::check_leader(&mut self.replica.leader, REBALANCE) {
+                match operator_requests::check_leader(&mut self.replica.leader, REBALANCE) {
                     Err(error) if error.code == ErrorCode::UNSUPPORTED_VERSION => {
                         return Err(error.into());
                     }

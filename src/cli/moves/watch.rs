@@ -13,7 +13,7 @@ use super::{
     sizes::Gauge,
 };
 
-/// Waits while a wish `runs`. If no other one does, it also waits until the throttles are removed.
+/// Waits while a drain or rebalance `runs`. If no other one does, it also waits until the throttles are removed.
 pub fn watch(
     session: &mut Session,
     mut gauge: Option<Gauge>,

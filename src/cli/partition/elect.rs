@@ -11,7 +11,7 @@ use kraftd::{
     inspect::Start,
     metadata::{
         State,
-        moves::wishes::Mode,
+        moves::operator_requests::Mode,
         partitions::{Partition, offline::Holders},
         topics::TopicIdPartition,
     },
@@ -185,7 +185,7 @@ fn among_several(
     running: &[NodeId],
     leader: NodeId,
 ) -> Choice {
-    if state.wishes.mode(leader) == Some(Mode::Maintenance) {
+    if state.operator_requests().mode(leader) == Some(Mode::Maintenance) {
         return Choice::Refuse(format!(
             "broker {leader} is in maintenance. Resume it first"
         ));

@@ -18,6 +18,11 @@ const CRATES: [(&str, &[&str]); 5] = [
 const FORMER_NAMES: &[(&str, &str)] = &[
     ("adopt", "cli::adopt"),
     ("adopt::at_start", "cli::adopt::at_start"),
+    (
+        "metadata::moves::operator_requests",
+        "metadata::moves::wishes",
+    ),
+    ("raft::identity::duplicate_ids", "raft::identity::namesakes"),
     ("raft::voters::join", "raft::join"),
     ("raft::voters::upgrade", "raft::upgrade"),
     ("server::connection::accept", "server::accept"),

@@ -177,7 +177,7 @@ impl Acls {
     }
 
     /// Returns the entries that a filter selects, and the number of those that it has examined.
-    pub(super) fn matching(&self, filter: &AclFilter) -> (Vec<(&Arc<Acl>, Uuid)>, usize) {
+    pub(crate) fn search(&self, filter: &AclFilter) -> (Vec<(&Arc<Acl>, Uuid)>, usize) {
         let mut found = self.candidates(filter);
         let examined = found.len();
         found.retain(|(acl, _)| filter.matches(acl));
@@ -418,7 +418,7 @@ mod tests {
             let (resource_type, pattern_type) = (ResourceType(resource_type), PatternType(pattern_type));
             let (host, operation, permission) = (None, Operation::ANY, Permission::ANY);
             let filter = AclFilter { resource_type, pattern_type, resource_name, principal, host, operation, permission };
-            let mut found = Vec::from_iter(acls.matching(&filter).0.into_iter().map(|(_, id)| id));
+            let mut found = Vec::from_iter(acls.search(&filter).0.into_iter().map(|(_, id)| id));
             found.sort();
             let all = acls.by_id.iter().filter(|(_, acl)| filter.matches(acl));
             prop_assert_eq!(found, Vec::from_iter(all.map(|(id, _)| *id)));

@@ -31,7 +31,7 @@ pub fn delete_acls(
             });
             continue;
         }
-        let (found, cost) = state.acls.matching(&filter);
+        let (found, cost) = state.acls.search(&filter);
         examined += cost;
         selected += found.len();
         deleted.extend(found.iter().map(|(_, id)| *id));

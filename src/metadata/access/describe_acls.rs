@@ -8,7 +8,7 @@ use crate::State;
 
 /// Answers from the metadata of this node, which need not be the leader.
 pub fn describe_acls(state: &State, request: &DescribeAclsRequest) -> DescribeAclsResponse {
-    let (found, _) = state.acls.matching(&AclFilter {
+    let (found, _) = state.acls.search(&AclFilter {
         resource_type: ResourceType(request.resource_type_filter),
         pattern_type: PatternType(request.pattern_type_filter),
         resource_name: request.resource_name_filter.clone(),

@@ -247,11 +247,6 @@ impl Processes {
             .is_some_and(|it| it.connections > 0)
     }
 
-    #[deprecated = "a restart brings no leaders back early, so this list is empty"]
-    pub fn restarted(&self, _now: Time) -> Vec<Session> {
-        Vec::new()
-    }
-
     /// Returns for each unfenced broker whether a check could prove its death now.
     pub fn detections(&self, now: Time) -> Detections {
         let shared = self.shared_addresses();

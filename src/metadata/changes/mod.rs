@@ -22,7 +22,7 @@ use self::partitions::PartitionEvents;
 pub use self::settings::Setting;
 use super::{
     ReplayHook, State,
-    moves::{stored_plan, wishes},
+    moves::{operator_requests, stored_plan},
 };
 
 /// One change. Scripts read its JSON, and controllers store it, so the serialized names must not change.
@@ -235,7 +235,11 @@ impl ReplayHook for Narrator {
                 partitions::deleted(state, record)
             }
             Config(record) if self.partitions.creates(state, record) => None,
-            Config(record) if self.author.is_none() && wishes::is_of_mover(state, record) => None,
+            Config(record)
+                if self.author.is_none() && operator_requests::is_of_mover(state, record) =>
+            {
+                None
+            }
             Config(record) if stored_plan::is_key(&record.name) => {
                 stored_plan::describe(record).map(|text| What::new(Kind::Setting, text))
             }

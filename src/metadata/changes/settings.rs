@@ -12,7 +12,7 @@ use super::{Kind, What, difference};
 use crate::{
     State,
     configs::{ConfigResource, ResourceType, describe_configs::is_sensitive},
-    moves::wishes,
+    moves::operator_requests,
 };
 
 /// Stands for a secret, as in Kafka.
@@ -29,9 +29,10 @@ pub struct Setting {
 pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
     let (resource_type, name) = (ResourceType(record.resource_type), &record.resource_name);
     let (resource, key) = (ConfigResource::new(resource_type, name), &record.name);
-    let is_wish = resource_type == ResourceType::BROKER && wishes::is_wish(key);
+    let is_operator_request =
+        resource_type == ResourceType::BROKER && operator_requests::is_key(key);
     let is_secret = is_sensitive(resource_type, key);
-    let shown = |value: &str| match is_wish {
+    let shown = |value: &str| match is_operator_request {
         true => value.to_owned(),
         false => shown(is_secret, key, value),
     };
@@ -49,7 +50,9 @@ pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
     };
     let is = |difference: &str| format!("{} of {owner} {difference}", escaped(key));
     let text = match (is_hidden, &old, &new) {
-        _ if is_wish => wishes::describe(key, &owner, old.as_deref(), new.as_deref())?,
+        _ if is_operator_request => {
+            operator_requests::describe(key, &owner, old.as_deref(), new.as_deref())?
+        }
         (true, None, Some(_)) => is("was set"),
         (true, Some(_), Some(_)) => is("was changed"),
         (true, Some(_), None) => is("was removed"),

@@ -26,7 +26,7 @@ pub use self::stored::{Configs, Values};
 use super::{
     ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, State,
     access::Access,
-    moves::{stored_plan, wishes},
+    moves::{operator_requests, stored_plan},
     partitions::eligibility,
 };
 
@@ -277,7 +277,7 @@ fn alter<'a>(
         };
         let result = change(at, &mut alteration).and_then(|()| {
             let mut altered = alteration.altered.iter();
-            altered.try_for_each(|record| wishes::check(cx.access, record))?;
+            altered.try_for_each(|record| operator_requests::check(cx.access, record))?;
             alteration.check()?;
             stored_plan::accept(state, cx.options.node_id, &mut alteration.altered)
         });
@@ -492,10 +492,9 @@ impl Alteration<'_> {
             self.set(name, (*value).clone());
         }
         // A client cannot read the keys of moves, so it cannot repeat them.
-        let gone = self
-            .existing
-            .keys()
-            .filter(|name| !new.contains_key(name.as_str()) && !wishes::is_own_key(name));
+        let gone = self.existing.keys().filter(|name| {
+            !new.contains_key(name.as_str()) && !operator_requests::is_own_key(name)
+        });
         self.deleted = gone.map(|name| self.resource.record(name, None)).collect();
     }
 
@@ -504,20 +503,23 @@ impl Alteration<'_> {
             self.check_record(record)?;
         }
         config_rules::validate(self)?;
-        match self.newly_created || self.is_wish_for_unregistered_broker() {
+        match self.newly_created || self.is_request_for_unregistered_broker() {
             true => Ok(()),
             false => config_rules::check_existence(self.state, self.options, &self.resource),
         }
     }
 
     /// A broker that was unregistered too early still has replicas, and can be drained.
-    fn is_wish_for_unregistered_broker(&self) -> bool {
+    fn is_request_for_unregistered_broker(&self) -> bool {
         let has_replicas = |id| self.state.topics.has_replica_on(NodeId(id));
         self.resource.is_one_broker()
             && self.resource.name.parse().is_ok_and(has_replicas)
             && !self.altered.is_empty()
             && self.deleted.is_empty()
-            && self.altered.iter().all(|it| wishes::is_wish(&it.name))
+            && self
+                .altered
+                .iter()
+                .all(|it| operator_requests::is_key(&it.name))
     }
 
     /// Returns all values that the resource will have.

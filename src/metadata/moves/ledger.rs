@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_protocol::{NodeId, Uuid, records::MetadataRecord};
 use serde::{Deserialize, Serialize};
 
-use super::{planned_move::Move, wishes};
+use super::{operator_requests, planned_move::Move};
 use crate::{State, partitions::Partition, topics::TopicIdPartition};
 
 pub(super) const LEDGER: &str = "kraftd.moves";
@@ -88,7 +88,10 @@ pub(super) struct Throttled {
 
 impl Ledger {
     pub fn read(state: &State) -> Ledger {
-        let resource = state.wishes.ledger.map(|id| wishes::resource(Some(id)));
+        let resource = state
+            .operator_requests()
+            .ledger
+            .map(|id| operator_requests::resource(Some(id)));
         let text = resource.and_then(|it| state.configs.get(&it, LEDGER));
         text.and_then(|it| serde_json::from_str(it).ok())
             .unwrap_or_default()
@@ -97,7 +100,7 @@ impl Ledger {
     /// Returns the record that stores a ledger, or removes the stored one. `own` is the id of this controller.
     pub fn record(ledger: Option<&Ledger>, state: &State, own: NodeId) -> MetadataRecord {
         let text = ledger.map(|it| serde_json::to_string(it).expect("a ledger has no maps"));
-        wishes::set(state.wishes.ledger.or(Some(own)), LEDGER, text)
+        operator_requests::set(state.operator_requests().ledger.or(Some(own)), LEDGER, text)
     }
 
     /// Removes the moves that are no longer under way, and returns them.

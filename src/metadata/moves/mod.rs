@@ -1,13 +1,14 @@
 //! Maintains, drains and rebalances brokers when an operator asks for it.
 //!
-//! The operator's [wishes] are dynamic broker settings. A command runs the [planner](plan), and the controller keeps
-//! the result as the [stored plan](stored_plan). The [mover] makes these moves, and no others, as ordinary
-//! reassignments, a few at a time and with a [throttle]. The stored plan and the mover's `ledger` are settings, too. So
-//! Java replays all of it, and a new active controller continues from the log alone.
+//! The operator's [requests](operator_requests) are dynamic broker settings. A command runs the [planner](plan), and
+//! the controller keeps the result as the [stored plan](stored_plan). The [mover] makes these moves, and no others, as
+//! ordinary reassignments, a few at a time and with a [throttle]. The stored plan and the mover's `ledger` are
+//! settings, too. So Java replays all of it, and a new active controller continues from the log alone.
 
 pub mod command;
 mod ledger;
 pub mod mover;
+pub mod operator_requests;
 pub mod plan;
 pub mod planned_move;
 pub mod progress;
@@ -16,4 +17,12 @@ mod stalls;
 pub mod stored_plan;
 pub mod survey;
 pub mod throttle;
-pub mod wishes;
+
+#[deprecated = "use `operator_requests`"]
+pub mod wishes {
+    pub use super::operator_requests::{
+        DEFAULT_THROTTLE, DONE, DRAIN, INCOMPLETE, MAINTENANCE, Mode, ON,
+        OperatorRequests as Wishes, REBALANCE, RUNNING, THROTTLE, UNLIMITED, is_key as is_wish,
+        resource,
+    };
+}

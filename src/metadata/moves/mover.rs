@@ -1,6 +1,6 @@
 //! The task of the active controller that makes the moves of the stored plan.
 //!
-//! It never chooses another target: a move waits for its brokers. The controller plans only for a wish that a client
+//! It never chooses another target: a move waits for its brokers. The controller plans only for a request that a client
 //! has set without a plan, and then stores that plan like any other.
 
 use std::collections::BTreeSet;
@@ -13,6 +13,7 @@ use kraftd_protocol::{
 
 use super::{
     ledger::{Ledger, MAX_NAMED_BROKERS},
+    operator_requests::{self, DONE, DRAIN, INCOMPLETE, REBALANCE},
     plan::{Constraints, Goal},
     planned_move::Status,
     queue::Queue,
@@ -20,11 +21,10 @@ use super::{
     stored_plan::{self, Header, StoredPlan},
     survey::Survey,
     throttle,
-    wishes::{self, DONE, DRAIN, INCOMPLETE, REBALANCE},
 };
 use crate::{Cx, Outcome, State, configs::minimum::Minimum, partitions::reassignments::Reassigner};
 
-/// How often [`step`] must run while [wishes are open](State::has_open_wishes).
+/// How often [`step`] must run while [operators' requests are open](State::has_open_operator_requests).
 pub const INTERVAL_MS: u64 = 200;
 /// How many partitions one step examines.
 const MOVES_PER_STEP: usize = 1_000;
@@ -48,7 +48,7 @@ pub struct Mover {
 /// If this changes, the result of a job is outdated.
 #[derive(Clone, Debug, PartialEq)]
 struct Basis {
-    /// Without any, the wish is a rebalance.
+    /// Without any, the request is a rebalance.
     drains: BTreeSet<NodeId>,
     plan: Option<Header>,
     /// When brokers come or go, other moves become urgent.
@@ -91,7 +91,7 @@ impl PlanJob {
         }
     }
 
-    /// Plans for a wish that has no plan, or for what the controller's own plan has left.
+    /// Plans for a request that has no plan, or for what the controller's own plan has left.
     fn own_plan(&self, survey: &Survey) -> Option<StoredPlan> {
         let (state, drains) = (&self.state, &self.basis.drains);
         let covering = self.basis.plan.as_ref().filter(|it| it.covers(drains));
@@ -104,7 +104,7 @@ impl PlanJob {
         let (mut goal, mut constraints) = (Goal::Rebalance, Constraints::default());
         if !drains.is_empty() {
             goal = Goal::Drain(drains.clone());
-            if state.wishes.running_rebalance().is_none() {
+            if state.operator_requests().running_rebalance().is_none() {
                 constraints.kept = survey.pending.clone();
             }
         }
@@ -125,11 +125,11 @@ pub fn step(state: &State, cx: &mut Cx<'_>) -> Outcome<Option<PlanJob>> {
     };
     let ended = ledger.forget_ended(state);
     let drains = state.open_drains(!ledger.moves.is_empty());
-    let is_wanted = state.wishes.rebalance || !drains.is_empty();
+    let is_wanted = state.operator_requests().rebalance || !drains.is_empty();
     let is_over = !is_wanted && ledger.moves.is_empty();
     let (changes, job) = if is_wanted {
         let all = state.brokers.iter().map(|(id, _)| id);
-        cx.leader.returning.on_wish(state, all);
+        cx.leader.returning.on_operator_request(state, all);
         mover.adopt(Basis::of(state, drains.clone()));
         let stalled = mover.stalls.find(state, &ledger, &ended, now);
         ledger.stalled = stalled.into_iter().take(MAX_NAMED_BROKERS).collect();
@@ -139,17 +139,17 @@ pub fn step(state: &State, cx: &mut Cx<'_>) -> Outcome<Option<PlanJob>> {
         *mover = Mover::default();
         (go_back(state, reassigner, &mut ledger), None)
     };
-    let rate = state.wishes.throttle().filter(|_| is_wanted);
+    let rate = state.operator_requests().throttle().filter(|_| is_wanted);
     let mut records = throttle::update(state, &mut ledger, rate);
     records.extend(changes);
     // The history takes the throttles between the first and the last record of a ledger for ours.
-    match (is_over, state.wishes.has_ledger()) {
+    match (is_over, state.operator_requests().has_ledger()) {
         (true, true) => records.push(Ledger::record(None, state, own)),
         (true, false) => {}
         (false, true) if ledger == before => {}
         (false, _) => records.insert(0, Ledger::record(Some(&ledger), state, own)),
     }
-    records.extend(state.fulfilled_wishes(&drains));
+    records.extend(state.fulfilled_requests(&drains));
     Outcome::atomic(records, job)
 }
 
@@ -190,13 +190,13 @@ impl Mover {
         };
         let settings = match work {
             Work::Store(plan) => {
-                let wish = if basis.drains.is_empty() {
+                let purpose = if basis.drains.is_empty() {
                     "rebalance"
                 } else {
                     "drain"
                 };
                 tracing::info!(
-                    "Planned {} for the {wish}.",
+                    "Planned {} for the {purpose}.",
                     counted(plan.header.moves, "move")
                 );
                 plan.records(state, reassigner.options.node_id)
@@ -275,7 +275,7 @@ impl Basis {
     fn of(state: &State, drains: BTreeSet<NodeId>) -> Basis {
         Basis {
             drains,
-            plan: state.wishes.plan().cloned(),
+            plan: state.operator_requests().plan().cloned(),
             active_brokers: state
                 .brokers
                 .iter()
@@ -289,17 +289,19 @@ impl Basis {
         self.drains.is_empty() || self.plan.as_ref().is_some_and(|it| it.command.is_some())
     }
 
-    /// Returns the records that end the wishes and the plan. These drains have left replicas, or they would have ended
-    /// before.
+    /// Returns the records that end the requests and the plan. These drains have left replicas, or they would have
+    /// ended before.
     fn end(&self, state: &State) -> Vec<ConfigRecord> {
         let mut records = Vec::from_iter(
             self.drains
                 .iter()
-                .map(|id| wishes::record(Some(*id), DRAIN, Some(INCOMPLETE))),
+                .map(|id| operator_requests::record(Some(*id), DRAIN, Some(INCOMPLETE))),
         );
         if self.drains.is_empty() {
             tracing::info!("The rebalance has ended.");
-            records.extend([Some(DONE), None].map(|value| wishes::record(None, REBALANCE, value)));
+            records.extend(
+                [Some(DONE), None].map(|value| operator_requests::record(None, REBALANCE, value)),
+            );
         }
         [records, stored_plan::removal(state)].concat()
     }

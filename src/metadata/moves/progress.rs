@@ -60,19 +60,19 @@ pub enum Hindrance {
 impl State {
     /// Returns `None` if no drain and no rebalance is under way. Its cost does not grow with the number of partitions.
     pub fn progress(&self) -> Option<Progress> {
-        let (wishes, ledger) = (&self.wishes, self.current_ledger());
-        let draining: Vec<NodeId> = wishes.draining().collect();
+        let (requests, ledger) = (self.operator_requests(), self.current_ledger());
+        let draining: Vec<NodeId> = requests.draining().collect();
         let mut hindrances = hindrances(self, &ledger);
         let moving_bytes = ledger.moves.iter().map(|it| it.as_move().bytes_to_copy());
         let all_bytes = moving_bytes.chain([ledger.done_bytes, ledger.rest.waiting_bytes]);
-        (wishes.rebalance || wishes.has_ledger() || !draining.is_empty()).then(|| Progress {
+        (requests.rebalance || requests.has_ledger() || !draining.is_empty()).then(|| Progress {
             draining,
-            is_rebalancing: wishes.rebalance,
-            command: wishes.plan().and_then(|it| it.command.clone()),
+            is_rebalancing: requests.rebalance,
+            command: requests.plan().and_then(|it| it.command.clone()),
             done: ledger.done,
             moving: ledger.moves.len(),
             waiting: ledger.rest.waiting,
-            throttle: wishes.throttle(),
+            throttle: requests.throttle(),
             done_bytes: ledger.done_bytes,
             total_bytes: all_bytes.fold(0, u64::saturating_add),
             hindrance: hindrances.next(),

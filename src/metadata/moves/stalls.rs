@@ -7,8 +7,8 @@ use kraftd_protocol::NodeId;
 
 use super::{
     ledger::{Begun, Ledger},
+    operator_requests::{DEFAULT_THROTTLE, resource},
     throttle::RATE,
-    wishes::{DEFAULT_THROTTLE, resource},
 };
 use crate::State;
 

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     command::Command,
+    operator_requests::{self, DRAIN, Mode, ON, REBALANCE, RUNNING},
     planned_move::{Move, Staleness, Status},
-    wishes::{self, DRAIN, Mode, ON, REBALANCE, RUNNING},
 };
 use crate::{
     ApiError, State,
@@ -41,7 +41,7 @@ pub struct Header {
     pub id: u32,
     /// The plan that was stored when this one was made.
     pub replaces: Option<u32>,
-    /// The command that has made the plan. `None` if the controller has, for a wish that came without a plan.
+    /// The command that has made the plan. `None` if the controller has, for a request that came without a plan.
     pub command: Option<Command>,
     /// The brokers that the plan empties. Without any, it is a rebalance.
     pub drains: BTreeSet<NodeId>,
@@ -109,7 +109,7 @@ impl StoredPlan {
         }
         let header = Header {
             id: crc32c::crc32c(text.as_bytes()),
-            replaces: state.wishes.plan().map(|it| it.id),
+            replaces: state.operator_requests().plan().map(|it| it.id),
             command,
             drains,
             moves: count,
@@ -119,11 +119,9 @@ impl StoredPlan {
     }
 
     pub fn read(state: &State) -> Option<StoredPlan> {
-        StoredPlan::of(
-            &state
-                .configs
-                .of(&wishes::resource(Some(state.wishes.plan_owner()?))),
-        )
+        StoredPlan::of(&state.configs.of(&operator_requests::resource(Some(
+            state.operator_requests().plan_owner()?,
+        ))))
     }
 
     fn of(values: &Values) -> Option<StoredPlan> {
@@ -162,9 +160,9 @@ impl StoredPlan {
         if header.json().len() > PIECE_BYTES {
             return Err(Refusal::LongCommand);
         }
-        let stored = state.wishes.plan().map(|it| it.id);
+        let stored = state.operator_requests().plan().map(|it| it.id);
         let knows_drains = state
-            .wishes
+            .operator_requests()
             .draining()
             .all(|id| header.drains.contains(&id));
         if !knows_drains || ![header.replaces, Some(header.id)].contains(&stored) {
@@ -191,26 +189,29 @@ impl StoredPlan {
             .collect()
     }
 
-    /// Returns the records that replace the stored plan with this one, and begin its wishes. `own` is the id of this
+    /// Returns the records that replace the stored plan with this one, and begin its requests. `own` is the id of this
     /// controller.
     pub(super) fn records(&self, state: &State, own: NodeId) -> Vec<ConfigRecord> {
-        let (drains, wishes) = (&self.header.drains, &state.wishes);
+        let (drains, requests) = (&self.header.drains, state.operator_requests());
         let begun = drains
             .iter()
-            .filter(|id| wishes.mode(**id) != Some(Mode::Draining));
-        let mut records =
-            Vec::from_iter(begun.map(|id| wishes::record(Some(*id), DRAIN, Some(RUNNING))));
+            .filter(|id| requests.mode(**id) != Some(Mode::Draining));
+        let mut records = Vec::from_iter(
+            begun.map(|id| operator_requests::record(Some(*id), DRAIN, Some(RUNNING))),
+        );
         // The operator's rebalance ends with its plan, because the controller cannot make that one again.
-        let is_planned = wishes
+        let is_planned = requests
             .plan()
             .is_some_and(|it| it.drains.is_empty() && it.command.is_some());
-        match (drains.is_empty(), wishes.rebalance) {
-            (true, false) => records.push(wishes::record(None, REBALANCE, Some(ON))),
-            (false, true) if is_planned => records.push(wishes::record(None, REBALANCE, None)),
+        match (drains.is_empty(), requests.rebalance) {
+            (true, false) => records.push(operator_requests::record(None, REBALANCE, Some(ON))),
+            (false, true) if is_planned => {
+                records.push(operator_requests::record(None, REBALANCE, None))
+            }
             _ => {}
         }
         records.extend(removal(state));
-        let owner = wishes::resource(Some(own));
+        let owner = operator_requests::resource(Some(own));
         records.extend(
             self.settings()
                 .into_iter()
@@ -226,7 +227,9 @@ pub(crate) fn accept(
     own: NodeId,
     altered: &mut Vec<ConfigRecord>,
 ) -> Result<(), ApiError> {
-    let sent = altered.extract_if(.., |it| is_key(&it.name) && wishes::scope(it) == Some(None));
+    let sent = altered.extract_if(.., |it| {
+        is_key(&it.name) && operator_requests::scope(it) == Some(None)
+    });
     let values: Values = sent.filter_map(|it| Some((it.name, it.value?))).collect();
     if values.is_empty() {
         return Ok(());
@@ -241,9 +244,9 @@ pub(crate) fn accept(
 /// Returns the records that remove the stored plan.
 pub(super) fn removal(state: &State) -> Vec<ConfigRecord> {
     let Some(owner) = state
-        .wishes
+        .operator_requests()
         .plan_owner()
-        .map(|id| wishes::resource(Some(id)))
+        .map(|id| operator_requests::resource(Some(id)))
     else {
         return Vec::new();
     };

@@ -23,11 +23,14 @@ pub struct Survey {
 impl Survey {
     pub fn of(state: &State) -> Survey {
         let (mut survey, minimum) = (Survey::default(), Minimum::stored(state));
-        let draining = BTreeSet::from_iter(state.wishes.draining());
-        let is_rebalance = state.wishes.plan().is_some_and(|it| it.drains.is_empty());
+        let draining = BTreeSet::from_iter(state.operator_requests().draining());
+        let is_rebalance = state
+            .operator_requests()
+            .plan()
+            .is_some_and(|it| it.drains.is_empty());
         // The operator may have cancelled the drains of some brokers.
         let is_wanted = |it: &Move| match is_rebalance {
-            true => state.wishes.rebalance,
+            true => state.operator_requests().rebalance,
             false => it.old_brokers().all(|id| draining.contains(&id)),
         };
         let moves = StoredPlan::read(state).and_then(|it| it.moves(state).ok());

@@ -10,7 +10,7 @@ use kraftd_protocol::{NodeId, Uuid, records::MetadataRecord};
 
 use super::{
     ledger::{Ledger, Throttled},
-    wishes::{resource, set},
+    operator_requests::{resource, set},
 };
 use crate::{
     State,

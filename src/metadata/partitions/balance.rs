@@ -24,9 +24,9 @@ const SETTLE_MS: u64 = 9_000;
 
 /// The brokers that may get their partitions early.
 #[derive(Default)]
-pub(crate) struct Returning {
-    /// The processes whose partitions return when the operator's wish has ended, unless they are fenced after that.
-    after_wish: BTreeMap<NodeId, BrokerEpoch>,
+pub struct Returning {
+    /// The processes whose partitions return when the operator's request has ended, unless they are fenced after that.
+    after_request: BTreeMap<NodeId, BrokerEpoch>,
     in_sync_since: BTreeMap<Session, Time>,
 }
 
@@ -34,19 +34,19 @@ pub(crate) struct Returning {
 pub fn return_all(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     cx.leader
         .returning
-        .after_wish
-        .retain(|id, _| has_wish(state, *id));
+        .after_request
+        .retain(|id, _| has_operator_request(state, *id));
     return_to(state, cx, state.brokers.iter().map(|(id, _)| id))
 }
 
 #[deprecated = "a restart brings no leaders back early, so the last argument has no effect"]
 pub fn return_early(state: &State, cx: &mut Cx<'_>, _restarted: &[Session]) -> Outcome<bool> {
-    return_after_wishes(state, cx)
+    return_after_operator_requests(state, cx)
 }
 
-/// Returns their partitions to the brokers that have settled, once for each wish. They return together,
+/// Returns their partitions to the brokers that have settled, once for each request. They return together,
 /// because each change of leaders can stall a producer for a second. The response is true if there may be more.
-pub fn return_after_wishes(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
+pub fn return_after_operator_requests(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     let settled = cx.leader.returning.settled(state, cx.now.time);
     let outcome = return_to(state, cx, settled.iter().map(|(id, _)| *id));
     if !outcome.records.is_empty() {
@@ -55,25 +55,26 @@ pub fn return_after_wishes(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     }
     if !outcome.response {
         for session in settled {
-            cx.leader.returning.after_wish.remove(&session.0);
+            cx.leader.returning.after_request.remove(&session.0);
         }
     }
     outcome
 }
 
 impl Returning {
-    /// Notes that an operator's wish affects the leaderships of these brokers.
-    pub fn on_wish(&mut self, state: &State, ids: impl Iterator<Item = NodeId>) {
-        self.after_wish
+    /// Notes that an operator's request affects the leaderships of these brokers.
+    pub(crate) fn on_operator_request(&mut self, state: &State, ids: impl Iterator<Item = NodeId>) {
+        self.after_request
             .extend(ids.filter_map(|id| Some((id, state.brokers.get(id)?.epoch))));
     }
 
     /// Notes which of the waiting brokers are in sync, and returns those that have been for long enough.
     fn settled(&mut self, state: &State, now: Time) -> Vec<Session> {
-        self.after_wish
-            .retain(|id, epoch| has_wish(state, *id) || is_active(state, (*id, *epoch)));
-        let wished = self.after_wish.iter().map(|(id, epoch)| (*id, *epoch));
-        let released = wished.filter(|(id, _)| !has_wish(state, *id));
+        self.after_request.retain(|id, epoch| {
+            has_operator_request(state, *id) || is_active(state, (*id, *epoch))
+        });
+        let affected = self.after_request.iter().map(|(id, epoch)| (*id, *epoch));
+        let released = affected.filter(|(id, _)| !has_operator_request(state, *id));
         let in_sync = released.filter(|it| is_in_sync(state, *it));
         let before = mem::take(&mut self.in_sync_since);
         self.in_sync_since = in_sync
@@ -88,8 +89,8 @@ impl Returning {
 }
 
 /// Whether the broker is in maintenance, or replicas are being moved.
-fn has_wish(state: &State, id: NodeId) -> bool {
-    state.wishes.maintains(id) || state.wishes.has_ledger()
+fn has_operator_request(state: &State, id: NodeId) -> bool {
+    state.operator_requests().maintains(id) || state.operator_requests().has_ledger()
 }
 
 /// Whether the process is active, and in the ISR of each of its partitions that has a leader.
@@ -106,7 +107,7 @@ fn is_active(state: &State, (id, epoch): Session) -> bool {
 fn return_to(state: &State, cx: &Cx<'_>, ids: impl Iterator<Item = NodeId>) -> Outcome<bool> {
     let changes = Changes::new(state, cx);
     let elected = ids
-        .filter(|id| state.brokers.is_active(*id) && !state.wishes.maintains(*id))
+        .filter(|id| state.brokers.is_active(*id) && !state.operator_requests().maintains(*id))
         .flat_map(|id| {
             let imbalanced = state.topics.marked(Mark::Imbalanced(id));
             let in_sync = imbalanced.filter(move |(_, it)| it.isr.contains(&id));
@@ -115,4 +116,9 @@ fn return_to(state: &State, cx: &Cx<'_>, ids: impl Iterator<Item = NodeId>) -> O
     let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
     let more = records.len() == MAX_ELECTIONS_PER_RUN;
     Outcome::split(records, more)
+}
+
+#[deprecated = "use `return_after_operator_requests`"]
+pub fn return_after_wishes(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
+    return_after_operator_requests(state, cx)
 }

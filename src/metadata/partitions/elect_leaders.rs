@@ -158,7 +158,7 @@ fn is_needed(election: Election, partition: &Partition) -> bool {
 fn keeps_leader(state: &State, partition: &Partition) -> bool {
     let may_stay = |id| {
         state.brokers.is_active(id)
-            && !state.wishes.maintains(id)
+            && !state.operator_requests().maintains(id)
             && state.missing_directory(partition, id).is_none()
     };
     !partition.isr.contains(&partition.replicas[0])

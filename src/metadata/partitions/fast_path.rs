@@ -86,7 +86,7 @@ impl<'a> FastPath<'a> {
                 .copied()
                 .filter(|id| can_lead(*id))
         };
-        let in_service = candidates().find(|id| !self.state.wishes.maintains(*id));
+        let in_service = candidates().find(|id| !self.state.operator_requests().maintains(*id));
         in_service.or_else(|| candidates().next())
     }
 }
@@ -108,7 +108,7 @@ mod tests {
     use crate::{
         Options,
         brokers::deaths::Deaths,
-        moves::wishes::{self, MAINTENANCE, ON},
+        moves::operator_requests::{self, MAINTENANCE, ON},
         partitions::{
             LOST, MIGRATING, UNASSIGNED,
             election::Election,
@@ -153,7 +153,8 @@ mod tests {
             }));
         }
         for id in some(rng, &BROKERS, 0.2) {
-            let maintenance = wishes::resource(Some(id)).record(MAINTENANCE, Some(ON.to_owned()));
+            let maintenance =
+                operator_requests::resource(Some(id)).record(MAINTENANCE, Some(ON.to_owned()));
             records.push(maintenance.into());
         }
         State::default().after(&records)

@@ -17,10 +17,10 @@ use crate::{
 pub fn hand_over(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     cx.leader
         .returning
-        .on_wish(state, state.wishes.maintained());
+        .on_operator_request(state, state.operator_requests().maintained());
     let changes = Changes::new(state, cx);
     let partitions = state
-        .wishes
+        .operator_requests()
         .maintained()
         .flat_map(|id| state.to_hand_over(id));
     let elected = elect(&changes, partitions, Some(Election::Preferred));
@@ -40,7 +40,7 @@ impl State {
             .filter(move |(_, partition)| {
                 let can_lead = |other: &NodeId| {
                     *other != id
-                        && !self.wishes.maintains(*other)
+                        && !self.operator_requests().maintains(*other)
                         && self.brokers.is_active(*other)
                         && self.missing_directory(partition, *other).is_none()
                 };

@@ -115,7 +115,7 @@ impl Standings {
                 presence,
                 missing_directory,
                 led_last,
-                is_in_maintenance: state.wishes.maintains(id),
+                is_in_maintenance: state.operator_requests().maintains(id),
             }
         };
         let replicas = partition.replicas.iter().copied();

@@ -89,11 +89,11 @@ pub(super) type Holders<'a> = BTreeMap<NodeId, &'a Folder>;
 /// The folders of one topic, by partition.
 pub(super) type Partitions<'a> = BTreeMap<i32, Holders<'a>>;
 /// The topics of one name, by id. There are several if a broker has missed a deletion.
-pub(super) type Namesakes<'a> = BTreeMap<Uuid, Partitions<'a>>;
+pub(super) type TopicsById<'a> = BTreeMap<Uuid, Partitions<'a>>;
 
 /// Sorts all folders by the name of their topic.
-pub(super) fn by_name(listings: &[Listing]) -> BTreeMap<&str, Namesakes<'_>> {
-    let mut names: BTreeMap<&str, Namesakes> = BTreeMap::new();
+pub(super) fn by_name(listings: &[Listing]) -> BTreeMap<&str, TopicsById<'_>> {
+    let mut names: BTreeMap<&str, TopicsById> = BTreeMap::new();
     for listing in listings {
         for folder in &listing.partitions {
             let topic = names

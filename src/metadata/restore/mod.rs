@@ -25,7 +25,7 @@ use kraftd_protocol::{
 
 pub use self::listing::{Folder, Listing};
 use self::{
-    listing::{Holders, Namesakes, Partitions},
+    listing::{Holders, Partitions, TopicsById},
     replicas::Choice,
 };
 use super::{
@@ -186,12 +186,12 @@ impl Planner {
         {
             return Err(RestoreError::TieringUnknown(listing.broker));
         }
-        for (name, namesakes) in &names {
-            let id = self.present_id(name, namesakes)?;
+        for (name, topics) in &names {
+            let id = self.present_id(name, topics)?;
             if self.state.topics.id(name) != Some(id) {
                 self.add_topic(name, id)?;
             }
-            let holders = namesakes.get(&id).into_iter().flat_map(Partitions::values);
+            let holders = topics.get(&id).into_iter().flat_map(Partitions::values);
             if holders
                 .flat_map(Holders::values)
                 .any(|it| it.is_tiered == Some(true))
@@ -223,7 +223,7 @@ impl Planner {
     }
 
     fn change_settings(&mut self, is_unclean_in_file: bool) {
-        let ended = settings::end_wishes(&self.state);
+        let ended = settings::end_operator_requests(&self.state);
         let unclean = settings::forbid_unclean_elections(&self.state, is_unclean_in_file);
         (self.plan.ends_wishes, self.plan.unclean_settings) = (!ended.is_empty(), unclean.clone());
         ended
@@ -233,18 +233,16 @@ impl Planner {
     }
 
     /// Returns the id of the topic that has this name now. Nothing proves which of several is the newest.
-    fn present_id(&self, name: &str, namesakes: &Namesakes) -> Result<Uuid, RestoreError> {
+    fn present_id(&self, name: &str, topics: &TopicsById) -> Result<Uuid, RestoreError> {
         let holders =
             |topic: &Partitions| topic.values().flat_map(Holders::keys).copied().collect();
-        let mut places: Vec<(Uuid, BTreeSet<NodeId>)> = namesakes
-            .iter()
-            .map(|(id, it)| (*id, holders(it)))
-            .collect();
+        let mut places: Vec<(Uuid, BTreeSet<NodeId>)> =
+            topics.iter().map(|(id, it)| (*id, holders(it))).collect();
         // Only a broker that was fenced can have an older topic than the metadata.
         let was_fenced = |id: &NodeId| self.state.brokers.get(*id).is_some_and(|it| it.fenced);
         let may_be_older = places.iter().flat_map(|(_, ids)| ids).all(was_fenced);
         let known = self.state.topics.id(name);
-        if let Some(id) = known.filter(|id| may_be_older && !namesakes.contains_key(id)) {
+        if let Some(id) = known.filter(|id| may_be_older && !topics.contains_key(id)) {
             let partitions = self.state.topics.partitions(id);
             let complete = partitions.flat_map(|(_, it)| it.isr.iter().chain(it.elr).copied());
             places.push((

@@ -5,14 +5,15 @@ use kraftd_protocol::records::{ConfigRecord, MetadataRecord};
 use crate::{
     State,
     configs::{ConfigResource, UNCLEAN_LEADER_ELECTION_ENABLE},
-    moves::wishes,
+    moves::operator_requests,
 };
 
 /// Returns the records that end each maintenance, drain and rebalance. The operator may have cancelled them since. A
 /// drained broker stays empty.
-pub(super) fn end_wishes(state: &State) -> Vec<ConfigRecord> {
-    let open = stored(state)
-        .filter(|it| wishes::is_wish(&it.name) && it.value.as_deref() != Some(wishes::DONE));
+pub(super) fn end_operator_requests(state: &State) -> Vec<ConfigRecord> {
+    let open = stored(state).filter(|it| {
+        operator_requests::is_key(&it.name) && it.value.as_deref() != Some(operator_requests::DONE)
+    });
     open.map(|it| ConfigRecord { value: None, ..it }).collect()
 }
 

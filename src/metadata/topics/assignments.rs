@@ -93,7 +93,9 @@ fn new_partition(state: &State, replicas: Vec<NodeId>) -> Option<PartitionRecord
         false => Vec::new(),
     };
     Some(PartitionRecord {
-        leader: *isr.iter().min_by_key(|id| state.wishes.maintains(**id))?,
+        leader: *isr
+            .iter()
+            .min_by_key(|id| state.operator_requests().maintains(**id))?,
         leader_epoch: Epoch(0),
         partition_epoch: 0,
         replicas,

@@ -89,7 +89,7 @@ impl Placement {
         for (id, broker) in state
             .brokers
             .iter()
-            .filter(|(id, broker)| usable(broker) && !state.wishes.avoids(*id))
+            .filter(|(id, broker)| usable(broker) && !state.operator_requests().avoids(*id))
         {
             let rack = racks.entry(broker.rack.as_deref()).or_default();
             count += 1;
@@ -106,7 +106,9 @@ impl Placement {
             count,
             placed_replicas: Cell::new(0),
             unfenced,
-            drained: ids.filter(|id| state.wishes.avoids(*id)).collect(),
+            drained: ids
+                .filter(|id| state.operator_requests().avoids(*id))
+                .collect(),
         }
     }
 }

@@ -2,10 +2,15 @@
 
 pub mod connection;
 pub mod elections;
+pub mod operator_requests;
 pub mod probe;
 pub mod quorum;
 pub mod remote_log;
 pub mod sizes;
 pub mod stream;
 pub mod target;
-pub mod wishes;
+
+#[deprecated = "use `operator_requests`"]
+pub mod wishes {
+    pub use super::operator_requests::{Setting, check_leader, elect_preferred, send};
+}

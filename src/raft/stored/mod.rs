@@ -7,6 +7,6 @@ mod quorum_state;
 mod recovered;
 
 pub use kept_snapshot::KeptSnapshot;
-pub use origin::{MAX_NEWER_LOGS, NewerLogs, Origin, Parent};
+pub use origin::{MAX_NEWER_LOGS, NewerLogs, Origin, Parent, are_far_apart};
 pub use quorum_state::{FOUNDED_AGAIN, FOUNDED_AGAIN_REMEDY, QuorumState, Standing};
 pub use recovered::Recovered;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_protocol::{NodeId, OffsetAndEpoch, Uuid};
+use kraftd_protocol::{Epoch, NodeId, OffsetAndEpoch, Uuid};
 
 /// The random id of a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -56,4 +56,13 @@ impl Origin {
             .zip(other.id())
             .is_some_and(|(own, other)| own != other)
     }
+}
+
+/// A recovery skips more epochs than this, and so did a founder of format 4. Elections hardly do. A mistake only
+/// makes the operator choose between two logs of one history.
+const MAX_MISSED_EPOCHS: i32 = 100_000;
+
+/// Returns whether epoch `later` is so far beyond `earlier` that its quorum was founded again, or recovered.
+pub fn are_far_apart(earlier: Epoch, later: Epoch) -> bool {
+    later.0.saturating_sub(earlier.0) > MAX_MISSED_EPOCHS
 }

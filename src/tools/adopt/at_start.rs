@@ -10,7 +10,7 @@ use kraftd_base::words::listed;
 use kraftd_node::{config::Environment, log::adopted::Stage};
 use tracing::{info, warn};
 
-use super::{Task, node::Node, voter};
+use super::{Task, node::StoppedNode, voter};
 use crate::{
     failure::{Outcome, fail},
     supervisor::{combined::Start, layout::Layout, role_files::RoleFiles},
@@ -45,7 +45,7 @@ pub fn follow_others(start: &Start, id_offset: Option<i32>) -> Outcome {
 /// Fails if [`adopt`] would, even with the help of the other voters. Otherwise returns what these must do.
 pub fn rehearse(file: &Path, overrides: &[String]) -> Outcome<Option<&'static str>> {
     let task = task(file, overrides, false);
-    let node = Node::read(&task)?;
+    let node = StoppedNode::read(&task)?;
     check(&node)?;
     Ok(match voter::needs_quorum(&node) {
         true => Some(ONE_AT_A_TIME),
@@ -54,7 +54,7 @@ pub fn rehearse(file: &Path, overrides: &[String]) -> Outcome<Option<&'static st
     })
 }
 
-fn check(node: &Node) -> Outcome {
+fn check(node: &StoppedNode) -> Outcome {
     super::check(node)?;
     RoleFiles::of(
         &node.task.file,
@@ -76,7 +76,7 @@ fn check(node: &Node) -> Outcome {
 }
 
 fn perform(task: &Task, announce: impl FnOnce()) -> Outcome {
-    let node = Node::read(task)?;
+    let node = StoppedNode::read(task)?;
     check(&node)?;
     let handover = node.lock()?;
     wait_for_others(&node)?;
@@ -99,7 +99,7 @@ fn perform(task: &Task, announce: impl FnOnce()) -> Outcome {
 /// The reverse of [`adopt`].
 pub fn undo(file: &Path, overrides: &[String], announce: impl FnOnce()) -> Outcome {
     let task = task(file, overrides, true);
-    let node = Node::read(&task)?;
+    let node = StoppedNode::read(&task)?;
     super::check(&node)?;
     node.check_exportable()?;
     let handover = node.lock()?;
@@ -123,7 +123,7 @@ fn task(file: &Path, overrides: &[String], undo: bool) -> Task {
 }
 
 /// Waits until the other voters allow this one to switch. A switch that has begun does not ask.
-fn wait_for_others(node: &Node) -> Outcome {
+fn wait_for_others(node: &StoppedNode) -> Outcome {
     if !voter::needs_quorum(node) {
         return wait(TOGETHER, TIMEOUT, || node.refuse_running_voters());
     }

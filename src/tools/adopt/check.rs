@@ -7,7 +7,7 @@ use kraftd_node::log::adopted::Stage;
 use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::{node::Node, voter};
+use super::{node::StoppedNode, voter};
 use crate::{
     failure::Outcome,
     inspect::{
@@ -36,7 +36,7 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    pub fn of(node: &Node) -> Verdict {
+    pub fn of(node: &StoppedNode) -> Verdict {
         let mut verdict = Verdict {
             node_id: node.id(),
             controller_id: node.adoption.controller_id,
@@ -62,7 +62,7 @@ impl Verdict {
 }
 
 /// Fails if the quorum or a partition needs the node now. Returns a warning if partitions will always need it.
-fn can_stop(node: &Node) -> Outcome<Option<String>> {
+fn can_stop(node: &StoppedNode) -> Outcome<Option<String>> {
     if !voter::needs_quorum(node) {
         return Ok(None);
     }

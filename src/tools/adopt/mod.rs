@@ -16,7 +16,7 @@ use kraftd_node::{
     log::adopted::{Handover, Stage},
 };
 
-pub use self::{check::Verdict, node::Node};
+pub use self::{check::Verdict, node::StoppedNode};
 use crate::{failure::Outcome, supervisor::role_files::BROKER_DIR};
 
 /// What is to be done with which node. `kraftd adopt --help` explains the fields.
@@ -33,7 +33,7 @@ pub struct Task {
 }
 
 /// Fails if the node cannot be changed as its task says.
-pub fn check(node: &Node) -> Outcome {
+pub fn check(node: &StoppedNode) -> Outcome {
     match (node.task.undo, node.is_done()) {
         (false, false) => node
             .check_adoptable()
@@ -46,7 +46,7 @@ pub fn check(node: &Node) -> Outcome {
     }
 }
 
-pub fn adopt(node: &Node, mut handover: Handover) -> Outcome {
+pub fn adopt(node: &StoppedNode, mut handover: Handover) -> Outcome {
     voter::remove(node, &mut handover, Stage::Adopting)?;
     handover.take()?;
     let done = if node.log.has_records() {
@@ -66,7 +66,7 @@ pub fn adopt(node: &Node, mut handover: Handover) -> Outcome {
     Ok(handover.finish_adoption()?)
 }
 
-pub fn undo(node: &Node, mut handover: Handover) -> Outcome {
+pub fn undo(node: &StoppedNode, mut handover: Handover) -> Outcome {
     handover.refuse_lost_log()?;
     let is_half_taken = node.noted != Some(Stage::Returning) && handover.owner()?.is_none();
     if is_half_taken && (handover.is_moved() || !voter::is_unchanged(node)?) {
@@ -85,7 +85,7 @@ pub fn undo(node: &Node, mut handover: Handover) -> Outcome {
 }
 
 /// Brokers name static voters by their ids, so they must follow the change.
-pub fn advise_on_brokers(node: &Node) {
+pub fn advise_on_brokers(node: &StoppedNode) {
     if !node.adoption.has_voters_in_log {
         let step = node.step_for_brokers();
         let step = step.unwrap_or_else(|| {
@@ -97,3 +97,6 @@ pub fn advise_on_brokers(node: &Node) {
         say!("Files with both roles stay as they are. {step}");
     }
 }
+
+#[deprecated = "use `StoppedNode`"]
+pub type Node<'a> = StoppedNode<'a>;

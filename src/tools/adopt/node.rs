@@ -66,7 +66,7 @@ const DEFAULT_HEAP: &str = "-Xmx1G -Xms1G";
 /// How long a voter that may be running has to answer.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub struct Node<'a> {
+pub struct StoppedNode<'a> {
     pub task: &'a Task,
     pub config: Config,
     pub properties: MetaProperties,
@@ -78,8 +78,8 @@ pub struct Node<'a> {
     pub noted: Option<Stage>,
 }
 
-impl<'a> Node<'a> {
-    pub fn read(task: &'a Task) -> Outcome<Node<'a>> {
+impl<'a> StoppedNode<'a> {
+    pub fn read(task: &'a Task) -> Outcome<StoppedNode<'a>> {
         let config = Config::load(&task.file, &task.overrides)?;
         let identity = &config.identity;
         let stored = StoredNode::of(identity)?;
@@ -100,7 +100,7 @@ impl<'a> Node<'a> {
         let noted = noted
             .map(|it| update(it, task, identity, &log))
             .transpose()?;
-        let mut node = Node {
+        let mut node = StoppedNode {
             task,
             adoption: noted.map_or_else(|| plan(identity, &log, task.id_offset), Ok)?,
             noted: noted.map(|it| {
@@ -169,7 +169,7 @@ impl<'a> Node<'a> {
     }
 
     /// Returns the node as it will be with a recovered log. The old voters in that log give up their ids.
-    pub fn with_log(mut self, log: &Survivor) -> Outcome<Node<'a>> {
+    pub fn with_log(mut self, log: &Survivor) -> Outcome<StoppedNode<'a>> {
         self.log = log.clone();
         self.log.voters.iter_mut().for_each(|it| it.voters.clear());
         if self.noted.is_none() {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use kraftd_node::log::{adopted::Handover, lost_majority::Survivor};
 
-use super::{Task, advise_on_brokers, node::Node};
+use super::{Task, advise_on_brokers, node::StoppedNode};
 use crate::failure::Outcome;
 
 /// Gives a stopped node the directory of a controller for `log`. The caller puts the log there, and finishes the
@@ -15,7 +15,7 @@ pub fn begin(file: &Path, log: &Survivor, id_offset: Option<i32>) -> Outcome<Han
         id_offset,
         ..Default::default()
     };
-    let node = Node::read(&task)?.with_log(log)?;
+    let node = StoppedNode::read(&task)?.with_log(log)?;
     node.check_is_of_java()?;
     let mut handover = node.lock()?;
     handover.take()?;

@@ -25,7 +25,7 @@ use kraftd_protocol::{
 };
 
 use super::{
-    node::Node,
+    node::StoppedNode,
     quorum::{ANSWER_TIMEOUT, Step, View},
 };
 use crate::{
@@ -43,13 +43,13 @@ use crate::{
 const REPEAT: &str = "Run the command again when that is fixed. It continues where it has stopped.";
 
 /// Fails if the quorum would be at risk if the node stopped now.
-pub fn check_can_stop(node: &Node) -> Outcome {
+pub fn check_can_stop(node: &StoppedNode) -> Outcome {
     let quorum = node.quorum();
     weakness(node, &quorum.view()?, &quorum.target.connector).map_or(Ok(()), |it| Err(it.into()))
 }
 
 /// Returns whether the node is still the voter that it was under Java, with its log.
-pub fn is_unchanged(node: &Node) -> Outcome<bool> {
+pub fn is_unchanged(node: &StoppedNode) -> Outcome<bool> {
     let mut is_voter = true;
     if needs_quorum(node) {
         let asked = node.quorum().change(|view| {
@@ -67,7 +67,7 @@ pub fn is_unchanged(node: &Node) -> Outcome<bool> {
 }
 
 /// Removes the voters that this node has been, before this stage gives its directory another id.
-pub fn remove(node: &Node, handover: &mut Handover, stage: Stage) -> Outcome {
+pub fn remove(node: &StoppedNode, handover: &mut Handover, stage: Stage) -> Outcome {
     let next = if stage == Stage::Returning {
         node.id()
     } else {
@@ -110,7 +110,7 @@ pub fn remove(node: &Node, handover: &mut Handover, stage: Stage) -> Outcome {
 }
 
 /// Makes the owner of the controller's directory a voter. The controller runs for as long as that takes.
-pub fn add(node: &Node, handover: &Handover) -> Outcome {
+pub fn add(node: &StoppedNode, handover: &Handover) -> Outcome {
     let Some(key) = handover
         .owner()?
         .filter(|_| node.adoption.has_voters_in_log)
@@ -150,7 +150,7 @@ pub fn add(node: &Node, handover: &Handover) -> Outcome {
 }
 
 /// Fails if the node's log says that it is no voter. The command would make it one.
-pub fn refuse_observer(node: &Node) -> Outcome {
+pub fn refuse_observer(node: &StoppedNode) -> Outcome {
     let voters = voters_in_log(&node.log);
     if node.noted.is_some()
         || voters.is_empty()
@@ -165,7 +165,7 @@ pub fn refuse_observer(node: &Node) -> Outcome {
 }
 
 /// Whether other voters must agree to a change. The only voter has appended every change of the voters itself.
-pub fn needs_quorum(node: &Node) -> bool {
+pub fn needs_quorum(node: &StoppedNode) -> bool {
     let is_only = matches!(voters_in_log(&node.log), [only] if is_own(node, only.voter_id));
     node.adoption.has_voters_in_log && !is_only
 }
@@ -174,12 +174,12 @@ fn voters_in_log(log: &Survivor) -> &[control_records::Voter] {
     log.voters.as_ref().map_or(&[], |record| &record.voters)
 }
 
-fn is_own(node: &Node, id: NodeId) -> bool {
+fn is_own(node: &StoppedNode, id: NodeId) -> bool {
     id == node.id() || id == node.adoption.controller_id
 }
 
 /// Returns why the other voters might lose their majority without this node, if they might.
-fn weakness(node: &Node, view: &View, connector: &Connector) -> Option<String> {
+fn weakness(node: &StoppedNode, view: &View, connector: &Connector) -> Option<String> {
     let others: Vec<NodeId> = view
         .voters()
         .map(|it| it.id)
@@ -199,7 +199,7 @@ fn weakness(node: &Node, view: &View, connector: &Connector) -> Option<String> {
 }
 
 /// Returns the addresses of the controller. If its file names no host, the one that the quorum has used so far stays.
-fn listeners(node: &Node) -> Vec<Listener> {
+fn listeners(node: &StoppedNode) -> Vec<Listener> {
     let own = voters_in_log(&node.log)
         .iter()
         .filter(|voter| is_own(node, voter.voter_id));
@@ -220,7 +220,7 @@ fn listeners(node: &Node) -> Vec<Listener> {
 }
 
 /// Appends a record that makes `own` the only voter. No other node has a say, and none runs a later epoch.
-fn make_only_voter(node: &Node, handover: &Handover, own: ReplicaKey) -> Outcome {
+fn make_only_voter(node: &StoppedNode, handover: &Handover, own: ReplicaKey) -> Outcome {
     let dir = handover.controller_dir();
     let log = Survivor::read(&dir)?;
     if voters_in_log(&log)
@@ -250,7 +250,7 @@ struct Controller {
 }
 
 impl Controller {
-    fn start(node: &Node, handover: &Handover, id: NodeId) -> Outcome<Controller> {
+    fn start(node: &StoppedNode, handover: &Handover, id: NodeId) -> Outcome<Controller> {
         let (task, environment) = (node.task, Environment::of_process());
         let layout = Layout::Adopted(node.adoption);
         let files = RoleFiles::of(

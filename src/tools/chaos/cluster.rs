@@ -17,7 +17,7 @@ use super::{
     finder::{Active, Finder},
     history::History,
     network::Network,
-    node::Node,
+    node::NodeUnderTest,
     observer::Observer,
     options::{FIRST_BROKER, LOG4J_FILE, Options},
     recoveries::Recoveries,
@@ -44,7 +44,7 @@ pub struct Cluster<'a> {
     pub shared: &'a Shared,
     pub id: String,
     /// The controllers come first.
-    pub nodes: Vec<Node>,
+    pub nodes: Vec<NodeUnderTest>,
     pub network: Option<Network>,
 }
 
@@ -87,11 +87,11 @@ impl<'a> Cluster<'a> {
         Ok(cluster)
     }
 
-    fn create_node(&self, id: NodeId) -> Result<Node> {
+    fn create_node(&self, id: NodeId) -> Result<NodeUnderTest> {
         let (options, is_broker) = (&self.shared.options, id.0 >= FIRST_BROKER);
         let folder = options.dir.join(format!("{}-{id}", role(is_broker)));
         let is_java = is_broker || options.controllers.has_java();
-        let node = Node {
+        let node = NodeUnderTest {
             id,
             is_broker,
             is_java,
@@ -180,7 +180,7 @@ impl<'a> Cluster<'a> {
         )?)
     }
 
-    pub fn node(&mut self, id: NodeId) -> &mut Node {
+    pub fn node(&mut self, id: NodeId) -> &mut NodeUnderTest {
         let node = self.nodes.iter_mut().find(|node| node.id == id);
         node.expect("a node of the cluster")
     }
@@ -271,7 +271,7 @@ impl<'a> Cluster<'a> {
 
     /// Kills all nodes, and either keeps or deletes their data.
     pub fn close(mut self, keeps_data: bool) -> Result<()> {
-        self.nodes.iter_mut().for_each(Node::kill);
+        self.nodes.iter_mut().for_each(NodeUnderTest::kill);
         for node in &self.nodes {
             match (self.network.is_some() && !node.is_broker, keeps_data) {
                 (true, true) => disk::keep(&node.disk())?,

@@ -25,7 +25,7 @@ use crate::supervisor::child_process::killed_with_parent;
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Its process is killed when this is dropped.
-pub struct Node {
+pub struct NodeUnderTest {
     pub id: NodeId,
     pub is_broker: bool,
     pub is_java: bool,
@@ -41,7 +41,7 @@ pub struct Node {
     pub synced: disk::Sizes,
 }
 
-impl Node {
+impl NodeUnderTest {
     pub fn properties(&self) -> PathBuf {
         self.folder.join("server.properties")
     }
@@ -150,7 +150,7 @@ impl Node {
     }
 }
 
-impl fmt::Display for Node {
+impl fmt::Display for NodeUnderTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let role = if self.is_broker {
             "broker"
@@ -161,7 +161,7 @@ impl fmt::Display for Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for NodeUnderTest {
     fn drop(&mut self) {
         self.kill();
     }

@@ -41,8 +41,8 @@ const SNAPSHOT_INTERVAL: (&str, &str) = ("metadata.log.max.snapshot.interval.ms"
 
 /// What the user's program has said of the planned faults.
 #[derive(Clone, Copy, PartialEq)]
-enum Wish {
-    Unsaid,
+enum ProgramPhase {
+    Starting,
     Ready,
     Healed,
 }
@@ -54,7 +54,7 @@ struct Run<'a> {
     link: &'a Link,
     relay: Relay,
     status: Status,
-    wish: Wish,
+    program_phase: ProgramPhase,
     /// How many controllers the plan has switched.
     switches: usize,
     /// The id of the workload's topic.
@@ -189,10 +189,10 @@ impl<'a> Run<'a> {
             link,
             relay,
             status: Status::default(),
-            wish: if options.has_application() {
-                Wish::Unsaid
+            program_phase: if options.has_application() {
+                ProgramPhase::Starting
             } else {
-                Wish::Ready
+                ProgramPhase::Ready
             },
             switches: 0,
             topic: shared.observer.seen().state.topics.id(messages::NAME),
@@ -206,12 +206,12 @@ impl<'a> Run<'a> {
     fn play(&mut self, verdict: &mut Verdict) -> Result<()> {
         let options = &self.shared.options;
         self.link.ask(Order::Start)?;
-        if self.wish == Wish::Unsaid && !options.faults.is_empty() {
+        if self.program_phase == ProgramPhase::Starting && !options.faults.is_empty() {
             self.wait_for_application()?;
         }
         let plan = Plan::new(options.seed, &options.faults, options.has_application());
         for (number, round) in plan.take(options.rounds.unwrap_or(usize::MAX)).enumerate() {
-            self.serve_until(|run| run.wish == Wish::Ready || run.is_late())?;
+            self.serve_until(|run| run.program_phase == ProgramPhase::Ready || run.is_late())?;
             if self.is_late() || self.has_application_ended() {
                 break;
             }
@@ -239,12 +239,13 @@ impl<'a> Run<'a> {
             .history
             .tell(&format!("waiting for your program to {sign}"));
         let has_come = |run: &Run| {
-            run.wish != Wish::Unsaid || !options.waits_for_ready && run.relay.has_guest()
+            run.program_phase != ProgramPhase::Starting
+                || !options.waits_for_ready && run.relay.has_guest()
         };
         self.serve_until(|run| has_come(run) || options.program.is_empty() && run.is_late())?;
         if has_come(self) {
-            if self.wish == Wish::Unsaid {
-                self.wish = Wish::Ready;
+            if self.program_phase == ProgramPhase::Starting {
+                self.program_phase = ProgramPhase::Ready;
                 self.pause(HEAD_START)?;
             }
             self.begun = Instant::now();
@@ -278,7 +279,7 @@ impl<'a> Run<'a> {
                 Some("Your program never connected to the brokers in KAFKA_BOOTSTRAP_SERVERS.")
             }
             (_, false, _) => None,
-            _ if self.wish == Wish::Unsaid && options.waits_for_ready => {
+            _ if self.program_phase == ProgramPhase::Starting && options.waits_for_ready => {
                 Some("Your program never ran `kraftd chaos ready`.")
             }
             (.., Some(Exit::Code(0))) => {
@@ -390,7 +391,7 @@ impl<'a> Run<'a> {
     }
 
     fn wants_faults(&self) -> bool {
-        self.wish == Wish::Ready && !self.has_application_ended()
+        self.program_phase == ProgramPhase::Ready && !self.has_application_ended()
     }
 
     fn pause(&mut self, time: Duration) -> Result<()> {
@@ -430,7 +431,7 @@ impl<'a> Run<'a> {
                 Err(ChaosError::Impossible(reason.to_owned()))
             }
             Request::Ready => {
-                self.wish = Wish::Ready;
+                self.program_phase = ProgramPhase::Ready;
                 Ok("faults may come from now on".to_owned())
             }
             Request::Inject(mut fault) => {
@@ -438,7 +439,7 @@ impl<'a> Run<'a> {
                 self.nemesis.begin(&fault)
             }
             Request::Heal => {
-                self.wish = Wish::Healed;
+                self.program_phase = ProgramPhase::Healed;
                 self.nemesis.end_all()?;
                 self.heal().map(|()| "all nodes have caught up".to_owned())
             }

@@ -14,11 +14,11 @@ use kraftd_protocol::{
     hosts::{Spread, is_local},
 };
 
-use super::{Findings, Node, names::Names, one_line};
+use super::{CheckedNode, Findings, names::Names, one_line};
 
 const VOTERS: &str = "controller.quorum.voters";
 
-type Rule = fn(&[Node], &Names, &mut Findings);
+type Rule = fn(&[CheckedNode], &Names, &mut Findings);
 
 const RULES: &[Rule] = &[
     same_voters,
@@ -38,20 +38,20 @@ const RULES: &[Rule] = &[
     settings_on_brokers_only,
 ];
 
-pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
+pub fn check(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     for rule in RULES {
         rule(nodes, names, findings);
     }
 }
 
-fn controllers<'a>(nodes: &'a [Node<'a>]) -> impl Iterator<Item = &'a Node<'a>> {
+fn controllers<'a>(nodes: &'a [CheckedNode<'a>]) -> impl Iterator<Item = &'a CheckedNode<'a>> {
     nodes.iter().filter(|node| node.is_controller)
 }
 
 /// Returns the node whose voters agree with those of most other nodes. If there are several, returns the first.
-fn reference<'a>(nodes: &'a [Node<'a>]) -> Option<&'a Node<'a>> {
+fn reference<'a>(nodes: &'a [CheckedNode<'a>]) -> Option<&'a CheckedNode<'a>> {
     let with_voters = nodes.iter().filter(|node| !node.voters.is_empty());
-    let followers = |node: &&Node| {
+    let followers = |node: &&CheckedNode| {
         let same = nodes.iter();
         same.filter(|other| sorted(&other.voters) == sorted(&node.voters))
             .count()
@@ -68,7 +68,7 @@ pub(super) fn sorted(voters: &[Voter]) -> Vec<String> {
     shown
 }
 
-fn same_voters(nodes: &[Node], _: &Names, findings: &mut Findings) {
+fn same_voters(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     let Some(reference) = reference(nodes) else {
         return;
     };
@@ -95,7 +95,7 @@ fn same_voters(nodes: &[Node], _: &Names, findings: &mut Findings) {
     }
 }
 
-fn odd_voters(nodes: &[Node], _: &Names, findings: &mut Findings) {
+fn odd_voters(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     let Some(node) = reference(nodes) else { return };
     let number = node.voters.len();
     if number % 2 == 0 {
@@ -109,7 +109,7 @@ fn odd_voters(nodes: &[Node], _: &Names, findings: &mut Findings) {
     }
 }
 
-fn distinct_voters(nodes: &[Node], names: &Names, findings: &mut Findings) {
+fn distinct_voters(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     let Some(node) = reference(nodes) else { return };
     for (at, voter) in node.voters.iter().enumerate() {
         let mut others = node.voters[..at].iter();
@@ -123,7 +123,7 @@ fn distinct_voters(nodes: &[Node], names: &Names, findings: &mut Findings) {
 }
 
 /// Reports an advertised host such as `localhost` in a quorum on several machines. Kafka's sample files have one.
-fn advertised_hosts(nodes: &[Node], _: &Names, findings: &mut Findings) {
+fn advertised_hosts(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     for node in nodes {
         let hosts = node.hosts();
         let of_quorum = hosts
@@ -148,7 +148,7 @@ fn advertised_hosts(nodes: &[Node], _: &Names, findings: &mut Findings) {
 
 /// Reports voters without a file. Does nothing if there is only one controller's file, since the user is then
 /// checking a single node.
-fn missing_files(nodes: &[Node], _: &Names, findings: &mut Findings) {
+fn missing_files(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     let given: Vec<NodeId> = controllers(nodes).filter_map(|node| node.id).collect();
     let Some(node) = reference(nodes).filter(|_| given.len() > 1) else {
         return;
@@ -163,8 +163,8 @@ fn missing_files(nodes: &[Node], _: &Names, findings: &mut Findings) {
     }
 }
 
-fn own_ids(nodes: &[Node], _: &Names, findings: &mut Findings) {
-    let mut owners: BTreeMap<NodeId, (&Node, bool)> = BTreeMap::new();
+fn own_ids(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
+    let mut owners: BTreeMap<NodeId, (&CheckedNode, bool)> = BTreeMap::new();
     for node in nodes {
         // Each id, and whether it is that of a controller.
         let own = node.id.map(|id| (id, node.is_controller));
@@ -221,7 +221,7 @@ fn role(is_controller: bool) -> &'static str {
 }
 
 /// Compares the listener of each controller with the address at which the other nodes look for it.
-fn own_addresses(nodes: &[Node], names: &Names, findings: &mut Findings) {
+fn own_addresses(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     for node in controllers(nodes) {
         let (Some(listener), Some(voter)) = (node.controller_listener(), node.own_voter()) else {
             continue;
@@ -245,7 +245,7 @@ fn own_addresses(nodes: &[Node], names: &Names, findings: &mut Findings) {
 
 /// Compares security protocols. A broker connects with that of its first listener in
 /// `controller.listener.names`.
-fn controllers_protocol(nodes: &[Node], _: &Names, findings: &mut Findings) {
+fn controllers_protocol(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     for node in nodes.iter().filter(|node| !node.is_controller) {
         let mut controllers = controllers(nodes);
         let found = controllers.find_map(|it| Some((it, listener_for(node, it)?)));
@@ -278,7 +278,7 @@ fn controllers_protocol(nodes: &[Node], _: &Names, findings: &mut Findings) {
 
 /// Returns the listener of a controller to which a broker connects. If `controller.quorum.voters` of the broker does
 /// not tell by its port, this is the first one.
-fn listener_for<'a>(broker: &Node, controller: &'a Node) -> Option<&'a Listener> {
+fn listener_for<'a>(broker: &CheckedNode, controller: &'a CheckedNode) -> Option<&'a Listener> {
     let mut voters = broker.voters.iter();
     let voter = voters.find(|voter| Some(voter.id) == controller.id);
     let listeners = controller.controller_listeners();
@@ -289,9 +289,9 @@ fn listener_for<'a>(broker: &Node, controller: &'a Node) -> Option<&'a Listener>
 
 /// Warns about a controller without an authorizer. A broker authorizes reads and writes itself, but forwards changes of
 /// topics and configurations to the controller, which has to authorize them (KIP-590).
-fn authorizers(nodes: &[Node], _: &Names, findings: &mut Findings) {
+fn authorizers(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     const AUTHORIZER: &str = "authorizer.class.name";
-    let is_open = |node: &&Node| node.values.text(AUTHORIZER).is_none();
+    let is_open = |node: &&CheckedNode| node.values.text(AUTHORIZER).is_none();
     let Some(open) = controllers(nodes).find(is_open) else {
         return;
     };
@@ -308,7 +308,7 @@ fn authorizers(nodes: &[Node], _: &Names, findings: &mut Findings) {
     }
 }
 
-fn bootstrap_servers(nodes: &[Node], names: &Names, findings: &mut Findings) {
+fn bootstrap_servers(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     let Some(reference) = reference(nodes) else {
         return;
     };
@@ -334,9 +334,9 @@ fn bootstrap_servers(nodes: &[Node], names: &Names, findings: &mut Findings) {
 
 /// Returns each pair of nodes that run on the same host.
 fn neighbours<'a>(
-    nodes: &'a [Node<'a>],
+    nodes: &'a [CheckedNode<'a>],
     names: &'a Names,
-) -> impl Iterator<Item = (&'a Node<'a>, &'a Node<'a>)> {
+) -> impl Iterator<Item = (&'a CheckedNode<'a>, &'a CheckedNode<'a>)> {
     let pairs = nodes.iter().enumerate();
     let pairs = pairs.flat_map(|(at, node)| nodes[..at].iter().map(move |other| (other, node)));
     pairs.filter(|(one, other)| match (one.host(), other.host()) {
@@ -346,14 +346,14 @@ fn neighbours<'a>(
 }
 
 /// Returns every address on which a node listens, with the key that names it.
-fn addresses<'a>(node: &'a Node) -> impl Iterator<Item = (&'static str, &'a str, u16)> {
+fn addresses<'a>(node: &'a CheckedNode) -> impl Iterator<Item = (&'static str, &'a str, u16)> {
     let listeners = node.listeners.iter();
     let listeners = listeners.map(|listener| ("listeners", listener.host.as_str(), listener.port));
     let http = node.monitoring.iter().flat_map(|it| &it.listener);
     listeners.chain(http.map(|http| (HTTP_LISTENER, http.host.as_str(), http.port)))
 }
 
-fn own_ports(nodes: &[Node], names: &Names, findings: &mut Findings) {
+fn own_ports(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     let overlap = |(_, one, port): (&str, &str, u16), (_, other, taken): (&str, &str, u16)| {
         let one_host = is_any(one) || is_any(other) || names.are_one(one, other);
         port == taken && port != 0 && one_host
@@ -387,7 +387,7 @@ fn own_ports(nodes: &[Node], names: &Names, findings: &mut Findings) {
     }
 }
 
-fn own_directories(nodes: &[Node], names: &Names, findings: &mut Findings) {
+fn own_directories(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     for (other, node) in neighbours(nodes, names) {
         let taken: Vec<_> = all_dirs(other).collect();
         for dir in all_dirs(node).filter(|dir| dir.is_absolute() && taken.contains(dir)) {
@@ -403,7 +403,7 @@ fn own_directories(nodes: &[Node], names: &Names, findings: &mut Findings) {
     }
 }
 
-fn all_dirs<'a>(node: &'a Node) -> impl Iterator<Item = &'a std::path::PathBuf> {
+fn all_dirs<'a>(node: &'a CheckedNode) -> impl Iterator<Item = &'a std::path::PathBuf> {
     let metadata = node.metadata_log_dir.iter();
     let others = node.log_dirs.iter();
     metadata.chain(others.filter(|dir| Some(*dir) != node.metadata_log_dir.as_ref()))
@@ -411,7 +411,7 @@ fn all_dirs<'a>(node: &'a Node) -> impl Iterator<Item = &'a std::path::PathBuf> 
 
 /// Compares the brokers' heartbeat interval with the controllers' session timeout. Kafka does this within one
 /// file (`KafkaConfig.validateValues`).
-fn heartbeats(nodes: &[Node], _: &Names, findings: &mut Findings) {
+fn heartbeats(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     let (interval, timeout) = ("broker.heartbeat.interval.ms", "broker.session.timeout.ms");
     let sessions =
         controllers(nodes).filter_map(|node| Some((node.values.ms(timeout).ok()?, node)));
@@ -466,7 +466,7 @@ const OWN: &[&str] = &[
 
 /// Compares the settings of the controllers. If they differ, the behaviour of the cluster depends on which
 /// controller is the leader.
-fn same_settings(nodes: &[Node], _: &Names, findings: &mut Findings) {
+fn same_settings(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     let mut controllers = controllers(nodes);
     let Some(first) = controllers.next() else {
         return;
@@ -496,9 +496,9 @@ fn same_settings(nodes: &[Node], _: &Names, findings: &mut Findings) {
 }
 
 /// Reports each such setting once, if a broker sets it and a controller has another value.
-fn settings_on_brokers_only(nodes: &[Node], _: &Names, findings: &mut Findings) {
+fn settings_on_brokers_only(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     for key in DECIDED_BY_CONTROLLERS {
-        let value = |node: &Node| node.values.text(key).unwrap_or_default().to_owned();
+        let value = |node: &CheckedNode| node.values.text(key).unwrap_or_default().to_owned();
         let brokers = nodes
             .iter()
             .filter(|it| !it.is_controller && it.values.is_set(key));

@@ -21,11 +21,11 @@ use kraftd_security::{
 };
 use rustls::ClientConfig;
 
-use super::{Findings, Node, names::Names, one_line};
+use super::{CheckedNode, Findings, names::Names, one_line};
 
 /// A node as a client of the controllers.
 struct Client<'a> {
-    node: &'a Node<'a>,
+    node: &'a CheckedNode<'a>,
     is_sure: bool,
     /// With its own settings, and without the check of a server's name.
     tls: Option<[Arc<ClientConfig>; 2]>,
@@ -34,7 +34,7 @@ struct Client<'a> {
 
 /// A controller, with the listener on which nodes reach it.
 struct Server<'a> {
-    node: &'a Node<'a>,
+    node: &'a CheckedNode<'a>,
     is_sure: bool,
     is_here: bool,
     config: Config,
@@ -50,13 +50,13 @@ enum Failure {
 
 /// `is_here` says whether a node runs on this machine.
 pub fn check(
-    nodes: &[Node],
+    nodes: &[CheckedNode],
     names: &Names,
-    is_here: impl Fn(&Node) -> bool,
+    is_here: impl Fn(&CheckedNode) -> bool,
     findings: &mut Findings,
 ) {
     // The same path on another host may lead to another file.
-    let is_sure = |node: &Node| {
+    let is_sure = |node: &CheckedNode| {
         let own = keystore_path(node);
         let mut others = nodes.iter().filter(|other| other.file != node.file);
         is_here(node) || own.is_none() || !others.any(|other| keystore_path(other) == own)
@@ -160,7 +160,7 @@ fn check_bootstrap_names(
     }
 }
 
-fn keystore_path(node: &Node) -> Option<PathBuf> {
+fn keystore_path(node: &CheckedNode) -> Option<PathBuf> {
     let identity = Identity::of(node.values.clone()).ok()?;
     Settings::to_controllers(&identity)
         .ok()??
@@ -171,7 +171,7 @@ fn keystore_path(node: &Node) -> Option<PathBuf> {
 
 impl<'a> Client<'a> {
     /// Returns `None` if its settings cannot be used. Java may use those of a broker all the same.
-    fn of(node: &'a Node, is_sure: bool, findings: &mut Findings) -> Option<Client<'a>> {
+    fn of(node: &'a CheckedNode, is_sure: bool, findings: &mut Findings) -> Option<Client<'a>> {
         let identity = Identity::of(node.values.clone()).ok()?;
         let tls = Settings::to_controllers(&identity).ok()?;
         let both = |tls: Settings| {
@@ -197,7 +197,7 @@ impl<'a> Client<'a> {
     }
 }
 
-fn not_tried(node: &Node, why: &str) -> String {
+fn not_tried(node: &CheckedNode, why: &str) -> String {
     let command = format!("kraftd check {}", shell_word(node.file.display()));
     format!(
         "The connections of this node were not tried. {why} If it runs on another host, run `{command}` there."
@@ -208,7 +208,7 @@ impl<'a> Server<'a> {
     /// Reads the stores and the keys of all listeners, as a start does. Other rules report what is wrong with the
     /// settings.
     fn of(
-        node: &'a Node,
+        node: &'a CheckedNode,
         is_sure: bool,
         is_here: bool,
         findings: &mut Findings,

@@ -18,19 +18,19 @@ use rustix::{
     io::Errno,
 };
 
-use super::{Findings, Node, handshakes, names::Names, sentence};
+use super::{CheckedNode, Findings, handshakes, names::Names, sentence};
 use crate::supervisor::java_kafka::JavaKafka;
 
-pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
+pub fn check(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     unknown_names(nodes, names, findings);
     let mut cluster = None;
     // The files of several hosts may name the same directories. Here they belong to one of these nodes.
-    let is_of_other = |node: &Node| {
+    let is_of_other = |node: &CheckedNode| {
         let dir = node.metadata_log_dir.as_ref();
         let found = dir.and_then(|dir| meta_properties::read(dir).ok()?);
         nodes.len() > 1 && found.is_some_and(|found| Some(found.node_id) != node.id)
     };
-    let is_here = |node: &&Node| match node.host() {
+    let is_here = |node: &&CheckedNode| match node.host() {
         Some(host) => names.is_here(host),
         None => !is_of_other(node),
     };
@@ -55,7 +55,7 @@ pub fn check(nodes: &[Node], names: &Names, findings: &mut Findings) {
 }
 
 /// Reports controllers that were formatted as the first voters of different quorums.
-fn quorums<'a>(nodes: impl Iterator<Item = &'a Node<'a>>, findings: &mut Findings) {
+fn quorums<'a>(nodes: impl Iterator<Item = &'a CheckedNode<'a>>, findings: &mut Findings) {
     let mut first: Option<(&Path, Vec<NodeId>)> = None;
     for node in nodes.filter(|node| node.is_controller) {
         let dir = node.metadata_log_dir.as_ref();
@@ -100,7 +100,7 @@ fn quorums<'a>(nodes: impl Iterator<Item = &'a Node<'a>>, findings: &mut Finding
 }
 
 /// Reports a Kafka installation whose broker is too old for the cluster of a node with both roles.
-fn broker_release(node: &Node, findings: &mut Findings) {
+fn broker_release(node: &CheckedNode, findings: &mut Findings) {
     let kafka = JavaKafka::nearby().filter(|_| node.is_broker && node.is_controller);
     if let Some((kafka, dir)) = kafka.zip(node.metadata_log_dir.as_ref())
         && let Err(error) = kafka.check_cluster(dir)
@@ -110,7 +110,7 @@ fn broker_release(node: &Node, findings: &mut Findings) {
 }
 
 /// Reports file systems that are full or read-only. The directories may not exist yet.
-fn disks(node: &Node, findings: &mut Findings) {
+fn disks(node: &CheckedNode, findings: &mut Findings) {
     /// A new log and its first snapshot take less.
     const NEEDED_MIB: u64 = 16;
     let dirs: BTreeSet<&PathBuf> = node.log_dirs.iter().chain(&node.metadata_log_dir).collect();
@@ -142,7 +142,7 @@ fn disks(node: &Node, findings: &mut Findings) {
 }
 
 /// Reports host names that do not resolve. Each is reported once, because all files have the same names.
-fn unknown_names(nodes: &[Node], names: &Names, findings: &mut Findings) {
+fn unknown_names(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     let mut told = BTreeSet::new();
     for node in nodes {
         for (key, host) in node.hosts() {
@@ -161,7 +161,7 @@ fn unknown_names(nodes: &[Node], names: &Names, findings: &mut Findings) {
     }
 }
 
-fn ports(node: &Node, findings: &mut Findings) {
+fn ports(node: &CheckedNode, findings: &mut Findings) {
     for own in node.listeners.iter().filter(|own| own.port != 0) {
         if let Err(why) = listener::bind(own) {
             findings.error(node.file, why.to_string());
@@ -174,7 +174,7 @@ fn ports(node: &Node, findings: &mut Findings) {
 
 /// `cluster` is the file and the id of the first node whose directories are formatted.
 fn directories<'a>(
-    node: &'a Node,
+    node: &'a CheckedNode,
     is_running: bool,
     cluster: &mut Option<(&'a Path, String)>,
     findings: &mut Findings,
@@ -255,7 +255,7 @@ fn directories<'a>(
 
 /// Returns the directory with the log of the node's controller. Returns `None` if it has no controller, or if a command
 /// must change the node first, and reports the latter.
-fn controller_dir(node: &Node, findings: &mut Findings) -> Option<PathBuf> {
+fn controller_dir(node: &CheckedNode, findings: &mut Findings) -> Option<PathBuf> {
     let stored = node.stored().filter(|_| node.is_controller)?;
     let found = stored.and_then(|it| it.check_startable(node.file).map(|()| it.controller_dir()));
     found

@@ -32,9 +32,9 @@ use crate::supervisor::{
 
 pub fn files(files: &[&Path]) -> Findings {
     let mut findings = Findings::default();
-    let mut nodes: Vec<Node> = files
+    let mut nodes: Vec<CheckedNode> = files
         .iter()
-        .filter_map(|file| Node::read(file, &mut findings))
+        .filter_map(|file| CheckedNode::read(file, &mut findings))
         .collect();
     adopted_voters::check(&mut nodes, &mut findings);
     let names = Names::of(&nodes);
@@ -130,7 +130,7 @@ fn sentence(text: &str) -> String {
 
 /// The settings of a node, as far as its file can be parsed. An error in one setting does not hide errors in
 /// others.
-pub struct Node<'a> {
+pub struct CheckedNode<'a> {
     pub file: &'a Path,
     pub values: Values,
     pub is_broker: bool,
@@ -150,9 +150,9 @@ pub struct Node<'a> {
     pub metadata_log_dir: Option<PathBuf>,
 }
 
-impl<'a> Node<'a> {
+impl<'a> CheckedNode<'a> {
     /// Reads a file, and reports the problems of this file alone.
-    fn read(file: &'a Path, findings: &mut Findings) -> Option<Node<'a>> {
+    fn read(file: &'a Path, findings: &mut Findings) -> Option<CheckedNode<'a>> {
         let environment = Environment::of_process();
         let values = match Values::load(file, &[], &environment) {
             Ok(values) => values,
@@ -164,7 +164,7 @@ impl<'a> Node<'a> {
         };
         let roles = values.list("process.roles").unwrap_or_default();
         let is = |role: &str| roles.iter().any(|other| other == role);
-        let mut node = Node {
+        let mut node = CheckedNode {
             file,
             is_broker: is("broker"),
             is_controller: is("controller"),
@@ -295,3 +295,6 @@ impl<'a> Node<'a> {
             .collect()
     }
 }
+
+#[deprecated = "use `CheckedNode`"]
+pub type Node<'a> = CheckedNode<'a>;

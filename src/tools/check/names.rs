@@ -7,7 +7,7 @@ use std::{
     thread,
 };
 
-use super::Node;
+use super::CheckedNode;
 
 /// The addresses of each host in the files, or why it has none.
 pub struct Names {
@@ -15,7 +15,7 @@ pub struct Names {
 }
 
 impl Names {
-    pub fn of(nodes: &[Node]) -> Names {
+    pub fn of(nodes: &[CheckedNode]) -> Names {
         let hosts: BTreeSet<String> = nodes
             .iter()
             .flat_map(|node| node.hosts())

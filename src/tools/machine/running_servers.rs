@@ -56,7 +56,7 @@ pub enum Kind {
 
 /// The node that a server runs.
 #[derive(Serialize, Deserialize)]
-pub struct Node {
+pub struct RunningNode {
     pub id: NodeId,
     pub roles: BTreeSet<String>,
     /// Whether this is the Java broker of a node with both roles, whose controller is run by kraftd.
@@ -241,7 +241,7 @@ impl Server {
 
     /// Reads which node the server is. If this is root, the file is read with the rights of the process's
     /// owner.
-    pub fn node(&self) -> Result<Node, String> {
+    pub fn node(&self) -> Result<RunningNode, String> {
         if procfs::is_in_container(self.pid) {
             return Err("it runs in a container".to_owned());
         }
@@ -253,9 +253,10 @@ impl Server {
         let printed = printed.map_err(|error| {
             format!("cannot read the file as the owner of the process: {error}")
         })?;
-        let node: Result<Node, String> = serde_json::from_str(&printed).map_err(|error| {
-            format!("cannot read the file as the owner of the process: {error}")
-        })?;
+        let node: Result<RunningNode, String> =
+            serde_json::from_str(&printed).map_err(|error| {
+                format!("cannot read the file as the owner of the process: {error}")
+            })?;
         node
     }
 
@@ -286,7 +287,7 @@ impl Server {
 
     /// Reads which node the server is, with the rights of this process. The file may have changed since the start, for
     /// example to start another node from it. So the id comes from the log directory, if possible.
-    pub fn read_node(&self) -> Result<Node, String> {
+    pub fn read_node(&self) -> Result<RunningNode, String> {
         let mut node = self.node_in_file()?;
         if let Some(id) = self.id_in_locked_directory() {
             node.id = id;
@@ -294,7 +295,7 @@ impl Server {
         Ok(node)
     }
 
-    fn node_in_file(&self) -> Result<Node, String> {
+    fn node_in_file(&self) -> Result<RunningNode, String> {
         if !self.file.is_absolute() {
             return Err("no permission to see the working directory of the process".to_owned());
         }
@@ -310,12 +311,14 @@ impl Server {
             )),
             _ if self.kind == Kind::Kraftd => {
                 let identity = values_of(self.pid, file, overrides).and_then(Identity::of);
-                identity.map(Node::of).map_err(|error| error.to_string())
+                identity
+                    .map(RunningNode::of)
+                    .map_err(|error| error.to_string())
             }
             _ => {
                 let values = Values::read(file, overrides, &Environment::default());
                 let node = values.and_then(|values| {
-                    Node::of_java(&values, combined::is_generated_for_broker(file))
+                    RunningNode::of_java(&values, combined::is_generated_for_broker(file))
                 });
                 node.map_err(|problem| problem.to_string())
             }
@@ -347,14 +350,14 @@ impl Server {
     }
 }
 
-impl Node {
-    fn of(identity: Identity) -> Node {
+impl RunningNode {
+    fn of(identity: Identity) -> RunningNode {
         let roles = [
             ("broker", identity.is_broker),
             ("controller", identity.is_controller),
         ];
         let roles = roles.into_iter().filter(|(_, has)| *has);
-        Node {
+        RunningNode {
             id: identity.node_id,
             roles: roles.map(|(role, _)| role.to_owned()).collect(),
             is_combined_broker: false,
@@ -367,8 +370,8 @@ impl Node {
     fn of_java(
         values: &Values,
         is_combined_broker: bool,
-    ) -> Result<Node, kraftd_node::config::Problem> {
-        Ok(Node {
+    ) -> Result<RunningNode, kraftd_node::config::Problem> {
+        Ok(RunningNode {
             id: NodeId(values.number("node.id", 0)?),
             roles: values.list("process.roles")?.into_iter().collect(),
             is_combined_broker,
@@ -387,6 +390,9 @@ fn values_of(pid: Pid, file: &Path, overrides: &[String]) -> Result<Values, Conf
         Ok(Values::read(file, overrides, &environment)?)
     }
 }
+
+#[deprecated = "use `RunningNode`"]
+pub type Node = RunningNode;
 
 #[cfg(test)]
 mod tests {

@@ -12,7 +12,7 @@ use kraftd_metadata::{
     configs::minimum::Minimum,
     moves::{
         command::Command,
-        plan::{Constraints, Goal, Obstacle, Plan},
+        plan::{Constraints, Goal, Plan, UnmovableReason},
         planned_move::{Move, Status},
     },
     topics::TopicIdPartition,
@@ -220,10 +220,15 @@ impl PlanFile {
         &self,
         state: &State,
         moves: &[Move],
-    ) -> Outcome<Vec<(TopicIdPartition, Obstacle)>> {
+    ) -> Outcome<Vec<(TopicIdPartition, UnmovableReason)>> {
         let (mut command, name) = (self.command.clone(), |key| state.topics.partition_name(key));
         if let Some(named) = self.command.emptied() {
-            let all = BTreeSet::from_iter(named.iter().copied().chain(state.wishes.draining()));
+            let all = BTreeSet::from_iter(
+                named
+                    .iter()
+                    .copied()
+                    .chain(state.operator_requests().draining()),
+            );
             if let Some(it) = moves
                 .iter()
                 .find(|it| it.old_brokers().any(|id| !all.contains(&id)))
@@ -247,7 +252,7 @@ impl PlanFile {
             .each(command.unmet(state).filter(|key| !moved.contains(key)))
         {
             match partition.leader {
-                None => skipped.push((key, Obstacle::Offline)),
+                None => skipped.push((key, UnmovableReason::Offline)),
                 Some(_) if self.postponed > 0 => {}
                 Some(_) => return fail!("it lacks a move for {}", name(key)),
             }

@@ -7,11 +7,11 @@ use kraftd_metadata::{
     State,
     moves::{
         command::Command,
+        operator_requests::Mode,
         plan::{Constraints, Goal, Plan},
         planned_move::Move,
         stored_plan::StoredPlan,
         survey::Survey,
-        wishes::Mode,
     },
 };
 use kraftd_protocol::NodeId;
@@ -34,7 +34,7 @@ impl Proposal {
         command: Command,
         mut constraints: Constraints,
     ) -> Outcome<Proposal> {
-        let running = state.wishes.running_rebalance();
+        let running = state.operator_requests().running_rebalance();
         if running.as_ref() == Some(&command) {
             let rest = Plan {
                 moves: Survey::of(state).pending,
@@ -78,13 +78,16 @@ impl Proposal {
         plan.moves.truncate(encoded.header.moves);
         let (drains, draining) = (
             &encoded.header.drains,
-            BTreeSet::from_iter(state.wishes.draining()),
+            BTreeSet::from_iter(state.operator_requests().draining()),
         );
-        let running = state.wishes.running_rebalance();
-        let stored = state.wishes.plan().filter(|it| match drains.is_empty() {
-            true => running.as_ref() == Some(&command),
-            false => *drains == draining && it.drains.is_superset(drains),
-        });
+        let running = state.operator_requests().running_rebalance();
+        let stored = state
+            .operator_requests()
+            .plan()
+            .filter(|it| match drains.is_empty() {
+                true => running.as_ref() == Some(&command),
+                false => *drains == draining && it.drains.is_superset(drains),
+            });
         let targets =
             |moves: &[Move]| BTreeMap::from_iter(moves.iter().map(|it| (it.key, it.to.clone())));
         let same = stored.filter(|_| targets(&plan.moves) == targets(&Survey::of(state).pending));
@@ -114,7 +117,8 @@ impl Proposal {
 
     /// Whether it has moves, or begins to keep a broker empty.
     pub fn changes_anything(&self, state: &State) -> bool {
-        let is_left = |id: &NodeId| state.wishes.mode(*id) == Some(Mode::PartlyDrained);
+        let is_left =
+            |id: &NodeId| state.operator_requests().mode(*id) == Some(Mode::PartlyDrained);
         !(self.plan.moves.is_empty() && self.encoded.header.drains.iter().all(is_left))
     }
 }
@@ -122,14 +126,15 @@ impl Proposal {
 /// Returns the brokers that the plan must empty. One plan has all drains, and a drained broker needs none.
 fn drains(state: &State, command: &Command) -> BTreeSet<NodeId> {
     let is_open = |id: &NodeId| {
-        state.wishes.mode(*id) != Some(Mode::Drained) || state.topics.has_replica_on(*id)
+        state.operator_requests().mode(*id) != Some(Mode::Drained)
+            || state.topics.has_replica_on(*id)
     };
     let all = |named: &BTreeSet<NodeId>| {
         named
             .iter()
             .copied()
             .filter(is_open)
-            .chain(state.wishes.draining())
+            .chain(state.operator_requests().draining())
             .collect()
     };
     command.emptied().map(all).unwrap_or_default()
@@ -166,9 +171,9 @@ fn narrow(state: &State, command: &Command, constraints: &mut Constraints) -> Ou
         let cause = match state.brokers.get(*id) {
             None => "is not registered",
             Some(it) if !it.has_uncordoned_directory() => "has only cordoned log directories",
-            Some(it) if it.is_active() || state.wishes.avoids(*id) => "is drained",
+            Some(it) if it.is_active() || state.operator_requests().avoids(*id) => "is drained",
             // The running plan may wait for it.
-            Some(_) if state.wishes.plan().is_some() => continue,
+            Some(_) if state.operator_requests().plan().is_some() => continue,
             Some(_) => "is fenced",
         };
         return fail!("Broker {id} cannot be a target, because it {cause}.");

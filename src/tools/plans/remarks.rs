@@ -8,7 +8,7 @@ use kraftd_metadata::{
     configs::{MIN_INSYNC_REPLICAS, minimum::Source},
     moves::{
         command::Command,
-        plan::{Constraints, Goal, Obstacle, Plan},
+        plan::{Constraints, Goal, Plan, UnmovableReason},
         planned_move::Move,
         progress::Hindrance,
         throttle::RATE,
@@ -20,27 +20,29 @@ use super::proposal::Proposal;
 
 /// Says why the plan cannot run, and what to do about each cause.
 pub fn obstacles(command: &Command, plan: &Plan) -> Option<String> {
-    let remedy = |(_, obstacle): &(_, Obstacle)| match obstacle {
-        Obstacle::TooFewBrokers | Obstacle::TooFewRacks if !command.targets.is_empty() => {
+    let remedy = |(_, reason): &(_, UnmovableReason)| match reason {
+        UnmovableReason::TooFewBrokers | UnmovableReason::TooFewRacks
+            if !command.targets.is_empty() =>
+        {
             "Name more brokers in --to, or leave that option out."
         }
-        Obstacle::TooFewBrokers => {
+        UnmovableReason::TooFewBrokers => {
             "Add a broker, or give those topics fewer replicas: kraftd rebalance --topic NAME --replication-factor N"
         }
-        Obstacle::TooFewRacks => {
+        UnmovableReason::TooFewRacks => {
             "Add a broker to the rack of the drained one. If that rack is lost or retired, add --allow-fewer-racks."
         }
-        Obstacle::MinIsrAboveReplicationFactor => {
+        UnmovableReason::MinIsrAboveReplicationFactor => {
             "Lower the minimum of those topics first: kafka-configs.sh --bootstrap-server HOST:PORT --alter --topic NAME --add-config \
              min.insync.replicas=N\nIf you add replicas, restore the minimum afterwards, for example with --delete-config min.insync.replicas."
         }
-        Obstacle::NoSpace => {
+        UnmovableReason::NoSpace => {
             "Add space or brokers, or raise --max-disk-use. A broker that is down counts as full."
         }
-        Obstacle::UnknownSize => {
+        UnmovableReason::UnknownSize => {
             "Make sure that this machine reaches all brokers, or leave out --bootstrap-server."
         }
-        Obstacle::Offline => "`kraftd status` says how offline partitions get a leader.",
+        UnmovableReason::Offline => "`kraftd status` says how offline partitions get a leader.",
     };
     let remedies = Vec::from_iter(BTreeSet::from_iter(plan.obstacles.iter().map(remedy)));
     let what = if matches!(command.goal, Goal::Drain(_)) {
@@ -82,7 +84,7 @@ pub fn remarks(state: &State, proposal: &Proposal, has_throttle: bool) -> Vec<St
             .map(|it| format!("Under way already. {it}")),
     );
     if let Some(running) = state
-        .wishes
+        .operator_requests()
         .running_rebalance()
         .filter(|_| !header.drains.is_empty() && proposal.changes_anything(state))
     {
@@ -143,7 +145,8 @@ pub fn starting(state: &State) -> impl Iterator<Item = NodeId> {
         .iter()
         .filter(|(_, it)| !it.is_active())
         .map(|(id, _)| id);
-    inactive.filter(|id| !state.topics.has_replica_on(*id) && !state.wishes.avoids(*id))
+    inactive
+        .filter(|id| !state.topics.has_replica_on(*id) && !state.operator_requests().avoids(*id))
 }
 
 /// Warns of moves that stop producers if the files of the brokers have a minimum of two, as many do.
@@ -182,7 +185,7 @@ pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
         .iter()
         .filter(|(id, _)| !members.contains(id) && (targets.is_empty() || targets.contains(id)));
     let lines = others.map(|(id, broker)| match () {
-        () if let Some(mode) = state.wishes.mode(id).filter(|_| state.wishes.avoids(id)) => format!("Broker {id} gets nothing, because it is {mode}. To use it, run: kraftd broker drain {id} --cancel"),
+        () if let Some(mode) = state.operator_requests().mode(id).filter(|_| state.operator_requests().avoids(id)) => format!("Broker {id} gets nothing, because it is {mode}. To use it, run: kraftd broker drain {id} --cancel"),
         () if !broker.has_uncordoned_directory() => format!("Broker {id} gets nothing, because its log directories are cordoned."),
         () if !broker.is_active() => format!("Broker {id} gets nothing, because it is fenced."),
         () => format!("Broker {id} gets nothing, because it has reported no space below --max-disk-use."),

@@ -100,7 +100,7 @@ pub fn contained(command: &Command) -> Command {
 
 /// Runs a command until it exits or a signal asks this process to stop. Then kills every process below this one.
 /// Returns the exit code, or `None` after a signal. Call this from the main thread ([`tethered`]).
-fn contain(command: &Command) -> io::Result<Option<u8>> {
+pub fn contain(command: &Command) -> io::Result<Option<u8>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;

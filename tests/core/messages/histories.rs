@@ -161,7 +161,7 @@ pub fn plain_history() -> impl Strategy<Value = History> {
 
 /// Like [`history`], with an operator who maintains, drains and rebalances brokers.
 fn history_with_moves() -> impl Strategy<Value = History> {
-    let wish = sample::select(vec![
+    let request = sample::select(vec![
         "alter-config broker/1 kraftd.maintenance=true",
         "alter-config broker/2 kraftd.maintenance=true",
         "alter-config broker/1 kraftd.drain=running",
@@ -169,11 +169,11 @@ fn history_with_moves() -> impl Strategy<Value = History> {
         "alter-config broker/4 kraftd.drain=running",
         "alter-config broker/ kraftd.rebalance=true",
         "alter-config broker/ kraftd.rebalance=true kraftd.moves.throttle=none",
-        END_WISHES[0],
-        END_WISHES[1],
-        END_WISHES[2],
-        END_WISHES[3],
-        END_WISHES[4],
+        END_REQUESTS[0],
+        END_REQUESTS[1],
+        END_REQUESTS[2],
+        END_REQUESTS[3],
+        END_REQUESTS[4],
     ]);
     let step = Event::Advance(400);
     let catch_up = (0..PARTITIONS).map(|partition| Event::ProposeIsr {
@@ -182,7 +182,7 @@ fn history_with_moves() -> impl Strategy<Value = History> {
     });
     let events = prop_oneof![
         12 => event().prop_map(|event| vec![event]),
-        4 => wish.prop_map(|line| vec![Event::Command(line), Event::Advance(400)]),
+        4 => request.prop_map(|line| vec![Event::Command(line), Event::Advance(400)]),
         1 => death(),
         2 => Just(vec![step]),
         2 => Just(catch_up.collect()),
@@ -191,7 +191,7 @@ fn history_with_moves() -> impl Strategy<Value = History> {
     (setup(), events.prop_map(|events| events.concat()))
 }
 
-const END_WISHES: [&str; 5] = [
+const END_REQUESTS: [&str; 5] = [
     "alter-config broker/1 -kraftd.maintenance -kraftd.drain",
     "alter-config broker/2 -kraftd.maintenance",
     "alter-config broker/3 -kraftd.drain",
@@ -199,15 +199,18 @@ const END_WISHES: [&str; 5] = [
     "alter-config broker/ -kraftd.rebalance",
 ];
 
-/// All brokers are well. Every wish is fulfilled unless it has an obstacle or waits for a maintenance, and a
+/// All brokers are well. Every request is fulfilled unless it has an obstacle or waits for a maintenance, and a
 /// cancellation leaves nothing behind.
-fn fulfil_wishes(cluster: &mut Cluster) {
+fn fulfil_requests(cluster: &mut Cluster) {
     let is_settled = |cluster: &Cluster| {
         let state = cluster.world.state();
         state.progress().is_none_or(|it| match it.hindrance {
             Some(Hindrance::Obstacles { .. }) => it.moving + it.waiting == 0,
             Some(Hindrance::UnreadyBrokers { brokers }) => {
-                it.moving == 0 && brokers.iter().all(|id| state.wishes.maintains(*id))
+                it.moving == 0
+                    && brokers
+                        .iter()
+                        .all(|id| state.operator_requests().maintains(*id))
             }
             _ => false,
         })
@@ -224,17 +227,17 @@ fn fulfil_wishes(cluster: &mut Cluster) {
         panic!("{:?}\n{}", cluster.world.state().progress(), cluster.script);
     };
     settle(cluster);
-    let wishes = &cluster.world.state().wishes;
+    let requests = cluster.world.state().operator_requests();
     for (key, partition) in partitions(cluster) {
-        let is_needless = partition.leader.is_some_and(|id| wishes.maintains(id))
-            && !partition.isr.iter().all(|id| wishes.maintains(*id));
+        let is_needless = partition.leader.is_some_and(|id| requests.maintains(id))
+            && !partition.isr.iter().all(|id| requests.maintains(*id));
         assert!(!is_needless, "{key:?} {partition:?}\n{}", cluster.script);
     }
-    END_WISHES.iter().for_each(|line| _ = cluster.play(line));
+    END_REQUESTS.iter().for_each(|line| _ = cluster.play(line));
     settle(cluster);
     let state = cluster.world.state();
     assert!(
-        !state.has_open_wishes() && throttles(state).is_empty(),
+        !state.has_open_operator_requests() && throttles(state).is_empty(),
         "{}",
         cluster.script
     );
@@ -462,8 +465,8 @@ pub fn play((setup, events): History) {
         cluster.compare_with_kafka();
     }
     recover(&mut cluster);
-    if cluster.world.state().has_open_wishes() {
-        fulfil_wishes(&mut cluster);
+    if cluster.world.state().has_open_operator_requests() {
+        fulfil_requests(&mut cluster);
     }
 }
 

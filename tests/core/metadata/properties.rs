@@ -36,7 +36,7 @@ fn command() -> impl Strategy<Value = String> {
             .prop_map(|(id, how)| format!("{} {how}", register(id))),
         12 => broker().prop_map(|id| format!("heartbeat {id}")),
         4 => (broker(), one_of(&["want-fence", "want-shutdown", "offset=1"]))
-            .prop_map(|(id, wish)| format!("heartbeat {id} {wish}")),
+            .prop_map(|(id, flag)| format!("heartbeat {id} {flag}")),
         2 => (1..=2).prop_map(|id| format!("heartbeat {id} offline={id}b")),
         1 => (1..=2, one_of(&["a", "b"]))
             .prop_map(|(id, directory)| format!("heartbeat {id} cordoned={id}{directory}")),

@@ -49,7 +49,7 @@ pub struct Admin {
     /// Requests leader elections, because the controllers of this plan do not rebalance by themselves.
     elects: bool,
     /// Asks the controller to move replicas and leaders.
-    wishes: bool,
+    asks_for_moves: bool,
     plans: bool,
     many_throttles: bool,
     id: NodeId,
@@ -86,7 +86,7 @@ enum Asked {
         level: i16,
     },
     Unregister(NodeId),
-    /// A reassignment, an election or a wish. Its outcome shows in the partitions.
+    /// A reassignment, election, maintenance, drain or rebalance. Its outcome shows in the partitions.
     Move,
 }
 
@@ -96,7 +96,7 @@ impl Admin {
             huge_one_in,
             unclean_topics: plan.unclean_topics,
             elects: !plan.rebalances(),
-            wishes: plan.moves,
+            asks_for_moves: plan.moves,
             plans: plan.planned_moves,
             many_throttles: plan.many_throttles,
             id,
@@ -123,7 +123,9 @@ impl Admin {
             (_, 14..17) if self.plans && !calm => {
                 (Asked::Move, 1, planned_moves::request(rng, state))
             }
-            (_, 14..17) if self.wishes => (Asked::Move, 1, moves::wish(rng, calm)),
+            (_, 14..17) if self.asks_for_moves => {
+                (Asked::Move, 1, moves::operator_request(rng, calm))
+            }
             (_, 1..22) if self.many_throttles && !calm => (Asked::Move, 1, moves::throttle(rng)),
             (Some(index), 0..7) => {
                 let topic = self.topics.swap_remove(index);
@@ -185,7 +187,7 @@ impl Admin {
             topics: vec![CreatableTopic {
                 name: name.clone(),
                 num_partitions: partitions,
-                replication_factor: match self.wishes && rng.random_ratio(9, 10) {
+                replication_factor: match self.asks_for_moves && rng.random_ratio(9, 10) {
                     // Only these can leave a broker, and survive one.
                     true => 2,
                     false => rng.random_range(1..=3),

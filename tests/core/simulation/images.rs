@@ -82,11 +82,14 @@ impl Images {
             for (offset, record) in &records {
                 coverage.on_committed(&self.latest, record);
                 let before = Before::of(&self.latest, record);
-                let with_wishes = self.latest.has_open_wishes().then(|| self.latest.clone());
+                let with_operator_requests = self
+                    .latest
+                    .has_open_operator_requests()
+                    .then(|| self.latest.clone());
                 let replayed = self.latest.replay(*offset, record);
                 replayed.unwrap_or_else(|error| panic!("committed, but: {error}"));
                 before.check(record, &self.latest);
-                if let Some(before) = with_wishes {
+                if let Some(before) = with_operator_requests {
                     moves::check_record(&before, record, &self.latest, coverage);
                     self.audit
                         .check_record(&before, record, &self.latest, coverage);
@@ -165,7 +168,7 @@ fn is_small_equal(ours: &State, theirs: &State) -> bool {
         && ours.acls == theirs.acls
         && ours.scram == theirs.scram
         && ours.tokens == theirs.tokens
-        && ours.wishes == theirs.wishes
+        && ours.operator_requests() == theirs.operator_requests()
 }
 
 /// A state that was loaded from a snapshot does not know the offset of each registration.

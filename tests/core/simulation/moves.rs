@@ -3,7 +3,9 @@
 use kraftd::{
     metadata::{
         State,
-        moves::wishes::{self, DRAIN, MAINTENANCE, Mode, ON, REBALANCE, RUNNING, THROTTLE},
+        moves::operator_requests::{
+            self, DRAIN, MAINTENANCE, Mode, ON, REBALANCE, RUNNING, THROTTLE,
+        },
         topics::TopicIdPartition,
     },
     protocol::{
@@ -24,8 +26,8 @@ use crate::simulation::{
     coverage::{Coverage, Mark},
 };
 
-/// Returns a request that changes a wish. In a `calm` world it removes all of them.
-pub fn wish(rng: &mut ChaCha8Rng, calm: bool) -> Request {
+/// Returns a request that begins or ends a maintenance, drain or rebalance. In a `calm` world it removes all of them.
+pub fn operator_request(rng: &mut ChaCha8Rng, calm: bool) -> Request {
     let broker = Some(NodeId(rng.random_range(BROKERS)));
     let of_all = || BROKERS.map(|id| resource(Some(NodeId(id)), &[MAINTENANCE, DRAIN], None));
     let resources = match rng.random_range(0..12) {
@@ -64,7 +66,7 @@ fn resource(broker: Option<NodeId>, keys: &[&str], value: Option<&str>) -> Alter
         value: value.map(str::to_owned),
         ..Default::default()
     };
-    let resource = wishes::resource(broker);
+    let resource = operator_requests::resource(broker);
     AlterConfigsResource {
         resource_type: resource.resource_type.0,
         resource_name: resource.name,
@@ -85,7 +87,9 @@ pub fn check_record(
             let key = TopicIdPartition::of(change);
             let [old, new] =
                 [before, after].map(|state| state.topics.partition(key).and_then(|it| it.leader));
-            if let Some(leader) = new.filter(|id| new != old && after.wishes.maintains(*id)) {
+            if let Some(leader) =
+                new.filter(|id| new != old && after.operator_requests().maintains(*id))
+            {
                 let mut needless = after.to_hand_over(leader);
                 assert!(
                     needless.all(|(it, _)| it != key),
@@ -93,7 +97,7 @@ pub fn check_record(
                 );
             }
             if new != old
-                && old.is_some_and(|id| after.wishes.maintains(id))
+                && old.is_some_and(|id| after.operator_requests().maintains(id))
                 && change.isr.is_none()
             {
                 coverage.reach(Mark::LeaderHandedOver);
@@ -102,9 +106,9 @@ pub fn check_record(
         MetadataRecord::Config(config) if config.name == DRAIN => {
             for id in BROKERS
                 .map(NodeId)
-                .filter(|id| before.wishes.mode(*id) == Some(Mode::Draining))
+                .filter(|id| before.operator_requests().mode(*id) == Some(Mode::Draining))
             {
-                if after.wishes.mode(id) == Some(Mode::Drained) {
+                if after.operator_requests().mode(id) == Some(Mode::Drained) {
                     assert!(
                         !after.topics.has_replica_on(id),
                         "broker {id} is drained, and has replicas"
@@ -122,12 +126,12 @@ pub fn check_batch(before: &State, after: &State, is_election: bool, coverage: &
     let [old, new] = [before, after].map(State::progress);
     let Some(old) = old else { return };
     let Some(new) = new else {
-        // The wish for a rate throttles nothing. It may have just arrived, and the next step of the mover removes it.
+        // The request for a rate throttles nothing. It may have just arrived, and the mover's next step removes it.
         let mut left = throttles(after);
         if !left.is_empty() {
             coverage.reach(Mark::ThrottleAfterMoves);
         }
-        left.retain(|it| !(it.contains(THROTTLE) && after.has_open_wishes()));
+        left.retain(|it| !(it.contains(THROTTLE) && after.has_open_operator_requests()));
         return assert_eq!(left, [""; 0], "no move is under way");
     };
     let is_wanted = new.is_rebalancing || !new.draining.is_empty();
@@ -148,10 +152,10 @@ pub fn check_batch(before: &State, after: &State, is_election: bool, coverage: &
 
 /// Checks the end of a run. The administrator has cancelled everything.
 pub fn check_end(state: &State) {
-    let is_wanted = state.wishes.rebalance
+    let is_wanted = state.operator_requests().rebalance
         || BROKERS
             .map(NodeId)
-            .any(|id| state.wishes.mode(id).is_some());
-    assert!(!is_wanted, "{:?}", state.wishes);
+            .any(|id| state.operator_requests().mode(id).is_some());
+    assert!(!is_wanted, "{:?}", state.operator_requests());
     assert_eq!(throttles(state), [""; 0], "all moves are cancelled");
 }

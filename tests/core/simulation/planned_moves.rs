@@ -8,10 +8,10 @@ use kraftd::{
         configs::minimum::Minimum,
         moves::{
             command::Command,
+            operator_requests::{DONE, DRAIN, REBALANCE},
             plan::{Constraints, Goal},
             planned_move::{Move, Status},
             stored_plan::{Header, PLAN, StoredPlan},
-            wishes::{DONE, DRAIN, REBALANCE},
         },
         topics::TopicIdPartition,
     },
@@ -34,12 +34,16 @@ const MAX_PARTITIONS: u64 = 2_000;
 /// would choose.
 pub fn request(rng: &mut ChaCha8Rng, state: &State) -> Request {
     if state.topics.counts().partitions > MAX_PARTITIONS || rng.random_ratio(1, 4) {
-        return moves::wish(rng, false);
+        return moves::operator_request(rng, false);
     }
-    if state.wishes.plan().is_some_and(|it| it.command.is_some()) {
+    if state
+        .operator_requests()
+        .plan()
+        .is_some_and(|it| it.command.is_some())
+    {
         return moves::throttle(rng);
     }
-    let mut drains = BTreeSet::from_iter(state.wishes.draining());
+    let mut drains = BTreeSet::from_iter(state.operator_requests().draining());
     drains.extend(
         rng.random_ratio(1, 3)
             .then(|| NodeId(rng.random_range(BROKERS))),
@@ -133,10 +137,10 @@ impl Audit {
         let Ok(moves) = plan.moves(state) else { return };
         let (old, new) = (&self.header, plan.header);
         if old.command.is_some() && new.command.is_none() && new.replaces.is_some() {
-            let has_new_wish = !new.drains.is_subset(&old.drains)
+            let has_new_request = !new.drains.is_subset(&old.drains)
                 || new.drains.is_empty() != old.drains.is_empty();
             assert!(
-                has_new_wish,
+                has_new_request,
                 "the controller has replaced the operator's plan: {old:?}"
             );
         }
@@ -170,7 +174,8 @@ impl Audit {
                 .iter()
                 .find(is_it)
                 .unwrap_or_else(|| panic!("made, but not planned: {begun} from {current:?}"));
-            let is_ready = |id| state.brokers.is_active(id) && state.wishes.mode(id).is_none();
+            let is_ready =
+                |id| state.brokers.is_active(id) && state.operator_requests().mode(id).is_none();
             assert!(
                 planned.new_brokers().all(is_ready),
                 "begun while its target is away: {begun}"

@@ -28,7 +28,7 @@ fn replicas(cluster: &Cluster) -> serde_json::Value {
 fn finish_moves(cluster: &Cluster) {
     wait_until("the end of the moves", || {
         catch_up(cluster);
-        !cluster.metadata().has_open_wishes()
+        !cluster.metadata().has_open_operator_requests()
     });
 }
 
@@ -109,7 +109,7 @@ fn only_the_operator_changes_targets_and_a_repeated_command_does_not() {
     });
     fence(&cluster, (103, epochs[2]));
     says(&remote(&cluster, "status"), 0, "Moves wait for broker 103");
-    let plan = cluster.metadata().wishes.plan().cloned();
+    let plan = cluster.metadata().operator_requests().plan().cloned();
     says(
         &remote(&cluster, "broker drain 101 --to 101 --execute"),
         1,
@@ -122,7 +122,7 @@ fn only_the_operator_changes_targets_and_a_repeated_command_does_not() {
         0,
         "is still being drained",
     );
-    assert_eq!(cluster.metadata().wishes.plan(), plan.as_ref());
+    assert_eq!(cluster.metadata().operator_requests().plan(), plan.as_ref());
 
     says(
         &with_brokers(&cluster, "broker drain 101 103 --execute"),

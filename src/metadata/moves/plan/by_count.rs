@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use super::{
-    Goal, Obstacle,
+    Goal, UnmovableReason,
     board::{Board, List, Lists},
     cluster::{Cluster, Freedom, Hindered},
     cycles::cancel_cycles,
@@ -38,8 +38,8 @@ fn place_all(cluster: &Cluster, hindered: &mut Hindered) -> Lists {
                 |broker: usize| (i64::from(counts[broker]) << 32) + i64::from(totals[broker]);
             let after = cluster
                 .place(partition, &cluster.targets, load)
-                .unwrap_or_else(|obstacle| {
-                    hindered.push((partition, obstacle));
+                .unwrap_or_else(|reason| {
+                    hindered.push((partition, reason));
                     old.of(partition).into()
                 });
             for (list, change) in [(old.of(partition), -1), (&after, 1)] {
@@ -131,7 +131,9 @@ fn within_space(cluster: &Cluster, wanted: &Lists, hindered: &mut Hindered) -> L
                 .filter(is_good)
                 .unwrap_or(old.of(partition).into());
             list = replaced.entry(partition).or_insert(other);
-            hindered.extend((list == old.of(partition)).then_some((partition, Obstacle::NoSpace)));
+            hindered.extend(
+                (list == old.of(partition)).then_some((partition, UnmovableReason::NoSpace)),
+            );
         }
         list.iter()
             .filter(is_new)
@@ -150,7 +152,7 @@ pub(super) fn with_even_leaders(cluster: &Cluster, replicas: &Lists) -> Lists {
         Goal::Drain(_) => replicas.of(partition) != cluster.replicas.of(partition),
         Goal::Rebalance | Goal::RebalanceBySize => !matches!(
             cluster.freedoms[partition],
-            Freedom::OutOfScope | Freedom::Hindered(Obstacle::Offline)
+            Freedom::OutOfScope | Freedom::Hindered(UnmovableReason::Offline)
         ),
         Goal::ReplicationFactor(_) => false,
     };

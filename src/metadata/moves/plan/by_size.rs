@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{
-    Obstacle,
+    UnmovableReason,
     board::{List, Lists, in_old_places},
     cluster::{Cluster, Freedom, Hindered},
     set::Set,
@@ -108,7 +108,7 @@ impl<'a> Disks<'a> {
             match cluster.place(partition, &cluster.targets, |_| 0) {
                 Ok(list) if list == self.lists[partition] => {}
                 Ok(_) => crowded.push((Reverse(self.sizes[partition]), partition)),
-                Err(obstacle) => hindered.push((partition, obstacle)),
+                Err(reason) => hindered.push((partition, reason)),
             }
         }
         crowded.sort_unstable();
@@ -132,7 +132,8 @@ impl<'a> Disks<'a> {
             let after = cluster
                 .place(partition, &roomy, load)
                 .unwrap_or(before.into());
-            hindered.extend((after[..] == *before).then_some((partition, Obstacle::NoSpace)));
+            hindered
+                .extend((after[..] == *before).then_some((partition, UnmovableReason::NoSpace)));
             for (from, to) in before
                 .iter()
                 .copied()

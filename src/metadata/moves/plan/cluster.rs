@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use kraftd_protocol::NodeId;
 
-use super::{Constraints, Goal, Obstacle, board::Lists, racks::Racks, set::Set, space::Room};
+use super::{
+    Constraints, Goal, UnmovableReason, board::Lists, racks::Racks, set::Set, space::Room,
+};
 use crate::{State, moves::planned_move::Move, partitions::Replicas, topics::TopicIdPartition};
 
 pub(super) struct Cluster<'a> {
@@ -31,13 +33,13 @@ pub(super) struct Cluster<'a> {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Freedom {
     Free,
-    Hindered(Obstacle),
+    Hindered(UnmovableReason),
     /// Its topic was not chosen.
     OutOfScope,
 }
 
 /// Partitions that cannot move as they should.
-pub(super) type Hindered = Vec<(usize, Obstacle)>;
+pub(super) type Hindered = Vec<(usize, UnmovableReason)>;
 
 impl<'a> Cluster<'a> {
     pub fn of(state: &'a State, goal: &'a Goal, constraints: &'a Constraints) -> Cluster<'a> {
@@ -101,12 +103,12 @@ impl<'a> Cluster<'a> {
             }
             self.freedoms.push(match partition.leader {
                 _ if !is_chosen => Freedom::OutOfScope,
-                None => Freedom::Hindered(Obstacle::Offline),
+                None => Freedom::Hindered(UnmovableReason::Offline),
                 Some(_) if partition.replication_factor().min(new_factor) < min_isr => {
-                    Freedom::Hindered(Obstacle::MinIsrAboveReplicationFactor)
+                    Freedom::Hindered(UnmovableReason::MinIsrAboveReplicationFactor)
                 }
                 Some(leader) if is_unmeasured(key, leader) => {
-                    Freedom::Hindered(Obstacle::UnknownSize)
+                    Freedom::Hindered(UnmovableReason::UnknownSize)
                 }
                 Some(_) => Freedom::Free,
             });

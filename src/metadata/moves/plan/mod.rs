@@ -22,7 +22,9 @@ use kraftd_protocol::{NodeId, Uuid};
 use serde::{Deserialize, Serialize};
 
 use self::{cluster::Cluster, space::Usage};
-use super::planned_move::{Move, sort_by_urgency};
+// Earlier versions had it here.
+pub use super::planned_move::Move;
+use super::planned_move::sort_by_urgency;
 use crate::{State, configs::minimum::Minimum, topics::TopicIdPartition};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,15 +61,15 @@ pub struct Plan {
     /// The most urgent first, and otherwise ordered by the name of the topic.
     pub moves: Vec<Move>,
     /// The partitions that cannot reach the goal. The operator must change something first.
-    pub obstacles: Vec<(TopicIdPartition, Obstacle)>,
+    pub obstacles: Vec<(TopicIdPartition, UnmovableReason)>,
     /// The partitions that stay as they are, and keep no other one from moving.
-    pub skipped: Vec<(TopicIdPartition, Obstacle)>,
+    pub skipped: Vec<(TopicIdPartition, UnmovableReason)>,
 }
 
 /// Why a partition cannot move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Obstacle {
+pub enum UnmovableReason {
     TooFewBrokers,
     TooFewRacks,
     /// Brokers require at most as many replicas in sync as a partition has. So a move would raise the minimum, and stop
@@ -123,7 +125,7 @@ impl Goal {
             .into_iter()
             .map(|(partition, why)| (cluster.keys[partition], why));
         let (skipped, obstacles) =
-            hindered.partition(|(_, why)| self.is_rebalance() || *why == Obstacle::Offline);
+            hindered.partition(|(_, why)| self.is_rebalance() || *why == UnmovableReason::Offline);
         Plan {
             moves,
             obstacles,
@@ -131,3 +133,6 @@ impl Goal {
         }
     }
 }
+
+#[deprecated = "use `UnmovableReason`"]
+pub type Obstacle = UnmovableReason;

@@ -2,7 +2,7 @@
 //! more racks.
 
 use super::{
-    Goal, Obstacle,
+    Goal, UnmovableReason,
     board::List,
     cluster::{Cluster, Freedom},
     set::Set,
@@ -16,7 +16,7 @@ impl Cluster<'_> {
         partition: usize,
         targets: &Set,
         load: impl Fn(usize) -> i64,
-    ) -> Result<List, Obstacle> {
+    ) -> Result<List, UnmovableReason> {
         let (before, freedom) = (self.replicas.of(partition), self.freedoms[partition]);
         let after = match *self.goal {
             _ if freedom == Freedom::OutOfScope => Ok(before.into()),
@@ -30,10 +30,10 @@ impl Cluster<'_> {
             Goal::ReplicationFactor(factor) => self.grow(before, factor, targets, &load),
         };
         match freedom {
-            Freedom::Hindered(Obstacle::Offline) if self.goal.is_rebalance() => {
-                Err(Obstacle::Offline)
+            Freedom::Hindered(UnmovableReason::Offline) if self.goal.is_rebalance() => {
+                Err(UnmovableReason::Offline)
             }
-            Freedom::Hindered(obstacle) if after.as_deref() != Ok(before) => Err(obstacle),
+            Freedom::Hindered(reason) if after.as_deref() != Ok(before) => Err(reason),
             Freedom::Hindered(_) | Freedom::Free | Freedom::OutOfScope => after,
         }
     }
@@ -45,7 +45,7 @@ impl Cluster<'_> {
         before: &[usize],
         targets: &Set,
         load: &impl Fn(usize) -> i64,
-    ) -> Result<List, Obstacle> {
+    ) -> Result<List, UnmovableReason> {
         let leaving = || before.iter().filter(|it| self.leaving.contains(**it));
         let mut after = List::from_slice(before);
         if leaving().next().is_none() {
@@ -74,13 +74,15 @@ impl Cluster<'_> {
                 )
             };
             let free = targets.iter().filter(|it| !placed.contains(it));
-            *replica = free.min_by_key(badness).ok_or(Obstacle::TooFewBrokers)?;
+            *replica = free
+                .min_by_key(badness)
+                .ok_or(UnmovableReason::TooFewBrokers)?;
             placed.push(*replica);
         }
         let spread = self.racks.spread(&after);
         let is_worse = spread.racks < needed.racks || spread.most > needed.most;
         match is_worse && !self.constraints.may_worsen_racks {
-            true => Err(Obstacle::TooFewRacks),
+            true => Err(UnmovableReason::TooFewRacks),
             false => Ok(after),
         }
     }
@@ -110,7 +112,7 @@ impl Cluster<'_> {
         factor: usize,
         targets: &Set,
         load: &impl Fn(usize) -> i64,
-    ) -> Result<List, Obstacle> {
+    ) -> Result<List, UnmovableReason> {
         let mut list = List::from_slice(before);
         while list.len() < factor {
             let badness = |it: &usize| {
@@ -124,7 +126,7 @@ impl Cluster<'_> {
                 .iter()
                 .filter(|it| !list.contains(it))
                 .min_by_key(badness);
-            list.push(best.ok_or(Obstacle::TooFewBrokers)?);
+            list.push(best.ok_or(UnmovableReason::TooFewBrokers)?);
         }
         Ok(list)
     }

@@ -3,12 +3,9 @@
 use std::cmp::Reverse;
 
 use kraftd_protocol::{Epoch, Offset};
+use kraftd_raft::stored::are_far_apart;
 
 use super::Survivor;
-
-/// A recovery skips more epochs than this, and so did a founder of format 4. Elections hardly do. A mistake only
-/// makes the operator choose between two logs of one history.
-const MAX_MISSED_EPOCHS: i32 = 100_000;
 
 /// Returns the best log of each history. Those with topics come last, and among them the longest. Of equal logs, the
 /// first one counts.
@@ -23,10 +20,6 @@ pub fn best_of_each<'a>(logs: &[&'a Survivor]) -> Vec<&'a Survivor> {
     }
     best.sort_by_key(|log| (log.topics > 0, log.end.offset));
     best
-}
-
-fn are_far_apart(earlier: Epoch, later: Epoch) -> bool {
-    later.0.saturating_sub(earlier.0) > MAX_MISSED_EPOCHS
 }
 
 impl Survivor {

@@ -27,7 +27,7 @@ use std::{
 use bytes::{Bytes, BytesMut};
 use kraftd_controller::{
     Caller, Lane,
-    apis::{self, Right},
+    apis::{self, RequiredPermission},
     limits,
 };
 use kraftd_protocol::{
@@ -302,8 +302,8 @@ impl Connection {
     /// processor time of its request. Nodes of the cluster have no quota of that (`sendResponseExemptThrottle`).
     fn pause_after(&self, key: ApiKey, busy: Duration) -> Duration {
         let Acceptor { shared, clock, .. } = &*self.acceptor;
-        match apis::find(key).map(|api| api.right) {
-            Some(Right::Cluster(Operation::CLUSTER_ACTION)) => Duration::ZERO,
+        match apis::find(key).map(|api| api.permission()) {
+            Some(RequiredPermission::Cluster(Operation::CLUSTER_ACTION)) => Duration::ZERO,
             _ => shared.quotas.on_request(&self.sender, busy, clock.time()),
         }
     }
@@ -319,7 +319,7 @@ impl Connection {
     }
 
     /// Passes a request to the controller and waits for its response. Heartbeats that change nothing, or whose
-    /// sender has no right to send them, are answered here.
+    /// sender has no permission to send them, are answered here.
     async fn ask(&mut self, api_version: i16, request: Request) -> Result<Answer, End> {
         let received = self.acceptor.clock.time();
         BrokerLink::follow(self, &request);

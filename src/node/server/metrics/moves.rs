@@ -1,7 +1,7 @@
 //! The metrics of maintenance, drains and rebalances.
 
 use kraftd_controller::Measurements;
-use kraftd_metadata::moves::{progress::Hindrance, wishes::Mode};
+use kraftd_metadata::moves::{operator_requests::Mode, progress::Hindrance};
 
 use super::families::Families;
 

@@ -6,8 +6,8 @@ use kraftd_base::words::{brokers, joined};
 use kraftd_metadata::{
     health::Health,
     moves::{
+        operator_requests::Mode,
         progress::{Hindrance, Progress},
-        wishes::Mode,
     },
 };
 use kraftd_protocol::NodeId;

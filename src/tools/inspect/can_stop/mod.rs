@@ -62,7 +62,7 @@ pub struct Question<'a> {
 /// A partition that needs one of the brokers. Scripts read its JSON, so the serialized names must not change.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Obstacle<'a> {
+pub struct AffectedPartition<'a> {
     pub topic: &'a str,
     pub partition: i32,
     pub harm: Harm,
@@ -170,7 +170,9 @@ impl Inquiry {
             demands: &self.demands,
             may_hear_more: is_early && (!silent_brokers.is_empty() || lost_majority.is_some()),
             silent_brokers,
-            brokers_in_maintenance: others().filter(|id| state.wishes.maintains(*id)).collect(),
+            brokers_in_maintenance: others()
+                .filter(|id| state.operator_requests().maintains(*id))
+                .collect(),
             lost_majority,
             default_min_isr: (minimum.source != Source::Unknown).then_some(minimum.value),
             default_min_isr_source: minimum.source,
@@ -192,12 +194,15 @@ impl Inquiry {
 
 impl Question<'_> {
     /// Returns the obstacles, ordered by name.
-    pub fn obstacles<'a>(&'a self, state: &'a State) -> impl Iterator<Item = Obstacle<'a>> {
+    pub fn obstacles<'a>(
+        &'a self,
+        state: &'a State,
+    ) -> impl Iterator<Item = AffectedPartition<'a>> {
         self.harms(state).filter(|it| !it.is_accepted)
     }
 
     /// Returns the obstacles, including those that the operator accepts.
-    pub fn harms<'a>(&'a self, state: &'a State) -> impl Iterator<Item = Obstacle<'a>> {
+    pub fn harms<'a>(&'a self, state: &'a State) -> impl Iterator<Item = AffectedPartition<'a>> {
         let stays = |id: &&NodeId| !self.demands.stopping.contains(id);
         let runs =
             |id: &&NodeId| state.brokers.is_active(**id) && !self.silent_brokers.contains(id);
@@ -247,7 +252,7 @@ impl Question<'_> {
                     true => min_isr.min(partition.replication_factor().saturating_sub(1)),
                     false => min_isr,
                 };
-                Some(Obstacle {
+                Some(AffectedPartition {
                     topic,
                     partition: key.partition_id,
                     harm,
@@ -270,3 +275,6 @@ fn assumed_min_isr(partition: &Partition) -> usize {
         _ => 2,
     }
 }
+
+#[deprecated = "use `AffectedPartition`"]
+pub type Obstacle<'a> = AffectedPartition<'a>;

@@ -51,14 +51,17 @@ impl Colocations {
     ) -> Option<LostMajority> {
         let brokers_of = self.worst_case(
             voters,
-            brokers.iter().copied().chain(state.wishes.maintained()),
+            brokers
+                .iter()
+                .copied()
+                .chain(state.operator_requests().maintained()),
         );
         // A Java node with both roles has one id.
         let broker = |id: NodeId| *brokers_of.get(&id).unwrap_or(&id);
         let (stopping, mut away): (Vec<NodeId>, Vec<NodeId>) = voters
             .keys()
             .partition(|id| brokers.contains(&broker(**id)));
-        away.retain(|id| !voters[id] || state.wishes.maintains(broker(*id)));
+        away.retain(|id| !voters[id] || state.operator_requests().maintains(broker(*id)));
         let spare = voters.len().saturating_sub(majority(voters.len()));
         (!stopping.is_empty() && stopping.len() + away.len() > spare).then_some(LostMajority {
             is_permanent: stopping.len() > spare,

@@ -7,7 +7,7 @@ use kraftd::protocol::NodeId;
 use super::{Cluster, Connection, Late, Port};
 
 impl Cluster {
-    pub fn heartbeat(&mut self, id: i32, wish: &str) -> String {
+    pub fn heartbeat(&mut self, id: i32, flag: &str) -> String {
         let broker = &self.brokers[&id];
         if !broker.is_running || broker.is_cut_off() {
             return String::new();
@@ -16,8 +16,8 @@ impl Cluster {
         let offline = offline.map_or(String::new(), |disk| format!("offline={id}{disk}"));
         let applied = broker.late.as_ref().map(|late| late.applied);
         let applied = applied.map_or(String::new(), |offset| format!("offset={offset}"));
-        self.note_heartbeat(id, wish == "want-shutdown");
-        self.play(&format!("heartbeat {id} {wish} {offline} {applied}"))
+        self.note_heartbeat(id, flag == "want-shutdown");
+        self.play(&format!("heartbeat {id} {flag} {offline} {applied}"))
     }
 
     /// Time passes while all brokers send heartbeats that can.

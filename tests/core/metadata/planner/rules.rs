@@ -1,7 +1,7 @@
 //! What every plan guarantees. `KRAFTD_SEEDS` says for how many clusters it is checked.
 
 use kraftd::{
-    metadata::moves::plan::{Constraints, Goal, Obstacle, space::Disk},
+    metadata::moves::plan::{Constraints, Goal, UnmovableReason, space::Disk},
     protocol::NodeId,
 };
 use rand::{Rng, SeedableRng, seq::SliceRandom};
@@ -96,16 +96,16 @@ pub fn a_drain_moves_only_the_replicas_of_its_brokers_or_says_why_it_cannot() {
                     && list.iter().all(|it| staying.contains(it))
                     && (constraints.may_worsen_racks || is_as_good(spread(racks, list), needed))
             };
-            let obstacle = match old.len() > staying.len() {
-                true => Some(Obstacle::TooFewBrokers),
-                false => (!subsets.iter().any(is_drained)).then_some(Obstacle::TooFewRacks),
+            let reason = match old.len() > staying.len() {
+                true => Some(UnmovableReason::TooFewBrokers),
+                false => (!subsets.iter().any(is_drained)).then_some(UnmovableReason::TooFewRacks),
             };
-            let stays = obstacle.is_some() || is_drained(old);
+            let stays = reason.is_some() || is_drained(old);
             assert!(
                 if stays { *old == new } else { is_drained(&new) },
                 "seed {seed}: badly drained: {old:?} becomes {new:?}"
             );
-            expected.extend(obstacle);
+            expected.extend(reason);
         }
         assert_eq!(
             Vec::from_iter(plan.obstacles.iter().map(|it| it.1)),

@@ -1,4 +1,4 @@
-//! What an administrator does with the voters, in the order that docs/RUNNING.md asks for.
+//! What an administrator does with the voters, in the order that docs/VOTERS.md asks for.
 
 use kraftd::{
     protocol::{NodeId, ReplicaKey},

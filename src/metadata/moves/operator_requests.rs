@@ -44,7 +44,7 @@ pub const DEFAULT_THROTTLE: u64 = 50_000_000;
 
 /// A copy of those settings, because every election looks at them.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Wishes {
+pub struct OperatorRequests {
     maintained: OrdSet<NodeId>,
     drains: OrdMap<NodeId, Mode>,
     pub rebalance: bool,
@@ -66,7 +66,7 @@ pub enum Mode {
     Drained,
 }
 
-impl Wishes {
+impl OperatorRequests {
     /// Ignores values that [`check`] refuses. A Java controller accepts them.
     pub(crate) fn replay(&mut self, record: &ConfigRecord) {
         let value = record.value.as_deref();
@@ -152,21 +152,27 @@ impl Wishes {
 }
 
 impl State {
-    /// Whether the controller may have something to do for a wish.
-    pub fn has_open_wishes(&self) -> bool {
-        let wishes = &self.wishes;
+    #[inline]
+    #[expect(deprecated)]
+    pub fn operator_requests(&self) -> &OperatorRequests {
+        &self.wishes
+    }
+
+    /// Whether the controller may have something to do for an operator's request.
+    pub fn has_open_operator_requests(&self) -> bool {
+        let requests = self.operator_requests();
         let is_open = |(id, mode): (&NodeId, &Mode)| *mode != Mode::Drained || self.is_gone(*id);
-        wishes.rebalance
-            || wishes.throttle.is_some()
-            || wishes.has_ledger()
-            || wishes.plan.is_some()
-            || !wishes.maintained.is_empty()
-            || wishes.drains.iter().any(is_open)
+        requests.rebalance
+            || requests.throttle.is_some()
+            || requests.has_ledger()
+            || requests.plan.is_some()
+            || !requests.maintained.is_empty()
+            || requests.drains.iter().any(is_open)
     }
 
     /// Whether a move to a broker can begin. One in maintenance may stop at any time.
     pub fn can_take_replicas(&self, id: NodeId) -> bool {
-        self.brokers.is_active(id) && !self.wishes.maintains(id)
+        self.brokers.is_active(id) && !self.operator_requests().maintains(id)
     }
 
     /// Whether a broker may be the target of a move, now or when it is back.
@@ -174,23 +180,29 @@ impl State {
         self.brokers
             .get(id)
             .is_some_and(|it| it.has_uncordoned_directory())
-            && !self.wishes.avoids(id)
+            && !self.operator_requests().avoids(id)
     }
 
     /// Returns the drains that have not ended. A broker that was the target of moves is empty as soon as they get
     /// another target. Its drain lasts while they run, or they would count as cancelled.
     pub(super) fn open_drains(&self, has_moves: bool) -> BTreeSet<NodeId> {
-        let draining = self.wishes.draining();
+        let draining = self.operator_requests().draining();
         let (full, mut empty): (BTreeSet<_>, _) =
             draining.partition(|id| self.topics.has_replica_on(*id));
-        empty.retain(|id| has_moves && self.wishes.plan().is_some_and(|it| it.drains.contains(id)));
+        empty.retain(|id| {
+            has_moves
+                && self
+                    .operator_requests()
+                    .plan()
+                    .is_some_and(|it| it.drains.contains(id))
+        });
         if full.is_empty() { empty } else { full }
     }
 
-    /// Returns the records that end all drains but the `open` ones, and remove wishes that no longer apply.
-    pub(super) fn fulfilled_wishes(&self, open: &BTreeSet<NodeId>) -> Vec<MetadataRecord> {
-        let (wishes, mut records) = (&self.wishes, Vec::new());
-        for (id, mode) in wishes.drains.iter().filter(|(id, _)| !open.contains(id)) {
+    /// Returns the records that end all drains but the `open` ones, and remove requests that no longer apply.
+    pub(super) fn fulfilled_requests(&self, open: &BTreeSet<NodeId>) -> Vec<MetadataRecord> {
+        let (requests, mut records) = (self.operator_requests(), Vec::new());
+        for (id, mode) in requests.drains.iter().filter(|(id, _)| !open.contains(id)) {
             if self.is_gone(*id) {
                 records.push(set(Some(*id), DRAIN, None));
             } else if *mode != Mode::Drained && !self.topics.has_replica_on(*id) {
@@ -198,9 +210,9 @@ impl State {
                 records.push(set(Some(*id), DRAIN, Some(DONE.to_owned())));
             }
         }
-        let gone = wishes.maintained.iter().filter(|id| self.is_gone(**id));
+        let gone = requests.maintained.iter().filter(|id| self.is_gone(**id));
         records.extend(gone.map(|id| set(Some(*id), MAINTENANCE, None)));
-        if wishes.throttle.is_some() && open.is_empty() && !wishes.rebalance {
+        if requests.throttle.is_some() && open.is_empty() && !requests.rebalance {
             records.push(set(None, THROTTLE, None));
         }
         records
@@ -227,18 +239,19 @@ pub(super) fn record(broker: Option<NodeId>, key: &str, value: Option<&str>) -> 
     resource(broker).record(key, value.map(str::to_owned))
 }
 
-pub fn is_wish(key: &str) -> bool {
+/// Whether an operator sets this key. The controller stores its plan and its ledger under others.
+pub fn is_key(key: &str) -> bool {
     [MAINTENANCE, DRAIN, REBALANCE, THROTTLE].contains(&key)
 }
 
 pub(crate) fn is_own_key(key: &str) -> bool {
-    is_wish(key) || key == LEDGER || stored_plan::is_key(key)
+    is_key(key) || key == LEDGER || stored_plan::is_key(key)
 }
 
 /// Whether a record without a known author is the ledger or a throttle of the mover.
 pub(crate) fn is_of_mover(state: &State, record: &ConfigRecord) -> bool {
     let is_throttle = [throttle::LIST, throttle::RATE].contains(&record.name.as_str());
-    record.name == LEDGER || (state.wishes.has_ledger() && is_throttle)
+    record.name == LEDGER || (state.operator_requests().has_ledger() && is_throttle)
 }
 
 /// Checks a change that a client asks for. It may remove each of these keys, except those of the stored plan.
@@ -281,7 +294,7 @@ pub(crate) fn check(access: Access, record: &ConfigRecord) -> Result<(), ApiErro
     ))
 }
 
-/// Puts the change of a wish into words. `owner` names the broker.
+/// Puts the change of a request into words. `owner` names the broker.
 pub(crate) fn describe(
     key: &str,
     owner: &str,

@@ -1,10 +1,10 @@
-//! Tells the active controller what an operator wishes (`metadata::moves::wishes`).
+//! Tells the active controller what an operator asks for (`metadata::moves::operator_requests`).
 
 use std::collections::BTreeMap;
 
 use kraftd_metadata::moves::{
+    operator_requests::{self, REBALANCE},
     stored_plan::PLAN,
-    wishes::{self, REBALANCE},
 };
 use kraftd_protocol::{
     ErrorCode, NodeId,
@@ -66,7 +66,7 @@ fn alter(
         });
     }
     let resources = by_broker.into_iter().map(|(broker, configs)| {
-        let resource = wishes::resource(broker);
+        let resource = operator_requests::resource(broker);
         AlterConfigsResource {
             resource_type: resource.resource_type.0,
             resource_name: resource.name,
