@@ -135,7 +135,7 @@ pub enum Mark {
     PlanOutlastedLeader,
     /// A move of such a plan had a target that was down.
     TargetAwaited,
-    /// A wish for a throttle arrived while the last moves ended.
+    /// A request for a throttle arrived while the last moves ended.
     ThrottleAfterMoves,
     /// A heartbeat from before a controlled shutdown arrived when the broker was fenced.
     HeartbeatAfterShutdown,
@@ -143,6 +143,10 @@ pub enum Mark {
     LiveLeaderChallenged,
     /// A static voter stood in the first election, and restarted without the list of voters.
     BlankCandidateWithoutVoterList,
+    /// A session has timed out, and its last heartbeat had waited for its answer.
+    TimedOutAfterSlowAnswer,
+    /// A broker has fetched with records of an epoch before the first one in the leader's log.
+    BrokerHadFailedFirstEpoch,
     TransactionAborted,
     StateLoadedFromSnapshot,
 }

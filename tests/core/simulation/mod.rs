@@ -51,6 +51,7 @@ use std::{
     time::Instant,
 };
 
+use clients::Heartbeats;
 use coverage::{Coverage, Mark};
 use kraftd::words::counted;
 use nemesis::Fault;
@@ -251,18 +252,49 @@ fn run_case(plan: Plan, case: Mark) {
     );
 }
 
-/// In these seeds, the last heartbeat of a broker waits some milliseconds for its answer.
+/// A broker's last heartbeat waits some milliseconds for its answer. These seeds have met that by chance. With a slow
+/// disk, short sessions and lost messages, they meet it several times, also after the timing has changed.
 #[test]
 fn a_session_lasts_from_the_answer_to_a_heartbeat() {
-    run(Plan::with_moves(2_227_122_420).mixed());
-    run(Plan::with_controllers(2_227_122_567).mixed());
+    for plan in [
+        Plan::with_moves(2_227_122_420),
+        Plan::with_controllers(2_227_122_567),
+    ] {
+        run(plan.clone().mixed());
+        let likely = Plan {
+            nodes: 1,
+            faults: Default::default(),
+            heartbeats: Heartbeats::AtRandom,
+            session_timeout_ms: 1_500,
+            max_sync_us: 10_000,
+            crash_one_in: None,
+            lose_one_in: Some(10),
+            faults_until_ms: 200_000,
+            ends_at_ms: 220_000,
+            ..Plan::with_moves(plan.seed)
+        };
+        run_case(likely, Mark::TimedOutAfterSlowAnswer);
+    }
 }
 
-/// In these seeds, a broker has records of a first leader that has never committed any.
+/// A broker has records of a first leader that has never committed any. These seeds have met that by chance. If that
+/// leader is isolated, each of them meets it.
 #[test]
 fn a_broker_of_a_failed_first_leader_is_served() {
     for seed in [702_870, 703_215, 703_879, 705_135, 709_233] {
         run(Plan::of_seed(seed));
+        let likely = Plan {
+            isolates_first_leader: true,
+            faults: Default::default(),
+            crash_one_in: None,
+            old_node: false,
+            fetch_max_bytes: 1 << 20,
+            more_observers: 10,
+            faults_until_ms: 8_000,
+            ends_at_ms: 20_000,
+            ..Plan::of_seed(seed)
+        };
+        run_case(likely, Mark::BrokerHadFailedFirstEpoch);
     }
 }
 
@@ -292,10 +324,10 @@ fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
     run_case(likely, Mark::HeartbeatAfterShutdown);
 }
 
-/// A wish for a throttle is in the same batch as the end of the last moves. These seeds have met that by chance. A
-/// long, calm run with many such wishes meets it several times, also after the timing of the controller has changed.
+/// A request for a throttle is in the same batch as the end of the last moves. These seeds have met that by chance. A
+/// long, calm run with many such requests meets it several times, also after the timing of the controller has changed.
 #[test]
-fn a_late_wish_for_a_throttle_is_removed() {
+fn a_late_request_for_a_throttle_is_removed() {
     for seed in [2_119, 2_556, 3_021, 3_341] {
         run(Plan::with_moves(seed));
     }

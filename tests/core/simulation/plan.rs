@@ -88,6 +88,8 @@ pub struct Plan {
     /// The faults with the mean times between them, in milliseconds of simulated time.
     pub faults: BTreeMap<Fault, u64>,
     pub one_way_partitions: bool,
+    /// The first leader loses its links to the other voters as soon as it is elected, until the faults end.
+    pub isolates_first_leader: bool,
     pub down_ms: u64,
     /// The speeds of two clocks differ by up to this many percent.
     pub skew_percent: u64,
@@ -106,7 +108,7 @@ pub struct Plan {
     pub old_node: bool,
     /// The administrator also maintains, drains and rebalances brokers.
     pub moves: bool,
-    /// Most wishes come with a plan.
+    /// Most requests come with a plan.
     pub planned_moves: bool,
     /// Most of its requests ask for a throttle.
     pub many_throttles: bool,
@@ -194,6 +196,7 @@ impl Plan {
             planned_moves: false,
             many_throttles: false,
             many_shutdowns: false,
+            isolates_first_leader: false,
             bug: None,
         }
         .limit_clock_skew()
@@ -281,8 +284,8 @@ impl Plan {
         self.reach = self.reach.or(REACHES.into_iter().choose(&mut rng));
         self.moves |= rng.random_ratio(1, 3);
         if self.moves {
-            // Wishes replace an eighth of the administrator's requests. A short run needs longer to check as many
-            // others.
+            // Requests for moves replace an eighth of the administrator's requests. A short run needs longer to check
+            // as many others.
             self.ends_at_ms = self.ends_at_ms.max(32_000);
         }
         let has_voters_in_log = rng.random_ratio(1, 3);

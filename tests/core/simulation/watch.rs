@@ -40,6 +40,9 @@ const MAX_SUMMED_BYTES: usize = 10_000;
 /// Larger than nearly every batch.
 const LONG_BATCH_BYTES: usize = 20_000;
 
+/// The first batch of a leader ends here at the latest.
+const FIRST_BATCH_END: Offset = Offset(3);
+
 /// What was observed of one process, by the clock of its node.
 #[derive(Default)]
 pub struct Watch {
@@ -55,6 +58,8 @@ pub struct Watch {
     pub earlier_epochs: Vec<(Time, Time)>,
     /// When each broker has last answered a probe.
     pub probe_answers: BTreeMap<Session, Time>,
+    /// When it has last answered a heartbeat of each broker that had waited for a millisecond or more.
+    pub slow_answers: BTreeMap<Session, Time>,
     /// How long its last disk task took.
     disk_task_us: u64,
     /// The last epoch in which its disk may have delayed a Fetch beyond the fetch timeout.
@@ -101,6 +106,18 @@ impl World {
             let node = self.node(id);
             let now = node.now(time).time;
             node.watch.fetched.insert(from, now);
+        }
+        let node = &self.nodes[&id];
+        if let Request::Fetch(fetch) = request
+            && !self.nodes.contains_key(&from)
+            && node.raft().is_some_and(Raft::is_leader)
+            && let Some(first) = node.batches_from(Offset(0)).next()
+            && let Some(end) = fetch.topics.first().and_then(|it| it.partitions.first())
+            && first.base_offset() == Offset(0)
+            && end.last_fetched_epoch < first.epoch()
+            && end.fetch_offset > FIRST_BATCH_END
+        {
+            self.coverage.reach(Mark::BrokerHadFailedFirstEpoch);
         }
     }
 

@@ -199,6 +199,13 @@ impl World {
         let node = self.node(from);
         if let Some(session) = node.heartbeats.remove(&token) {
             let now = node.now(time).time;
+            if node
+                .heard
+                .get(&session)
+                .is_some_and(|at| now.ms_since(*at) > 0)
+            {
+                node.watch.slow_answers.insert(session, now);
+            }
             node.record_heartbeat(session, now);
             self.note_late_heartbeat(from, session, &response);
         }

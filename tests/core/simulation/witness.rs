@@ -57,6 +57,15 @@ impl World {
         ];
         let reached = marks.into_iter().filter(|(reached, _)| *reached);
         reached.for_each(|(_, mark)| self.coverage.reach(mark));
+        if became_leader
+            && self.plan.isolates_first_leader
+            && self.coverage.marks[&Mark::Elected] == 1
+        {
+            for other in self.node_ids() {
+                self.network.set_cut((other, id), true);
+                self.network.set_cut((id, other), true);
+            }
+        }
         if recovered {
             self.check_voters();
         }
@@ -258,6 +267,9 @@ impl World {
                 silent_ms >= timeout_ms,
                 "{id} fences broker {broker}, heard from {silent_ms} ms ago"
             );
+            if heard.is_some() && heard == node.watch.slow_answers.get(&session) {
+                self.coverage.reach(Mark::TimedOutAfterSlowAnswer);
+            }
             let is_from = |event: &Event| match event {
                 Event::Request {
                     request: Request::BrokerHeartbeat(beat),
