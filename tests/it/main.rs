@@ -9,6 +9,7 @@ mod cli {
     pub mod config_commands;
     mod dump;
     mod elect;
+    pub mod folder;
     pub mod home;
     mod inspect;
     mod install_scripts;

@@ -35,16 +35,16 @@ const SEGMENT: &str = "00000000000000000000.log";
 const BROKER: &str = "#!/bin/sh\necho the broker runs\nexec sleep 600\n";
 
 /// A stopped Java node with both roles and one partition.
-struct Site {
+struct JavaNode {
     node: Node,
     kafka: PathBuf,
 }
 
-impl Site {
+impl JavaNode {
     /// Its log has a metadata.version, its broker, and `further` records.
-    fn new(id: usize, further: &[MetadataRecord]) -> Site {
+    fn new(id: usize, further: &[MetadataRecord]) -> JavaNode {
         let node = Node::new(id, FILE, "broker,controller", "PLAINTEXT://localhost:0,").formatted();
-        let site = Site {
+        let java_node = JavaNode {
             kafka: home::fake_kafka(node.home(), "3.9.2", BROKER),
             node,
         };
@@ -53,18 +53,18 @@ impl Site {
             feature_level: 21,
             ..Default::default()
         };
-        let records = [&[version.into(), broker(site.node.id)], further].concat();
+        let records = [&[version.into(), broker(java_node.node.id)], further].concat();
         let batch =
             RecordBatch::of_records(Offset(0), Epoch(1), 7, records.iter().map(|it| (it, 0)))
                 .expect("encodes");
         let vote = format!(
             r#"{{"leaderId":{},"leaderEpoch":1,"votedId":-1,"data_version":0}}"#,
-            site.node.id
+            java_node.node.id
         );
-        site.write(&format!("__cluster_metadata-0/{SEGMENT}"), batch.bytes());
-        site.write("__cluster_metadata-0/quorum-state", vote.as_bytes());
-        site.write(&format!("orders-0/{SEGMENT}"), b"messages");
-        site
+        java_node.write(&format!("__cluster_metadata-0/{SEGMENT}"), batch.bytes());
+        java_node.write("__cluster_metadata-0/quorum-state", vote.as_bytes());
+        java_node.write(&format!("orders-0/{SEGMENT}"), b"messages");
+        java_node
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -130,74 +130,77 @@ fn broker(id: usize) -> MetadataRecord {
 #[test]
 fn a_node_is_adopted_started_and_given_back() {
     isolate!();
-    let site = Site::new(700, &[]);
-    let (id, controller) = (site.node.id, site.node.id + 100);
+    let java_node = JavaNode::new(700, &[]);
+    let (id, controller) = (java_node.node.id, java_node.node.id + 100);
     for (words, code) in [
         (&[START][..], 1),
         (&[KRAFTD, "check"], 1),
         (&[KRAFTD, "split"], 0),
     ] {
-        site.says(
+        java_node.says(
             words,
             code,
             &format!("Stop all nodes with both roles, and run `kraftd adopt {FILE}`"),
         );
     }
-    site.says(&[KRAFTD, "adopt", "--check"], 0, "nothing was changed");
-    site.says(
+    java_node.says(&[KRAFTD, "adopt", "--check"], 0, "nothing was changed");
+    java_node.says(
         &[KRAFTD, "adopt"],
         0,
         &format!("controller.quorum.voters={controller}@localhost:"),
     );
-    site.says(&[KRAFTD, "adopt"], 0, "is already adopted");
-    site.says(&[KRAFTD, "check"], 0, "has the log of a Java controller");
-    site.says(
+    java_node.says(&[KRAFTD, "adopt"], 0, "is already adopted");
+    java_node.says(&[KRAFTD, "check"], 0, "has the log of a Java controller");
+    java_node.says(
         &[KRAFTD, "storage", "export", "-c"],
         1,
         "kraftd adopt --undo",
     );
 
-    site.says(&[START, "-daemon"], 0, "");
-    site.node
-        .wait_until("the broker", || site.node.log().contains("the broker runs"));
-    site.says(
+    java_node.says(&[START, "-daemon"], 0, "");
+    java_node.node.wait_until("the broker", || {
+        java_node.node.log().contains("the broker runs")
+    });
+    java_node.says(
         &[KRAFTD, "status", "--timeout", "5000"],
         0,
         &format!("the leader is {controller}"),
     );
-    site.says(&[KRAFTD, "adopt", "--undo"], 1, "is running");
-    let generated = fs::read_to_string(site.path(&format!(
+    java_node.says(&[KRAFTD, "adopt", "--undo"], 1, "is running");
+    let generated = fs::read_to_string(java_node.path(&format!(
         "__cluster_metadata-{controller}/broker.properties"
     )));
     let generated = generated.expect("reads");
     for line in [
         format!("\nnode.id={id}\n"),
-        format!("\nlog.dirs={}/data\n", site.node.home().display()),
+        format!("\nlog.dirs={}/data\n", java_node.node.home().display()),
     ] {
         assert!(generated.contains(&line), "{generated}");
     }
-    let stopped = site
-        .node
-        .typed(&[KRAFTD, "stop", "--wait", "60", &format!("--node-id={id}")]);
+    let stopped =
+        java_node
+            .node
+            .typed(&[KRAFTD, "stop", "--wait", "60", &format!("--node-id={id}")]);
     assert!(stopped.status.success(), "{stopped:?}");
 
-    site.says(
+    java_node.says(
         &[KRAFTD, "adopt", "--undo"],
         0,
         &format!("controller.quorum.voters={id}@localhost:"),
     );
-    site.says(&[KRAFTD, "adopt", "--undo"], 0, "is not adopted");
-    let vote = fs::read_to_string(site.path("__cluster_metadata-0/quorum-state")).expect("reads");
+    java_node.says(&[KRAFTD, "adopt", "--undo"], 0, "is not adopted");
+    let vote =
+        fs::read_to_string(java_node.path("__cluster_metadata-0/quorum-state")).expect("reads");
     assert!(
         !vote.contains(&controller.to_string()) && !vote.contains(r#""leaderEpoch":1,"#),
         "{vote}"
     );
     assert_eq!(
-        fs::read(site.path(&format!("orders-0/{SEGMENT}"))).expect("reads"),
+        fs::read(java_node.path(&format!("orders-0/{SEGMENT}"))).expect("reads"),
         b"messages"
     );
     assert!(
-        !site
+        !java_node
             .path(&format!("__cluster_metadata-{controller}"))
             .exists()
     );
@@ -206,30 +209,30 @@ fn a_node_is_adopted_started_and_given_back() {
 #[test]
 fn a_deleted_link_costs_no_log() {
     isolate!();
-    let site = Site::new(707, &[]);
+    let java_node = JavaNode::new(707, &[]);
     let (link, segment) = (
-        site.path("__cluster_metadata-0"),
-        site.path(&format!("__cluster_metadata-0/{SEGMENT}")),
+        java_node.path("__cluster_metadata-0"),
+        java_node.path(&format!("__cluster_metadata-0/{SEGMENT}")),
     );
     let records = fs::read(&segment).expect("reads");
-    site.says(&[KRAFTD, "adopt"], 0, "run `kraftd install-scripts");
+    java_node.says(&[KRAFTD, "adopt"], 0, "run `kraftd install-scripts");
     fs::remove_file(&link).expect("deletes");
     fs::create_dir(&link).expect("a start of Java");
-    site.says(
+    java_node.says(
         &[KRAFTD, "adopt", "--undo"],
         1,
         "Java has probably run here with an empty log",
     );
     fs::remove_dir(&link).expect("deletes");
-    site.says(&[KRAFTD, "adopt", "--undo"], 0, "Gave node");
+    java_node.says(&[KRAFTD, "adopt", "--undo"], 0, "Gave node");
     assert_eq!(fs::read(segment).expect("reads"), records);
 }
 
 #[test]
 fn check_demands_the_new_ids_of_other_brokers() {
     isolate!();
-    let site = Site::new(730, &[]);
-    let (id, port) = (site.node.id, site.node.port);
+    let java_node = JavaNode::new(730, &[]);
+    let (id, port) = (java_node.node.id, java_node.node.port);
     let voters = |id| format!("controller.quorum.voters={id}@localhost:{port}");
     let check = |voter, code, part: &str| {
         let file = format!(
@@ -237,11 +240,11 @@ fn check_demands_the_new_ids_of_other_brokers() {
              listeners=PLAINTEXT://localhost:0\n{}\n",
             voters(voter)
         );
-        fs::write(site.node.home().join("broker"), file).expect("writes");
-        site.says(&[KRAFTD, "check", "broker"], code, part);
+        fs::write(java_node.node.home().join("broker"), file).expect("writes");
+        java_node.says(&[KRAFTD, "check", "broker"], code, part);
     };
     check(id + 100, 1, "right only if that node is adopted");
-    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
     check(id, 1, &format!("Set {}", voters(id + 100)));
     check(id + 100, 0, "");
 }
@@ -249,46 +252,46 @@ fn check_demands_the_new_ids_of_other_brokers() {
 #[test]
 fn a_copy_of_an_adopted_log_is_read_without_the_note() {
     isolate!();
-    let site = Site::new(731, &[]);
-    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
-    fs::remove_file(site.path("kraftd-adopted.properties")).expect("deletes");
-    let log = Survivor::read(&site.path("")).expect("reads");
+    let java_node = JavaNode::new(731, &[]);
+    java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    fs::remove_file(java_node.path("kraftd-adopted.properties")).expect("deletes");
+    let log = Survivor::read(&java_node.path("")).expect("reads");
     assert_eq!(log.end.offset, Offset(2));
 }
 
 #[test]
 fn a_kafka_without_its_start_script_is_refused() {
     isolate!();
-    let site = Site::new(732, &[]);
-    fs::remove_file(site.kafka.join("bin/kafka-server-start.sh")).expect("deletes");
-    site.refuses(&[], "so the broker cannot start");
+    let java_node = JavaNode::new(732, &[]);
+    fs::remove_file(java_node.kafka.join("bin/kafka-server-start.sh")).expect("deletes");
+    java_node.refuses(&[], "so the broker cannot start");
 }
 
 #[test]
 fn a_keystore_that_cannot_be_loaded_is_refused() {
     isolate!();
-    let site = Site::new(708, &[]);
-    site.node.write("listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.keystore.location=missing\nssl.keystore.password=x\n\
+    let java_node = JavaNode::new(708, &[]);
+    java_node.node.write("listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.keystore.location=missing\nssl.keystore.password=x\n\
          ssl.truststore.location=missing\n");
-    site.refuses(&["--check"], "Failed to load SSL keystore");
+    java_node.refuses(&["--check"], "Failed to load SSL keystore");
 }
 
 #[test]
 fn an_interrupted_command_must_be_repeated_before_a_start() {
     isolate!();
-    let site = Site::new(701, &[]);
+    let java_node = JavaNode::new(701, &[]);
     let note = format!(
         "controller.id={}\nvoters=static\nstage=adopting\n",
-        site.node.id + 500
+        java_node.node.id + 500
     );
-    site.write("kraftd-adopted.properties", note.as_bytes());
+    java_node.write("kraftd-adopted.properties", note.as_bytes());
     for words in [&[START][..], &[KRAFTD, "check"]] {
-        site.says(words, 1, &format!("`kraftd adopt {FILE}` has not finished"));
+        java_node.says(words, 1, &format!("`kraftd adopt {FILE}` has not finished"));
     }
-    site.says(
+    java_node.says(
         &[KRAFTD, "adopt"],
         0,
-        &format!("The controller gets the id {}", site.node.id + 500),
+        &format!("The controller gets the id {}", java_node.node.id + 500),
     );
 }
 
@@ -296,18 +299,19 @@ fn an_interrupted_command_must_be_repeated_before_a_start() {
 fn the_controller_gets_no_id_of_a_broker() {
     isolate!();
     let taken = 802;
-    let site = Site::new(702, &[broker(taken)]);
-    site.refuses(
+    let java_node = JavaNode::new(702, &[broker(taken)]);
+    java_node.refuses(
         &["--id-offset", "100"],
         "leads to the id of a broker or voter",
     );
-    site.says(
+    java_node.says(
         &[KRAFTD, "adopt"],
         0,
         &format!("stop each broker without a controller ({taken})"),
     );
     assert!(
-        site.path(&format!("__cluster_metadata-{}", taken + 100))
+        java_node
+            .path(&format!("__cluster_metadata-{}", taken + 100))
             .is_dir()
     );
 }
@@ -322,72 +326,72 @@ fn an_unfinished_migration_from_zookeeper_is_refused() {
         }
         .into()
     };
-    let site = Site::new(703, &[state(2), state(1)]);
-    site.refuses(&[], "ends during a migration from ZooKeeper");
-    fs::remove_dir_all(site.path("orders-0")).expect("deletes");
-    site.node.write(&format!(
+    let java_node = JavaNode::new(703, &[state(2), state(1)]);
+    java_node.refuses(&[], "ends during a migration from ZooKeeper");
+    fs::remove_dir_all(java_node.path("orders-0")).expect("deletes");
+    java_node.node.write(&format!(
         "process.roles=controller\nlisteners=CONTROLLER://localhost:{}\n",
-        site.node.port
+        java_node.node.port
     ));
     for words in [&[START][..], &[KRAFTD, "check"]] {
-        site.says(words, 1, "ends during a migration from ZooKeeper");
+        java_node.says(words, 1, "ends during a migration from ZooKeeper");
     }
-    Site::new(704, &[state(1), state(3)]).says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    JavaNode::new(704, &[state(1), state(3)]).says(&[KRAFTD, "adopt"], 0, "Adopted node");
 }
 
 #[test]
 fn a_voter_without_a_broker_is_refused() {
     isolate!();
-    let site = Site::new(705, &[]);
-    let (id, port) = (site.node.id, site.node.port);
-    site.node.write(&format!(
+    let java_node = JavaNode::new(705, &[]);
+    let (id, port) = (java_node.node.id, java_node.node.port);
+    java_node.node.write(&format!(
         "controller.quorum.voters={id}@localhost:{port},7@localhost:1\n"
     ));
-    site.refuses(&[], "Not every static voter is also a broker (7)");
+    java_node.refuses(&[], "Not every static voter is also a broker (7)");
 }
 
 /// Java gives up the lock of its directory when its broker has stopped. Its controller still writes the log then.
 #[test]
 fn a_node_whose_log_is_still_open_is_refused() {
     isolate!();
-    let site = Site::new(706, &[]);
-    let java = site.kafka.join("bin/java");
+    let java_node = JavaNode::new(706, &[]);
+    let java = java_node.kafka.join("bin/java");
     symlink("/bin/sh", &java).expect("links");
     let segment =
-        fs::File::open(site.path(&format!("__cluster_metadata-0/{SEGMENT}"))).expect("opens");
+        fs::File::open(java_node.path(&format!("__cluster_metadata-0/{SEGMENT}"))).expect("opens");
     let mut command = new_command(java);
     command
         .args(["-c", "read line", "kafka.Kafka"])
-        .arg(site.node.home().join(FILE));
+        .arg(java_node.node.home().join(FILE));
     command.env("JMX_PORT", "9999");
     let mut stopping = command
         .stdin(Stdio::piped())
         .stdout(segment)
         .spawn()
         .expect("starts");
-    site.refuses(&[], "is running");
-    site.says(
+    java_node.refuses(&[], "is running");
+    java_node.says(
         &[KRAFTD, "adopt", "--check"],
         0,
         "Java was started with JMX_PORT.",
     );
     drop(stopping.stdin.take());
     stopping.wait_in_time().expect("ends");
-    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
 }
 
 #[test]
 fn partitions_never_get_an_empty_log() {
     isolate!();
-    let site = Site::new(710, &[]);
-    fs::remove_file(site.path(&format!("__cluster_metadata-0/{SEGMENT}"))).expect("deletes");
-    site.refuses(&[], "has no metadata log");
-    site.refuses(&["--undo"], "has no metadata log");
+    let java_node = JavaNode::new(710, &[]);
+    fs::remove_file(java_node.path(&format!("__cluster_metadata-0/{SEGMENT}"))).expect("deletes");
+    java_node.refuses(&[], "has no metadata log");
+    java_node.refuses(&["--undo"], "has no metadata log");
 
-    let site = Site::new(711, &[]);
-    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
-    site.use_dirs(["new", "data"]);
-    site.says(
+    let java_node = JavaNode::new(711, &[]);
+    java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    java_node.use_dirs(["new", "data"]);
+    java_node.says(
         &[
             KRAFTD,
             "storage",
@@ -401,7 +405,7 @@ fn partitions_never_get_an_empty_log() {
         "",
     );
     for words in [&[START][..], &[KRAFTD, "adopt"], &[KRAFTD, "check"]] {
-        site.says(words, 1, "Found unexpected metadata location");
+        java_node.says(words, 1, "Found unexpected metadata location");
     }
 }
 
@@ -410,27 +414,28 @@ fn partitions_never_get_an_empty_log() {
 fn a_node_starts_with_a_failed_data_disk() {
     isolate!();
     for (id, is_adopted) in [(712, true), (713, false)] {
-        let site = Site::new(id, &[]);
-        symlink("failed", site.node.home().join("failed")).expect("links");
-        site.use_dirs(["data", "failed/data"]);
+        let java_node = JavaNode::new(id, &[]);
+        symlink("failed", java_node.node.home().join("failed")).expect("links");
+        java_node.use_dirs(["data", "failed/data"]);
         match is_adopted {
-            true => site.says(&[KRAFTD, "adopt"], 0, "Adopted node"),
-            false => fs::remove_dir_all(site.path("orders-0")).expect("deletes"),
+            true => java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node"),
+            false => fs::remove_dir_all(java_node.path("orders-0")).expect("deletes"),
         }
-        site.runs(|| site.says(&[KRAFTD, "status", "--timeout", "5000"], 0, "the leader is"));
+        java_node
+            .runs(|| java_node.says(&[KRAFTD, "status", "--timeout", "5000"], 0, "the leader is"));
     }
 }
 
 #[test]
 fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
     isolate!();
-    let site = Site::new(714, &[]);
-    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
-    site.runs(|| {
-        let mut client = Client::connect(site.node.port).expect("connects");
+    let java_node = JavaNode::new(714, &[]);
+    java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    java_node.runs(|| {
+        let mut client = Client::connect(java_node.node.port).expect("connects");
         // The broker in the log supports no features.
         let unregister = UnregisterBrokerRequest {
-            broker_id: NodeId(site.node.id as i32),
+            broker_id: NodeId(java_node.node.id as i32),
             ..Default::default()
         };
         let update = FeatureUpdateKey {
@@ -444,7 +449,7 @@ fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
             timeout_ms: 30_000,
             ..Default::default()
         };
-        site.node.wait_until("the upgrade", || {
+        java_node.node.wait_until("the upgrade", || {
             client
                 .exchange(0, &unregister.clone().into())
                 .expect("a response");
@@ -453,27 +458,28 @@ fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
         });
     });
     // In one Java process, the broker would not need this key.
-    site.node
+    java_node
+        .node
         .write("controller.quorum.bootstrap.servers=localhost:1\n");
-    site.says(&[KRAFTD, "adopt", "--undo"], 0, "Gave node");
-    let voters = Survivor::read(&site.path(""))
+    java_node.says(&[KRAFTD, "adopt", "--undo"], 0, "Gave node");
+    let voters = Survivor::read(&java_node.path(""))
         .expect("a log")
         .voters
         .expect("voters in the log");
-    assert_eq!(voters.voters[0].voter_id, NodeId(site.node.id as i32));
+    assert_eq!(voters.voters[0].voter_id, NodeId(java_node.node.id as i32));
 
-    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
-    fs::remove_dir_all(site.node.home().join("logs")).expect("deletes");
-    site.runs(|| ());
-    let generated = site.path(&format!(
+    java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    fs::remove_dir_all(java_node.node.home().join("logs")).expect("deletes");
+    java_node.runs(|| ());
+    let generated = java_node.path(&format!(
         "__cluster_metadata-{}/broker.properties",
-        site.node.id + 100
+        java_node.node.id + 100
     ));
     let generated = fs::read_to_string(generated).expect("reads");
     assert!(
         generated.contains(&format!(
             "servers=localhost:1,localhost:{}\n",
-            site.node.port
+            java_node.node.port
         )),
         "{generated}"
     );
@@ -482,15 +488,16 @@ fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
 #[test]
 fn a_node_starts_with_a_file_that_kafka_3_runs() {
     isolate!();
-    let site = Site::new(715, &[]);
-    site.node
+    let java_node = JavaNode::new(715, &[]);
+    java_node
+        .node
         .write("log.segment.bytes=1024\ncontroller.quorum.bootstrap.servers=localhost:1\n");
-    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
-    site.says(&[KRAFTD, "adopt", "--id-offset=1000"], 1, "can only be 100");
-    site.runs(|| ());
-    let generated = site.path(&format!(
+    java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    java_node.says(&[KRAFTD, "adopt", "--id-offset=1000"], 1, "can only be 100");
+    java_node.runs(|| ());
+    let generated = java_node.path(&format!(
         "__cluster_metadata-{}/broker.properties",
-        site.node.id + 100
+        java_node.node.id + 100
     ));
     let generated = fs::read_to_string(generated).expect("reads");
     assert!(
@@ -507,12 +514,12 @@ fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
         fenced: false,
         ..Default::default()
     };
-    let (site, lost) = (Site::new(716, &[other.into()]), Site::new(716, &[]));
+    let (java_node, lost) = (JavaNode::new(716, &[other.into()]), JavaNode::new(716, &[]));
     // Only a recovery begins an epoch without this record.
     let elected = [ControlRecord::LeaderChange(Default::default())];
     let elected =
         RecordBatch::of_control_records(Offset(3), Epoch(2), 8, &elected).expect("encodes");
-    site.write(
+    java_node.write(
         "__cluster_metadata-0/00000000000000000003.log",
         elected.bytes(),
     );
@@ -521,7 +528,7 @@ fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
         KRAFTD,
         "recover",
         FILE,
-        &site.path("").display().to_string(),
+        &java_node.path("").display().to_string(),
     ]);
     let report = text(&report.stdout);
     // After an adoption, the id in the file is that of the broker. So this need not be the log of a voter.
@@ -535,29 +542,30 @@ fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
 #[test]
 fn a_node_without_partitions_is_not_given_back_without_its_log() {
     isolate!();
-    let site = Site::new(717, &[]);
-    site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+    let java_node = JavaNode::new(717, &[]);
+    java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
     for name in [
         "orders-0",
-        &format!("__cluster_metadata-{}", site.node.id + 100),
+        &format!("__cluster_metadata-{}", java_node.node.id + 100),
     ] {
-        fs::remove_dir_all(site.path(name)).expect("deletes");
+        fs::remove_dir_all(java_node.path(name)).expect("deletes");
     }
-    site.says(&[KRAFTD, "adopt", "--undo"], 1, "is missing");
+    java_node.says(&[KRAFTD, "adopt", "--undo"], 1, "is missing");
 }
 
 #[test]
 fn a_static_voter_without_a_leader_counts_as_running() {
     isolate!();
-    let (site, other) = (
-        Site::new(740, &[broker(741)]),
+    let (java_node, other) = (
+        JavaNode::new(740, &[broker(741)]),
         Node::new(741, FILE, "controller", "").formatted(),
     );
-    let [first, second] = [&site.node, &other].map(|it| format!("{}@localhost:{}", it.id, it.port));
-    for node in [&site.node, &other] {
+    let [first, second] =
+        [&java_node.node, &other].map(|it| format!("{}@localhost:{}", it.id, it.port));
+    for node in [&java_node.node, &other] {
         node.write(&format!("controller.quorum.voters={first},{second}\n"));
     }
     assert!(other.typed(&[START, "-daemon", FILE]).status.success());
     other.wait_until("a start", || other.serves());
-    site.refuses(&[], &format!("Voter {second} is still running"));
+    java_node.refuses(&[], &format!("Voter {second} is still running"));
 }

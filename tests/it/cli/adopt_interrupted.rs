@@ -19,14 +19,14 @@ use crate::cli::{
 const SYNCS: u64 = 61;
 
 /// Two running voters, and a stopped node with both roles and a log of Java.
-struct Site {
+struct MixedQuorum {
     quorum: Quorum,
     kafka: PathBuf,
 }
 
 #[test]
 fn either_command_follows_an_interrupted_one() {
-    let site = Site::start();
+    let mixed = MixedQuorum::start();
     let mut interrupted = 0;
     for seed in seeds::to_run(12) {
         let (first_undoes, second_undoes, sync) = (
@@ -35,9 +35,9 @@ fn either_command_follows_an_interrupted_one() {
             (2 + seed / 4 * 11) % SYNCS + 1,
         );
         println!("seed {seed}: killed at sync {sync}");
-        site.finish(!first_undoes);
+        mixed.finish(!first_undoes);
         let kill = format!("--inject=fsync:signal=KILL:when={sync}");
-        let first = site.run(
+        let first = mixed.run(
             &["strace", "--trace=fsync", "-o/dev/null", &kill],
             first_undoes,
             &[],
@@ -47,21 +47,22 @@ fn either_command_follows_an_interrupted_one() {
             "{first:?}"
         );
         interrupted += u32::from(!first.status.success());
-        site.finish(second_undoes);
+        mixed.finish(second_undoes);
     }
     assert!(interrupted > 0);
 }
 
 #[test]
 fn a_check_says_in_json_why_the_node_must_not_stop() {
-    let mut site = Site::start();
+    let mut mixed = MixedQuorum::start();
     wait_until("a yes", || {
-        site.run(&["env"], false, &["--check", "--json"])
+        mixed
+            .run(&["env"], false, &["--check", "--json"])
             .status
             .success()
     });
-    site.quorum.kill(1);
-    let checked = site.run(&["env"], false, &["--check", "--json"]);
+    mixed.quorum.kill(1);
+    let checked = mixed.run(&["env"], false, &["--check", "--json"]);
     let verdict: Value = serde_json::from_slice(&checked.stdout).expect("JSON");
     assert!(
         verdict["oneAtATime"] == true
@@ -77,22 +78,23 @@ fn a_check_says_in_json_why_the_node_must_not_stop() {
 
 #[test]
 fn a_new_disk_takes_the_id_of_the_voter_at_its_address() {
-    let site = Site::start();
+    let mixed = MixedQuorum::start();
     assert!(
-        site.run(&["env"], false, &["--id-offset=1000"])
+        mixed
+            .run(&["env"], false, &["--id-offset=1000"])
             .status
             .success()
     );
-    site.quorum.lose_disk(0);
-    let adopted = site.run(&["env"], false, &[]);
+    mixed.quorum.lose_disk(0);
+    let adopted = mixed.run(&["env"], false, &[]);
     assert!(
         text(&adopted.stdout).contains("Added voter 1001."),
         "{adopted:?}"
     );
 }
 
-impl Site {
-    fn start() -> Site {
+impl MixedQuorum {
+    fn start() -> MixedQuorum {
         let mut quorum = Quorum::start_with(true, "controller.quorum.auto.join.enable=false\n");
         wait_until("a sound voter", || {
             Survivor::read(&quorum.data(0)).is_ok_and(|it| it.loss.is_none())
@@ -105,7 +107,7 @@ impl Site {
             .replace("roles=", "roles=broker,")
             .replace("listeners=", "listeners=PLAINTEXT://localhost:0,");
         fs::write(quorum.file(0), file).expect("writes");
-        Site {
+        MixedQuorum {
             kafka: fake_kafka(
                 quorum.cluster.folder(),
                 testing::kafka::RELEASE,

@@ -20,20 +20,20 @@ const HOSTS: [&str; 3] = ["one", "two", "three"];
 /// The id of the first host's node. The others have the next ids.
 const FIRST_ID: usize = 1;
 
-struct Site {
+struct SshHosts {
     dir: tempfile::TempDir,
     ports: [u16; 3],
 }
 
-impl Site {
-    fn new() -> Site {
-        Site::of(false, "")
+impl SshHosts {
+    fn new() -> SshHosts {
+        SshHosts::of(false, "")
     }
 
     /// `is_dynamic` puts the voters into the log, and `further` are more lines for each file.
-    fn of(is_dynamic: bool, further: &str) -> Site {
+    fn of(is_dynamic: bool, further: &str) -> SshHosts {
         let ports = home::free_ports();
-        let site = Site {
+        let machines = SshHosts {
             dir: tempfile::tempdir().expect("a folder"),
             ports,
         };
@@ -45,7 +45,7 @@ impl Site {
             false => format!("controller.quorum.voters={}", voters.join(",")),
         };
         for (at, host) in HOSTS.iter().enumerate() {
-            let home = site.home(host);
+            let home = machines.home(host);
             home::install(&home);
             let text = format!(
                 "process.roles=controller\nnode.id={}\n{voters}\n\
@@ -60,10 +60,10 @@ impl Site {
             "#!/bin/sh\ncd '{}'/\"$1\" || exit\n\
              if [ -e unreachable ]; then echo \"ssh: connect to host $1: No route to host\" >&2; exit 255; fi\n\
              exec sh -c \"$2\"\n",
-            site.dir.path().display()
+            machines.dir.path().display()
         );
-        home::write_program(&site.ssh(), &ssh);
-        site
+        home::write_program(&machines.ssh(), &ssh);
+        machines
     }
 
     /// The last node to learn of a new leader may do so after `start` has returned.
@@ -121,7 +121,7 @@ impl Site {
     }
 }
 
-impl Drop for Site {
+impl Drop for SshHosts {
     fn drop(&mut self) {
         for host in HOSTS {
             self.set_reachable(host, true);
@@ -133,38 +133,38 @@ impl Drop for Site {
 #[test]
 fn the_cluster_command_formats_starts_and_stops_all_hosts() {
     isolate!();
-    let site = Site::new();
+    let machines = SshHosts::new();
     let hosts = HOSTS.join(",");
 
-    let status = site.cluster("status", &hosts);
+    let status = machines.cluster("status", &hosts);
     assert_eq!(status.status.code(), Some(1), "nothing runs");
     assert!(text(&status.stdout).contains("refused"), "{status:?}");
 
-    let some = site.cluster("start", "one,two");
+    let some = machines.cluster("start", "one,two");
     assert_eq!(some.status.code(), Some(1), "the third may have an id");
     assert!(text(&some.stderr).contains("List all hosts"), "{some:?}");
-    assert_eq!(site.identity("one"), "");
+    assert_eq!(machines.identity("one"), "");
 
-    let started = site.cluster("start", &hosts);
+    let started = machines.cluster("start", &hosts);
     assert!(started.status.success(), "{started:?}");
     let shown = text(&started.stdout);
     assert_eq!(shown.matches(" leader ").count(), 1, "{shown}");
-    site.wait_until_two_follow();
-    let id = site.identity("one");
+    machines.wait_until_two_follow();
+    let id = machines.identity("one");
     assert!(!id.is_empty());
-    assert!(HOSTS.iter().all(|host| site.identity(host) == id));
+    assert!(HOSTS.iter().all(|host| machines.identity(host) == id));
 
-    let again = site.cluster("start", &hosts);
+    let again = machines.cluster("start", &hosts);
     assert!(again.status.success(), "{again:?}");
     assert_eq!(text(&again.stdout).matches("is already running").count(), 3);
 
-    let stopped = site.cluster("stop", &hosts);
+    let stopped = machines.cluster("stop", &hosts);
     assert!(stopped.status.success(), "{stopped:?}");
-    let status = site.cluster("status", &hosts);
+    let status = machines.cluster("status", &hosts);
     assert_eq!(status.status.code(), Some(1));
     assert!(text(&status.stderr).contains("No leader"), "{status:?}");
 
-    let alone = site.cluster_with("start", "one", &["--timeout", "1"]);
+    let alone = machines.cluster_with("start", "one", &["--timeout", "1"]);
     assert_eq!(alone.status.code(), Some(1));
     let told = text(&alone.stderr);
     assert!(
@@ -178,7 +178,7 @@ fn the_cluster_command_formats_starts_and_stops_all_hosts() {
         "{told}"
     );
     assert!(text(&alone.stdout).contains("unavailable: "), "{alone:?}");
-    let stopped = site.cluster("stop", &hosts);
+    let stopped = machines.cluster("stop", &hosts);
     let expected = [0, 1, 2].map(|at| (HOSTS[at], FIRST_ID + at));
     let [one, two, three] = expected;
     assert_eq!(
@@ -193,48 +193,48 @@ fn the_cluster_command_formats_starts_and_stops_all_hosts() {
 #[test]
 fn the_cluster_command_supports_voters_in_the_log() {
     isolate!();
-    let site = Site::of(true, "");
+    let machines = SshHosts::of(true, "");
     let hosts = HOSTS.join(",");
-    let some = site.cluster("start", "one,two");
+    let some = machines.cluster("start", "one,two");
     assert_eq!(some.status.code(), Some(1), "the third may have an id");
     assert!(
         text(&some.stderr).contains("lists 3 controllers"),
         "{some:?}"
     );
 
-    let started = site.cluster("start", &hosts);
+    let started = machines.cluster("start", &hosts);
     assert!(started.status.success(), "{started:?}");
-    site.wait_until_two_follow();
+    machines.wait_until_two_follow();
     // The leader names the voters, whatever hosts are asked.
-    let status = site.cluster("status", "two");
+    let status = machines.cluster("status", "two");
     assert_eq!(text(&status.stdout).matches("localhost:").count(), 3);
 
-    assert!(site.cluster("stop", "three").status.success());
-    fs::remove_dir_all(site.home("three").join("data")).expect("deletes");
-    let refused = site.cluster("start", &hosts);
+    assert!(machines.cluster("stop", "three").status.success());
+    fs::remove_dir_all(machines.home("three").join("data")).expect("deletes");
+    let refused = machines.cluster("start", &hosts);
     assert!(
         text(&refused.stderr).contains("add --new-disk three"),
         "{refused:?}"
     );
-    let started = site.cluster_with("start", &hosts, &["--new-disk", "three"]);
+    let started = machines.cluster_with("start", &hosts, &["--new-disk", "three"]);
     assert!(started.status.success(), "{started:?}");
     let told = text(&started.stdout);
     assert!(
         told.contains("three: this controller is not a voter yet. "),
         "{told}"
     );
-    assert!(site.cluster("stop", &hosts).status.success());
+    assert!(machines.cluster("stop", &hosts).status.success());
 }
 
 /// The voters of a new quorum know each other by the ids that they are formatted with.
 #[test]
 fn a_new_quorum_starts_only_if_all_voters_could_be_formatted() {
     isolate!();
-    let site = Site::of(true, "");
+    let machines = SshHosts::of(true, "");
     let hosts = HOSTS.join(",");
-    let data = site.home("two").join("data");
+    let data = machines.home("two").join("data");
     fs::write(&data, "no folder").expect("writes");
-    let failed = site.cluster("start", &hosts);
+    let failed = machines.cluster("start", &hosts);
     let said = text(&failed.stderr);
     assert!(
         said.contains("delete the directories that were just formatted (one data, three data), and run the command again"),
@@ -242,18 +242,18 @@ fn a_new_quorum_starts_only_if_all_voters_could_be_formatted() {
     );
     assert!(!text(&failed.stdout).contains("started"), "{failed:?}");
     fs::remove_file(&data).expect("deletes");
-    let again = site.cluster("start", &hosts);
+    let again = machines.cluster("start", &hosts);
     let said = text(&again.stderr);
     assert!(
         said.contains("If this cluster has never had a leader"),
         "{said}"
     );
 
-    site.cluster("stop", &hosts);
+    machines.cluster("stop", &hosts);
     for host in ["one", "three"] {
-        fs::remove_dir_all(site.home(host).join("data")).expect("deletes");
+        fs::remove_dir_all(machines.home(host).join("data")).expect("deletes");
     }
-    let started = site.cluster("start", &hosts);
+    let started = machines.cluster("start", &hosts);
     assert!(started.status.success(), "{started:?}");
 }
 
@@ -261,7 +261,7 @@ fn a_new_quorum_starts_only_if_all_voters_could_be_formatted() {
 #[test]
 fn the_cluster_command_needs_no_certificates_of_its_own() {
     isolate!();
-    let site = Site::of(
+    let machines = SshHosts::of(
         false,
         "listener.security.protocol.map=CONTROLLER:SSL\nlistener.name.controller.ssl.client.auth=required\n\
          ssl.keystore.location=config/node.jks\nssl.keystore.password=secret\n\
@@ -272,14 +272,14 @@ fn the_cluster_command_needs_no_certificates_of_its_own() {
         .flat_map(|host| [(host, "node.jks"), (host, "trust.jks")])
     {
         let certificates = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/certificates");
-        let copy = site.home(host).join("config").join(store);
+        let copy = machines.home(host).join("config").join(store);
         fs::copy(certificates.join(store), copy).expect("copies");
     }
     let hosts = HOSTS.join(",");
-    let started = site.cluster("start", &hosts);
+    let started = machines.cluster("start", &hosts);
     assert!(started.status.success(), "{started:?}");
-    site.wait_until_two_follow();
-    let again = site.cluster("start", &hosts);
+    machines.wait_until_two_follow();
+    let again = machines.cluster("start", &hosts);
     assert_eq!(text(&again.stdout).matches("is already running").count(), 3);
 }
 
@@ -290,22 +290,22 @@ fn an_unreachable_host_does_not_affect_the_others() {
     isolate!();
     const UNREACHED: &str =
         "two: unreachable over ssh: ssh: connect to host two: No route to host\n";
-    let site = Site::new();
+    let machines = SshHosts::new();
     let hosts = HOSTS.join(",");
-    site.set_reachable("two", false);
-    let refused = site.cluster("start", &hosts);
+    machines.set_reachable("two", false);
+    let refused = machines.cluster("start", &hosts);
     let said = text(&refused.stderr);
     assert!(said.starts_with(UNREACHED), "{said}");
     assert!(said.contains("two may already have a cluster id"), "{said}");
-    assert_eq!(site.identity("one"), "", "nobody knows the id");
+    assert_eq!(machines.identity("one"), "", "nobody knows the id");
 
-    site.set_reachable("two", true);
-    let started = site.cluster("start", &hosts);
+    machines.set_reachable("two", true);
+    let started = machines.cluster("start", &hosts);
     assert!(started.status.success(), "{started:?}");
 
-    site.wait_until_two_follow();
-    site.set_reachable("two", false);
-    let status = site.cluster("status", &hosts);
+    machines.wait_until_two_follow();
+    machines.set_reachable("two", false);
+    let status = machines.cluster("status", &hosts);
     let (shown, said) = (text(&status.stdout), text(&status.stderr));
     assert_eq!(status.status.code(), Some(1), "two was not looked at");
     assert_eq!(shown.matches(" leader ").count(), 1, "{shown}");
@@ -316,19 +316,23 @@ fn an_unreachable_host_does_not_affect_the_others() {
         "{said}"
     );
 
-    let stopped = site.cluster("stop", &hosts);
+    let stopped = machines.cluster("stop", &hosts);
     let expected = format!(
         "{} is stopping\n{} is stopping\n",
-        site.node(0),
-        site.node(2)
+        machines.node(0),
+        machines.node(2)
     );
     assert_eq!(text(&stopped.stdout), expected);
     assert_eq!(stopped.status.code(), Some(1), "two runs on");
     assert!(text(&stopped.stderr).starts_with(UNREACHED), "{stopped:?}");
 
-    let again = site.cluster("start", &hosts);
+    let again = machines.cluster("start", &hosts);
     let (shown, said) = (text(&again.stdout), text(&again.stderr));
-    let expected = format!("{} started\n{} started\n", site.node(0), site.node(2));
+    let expected = format!(
+        "{} started\n{} started\n",
+        machines.node(0),
+        machines.node(2)
+    );
     assert!(shown.starts_with(&expected), "{shown}");
     assert!(!shown.contains("unavailable"), "{shown}");
     assert_eq!(again.status.code(), Some(1));
@@ -338,14 +342,14 @@ fn an_unreachable_host_does_not_affect_the_others() {
 #[test]
 fn a_start_fails_if_a_controller_does_not_respond() {
     isolate!();
-    let site = Site::new();
+    let machines = SshHosts::new();
     let hosts = HOSTS.join(",");
-    let script = site.home("three").join(home::START);
+    let script = machines.home("three").join(home::START);
     let ours = fs::read_to_string(&script).expect("our script");
     home::write_program(&script, "#!/bin/sh\nexit 0\n");
     // The port accepts connections, but no node responds.
-    let silent = TcpListener::bind(("localhost", site.ports[2])).expect("a free port");
-    let started = site.cluster_with("start", &hosts, &["--timeout", "20"]);
+    let silent = TcpListener::bind(("localhost", machines.ports[2])).expect("a free port");
+    let started = machines.cluster_with("start", &hosts, &["--timeout", "20"]);
     assert_eq!(started.status.code(), Some(1), "{started:?}");
     let said = text(&started.stderr);
     assert!(
@@ -356,7 +360,7 @@ fn a_start_fails_if_a_controller_does_not_respond() {
     );
     drop(silent);
     home::write_program(&script, &ours);
-    let started = site.cluster("start", &hosts);
+    let started = machines.cluster("start", &hosts);
     assert!(started.status.success(), "{started:?}");
 }
 
@@ -365,12 +369,12 @@ fn a_start_fails_if_a_controller_does_not_respond() {
 #[test]
 fn a_node_without_a_leader_is_not_shown_as_a_follower() {
     isolate!();
-    let site = Site::new();
+    let machines = SshHosts::new();
     let hosts = HOSTS.join(",");
     let assert_alone = |states: &[&str]| {
         // The node may not listen yet.
         home::wait_until("one that has no leader", || {
-            let status = site.cluster("status", &hosts);
+            let status = machines.cluster("status", &hosts);
             let shown = text(&status.stdout);
             assert_eq!(status.status.code(), Some(1));
             assert!(!shown.contains("follower"), "{shown}");
@@ -381,15 +385,15 @@ fn a_node_without_a_leader_is_not_shown_as_a_follower() {
         let format = ["storage", "format", "-t", home::CLUSTER_ID, "-c"];
         let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command.args(format).arg("config/controller.properties");
-        let formatted = command.current_dir(site.home(host)).output_in_time();
+        let formatted = command.current_dir(machines.home(host)).output_in_time();
         assert!(formatted.expect("kraftd runs").status.success());
     }
-    site.cluster_with("start", "one", &["--timeout", "1"]);
+    machines.cluster_with("start", "one", &["--timeout", "1"]);
     assert_alone(&["knows no leader"]);
-    let started = site.cluster("start", &hosts);
+    let started = machines.cluster("start", &hosts);
     assert!(started.status.success(), "{started:?}");
-    site.cluster("stop", &hosts);
-    site.cluster_with("start", "one", &["--timeout", "1"]);
+    machines.cluster("stop", &hosts);
+    machines.cluster_with("start", "one", &["--timeout", "1"]);
     assert_alone(&["knows no leader", "waits for leader "]);
 }
 
@@ -397,11 +401,11 @@ fn a_node_without_a_leader_is_not_shown_as_a_follower() {
 #[test]
 fn a_node_that_does_not_respond_is_not_reported_as_stopped() {
     isolate!();
-    let site = Site::new();
-    site.cluster_with("start", "one,two,three", &[]);
-    let one = Pid::from_raw(server_of(&site.home("one")) as i32).expect("a process id");
+    let machines = SshHosts::new();
+    machines.cluster_with("start", "one,two,three", &[]);
+    let one = Pid::from_raw(server_of(&machines.home("one")) as i32).expect("a process id");
     kill_process(one, Signal::STOP).expect("it runs");
-    let stopped = site.cluster_with("stop", "one,two,three", &["--timeout", "5"]);
+    let stopped = machines.cluster_with("stop", "one,two,three", &["--timeout", "5"]);
     kill_process(one, Signal::CONT).expect("it runs");
     let said = text(&stopped.stderr);
     assert!(
@@ -416,8 +420,8 @@ fn a_node_that_does_not_respond_is_not_reported_as_stopped() {
 #[test]
 fn a_missing_directory_is_reported_with_its_option() {
     isolate!();
-    let site = Site::new();
-    let missing = site.cluster_with("status", "one", &["--dir", "elsewhere"]);
+    let machines = SshHosts::new();
+    let missing = machines.cluster_with("status", "one", &["--dir", "elsewhere"]);
     assert_eq!(missing.status.code(), Some(1));
     let said = text(&missing.stderr);
     assert!(
@@ -429,50 +433,50 @@ fn a_missing_directory_is_reported_with_its_option() {
 #[test]
 fn hosts_of_different_clusters_are_rejected() {
     isolate!();
-    let site = Site::new();
+    let machines = SshHosts::new();
     for (host, id) in [
         ("one", "AAAAAAAAAAAAAAAAAAAAXQ"),
         ("two", "BBBBBBBBBBBBBBBBBBBBXQ"),
     ] {
-        fs::create_dir_all(site.home(host).join("data")).expect("creates");
+        fs::create_dir_all(machines.home(host).join("data")).expect("creates");
         let text = format!("version=1\ncluster.id={id}\nnode.id={FIRST_ID}\n");
-        fs::write(site.home(host).join("data/meta.properties"), text).expect("writes");
+        fs::write(machines.home(host).join("data/meta.properties"), text).expect("writes");
     }
-    let refused = site.cluster("start", &HOSTS.join(","));
+    let refused = machines.cluster("start", &HOSTS.join(","));
     assert_eq!(refused.status.code(), Some(1));
     let error = text(&refused.stderr);
     assert!(
         error.contains("one AAAAAAAAAAAAAAAAAAAAXQ, two BBBBBBBBBBBBBBBBBBBBXQ, three none"),
         "{error}"
     );
-    assert_eq!(site.identity("three"), "");
+    assert_eq!(machines.identity("three"), "");
 }
 
 /// The directory may be the mount point of a disk that is not mounted. Formatting it would hide what the disk has.
 #[test]
 fn a_host_with_an_unmounted_disk_is_not_formatted_again() {
     isolate!();
-    let site = Site::new();
+    let machines = SshHosts::new();
     let hosts = HOSTS.join(",");
-    let started = site.cluster("start", &hosts);
+    let started = machines.cluster("start", &hosts);
     assert!(started.status.success(), "{started:?}");
-    site.wait_until_two_follow();
-    let stopped = site.cluster("stop", &hosts);
+    machines.wait_until_two_follow();
+    let stopped = machines.cluster("stop", &hosts);
     assert!(stopped.status.success(), "{stopped:?}");
-    let data = site.home("three").join("data");
+    let data = machines.home("three").join("data");
     fs::rename(&data, data.with_extension("away")).expect("unmounts");
     fs::create_dir(&data).expect("a mount point");
 
-    let refused = site.cluster("start", &hosts);
+    let refused = machines.cluster("start", &hosts);
     let said = text(&refused.stderr);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     assert!(
         said.contains("If the disk is new, add --new-disk three"),
         "{said}"
     );
-    assert_eq!(site.identity("three"), "");
+    assert_eq!(machines.identity("three"), "");
 
-    let started = site.cluster_with("start", &hosts, &["--new-disk", "three"]);
+    let started = machines.cluster_with("start", &hosts, &["--new-disk", "three"]);
     assert!(started.status.success(), "{started:?}");
-    assert_eq!(site.identity("three"), site.identity("one"));
+    assert_eq!(machines.identity("three"), machines.identity("one"));
 }

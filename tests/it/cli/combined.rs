@@ -43,11 +43,11 @@ const BROKER: &str = "\
     echo it is out of heap; exit 7\n";
 
 /// A node with both roles.
-struct Site {
+struct CombinedNode {
     node: Node,
 }
 
-impl Deref for Site {
+impl Deref for CombinedNode {
     type Target = Node;
 
     fn deref(&self) -> &Node {
@@ -55,20 +55,20 @@ impl Deref for Site {
     }
 }
 
-impl Site {
-    fn new(id: usize) -> Site {
+impl CombinedNode {
+    fn new(id: usize) -> CombinedNode {
         let (roles, listeners) = ("broker, controller", "PLAINTEXT://localhost:0,");
-        Site {
+        CombinedNode {
             node: Node::new(id, FILE, roles, listeners),
         }
     }
 
-    fn formatted(id: usize) -> Site {
-        Site::new(id).format()
+    fn formatted(id: usize) -> CombinedNode {
+        CombinedNode::new(id).format()
     }
 
-    fn format(self) -> Site {
-        Site {
+    fn format(self) -> CombinedNode {
+        CombinedNode {
             node: self.node.formatted(),
         }
     }
@@ -187,30 +187,30 @@ fn refusal(why: &str) -> String {
 #[test]
 fn a_start_without_java_reports_the_alternatives() {
     isolate!();
-    let site = Site::formatted(40);
-    site.refused(None, &refusal("No Kafka installation was specified."));
-    site.refused(
+    let combined = CombinedNode::formatted(40);
+    combined.refused(None, &refusal("No Kafka installation was specified."));
+    combined.refused(
         Some(Path::new("")),
         &refusal("No Kafka installation was specified."),
     );
     // In the tutorial (tests/java/tutorial.rs), KAFKA_HOME is the folder in which kraftd is installed.
-    let ours = site.home().to_owned();
+    let ours = combined.home().to_owned();
     let why = format!(
         "KAFKA_HOME: {} is not a Kafka installation: it has no libs/kafka_*.jar. Unpack Kafka and specify its folder.",
         ours.display()
     );
-    site.refused(Some(&ours), &refusal(&why));
+    combined.refused(Some(&ours), &refusal(&why));
     // The release that the tutorial uses.
-    let old = site.kafka("3.0.0");
+    let old = combined.kafka("3.0.0");
     let why = format!(
         "KAFKA_HOME: {} is Kafka 3.0.0, whose brokers kraftd does not support. Use Kafka 3.3 or \
          later.",
         old.display()
     );
-    site.refused(Some(&old), &refusal(&why));
+    combined.refused(Some(&old), &refusal(&why));
     let checked = new_command(env!("CARGO_BIN_EXE_kraftd"))
         .args(["check", FILE])
-        .current_dir(site.home())
+        .current_dir(combined.home())
         .env("KAFKA_HOME", &old)
         .output_in_time();
     let checked = text(&checked.expect("runs").stdout);
@@ -223,29 +223,29 @@ fn a_start_without_java_reports_the_alternatives() {
 #[test]
 fn a_broker_that_is_too_old_for_the_cluster_is_refused() {
     isolate!();
-    let site = Site::formatted(720);
-    let old = site.kafka("3.9.2");
+    let combined = CombinedNode::formatted(720);
+    let old = combined.kafka("3.9.2");
     let start = format!(
         "KAFKA_HOME: {} is Kafka 3.9.2, whose broker supports metadata.version 3.9-IV0 at most",
         old.display()
     );
-    let data = site.home().join("data");
+    let data = combined.home().join("data");
     let reason = format!(
         "{start}, but {} was formatted for 4.3-IV0. Nothing was changed. Use a newer Kafka. If that directory holds no \
          partitions, you can instead delete it, and format it again with --release-version 3.9-IV0.\n",
         data.display()
     );
-    site.refused(Some(&old), &reason);
+    combined.refused(Some(&old), &reason);
     fs::remove_dir_all(&old).expect("deletes");
-    site.start_and_stop(site.command(&[START, FILE], Some(&site.kafka("4.3.1"))));
+    combined.start_and_stop(combined.command(&[START, FILE], Some(&combined.kafka("4.3.1"))));
     fs::remove_dir_all(&old).expect("deletes");
-    let old = site.kafka("3.9.2");
+    let old = combined.kafka("3.9.2");
     let reason = format!(
         "{start}, but the cluster in {} has 4.3-IV0.",
         data.display()
     );
     for words in [&[START, FILE][..], &["bin/kraftd", "check", FILE]] {
-        let output = site.typed(words, Some(&old));
+        let output = combined.typed(words, Some(&old));
         let said = text(&output.stdout) + &text(&output.stderr);
         assert!(!output.status.success() && said.contains(&reason), "{said}");
     }
@@ -254,11 +254,11 @@ fn a_broker_that_is_too_old_for_the_cluster_is_refused() {
 #[test]
 fn the_cluster_and_the_brokers_directory_suit_the_installed_kafka() {
     isolate!();
-    let site = Site::new(721);
-    let kafka = site.kafka("3.9.2");
+    let combined = CombinedNode::new(721);
+    let kafka = combined.kafka("3.9.2");
     let format = ["bin/kafka-storage.sh", "format", "-t", CLUSTER_ID, "-c"];
     let said = text(
-        &site
+        &combined
             .typed(&[&format[..], &[FILE]].concat(), Some(&kafka))
             .stdout,
     );
@@ -266,16 +266,16 @@ fn the_cluster_and_the_brokers_directory_suit_the_installed_kafka() {
         said.contains("is Kafka 3.9.2, so the cluster gets metadata.version 3.9-IV0."),
         "{said}"
     );
-    site.start_and_stop(site.command(&[START, FILE], Some(&kafka)));
+    combined.start_and_stop(combined.command(&[START, FILE], Some(&kafka)));
     // Earlier releases formatted it for 4.3.
-    let of_broker = site.home().join("data/broker");
+    let of_broker = combined.home().join("data/broker");
     fs::remove_dir_all(&of_broker).expect("deletes");
-    site.typed(&[&format[..], &["data/broker.properties"]].concat(), None);
+    combined.typed(&[&format[..], &["data/broker.properties"]].concat(), None);
     assert_eq!(
         bootstrap::metadata_version(&of_broker),
         Some(MetadataVersion::DEFAULT)
     );
-    site.start_and_stop(site.command(&[START, FILE], Some(&kafka)));
+    combined.start_and_stop(combined.command(&[START, FILE], Some(&kafka)));
     assert_eq!(
         bootstrap::metadata_version(&of_broker),
         Some(MetadataVersion::MINIMUM)
@@ -285,12 +285,12 @@ fn the_cluster_and_the_brokers_directory_suit_the_installed_kafka() {
 #[test]
 fn an_unformatted_directory_is_reported() {
     isolate!();
-    let site = Site::new(41);
-    let kafka = site.kafka("4.3.1");
+    let combined = CombinedNode::new(41);
+    let kafka = combined.kafka("4.3.1");
     for words in [&[START, "-daemon", FILE][..], &[START, FILE]] {
-        let output = site.typed(words, Some(&kafka));
+        let output = combined.typed(words, Some(&kafka));
         let said = text(&output.stderr);
-        let data = site.home().join("data");
+        let data = combined.home().join("data");
         let missing = format!(
             "No readable meta.properties files found. {} is not formatted: ",
             data.display()
@@ -299,18 +299,18 @@ fn an_unformatted_directory_is_reported() {
         assert!(said.contains("-t CLUSTER_ID -c FILE"), "{said}");
         assert_eq!(output.status.code(), Some(1));
     }
-    assert!(!site.home().join("data").exists());
-    let site = Site::formatted(42);
-    let kafka = site.kafka("4.3.1");
-    fs::create_dir(site.home().join("data/broker")).expect("creates");
+    assert!(!combined.home().join("data").exists());
+    let combined = CombinedNode::formatted(42);
+    let kafka = combined.kafka("4.3.1");
+    fs::create_dir(combined.home().join("data/broker")).expect("creates");
     let other = format!(
         "version=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAXQ\nnode.id={}\n",
-        site.id + 100
+        combined.id + 100
     );
-    fs::write(site.home().join("data/broker/meta.properties"), other).expect("writes");
-    let output = site.typed(&[START, "-daemon", FILE], Some(&kafka));
+    fs::write(combined.home().join("data/broker/meta.properties"), other).expect("writes");
+    let output = combined.typed(&[START, "-daemon", FILE], Some(&kafka));
     let said = text(&output.stderr);
-    let other = site.home().join("data/broker/meta.properties");
+    let other = combined.home().join("data/broker/meta.properties");
     let invalid = format!("Invalid cluster.id in: {}. Expected ", other.display());
     assert!(said.starts_with(&invalid), "{said}");
     assert_eq!(output.status.code(), Some(1));
@@ -321,15 +321,15 @@ fn an_unformatted_directory_is_reported() {
 #[test]
 fn a_directory_with_partitions_of_a_java_node_is_rejected() {
     isolate!();
-    let site = Site::formatted(53);
-    let kafka = site.kafka("4.3.1");
-    let data = site.home().join("data");
+    let combined = CombinedNode::formatted(53);
+    let kafka = combined.kafka("4.3.1");
+    let data = combined.home().join("data");
     let partition = data.join("topic-0");
     fs::create_dir(&partition).expect("a partition");
     fs::write(partition.join("00000000000000000000.log"), "").expect("a segment");
     let before = listing(&data);
     let reason = "/data/topic-0 holds messages, but";
-    let output = site.typed(&[START, FILE], Some(&kafka));
+    let output = combined.typed(&[START, FILE], Some(&kafka));
     let said = text(&output.stderr);
     assert!(!output.status.success() && said.contains(reason), "{said}");
     assert_eq!(listing(&data), before, "nothing was written");
@@ -339,11 +339,11 @@ fn a_directory_with_partitions_of_a_java_node_is_rejected() {
 #[test]
 fn an_empty_mount_point_is_rejected_and_unchanged() {
     isolate!();
-    let site = Site::new(57);
-    let (data, disk) = (site.home().join("data"), site.home().join("disk"));
-    site.write(&format!("log.dirs={},{}\n", data.display(), disk.display()));
-    let site = site.format();
-    let kafka = site.kafka("4.3.1");
+    let combined = CombinedNode::new(57);
+    let (data, disk) = (combined.home().join("data"), combined.home().join("disk"));
+    combined.write(&format!("log.dirs={},{}\n", data.display(), disk.display()));
+    let combined = combined.format();
+    let kafka = combined.kafka("4.3.1");
     fs::remove_dir_all(&disk).expect("unmounts");
     fs::create_dir(&disk).expect("a mount point");
     let reason = format!(
@@ -352,19 +352,19 @@ fn an_empty_mount_point_is_rejected_and_unchanged() {
          the cluster.id of the others, or remove the directory from log.dirs.\n",
         disk.display()
     );
-    site.refused(Some(&kafka), &reason);
+    combined.refused(Some(&kafka), &reason);
     assert_eq!(listing(&disk), Vec::<PathBuf>::new());
 }
 
 #[test]
 fn server_check_writes_nothing() {
     isolate!();
-    let site = Site::formatted(58);
-    let kafka = site.kafka("4.3.1");
-    let data = site.home().join("data");
+    let combined = CombinedNode::formatted(58);
+    let kafka = combined.kafka("4.3.1");
+    let data = combined.home().join("data");
     let before = listing(&data);
     let check = ["bin/kraftd.sh", "server", "--check", FILE];
-    let checked = site.typed(&check, Some(&kafka));
+    let checked = combined.typed(&check, Some(&kafka));
     assert_eq!(checked.status.code(), Some(0), "{checked:?}");
     assert_eq!(listing(&data), before);
 }
@@ -382,15 +382,15 @@ fn listing(dir: &Path) -> Vec<PathBuf> {
 #[test]
 fn a_broker_port_that_is_in_use_is_reported() {
     isolate!();
-    let site = Site::formatted(48);
-    let kafka = site.kafka("4.3.1");
+    let combined = CombinedNode::formatted(48);
+    let kafka = combined.kafka("4.3.1");
     let taken = TcpListener::bind("localhost:0").expect("binds");
     let port = taken.local_addr().expect("is bound").port();
     let listeners = format!(
         "listeners=PLAINTEXT://localhost:{port},CONTROLLER://localhost:{}",
-        site.port
+        combined.port
     );
-    let output = site.typed(
+    let output = combined.typed(
         &[START, "-daemon", FILE, "--override", &listeners],
         Some(&kafka),
     );
@@ -399,7 +399,7 @@ fn a_broker_port_that_is_in_use_is_reported() {
         format!("the broker's listener: Socket server failed to bind to localhost:{port}: ");
     assert!(said.starts_with(&reason), "{said}");
     assert_eq!(output.status.code(), Some(1));
-    assert!(!site.serves());
+    assert!(!combined.serves());
 }
 
 /// Overrides count like lines at the end of the file, for both processes. So do the keys of a container's
@@ -407,24 +407,25 @@ fn a_broker_port_that_is_in_use_is_reported() {
 #[test]
 fn overrides_apply_to_controller_and_broker() {
     isolate!();
-    let site = Site::formatted(47);
-    let kafka = site.kafka("4.3.1");
+    let combined = CombinedNode::formatted(47);
+    let kafka = combined.kafka("4.3.1");
     let listeners = format!(
         "listeners=PLAINTEXT://localhost:1,CONTROLLER://localhost:{}",
-        site.port
+        combined.port
     );
     let words = ["bin/kraftd.sh", "server", FILE];
     let overrides = ["--override", r"broker.rack=a\b", "--override", &listeners];
-    site.start_and_stop(site.command(&[&words[..], &overrides].concat(), Some(&kafka)));
+    combined.start_and_stop(combined.command(&[&words[..], &overrides].concat(), Some(&kafka)));
     let half = |name: &str| {
-        let text = fs::read_to_string(site.home().join("data").join(name)).expect("was written");
+        let text =
+            fs::read_to_string(combined.home().join("data").join(name)).expect("was written");
         text.lines()
             .filter(|line| !line.starts_with('#'))
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };
     let (controller, broker) = (half("controller.properties"), half("broker.properties"));
-    let own = format!("listeners=CONTROLLER://localhost:{}", site.port);
+    let own = format!("listeners=CONTROLLER://localhost:{}", combined.port);
     assert!(controller.contains(&own), "{controller:?}");
     assert!(
         broker.contains(&"listeners=PLAINTEXT://localhost:1".to_owned()),
@@ -435,12 +436,12 @@ fn overrides_apply_to_controller_and_broker() {
         let listeners = half.iter().filter(|line| line.starts_with("listeners"));
         assert_eq!(listeners.count(), 1, "{half:?}");
     }
-    let mut command = site.command(&words, Some(&kafka));
+    let mut command = combined.command(&words, Some(&kafka));
     command
         .env("KRAFTD_CONTAINER", "1")
         .env("KAFKA_PROCESS_ROLES", "controller,broker")
         .env("KAFKA_NUM_PARTITIONS", "9");
-    site.start_and_stop(command);
+    combined.start_and_stop(command);
     for (name, role) in [
         ("controller.properties", "controller"),
         ("broker.properties", "broker"),
@@ -454,8 +455,8 @@ fn overrides_apply_to_controller_and_broker() {
 #[test]
 fn controller_and_broker_start_and_stop_in_order() {
     isolate!();
-    let site = Site::formatted(43);
-    let kafka = site.kafka("4.3.1");
+    let combined = CombinedNode::formatted(43);
+    let kafka = combined.kafka("4.3.1");
     let directory = kafka.display().to_string();
     for (words, kafka_home) in [
         (&[START, "-daemon", FILE][..], Some(kafka.as_path())),
@@ -464,28 +465,28 @@ fn controller_and_broker_start_and_stop_in_order() {
             None,
         ),
     ] {
-        let started = site.typed(words, kafka_home);
+        let started = combined.typed(words, kafka_home);
         assert_eq!(started.status.code(), Some(0), "{started:?}");
-        site.wait_for(&site.hello());
-        assert!(site.serves());
+        combined.wait_for(&combined.hello());
+        assert!(combined.serves());
         // The broker is part of a node with both roles, and cannot be stopped on its own.
-        let output = site.typed(&[STOP, "--process-role=broker"], None);
+        let output = combined.typed(&[STOP, "--process-role=broker"], None);
         assert_eq!(text(&output.stdout), "No kafka server to stop\n");
-        assert_eq!(site.stop().status.code(), Some(0));
-        site.wait_for("shut down completed");
-        let log = site.log();
+        assert_eq!(combined.stop().status.code(), Some(0));
+        combined.wait_for("shut down completed");
+        let log = combined.log();
         let (broker, controller) = (
             log.find("the broker ended"),
             log.find("shut down completed"),
         );
         assert!(broker.is_some() && broker < controller, "{log}");
-        site.wait_until("ends", || {
-            text(&site.stop().stdout).starts_with("No kafka server")
+        combined.wait_until("ends", || {
+            text(&combined.stop().stdout).starts_with("No kafka server")
         });
-        fs::remove_file(site.home().join("logs/kafkaServer.out")).expect("removes");
+        fs::remove_file(combined.home().join("logs/kafkaServer.out")).expect("removes");
     }
-    let mut running = site.foreground();
-    assert_eq!(site.stop().status.code(), Some(0));
+    let mut running = combined.foreground();
+    assert_eq!(combined.stop().status.code(), Some(0));
     assert_eq!(
         running.wait_in_time().expect("ends").code(),
         Some(0),
@@ -497,83 +498,83 @@ fn controller_and_broker_start_and_stop_in_order() {
 #[test]
 fn stop_finds_a_node_with_both_roles_whose_file_has_changed() {
     isolate!();
-    let site = Site::formatted(59);
-    let mut running = site.foreground();
+    let combined = CombinedNode::formatted(59);
+    let mut running = combined.foreground();
     let next = 97;
-    let port = site.port;
-    site.write(&format!(
+    let port = combined.port;
+    combined.write(&format!(
         "node.id={next}\ncontroller.quorum.voters={next}@localhost:{port}\n"
     ));
-    let stop = |id: usize| site.typed(&[STOP, &format!("--node-id={id}")], None);
+    let stop = |id: usize| combined.typed(&[STOP, &format!("--node-id={id}")], None);
     assert_eq!(stop(next).status.code(), Some(1), "it does not run");
-    assert!(site.serves());
-    assert_eq!(stop(site.id).status.code(), Some(0));
+    assert!(combined.serves());
+    assert_eq!(stop(combined.id).status.code(), Some(0));
     assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
 }
 
 #[test]
 fn sigquit_logs_the_status_of_controller_and_broker() {
     isolate!();
-    let site = Site::formatted(49);
-    let mut running = site.foreground();
-    let words = [STOP, &format!("--node-id={}", site.id)];
-    let mut command = site.command(&words, None);
+    let combined = CombinedNode::formatted(49);
+    let mut running = combined.foreground();
+    let words = [STOP, &format!("--node-id={}", combined.id)];
+    let mut command = combined.command(&words, None);
     command
         .env("SIGNAL", "QUIT")
         .output_in_time()
         .expect("runs");
-    site.wait_for("SIGQUIT: status ");
-    site.wait_for("threads of the broker");
-    assert!(site.serves());
-    assert_eq!(site.stop().status.code(), Some(0));
+    combined.wait_for("SIGQUIT: status ");
+    combined.wait_for("threads of the broker");
+    assert!(combined.serves());
+    assert_eq!(combined.stop().status.code(), Some(0));
     assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
 }
 
 #[test]
 fn if_controller_or_broker_ends_the_other_is_stopped() {
     isolate!();
-    let site = Site::formatted(44);
-    let mut running = site.foreground();
-    fs::write(site.home().join("end"), "").expect("writes");
+    let combined = CombinedNode::formatted(44);
+    let mut running = combined.foreground();
+    fs::write(combined.home().join("end"), "").expect("writes");
     assert_eq!(running.wait_in_time().expect("ends").code(), Some(7));
-    let log = site.log();
-    let reason = format!("ERROR broker {} exited (exit status: 7)", site.id + 100);
+    let log = combined.log();
+    let reason = format!("ERROR broker {} exited (exit status: 7)", combined.id + 100);
     let (words, ended) = (log.find("it is out of heap"), log.find(&reason));
     assert!(
         words.is_some() && words < ended && ended < log.find("shut down completed"),
         "{log}"
     );
-    site.all_ended();
+    combined.all_ended();
 
-    let site = Site::formatted(45);
-    let mut running = site.foreground();
+    let combined = CombinedNode::formatted(45);
+    let mut running = combined.foreground();
     kill(children(running.id())[0]);
     assert_eq!(running.wait_in_time().expect("ends").signal(), Some(9));
-    let log = site.log();
-    let reason = format!("controller {} exited (signal: 9 (SIGKILL))", site.id);
+    let log = combined.log();
+    let reason = format!("controller {} exited (signal: 9 (SIGKILL))", combined.id);
     assert!(
         log.find(&reason)
             .is_some_and(|at| Some(at) < log.find("the broker ended")),
         "{log}"
     );
-    site.all_ended();
+    combined.all_ended();
 }
 
 #[test]
 fn sigkill_ends_controller_and_broker() {
     isolate!();
-    let site = Site::formatted(46);
-    let mut running = site.foreground();
-    let mut command = site.command(&[STOP, "--node-id", &site.id.to_string()], None);
+    let combined = CombinedNode::formatted(46);
+    let mut running = combined.foreground();
+    let mut command = combined.command(&[STOP, "--node-id", &combined.id.to_string()], None);
     let killed = command
         .env("SIGNAL", "KILL")
         .output_in_time()
         .expect("runs");
     assert_eq!(killed.status.code(), Some(0), "{killed:?}");
     running.wait_in_time().expect("ends");
-    site.wait_until("ends", || !site.serves());
-    site.all_ended();
-    let log = site.log();
+    combined.wait_until("ends", || !combined.serves());
+    combined.all_ended();
+    let log = combined.log();
     assert!(!log.contains("the broker ended"), "{log}");
 }
 
@@ -581,19 +582,19 @@ fn sigkill_ends_controller_and_broker() {
 #[test]
 fn a_killed_supervisor_leaves_no_process_running() {
     isolate!();
-    let site = Site::formatted(39);
-    let mut running = site.foreground();
+    let combined = CombinedNode::formatted(39);
+    let mut running = combined.foreground();
     running.kill().expect("kills");
     running.wait_in_time().expect("ends");
-    site.wait_for("shut down completed");
-    let log = site.log();
+    combined.wait_for("shut down completed");
+    let log = combined.log();
     let broker = log.find("the broker ended");
     assert!(
         broker.is_some() && broker < log.find("shutting down"),
         "{log}"
     );
-    site.wait_until("ends", || !site.serves());
-    site.all_ended();
+    combined.wait_until("ends", || !combined.serves());
+    combined.all_ended();
 }
 
 /// Some distributions have start scripts that wait for Java.
@@ -601,23 +602,23 @@ fn a_killed_supervisor_leaves_no_process_running() {
 fn a_broker_run_by_a_waiting_script_ends_before_the_controller() {
     isolate!();
     for (id, is_killed) in [(54, false), (55, true)] {
-        let site = Site::formatted(id);
-        let mut running = site.start_with(START_BROKER_BELOW);
-        site.wait_for(&site.hello());
+        let combined = CombinedNode::formatted(id);
+        let mut running = combined.start_with(START_BROKER_BELOW);
+        combined.wait_for(&combined.hello());
         match is_killed {
             true => running.kill().expect("kills"),
-            false => assert_eq!(site.stop().status.code(), Some(0)),
+            false => assert_eq!(combined.stop().status.code(), Some(0)),
         }
         running.wait_in_time().expect("ends");
-        site.wait_for("shut down completed");
-        let log = site.log();
+        combined.wait_for("shut down completed");
+        let log = combined.log();
         let broker = log.find("the broker ended");
         assert!(
             broker.is_some() && broker < log.find("shutting down"),
             "{log}"
         );
-        site.wait_until("ends", || !site.serves());
-        site.all_ended();
+        combined.wait_until("ends", || !combined.serves());
+        combined.all_ended();
     }
 }
 
@@ -626,29 +627,29 @@ fn a_broker_run_by_a_waiting_script_ends_before_the_controller() {
 #[test]
 fn a_broker_that_goes_to_the_background_is_stopped() {
     isolate!();
-    let site = Site::formatted(56);
+    let combined = CombinedNode::formatted(56);
     let start = START_BROKER_BELOW
         .replace("\"${0%/*}/java\"", "setsid \"${0%/*}/java\"")
         .replace("\nexit $?", " &\nsleep 1");
-    let mut running = site.start_with(&start);
+    let mut running = combined.start_with(&start);
     assert_eq!(running.wait_in_time().expect("ends").code(), Some(1));
-    let log = site.log();
+    let log = combined.log();
     let broker = log.find("the broker ended");
-    let reason = format!("broker {} exited (exit status: 0)", site.id + 100);
+    let reason = format!("broker {} exited (exit status: 0)", combined.id + 100);
     assert!(broker.is_some() && broker < log.find(&reason), "{log}");
-    site.all_ended();
+    combined.all_ended();
 }
 
 /// A broker normally stops with its supervisor. If one is left over, `stop` finds it by its id.
 #[test]
 fn stop_finds_a_broker_without_its_supervisor() {
     isolate!();
-    let site = Site::formatted(50);
-    let kafka = site.kafka("4.3.1");
-    site.start_and_stop(site.command(&[START, FILE], Some(&kafka)));
-    let mut broker = JavaServer::start(site.home(), "data/broker.properties");
-    let id = format!("--node-id={}", site.id + 100);
-    let stopped = site.typed(&[STOP, &id, "--wait"], None);
+    let combined = CombinedNode::formatted(50);
+    let kafka = combined.kafka("4.3.1");
+    combined.start_and_stop(combined.command(&[START, FILE], Some(&kafka)));
+    let mut broker = JavaServer::start(combined.home(), "data/broker.properties");
+    let id = format!("--node-id={}", combined.id + 100);
+    let stopped = combined.typed(&[STOP, &id, "--wait"], None);
     assert_eq!(stopped.status.code(), Some(0), "{stopped:?}");
     assert_eq!(broker.exit_code(), Some(143));
 }
@@ -656,33 +657,33 @@ fn stop_finds_a_broker_without_its_supervisor() {
 #[test]
 fn a_start_logs_that_its_broker_waits_for_a_leader() {
     isolate!();
-    let site = Site::formatted(51);
+    let combined = CombinedNode::formatted(51);
     let other = Node::new(52, "config/controller.properties", "controller", "").formatted();
     let voters = format!(
         "controller.quorum.voters={}@localhost:{},{}@localhost:{}\n",
-        site.id, site.port, other.id, other.port
+        combined.id, combined.port, other.id, other.port
     );
-    site.write(&voters);
+    combined.write(&voters);
     other.write(&voters);
-    let mut running = site.start();
-    let broker = site.id + 100;
-    site.wait_for(&format!(
+    let mut running = combined.start();
+    let broker = combined.id + 100;
+    combined.wait_for(&format!(
         "broker {broker} will start when the quorum has a leader. It has none yet (see kraftd status {FILE})\n"
     ));
     let first = format!(
         "starts controller {} from {FILE} (through the generated {}/data/controller.properties): ",
-        site.id,
-        site.home().display()
+        combined.id,
+        combined.home().display()
     );
-    assert!(site.log().contains(&first), "{}", site.log());
+    assert!(combined.log().contains(&first), "{}", combined.log());
     let mut second = other.command(&[START, "config/controller.properties"]);
     let mut second = second.stdout(Stdio::null()).spawn().expect("starts");
-    site.wait_for(&format!(
+    combined.wait_for(&format!(
         "the quorum has a leader: starting broker {broker}\n"
     ));
-    site.wait_for(&site.hello());
+    combined.wait_for(&combined.hello());
     // Stop both at once. A single one would wait half a second for a successor.
-    for node in [&site.node, &other] {
+    for node in [&combined.node, &other] {
         assert_eq!(node.stop().status.code(), Some(0));
     }
     assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));

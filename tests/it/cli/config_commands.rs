@@ -8,61 +8,57 @@ use std::{
 };
 
 use kraftd::config::{Config, Environment, values::Values};
-use tempfile::TempDir;
 use testing::{limit::RunInTime, process::new_command};
 
-use crate::cli::home::{CLUSTER_ID, free_ports, text};
+use crate::cli::{
+    folder::Folder,
+    home::{CLUSTER_ID, free_ports, text},
+};
 
-/// A folder with one configuration file. In its text, `DATA` stands for a directory in the folder, and `PORT` for a
-/// free port.
-pub struct Site {
-    dir: TempDir,
+/// A configuration file. In its text, `DATA` stands for a directory beside it, and `PORT` for a free port.
+pub struct ConfigFile {
+    folder: Folder,
     port: u16,
 }
 
-impl Site {
-    pub fn new(text: &[u8]) -> Site {
+impl ConfigFile {
+    pub fn new(text: &[u8]) -> ConfigFile {
         let [port] = free_ports();
-        let site = Site {
-            dir: tempfile::tempdir().expect("a folder"),
+        ConfigFile {
+            folder: Folder::new(text),
             port,
-        };
-        fs::write(site.file(), text).expect("writes");
-        site
+        }
     }
 
     /// Creates a file in ISO-8859-1.
-    pub fn latin_1(text: &str) -> Site {
-        let site = Site::new(b"");
-        let text = site.expand(text);
+    pub fn latin_1(text: &str) -> ConfigFile {
+        let config_file = ConfigFile::new(b"");
+        let text = config_file.expand(text);
         let bytes: Vec<u8> = text.chars().map(|letter| letter as u8).collect();
-        fs::write(site.file(), bytes).expect("writes");
-        site
+        config_file.folder.write(bytes);
+        config_file
     }
 
-    pub fn utf_8(text: &str) -> Site {
-        let site = Site::new(b"");
-        fs::write(site.file(), site.expand(text)).expect("writes");
-        site
+    pub fn utf_8(text: &str) -> ConfigFile {
+        let config_file = ConfigFile::new(b"");
+        config_file.folder.write(config_file.expand(text));
+        config_file
     }
 
     fn expand(&self, text: &str) -> String {
-        let data = self.dir.path().join("data").display().to_string();
+        let data = self.folder.data().display().to_string();
         let port = self.port.to_string();
         text.replace("DATA", &data).replace("PORT", &port)
     }
 
     fn file(&self) -> PathBuf {
-        self.dir.path().join("server.properties")
+        self.folder.file()
     }
 
     fn run(&self, words: &[&str]) -> Output {
-        let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
-        command
-            .args(words)
-            .arg(self.file())
-            .env_remove("KAFKA_HOME");
-        command
+        self.folder
+            .command(words)
+            .env_remove("KAFKA_HOME")
             .env("KRAFTD_LOG", "off")
             .output_in_time()
             .expect("runs")
@@ -96,7 +92,7 @@ impl Site {
             "{said}"
         );
         assert_eq!(output.status.code(), Some(1));
-        let entries = fs::read_dir(self.dir.path()).expect("a folder");
+        let entries = fs::read_dir(self.folder.dir()).expect("a folder");
         assert_eq!(entries.count(), 1, "nothing was written");
     }
 
@@ -158,14 +154,15 @@ fn check_and_format_reject_what_a_start_with_both_roles_rejects() {
                 .to_owned(),
         ),
     ] {
-        Site::utf_8(&format!("{COMBINED}{lines}")).assert_refused(&message);
+        ConfigFile::utf_8(&format!("{COMBINED}{lines}")).assert_refused(&message);
     }
 }
 
 #[test]
 fn the_output_of_config_has_the_settings_of_its_input() {
-    let settings = |site: &Site| {
-        let values = Values::load(&site.file(), &[], &Environment::default()).expect("loads");
+    let settings = |config_file: &ConfigFile| {
+        let values =
+            Values::load(&config_file.file(), &[], &Environment::default()).expect("loads");
         let config = Config::of(values).expect("valid");
         // These are the lines of the file, and the rest is what they mean.
         format!("{config:?}").replace(&format!("{:?}", config.identity.values), "")
@@ -187,11 +184,11 @@ fn the_output_of_config_has_the_settings_of_its_input() {
             authority.display()
         ),
     ] {
-        let input = Site::utf_8(&file);
+        let input = ConfigFile::utf_8(&file);
         let printed = input.run(&["config"]);
         assert!(printed.status.success(), "{printed:?}");
         assert_eq!(
-            settings(&Site::new(&printed.stdout)),
+            settings(&ConfigFile::new(&printed.stdout)),
             settings(&input),
             "{file}"
         );
@@ -201,7 +198,7 @@ fn the_output_of_config_has_the_settings_of_its_input() {
 /// The output of `kraftd config` is a valid file with the same configuration.
 #[test]
 fn the_effective_configuration_is_a_valid_file() {
-    let site = Site::utf_8(&format!(
+    let config_file = ConfigFile::utf_8(&format!(
         "{CONTROLLER}broker.rack=two words\nnum.partitions=\\\n  2\nssl.key.password=geheim\nours.token=geheim\n"
     ));
     let config = |file: &Path, overrides: &[&str]| {
@@ -215,10 +212,10 @@ fn the_effective_configuration_is_a_valid_file() {
         text(&output.stdout)
     };
     let printed = config(
-        &site.file(),
+        &config_file.file(),
         &["--override", "default.replication.factor=2"],
     );
-    let file = site.file();
+    let file = config_file.file();
     for lines in [
         &format!(
             "# {}\ncontroller.listener.names=CONTROLLER\n",
@@ -232,7 +229,7 @@ fn the_effective_configuration_is_a_valid_file() {
     ] {
         assert!(printed.contains(lines), "{lines}\n{printed}");
     }
-    let copy = site.dir.path().join("copy.properties");
+    let copy = config_file.folder.path("copy.properties");
     fs::write(&copy, &printed).expect("writes");
     let again = config(&copy, &[]);
     let sorted = |printed: &str| {

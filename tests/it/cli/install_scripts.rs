@@ -23,26 +23,26 @@ const WITH_OPTION: &str =
 const NOBODY: &str = "--node-id=987654321";
 
 /// A Kafka folder, and configuration files of controllers and brokers.
-struct Site {
+struct KafkaInstallation {
     dir: tempfile::TempDir,
 }
 
-impl Site {
-    fn new() -> Site {
-        let site = Site {
+impl KafkaInstallation {
+    fn new() -> KafkaInstallation {
+        let installation = KafkaInstallation {
             dir: tempfile::tempdir().expect("a folder"),
         };
-        fs::create_dir_all(site.bin()).expect("creates");
+        fs::create_dir_all(installation.bin()).expect("creates");
         for name in [
             "kafka-server-start.sh",
             "kafka-server-stop.sh",
             "kafka-storage.sh",
             "kafka-topics.sh",
         ] {
-            site.script(name, OF_KAFKA);
+            installation.script(name, OF_KAFKA);
         }
         // Some people create links with such names.
-        symlink("kafka-storage.sh", site.bin().join("kafka-storage")).expect("links");
+        symlink("kafka-storage.sh", installation.bin().join("kafka-storage")).expect("links");
         for (name, roles, listeners) in [
             ("controller", "controller", "CONTROLLER://:9093"),
             ("broker", "broker", "PLAINTEXT://:9092"),
@@ -56,16 +56,16 @@ impl Site {
                 "process.roles={roles}\nnode.id={}\ncontroller.quorum.voters=1@localhost:9093\n\
                  controller.listener.names=CONTROLLER\nlisteners={listeners}\nlog.dirs={}\n",
                 if name == "broker" { 2 } else { 1 },
-                site.dir.path().join(name).display()
+                installation.dir.path().join(name).display()
             );
-            fs::write(site.file(name), text).expect("writes");
+            fs::write(installation.file(name), text).expect("writes");
         }
         fs::write(
-            site.file("zookeeper"),
+            installation.file("zookeeper"),
             "zookeeper.connect=localhost\nlog.dirs=/x\n",
         )
         .expect("writes");
-        site
+        installation
     }
 
     fn kafka(&self) -> PathBuf {
@@ -140,8 +140,8 @@ impl Site {
 #[test]
 fn installed_scripts_use_kraftd_only_for_controllers() {
     isolate!();
-    let site = Site::new();
-    let installed = site.install(&[]);
+    let installation = KafkaInstallation::new();
+    let installed = installation.install(&[]);
     let said = text(&installed.stdout);
     assert_eq!(
         installed.status.code(),
@@ -159,33 +159,34 @@ fn installed_scripts_use_kraftd_only_for_controllers() {
             "--config=FILE:broker",
             "-c FILE:broker --of-later x",
         ] {
-            let (code, said) = site.type_in(&format!("{name} format -t {id} {argument}"));
+            let (code, said) = installation.type_in(&format!("{name} format -t {id} {argument}"));
             let kafkas = format!("Kafka's kafka-storage.sh.kafka-original: format -t {id} ");
             assert!(code == Some(0) && said.starts_with(&kafkas), "{said}");
         }
     }
-    let (code, said) = site.type_in("kafka-storage.sh random-uuid");
+    let (code, said) = installation.type_in("kafka-storage.sh random-uuid");
     assert!(
         code == Some(0) && said.trim().parse::<kraftd::protocol::Uuid>().is_ok(),
         "{said}"
     );
-    let (_, said) = site.type_in("kafka-storage.sh info -c FILE:zookeeper");
+    let (_, said) = installation.type_in("kafka-storage.sh info -c FILE:zookeeper");
     assert!(said.starts_with("Kafka's "), "{said}");
     for name in ["controller", "both"] {
-        let (code, said) = site.type_in(&format!("kafka-storage format -t {id} -c FILE:{name}"));
+        let (code, said) =
+            installation.type_in(&format!("kafka-storage format -t {id} -c FILE:{name}"));
         assert!(
             code == Some(0) && said.starts_with("Formatting metadata directory "),
             "{said}"
         );
     }
-    let (code, said) = site.type_in("kafka-storage.sh info -c FILE:none");
+    let (code, said) = installation.type_in("kafka-storage.sh info -c FILE:none");
     assert!(
         code == Some(1) && said.contains("none.properties"),
         "{said}"
     );
 
     for options in ["-daemon", ""] {
-        let (code, said) = site.type_in(&format!(
+        let (code, said) = installation.type_in(&format!(
             "kafka-server-start.sh {options} FILE:broker --override a=b"
         ));
         let kafkas = "Kafka's kafka-server-start.sh.kafka-original: ";
@@ -195,9 +196,9 @@ fn installed_scripts_use_kraftd_only_for_controllers() {
             "{said}"
         );
     }
-    let (_, said) = site.type_in("kafka-storage.sh format -c FILE:controller --of-later x");
+    let (_, said) = installation.type_in("kafka-storage.sh format -c FILE:controller --of-later x");
     assert!(said.starts_with("Kafka's "), "{said}");
-    let (code, said) = site.type_in("kafka-server-start.sh");
+    let (code, said) = installation.type_in("kafka-server-start.sh");
     assert!(
         code == Some(1) && said.contains("kafka-server-start.sh [-daemon] server.properties"),
         "{said}"
@@ -207,26 +208,26 @@ fn installed_scripts_use_kraftd_only_for_controllers() {
 #[test]
 fn a_controller_starts_with_the_options_in_kafkas_script() {
     isolate!();
-    let site = Site::new();
-    site.script("kafka-server-start.sh", WITH_OPTION);
-    assert!(site.install(&[]).status.success());
+    let installation = KafkaInstallation::new();
+    installation.script("kafka-server-start.sh", WITH_OPTION);
+    assert!(installation.install(&[]).status.success());
     for words in [
         "FILE:controller",
         "-daemon FILE:both",
         "FILE:broker --override process.roles=controller",
     ] {
-        let (code, said) = site.type_in(&format!("kafka-server-start {words}"));
+        let (code, said) = installation.type_in(&format!("kafka-server-start {words}"));
         assert!(
             code == Some(1) && said.contains("does not read @options"),
             "{said}"
         );
     }
-    site.script(
+    installation.script(
         "kafka-server-start.sh.kafka-original",
         &WITH_OPTION.replace("@options", ""),
     );
     let (code, said) =
-        site.type_in("kafka-server-start FILE:broker --override process.roles=controller");
+        installation.type_in("kafka-server-start FILE:broker --override process.roles=controller");
     assert!(
         code == Some(1) && said.contains("must be included in the set of voters"),
         "{said}"
@@ -241,34 +242,34 @@ fn a_script_that_may_choose_its_own_java_is_named() {
         "JAVA=/opt/jdk/bin/java",
         "[ -f /etc/profile ] && . /etc/profile",
     ] {
-        let site = Site::new();
-        site.script(
+        let installation = KafkaInstallation::new();
+        installation.script(
             "kafka-run-class.sh",
             &format!("#!/bin/sh\nJAVA=\"$JAVA_HOME/bin/java\"\n{line}\n"),
         );
-        let before = site.contents();
-        let said = text(&site.install(&[]).stderr);
+        let before = installation.contents();
+        let said = text(&installation.install(&[]).stderr);
         assert!(
             said.contains(&format!("/kafka-run-class.sh:3: {line}\n")) && !said.contains(":2:"),
             "{said}"
         );
-        assert_eq!(site.contents(), before);
+        assert_eq!(installation.contents(), before);
     }
 }
 
 #[test]
 fn installed_scripts_use_their_own_kafka() {
     isolate!();
-    let site = Site::new();
-    home::fake_kafka(site.dir.path(), "3.9.2", OF_KAFKA);
-    fs::create_dir(site.kafka().join("libs")).expect("creates");
-    fs::write(site.kafka().join("libs/kafka_2.13-4.2.0.jar"), "").expect("writes");
-    assert!(site.install(&[]).status.success());
+    let installation = KafkaInstallation::new();
+    home::fake_kafka(installation.dir.path(), "3.9.2", OF_KAFKA);
+    fs::create_dir(installation.kafka().join("libs")).expect("creates");
+    fs::write(installation.kafka().join("libs/kafka_2.13-4.2.0.jar"), "").expect("writes");
+    assert!(installation.install(&[]).status.success());
     for command in [
         "kafka-storage.sh format -c FILE:both",
         "kraftd storage format -c FILE:controller",
     ] {
-        let (_, said) = site.type_in(&format!("{command} -t {}", home::CLUSTER_ID));
+        let (_, said) = installation.type_in(&format!("{command} -t {}", home::CLUSTER_ID));
         assert!(said.contains("with metadata.version 4.2-"), "{said}");
     }
 }
@@ -277,19 +278,19 @@ fn installed_scripts_use_their_own_kafka() {
 #[test]
 fn stop_waits_for_java_brokers() {
     isolate!();
-    let site = Site::new();
-    site.install(&[]);
-    let (code, said) = site.type_in(&format!("kafka-server-stop.sh {NOBODY} --wait"));
+    let installation = KafkaInstallation::new();
+    installation.install(&[]);
+    let (code, said) = installation.type_in(&format!("kafka-server-stop.sh {NOBODY} --wait"));
     assert_eq!(
         (code, said.as_str()),
         (Some(1), "No kafka server to stop\n")
     );
     let id = 60;
-    let text = fs::read_to_string(site.file("broker")).expect("reads");
+    let text = fs::read_to_string(installation.file("broker")).expect("reads");
     let text = text.replace("node.id=2", &format!("node.id={id}"));
-    fs::write(site.file("broker"), text).expect("writes");
-    let mut broker = JavaServer::start(site.dir.path(), "broker.properties");
-    let (code, said) = site.type_in(&format!("kafka-server-stop.sh --node-id={id} --wait"));
+    fs::write(installation.file("broker"), text).expect("writes");
+    let mut broker = JavaServer::start(installation.dir.path(), "broker.properties");
+    let (code, said) = installation.type_in(&format!("kafka-server-stop.sh --node-id={id} --wait"));
     assert_eq!((code, said.as_str()), (Some(0), ""));
     assert_eq!(broker.exit_code(), Some(143));
 }
@@ -297,18 +298,18 @@ fn stop_waits_for_java_brokers() {
 #[test]
 fn undo_restores_the_folder() {
     isolate!();
-    let site = Site::new();
-    let before = site.contents();
-    site.install(&[]);
-    let installed = site.contents();
+    let installation = KafkaInstallation::new();
+    let before = installation.contents();
+    installation.install(&[]);
+    let installed = installation.contents();
     assert_ne!(installed, before);
     // The same command again, as after an upgrade of kraftd.
-    assert_eq!(site.install(&[]).status.code(), Some(0));
-    assert_eq!(site.contents(), installed);
-    let undone = site.install(&["--undo"]);
+    assert_eq!(installation.install(&[]).status.code(), Some(0));
+    assert_eq!(installation.contents(), installed);
+    let undone = installation.install(&["--undo"]);
     assert_eq!(undone.status.code(), Some(0), "{}", text(&undone.stderr));
-    assert_eq!(site.contents(), before);
-    let again = site.install(&["--undo"]);
+    assert_eq!(installation.contents(), before);
+    let again = installation.install(&["--undo"]);
     assert_eq!(again.status.code(), Some(1));
     assert!(text(&again.stderr).starts_with("no kraftd scripts are installed in "));
 }
@@ -317,32 +318,32 @@ fn undo_restores_the_folder() {
 #[test]
 fn undo_restores_scripts_after_an_interrupted_installation() {
     isolate!();
-    let site = Site::new();
-    let before = site.contents();
-    site.install(&[]);
-    fs::remove_file(site.bin().join("kafka-server-start.sh")).expect("removes");
-    let undone = site.install(&["--undo"]);
+    let installation = KafkaInstallation::new();
+    let before = installation.contents();
+    installation.install(&[]);
+    fs::remove_file(installation.bin().join("kafka-server-start.sh")).expect("removes");
+    let undone = installation.install(&["--undo"]);
     assert_eq!(undone.status.code(), Some(0), "{}", text(&undone.stderr));
-    assert_eq!(site.contents(), before);
+    assert_eq!(installation.contents(), before);
 }
 
 #[test]
 fn an_installation_does_not_overwrite_other_scripts() {
     isolate!();
-    let site = Site::new();
-    site.install(&[]);
+    let installation = KafkaInstallation::new();
+    installation.install(&[]);
     // A newer Kafka was unpacked into this folder.
-    site.script("kafka-storage.sh", "#!/bin/sh\necho newer\n");
-    let before = site.contents();
-    let refused = site.install(&[]);
+    installation.script("kafka-storage.sh", "#!/bin/sh\necho newer\n");
+    let before = installation.contents();
+    let refused = installation.install(&[]);
     assert_eq!(refused.status.code(), Some(1));
     let said = text(&refused.stderr);
     assert!(
         said.contains("kafka-storage.sh is not kraftd's script, although "),
         "{said}"
     );
-    assert_eq!(site.contents(), before);
-    let undone = site.install(&["--undo"]);
+    assert_eq!(installation.contents(), before);
+    let undone = installation.install(&["--undo"]);
     let said = text(&undone.stdout);
     let line = "bin/kafka-storage.sh: not installed by kraftd; kept it and kafka-storage.sh.kafka-original\n";
     assert!(
@@ -350,45 +351,45 @@ fn an_installation_does_not_overwrite_other_scripts() {
         "{said}"
     );
     assert_eq!(
-        site.type_in("kafka-storage.sh"),
+        installation.type_in("kafka-storage.sh"),
         (Some(0), "newer\n".to_owned())
     );
 
-    let site = Site::new();
-    site.script("kraftd", "#!/bin/sh\necho another program\n");
-    let before = site.contents();
-    let refused = site.install(&[]);
+    let installation = KafkaInstallation::new();
+    installation.script("kraftd", "#!/bin/sh\necho another program\n");
+    let before = installation.contents();
+    let refused = installation.install(&[]);
     assert!(
         text(&refused.stderr).contains("bin/kraftd already exists"),
         "{refused:?}"
     );
-    assert_eq!(site.contents(), before);
+    assert_eq!(installation.contents(), before);
 }
 
 #[test]
 fn a_folder_without_kafka_is_rejected() {
     isolate!();
-    let site = Site::new();
-    fs::remove_dir_all(site.bin()).expect("removes");
-    fs::create_dir(site.bin()).expect("creates");
-    let refused = site.install(&[]);
+    let installation = KafkaInstallation::new();
+    fs::remove_dir_all(installation.bin()).expect("removes");
+    fs::create_dir(installation.bin()).expect("creates");
+    let refused = installation.install(&[]);
     let said = text(&refused.stderr);
     assert_eq!(refused.status.code(), Some(1));
     assert!(
         said.contains("kafka is not a Kafka installation: "),
         "{said}"
     );
-    assert!(site.contents().is_empty());
-    assert!(!Path::new(&site.kafka().join("libexec")).exists());
+    assert!(installation.contents().is_empty());
+    assert!(!Path::new(&installation.kafka().join("libexec")).exists());
 }
 
 #[test]
 fn the_installed_start_command_prints_its_help() {
     isolate!();
-    let site = Site::new();
-    assert!(site.install(&[]).status.success());
+    let installation = KafkaInstallation::new();
+    assert!(installation.install(&[]).status.success());
     for word in ["--help", "-h"] {
-        let (code, said) = site.type_in(&format!("kafka-server-start.sh {word}"));
+        let (code, said) = installation.type_in(&format!("kafka-server-start.sh {word}"));
         assert!(said.contains("--override <PROPERTY=VALUE>"), "{said}");
         assert_eq!(code, Some(1), "as Kafka has it");
     }

@@ -22,34 +22,34 @@ const JAVA: &str = "#!/bin/sh\necho \"Java in '$JAVA_HOME' got$(printf ' [%s]' \
 const BY_JAVA: Option<i32> = Some(7);
 const LEADS: &str = "Becoming the active controller";
 
-struct Site(Node);
+struct LaunchedNode(Node);
 
-impl Site {
-    fn new(id: usize, roles: &str) -> Site {
+impl LaunchedNode {
+    fn new(id: usize, roles: &str) -> LaunchedNode {
         let listeners = if roles.contains("broker") {
             "PLAINTEXT://localhost:0,"
         } else {
             ""
         };
-        let site = Site(Node::new(id, FILE, roles, listeners));
+        let launched = LaunchedNode(Node::new(id, FILE, roles, listeners));
         for dir in ["jdk/bin", "launcher/bin"] {
-            fs::create_dir_all(site.path(dir)).expect("creates");
+            fs::create_dir_all(launched.path(dir)).expect("creates");
         }
-        write_program(&site.path("jdk/bin/java"), JAVA);
-        symlink("../../bin/kraftd.sh", site.path("launcher/bin/java")).expect("links");
-        site
+        write_program(&launched.path("jdk/bin/java"), JAVA);
+        symlink("../../bin/kraftd.sh", launched.path("launcher/bin/java")).expect("links");
+        launched
     }
 
     /// Returns a stopped controller with Java's log.
-    fn of_java(id: usize) -> Site {
-        let site = Site(Site::new(id, "controller").0.formatted());
-        site.runs(START, LEADS, || ());
-        site.ends(
+    fn of_java(id: usize) -> LaunchedNode {
+        let launched = LaunchedNode(LaunchedNode::new(id, "controller").0.formatted());
+        launched.runs(START, LEADS, || ());
+        launched.ends(
             &format!("KRAFTD=off {START}"),
             BY_JAVA,
             "exported offsets 0 to",
         );
-        site
+        launched
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -135,7 +135,7 @@ fn serves(port: u16, path: &str) -> bool {
 #[test]
 fn tools_and_brokers_go_to_java_untouched() {
     isolate!();
-    let site = Site::new(8_000, "controller");
+    let launched = LaunchedNode::new(8_000, "controller");
     for line in [
         "-version",
         "-cp kafka.Kafka Tool  --help",
@@ -147,12 +147,12 @@ fn tools_and_brokers_go_to_java_untouched() {
         &format!("kafka.tools.StorageTool info -c {FILE}"),
     ] {
         assert_eq!(
-            site.ends(line, BY_JAVA, ""),
+            launched.ends(line, BY_JAVA, ""),
             format!("Java in '' got [{}]\n", line.replace(' ', "] ["))
         );
     }
-    site.ends("KRAFTD_JAVA_HOME=jdk -version", BY_JAVA, "Java in 'jdk'");
-    site.ends(
+    launched.ends("KRAFTD_JAVA_HOME=jdk -version", BY_JAVA, "Java in 'jdk'");
+    launched.ends(
         "KRAFTD_JAVA_HOME=launcher -version",
         Some(127),
         "is not Java",
@@ -162,13 +162,13 @@ fn tools_and_brokers_go_to_java_untouched() {
 #[test]
 fn a_controller_keeps_its_release_its_log_and_its_exporter() {
     isolate!();
-    let (site, [exporter, own]) = (Site::new(8_001, "controller"), free_ports());
-    site.ends(
+    let (launched, [exporter, own]) = (LaunchedNode::new(8_001, "controller"), free_ports());
+    launched.ends(
         &format!("-cp a.jar:share/kafka_2.13-7.9.0-ccs.jar {}", format()),
         Some(0),
         "with metadata.version 3.9-IV0",
     );
-    site.ends(
+    launched.ends(
         &format!("KRAFTD=off {START}"),
         BY_JAVA,
         "KRAFTD=off: Java runs",
@@ -177,7 +177,7 @@ fn a_controller_keeps_its_release_its_log_and_its_exporter() {
         "KRAFTD_HTTP_LISTENER=127.0.0.1:{own} KAFKA_LOG4J_LOGGERS=\"kafka=INFO\" --add-opens a/b=c -Dkafka.logs.dir=logs \
          -javaagent:jmx.jar=127.0.0.1:{exporter}:rules.yml -javaagent:jolokia.jar=password=sesame {START}"
     );
-    let output = site.runs(&line, LEADS, || {
+    let output = launched.runs(&line, LEADS, || {
         assert_eq!(
             ["/metrics", "/", "/status.json"].map(|it| serves(exporter, it)),
             [true, false, false]
@@ -197,12 +197,12 @@ fn a_controller_keeps_its_release_its_log_and_its_exporter() {
             && !output.contains("sesame"),
         "{output}"
     );
-    assert_eq!(site.read("logs/server.log").len(), output.len());
+    assert_eq!(launched.read("logs/server.log").len(), output.len());
 
-    site.0.write(&format!(
+    launched.0.write(&format!(
         "prometheus.metrics.reporter.listener=http://127.0.0.1:{exporter}"
     ));
-    site.runs(
+    launched.runs(
         &format!("KRAFTD_LOG=off {START}"),
         "kraftd runs the controller",
         || {
@@ -222,9 +222,13 @@ fn a_controller_keeps_its_release_its_log_and_its_exporter() {
         },
     );
 
-    site.0.write("");
-    fs::write(site.path("rules.yml"), "httpServer:\n  authentication:\n").expect("writes");
-    site.runs(&line, "jmx.jar has no effect", || {
+    launched.0.write("");
+    fs::write(
+        launched.path("rules.yml"),
+        "httpServer:\n  authentication:\n",
+    )
+    .expect("writes");
+    launched.runs(&line, "jmx.jar has no effect", || {
         assert!(!serves(exporter, "/metrics"))
     });
 }
@@ -232,7 +236,7 @@ fn a_controller_keeps_its_release_its_log_and_its_exporter() {
 #[test]
 fn java_keeps_a_node_that_kraftd_cannot_run_unless_it_is_taken() {
     isolate!();
-    let site = Site::of_java(8_002);
+    let launched = LaunchedNode::of_java(8_002);
     let with_policy = format!("{START} --override create.topic.policy.class.name=a.B");
     for (line, reason) in [
         (&with_policy, "names a Java class"),
@@ -251,52 +255,52 @@ fn java_keeps_a_node_that_kraftd_cannot_run_unless_it_is_taken() {
             "node pool",
         ),
     ] {
-        let said = site.ends(line, BY_JAVA, reason);
+        let said = launched.ends(line, BY_JAVA, reason);
         assert!(
             said.lines()
                 .next()
                 .is_some_and(|it| it.contains("Java runs the node"))
-                && site.is_javas(),
+                && launched.is_javas(),
             "{said}"
         );
     }
-    site.ends(
+    launched.ends(
         &format!("KRAFTD=of {START}"),
         Some(1),
         "expected on, off, check or require",
     );
-    site.runs(START, LEADS, || ());
-    site.ends(&with_policy, Some(1), "start it with KRAFTD=off");
-    site.ends(&format!("KRAFTD=False {with_policy}"), BY_JAVA, "exported");
-    assert!(site.is_javas());
+    launched.runs(START, LEADS, || ());
+    launched.ends(&with_policy, Some(1), "start it with KRAFTD=off");
+    launched.ends(&format!("KRAFTD=False {with_policy}"), BY_JAVA, "exported");
+    assert!(launched.is_javas());
 }
 
 #[test]
 fn the_vote_survives_a_script_that_deletes_it_after_the_format() {
     isolate!();
-    let site = Site::of_java(8_003);
-    let vote = site.path(LOG).join("quorum-state");
-    site.ends(&format(), Some(0), "took over the log");
-    site.ends(&format!("KRAFTD=off {}", format()), BY_JAVA, "");
+    let launched = LaunchedNode::of_java(8_003);
+    let vote = launched.path(LOG).join("quorum-state");
+    launched.ends(&format(), Some(0), "took over the log");
+    launched.ends(&format!("KRAFTD=off {}", format()), BY_JAVA, "");
     assert!(!vote.exists(), "the script finds nothing to delete");
-    site.runs(START, LEADS, || ());
-    site.ends(&format!("KRAFTD=off {START}"), BY_JAVA, "exported");
+    launched.runs(START, LEADS, || ());
+    launched.ends(&format!("KRAFTD=off {START}"), BY_JAVA, "exported");
     fs::remove_file(vote).expect("a vote");
-    site.ends(START, BY_JAVA, "quorum-state is missing");
+    launched.ends(START, BY_JAVA, "quorum-state is missing");
 }
 
 #[test]
 fn a_new_node_with_both_roles_is_adopted_and_given_back() {
     isolate!();
     for (id, options) in [(8_004, &[][..]), (8_005, &["--standalone"])] {
-        let (site, [exporter]) = (Site::new(id, "broker,controller"), free_ports());
+        let (launched, [exporter]) = (LaunchedNode::new(id, "broker,controller"), free_ports());
         if !options.is_empty() {
-            site.0.write(&format!(
+            launched.0.write(&format!(
                 "controller.quorum.voters=\ncontroller.quorum.bootstrap.servers=localhost:{}\n",
-                site.0.port
+                launched.0.port
             ));
         }
-        let formatted = site.0.typed(
+        let formatted = launched.0.typed(
             &[
                 &[
                     "bin/kafka-storage.sh",
@@ -315,7 +319,7 @@ fn a_new_node_with_both_roles_is_adopted_and_given_back() {
             "-Xmx1g -Dkafka.logs.dir=logs -javaagent:jmx.jar=127.0.0.1:{exporter}:rules.yml {START}"
         );
         for _first_and_second_start in 0..2 {
-            let output = site.runs(&line, "got [-Xmx1g]", || {
+            let output = launched.runs(&line, "got [-Xmx1g]", || {
                 assert!(serves(exporter, "/metrics"))
             });
             assert!(
@@ -325,27 +329,27 @@ fn a_new_node_with_both_roles_is_adopted_and_given_back() {
             assert!(
                 output.contains(&format!(
                     "__cluster_metadata-{}/broker.properties]",
-                    site.0.id + 100
+                    launched.0.id + 100
                 )),
                 "{output}"
             );
             assert!(!output.contains("Kafka Server started"), "{output}");
         }
         assert!(
-            site.read("logs/controller.log").contains(LEADS)
-                && !site.path("logs/server.log").exists()
+            launched.read("logs/controller.log").contains(LEADS)
+                && !launched.path("logs/server.log").exists()
         );
-        site.ends(&format!("KRAFTD=off {line}"), BY_JAVA, "back to Java");
-        assert!(site.is_javas());
+        launched.ends(&format!("KRAFTD=off {line}"), BY_JAVA, "back to Java");
+        assert!(launched.is_javas());
     }
 }
 
 #[test]
 fn kraftd_runs_a_node_that_it_cannot_give_back() {
     isolate!();
-    let site = Site(Site::new(8_007, "controller").0.formatted());
-    site.runs(START, LEADS, || ());
-    let output = site.runs(
+    let launched = LaunchedNode(LaunchedNode::new(8_007, "controller").0.formatted());
+    launched.runs(START, LEADS, || ());
+    let output = launched.runs(
         &format!("KRAFTD=off KRAFTD_JAVA_HOME=none {START}"),
         "cannot give it back now",
         || (),
@@ -357,9 +361,9 @@ fn kraftd_runs_a_node_that_it_cannot_give_back() {
 fn root_leaves_the_format_of_another_users_directory_to_java() {
     isolate!();
     if testing::can_run(rustix::process::geteuid().is_root(), "it needs root") {
-        let site = Site::of_java(8_006);
-        std::os::unix::fs::chown(site.path("data"), Some(65_534), None).expect("changes");
-        site.ends(&format(), BY_JAVA, "");
-        assert!(site.is_javas());
+        let launched = LaunchedNode::of_java(8_006);
+        std::os::unix::fs::chown(launched.path("data"), Some(65_534), None).expect("changes");
+        launched.ends(&format(), BY_JAVA, "");
+        assert!(launched.is_javas());
     }
 }

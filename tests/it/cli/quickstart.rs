@@ -3,11 +3,12 @@
 use std::{
     fs::{self, File},
     net::TcpListener,
+    os::unix::{fs::chown, process::CommandExt},
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
 };
 
-use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use rustix::process::{Pid, Signal, getuid, kill_process, test_kill_process};
 use tempfile::TempDir;
 use testing::{
     isolate,
@@ -182,13 +183,22 @@ fn a_controller_that_was_stopped_is_not_restarted() {
     assert_eq!(process_of(&quickstart.file('1')), None);
 }
 
+/// Neither command needs root, so root runs them as another user.
 #[test]
 fn stop_ends_the_whole_quickstart() {
+    const NOBODY: u32 = 65534;
     isolate!();
-    let mut quickstart = Quickstart::start(|_, _| ());
+    let user = match getuid() {
+        user if user.is_root() => NOBODY,
+        user => user.as_raw(),
+    };
+    let mut quickstart = Quickstart::start(|dir, command| {
+        chown(dir, Some(user), None).expect("a new owner");
+        command.uid(user);
+    });
     quickstart.wait_for("\nRunning. ");
     let mut stop = kraftd(&["stop", "--wait"]);
-    let stopped = stop.output_in_time().expect("runs");
+    let stopped = stop.uid(user).output_in_time().expect("runs");
     assert_eq!(stopped.status.code(), Some(0), "{stopped:?}");
     let ended = quickstart.process.try_wait().expect("our child");
     assert_eq!(ended.and_then(|status| status.code()), Some(0));

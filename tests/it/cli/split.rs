@@ -1,14 +1,10 @@
 //! `kraftd split`: checks the files that it makes character by character.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Output,
-};
+use std::{fs, path::Path, process::Output};
 
 use testing::{limit::RunInTime, process::new_command};
 
-use crate::cli::home::text;
+use crate::cli::{folder::Folder, home::text};
 
 /// The file as readers of a popular tutorial type it, including the space after the comma and the capital L.
 const LESSON: &str = "process.roles=broker, controller
@@ -60,33 +56,12 @@ listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL
 log.dirs=/opt/module/kafka2/data/broker
 ";
 
-/// A folder with a file to split.
-struct Site {
-    dir: tempfile::TempDir,
-}
-
-impl Site {
-    fn new(file: impl AsRef<[u8]>) -> Site {
-        let site = Site {
-            dir: tempfile::tempdir().expect("a folder"),
-        };
-        fs::write(site.path("server.properties"), file).expect("writes");
-        site
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
-    fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.path(name)).expect("was written")
-    }
-
+impl Folder {
     fn split(&self, arguments: &[&str]) -> Output {
         let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command.args(["split", "server.properties"]).args(arguments);
         command
-            .current_dir(self.dir.path())
+            .current_dir(self.dir())
             .output_in_time()
             .expect("kraftd runs")
     }
@@ -114,8 +89,8 @@ fn value<'a>(half: &'a str, key: &str) -> Option<&'a str> {
 
 #[test]
 fn the_file_of_the_tutorial_is_split() {
-    let site = Site::new(LESSON);
-    let output = site.split(&[]);
+    let folder = Folder::new(LESSON);
+    let output = folder.split(&[]);
     assert_eq!(
         text(&output.stdout),
         "controller.properties: process.roles=controller, node.id=2, listeners=CONTROLLER://:9093, \
@@ -131,9 +106,9 @@ fn the_file_of_the_tutorial_is_split() {
          KAFKA is the folder of Java's Kafka, 3.3 or later. RELEASE is that of your oldest broker, such as 3.9.\n"
     );
     assert_eq!(output.status.code(), Some(0));
-    assert_eq!(site.read("controller.properties"), CONTROLLER);
-    assert_eq!(site.read("broker.properties"), BROKER);
-    assert_eq!(site.read("server.properties"), LESSON);
+    assert_eq!(folder.read("controller.properties"), CONTROLLER);
+    assert_eq!(folder.read("broker.properties"), BROKER);
+    assert_eq!(folder.read("server.properties"), LESSON);
 }
 
 /// Everything that the tutorial's file does not have: both names of the id, continued lines, duplicate keys, several
@@ -151,8 +126,8 @@ fn keys_that_depend_on_the_role_are_split() {
         advertised.listeners=OUT://10.0.0.1:9094,CTRL://a:9093\n\
         inter.broker.listener.name=OUT\n\
         log.dirs=/d1,/d2\nmetadata.log.dir=/m\\\\e\nlast=line";
-    let site = Site::new(file);
-    assert_eq!(site.split(&[]).status.code(), Some(0));
+    let folder = Folder::new(file);
+    assert_eq!(folder.split(&[]).status.code(), Some(0));
     let header = |what: &str| {
         format!(
             "# {what}. Made from server.properties by `kraftd split`.\n\
@@ -160,7 +135,7 @@ fn keys_that_depend_on_the_role_are_split() {
         )
     };
     let latin_1 = |name| -> String {
-        let bytes = fs::read(site.path(name)).expect("was written");
+        let bytes = fs::read(folder.path(name)).expect("was written");
         bytes.into_iter().map(char::from).collect()
     };
     let controller = header("Controller 1, for kraftd")
@@ -201,47 +176,47 @@ fn keys_that_depend_on_the_role_are_split() {
 
 #[test]
 fn existing_files_are_not_overwritten() {
-    let site = Site::new(LESSON);
-    fs::write(site.path("broker.properties"), "mine=1\n").expect("writes");
-    site.refused(
+    let folder = Folder::new(LESSON);
+    fs::write(folder.path("broker.properties"), "mine=1\n").expect("writes");
+    folder.refused(
         &["--out", "."],
         "broker.properties already exists, so nothing was written",
     );
-    assert_eq!(site.read("broker.properties"), "mine=1\n");
-    assert!(!site.path("controller.properties").exists());
-    assert_eq!(site.split(&["--out", "halves"]).status.code(), Some(0));
-    assert_eq!(site.read("halves/broker.properties"), BROKER);
+    assert_eq!(folder.read("broker.properties"), "mine=1\n");
+    assert!(!folder.path("controller.properties").exists());
+    assert_eq!(folder.split(&["--out", "halves"]).status.code(), Some(0));
+    assert_eq!(folder.read("halves/broker.properties"), BROKER);
     assert_eq!(
-        site.split(&["--out", "halves"]).status.code(),
+        folder.split(&["--out", "halves"]).status.code(),
         Some(0),
         "the same again"
     );
-    assert_eq!(site.split(&["--overwrite"]).status.code(), Some(0));
-    assert_eq!(site.read("broker.properties"), BROKER);
+    assert_eq!(folder.split(&["--overwrite"]).status.code(), Some(0));
+    assert_eq!(folder.read("broker.properties"), BROKER);
 }
 
 #[test]
 fn the_names_avoid_the_files_that_kafka_ships() {
-    let site = Site::new(LESSON);
-    fs::write(site.path("controller.properties"), "of=kafka\n").expect("writes");
+    let folder = Folder::new(LESSON);
+    fs::write(folder.path("controller.properties"), "of=kafka\n").expect("writes");
     for options in [&[][..], &[], &["--overwrite"]] {
-        assert_eq!(site.split(options).status.code(), Some(0));
-        assert_eq!(site.read("server-broker.properties"), BROKER);
-        assert_eq!(site.read("controller.properties"), "of=kafka\n");
+        assert_eq!(folder.split(options).status.code(), Some(0));
+        assert_eq!(folder.read("server-broker.properties"), BROKER);
+        assert_eq!(folder.read("controller.properties"), "of=kafka\n");
     }
 }
 
 #[test]
 fn the_brokers_id_can_be_chosen() {
-    let site = Site::new(LESSON);
-    site.refused(
+    let folder = Folder::new(LESSON);
+    folder.refused(
         &["--broker-id", "3"],
         "3 is the id of a voter in controller.quorum.voters",
     );
-    site.refused(&["--broker-id=-1"], "must not be negative");
-    assert!(!site.has_role_files());
-    assert_eq!(site.split(&["--broker-id", "7"]).status.code(), Some(0));
-    let broker = site.read("broker.properties");
+    folder.refused(&["--broker-id=-1"], "must not be negative");
+    assert!(!folder.has_role_files());
+    assert_eq!(folder.split(&["--broker-id", "7"]).status.code(), Some(0));
+    let broker = folder.read("broker.properties");
     assert_eq!(value(&broker, "node.id"), Some("7"));
     assert!(
         broker.contains("# Was 2: as --broker-id says.\n"),
@@ -263,13 +238,13 @@ fn every_node_gets_a_unique_id() {
         let list = list.join(",");
         let mut taken = voters.clone();
         for id in &voters {
-            let site = Site::new(
+            let folder = Folder::new(
                 LESSON
                     .replace("node.id=2", &format!("node.id={id}"))
                     .replace("2@hadoop102:9093,3@hadoop103:9093,4@hadoop104:9093", &list),
             );
-            assert_eq!(site.split(&[]).status.code(), Some(0), "{list}");
-            let broker = site.read("broker.properties");
+            assert_eq!(folder.split(&[]).status.code(), Some(0), "{list}");
+            let broker = folder.read("broker.properties");
             taken.push(
                 value(&broker, "node.id")
                     .expect("an id")
@@ -283,14 +258,14 @@ fn every_node_gets_a_unique_id() {
         assert_eq!(taken.len(), all, "{list}: {taken:?}");
     }
     let full = LESSON.replace("4@", "2147483647@");
-    Site::new(full).refused(&[], "Specify one with --broker-id");
+    Folder::new(full).refused(&[], "Specify one with --broker-id");
 }
 
 #[test]
 fn files_that_cannot_be_split_are_reported() {
     let controller = LESSON.replace("broker, controller", "controller");
     let controller = controller.replace("PLAINTEXT://:9092,CONTROLLER", "CONTROLLER");
-    Site::new(controller).refused(&[], "has only one role");
+    Folder::new(controller).refused(&[], "has only one role");
     for (change, reason) in [
         (
             ("broker, controller", "controller"),
@@ -314,9 +289,9 @@ fn files_that_cannot_be_split_are_reported() {
             "the node id 9 must be included in the set of voters",
         ),
     ] {
-        let site = Site::new(LESSON.replace(change.0, change.1));
-        site.refused(&[], reason);
-        assert!(!site.has_role_files(), "{change:?}");
+        let folder = Folder::new(LESSON.replace(change.0, change.1));
+        folder.refused(&[], reason);
+        assert!(!folder.has_role_files(), "{change:?}");
     }
 }
 
@@ -325,40 +300,40 @@ fn existing_data_is_reported() {
     let data = tempfile::tempdir().expect("a folder");
     let shown = data.path().display().to_string();
     let file = LESSON.replace("/opt/module/kafka2/data", &shown);
-    let format = |site: &Site| {
+    let format = |folder: &Folder| {
         let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         command.args(["storage", "format", "-t", "MkU3OEVBNTcwNTJENDM2Qk", "-c"]);
         let formatted = command
-            .arg(site.path("server.properties"))
+            .arg(folder.path("server.properties"))
             .output_in_time()
             .expect("runs");
         assert!(formatted.status.success(), "{formatted:?}");
     };
-    let site = Site::new(&file);
-    format(&site);
+    let folder = Folder::new(&file);
+    format(&folder);
     let formatted = format!(
         "\n{shown} is formatted for cluster MkU3OEVBNTcwNTJENDM2Qk: format the broker with the same cluster id.\n"
     );
-    let said = text(&site.split(&[]).stdout);
+    let said = text(&folder.split(&[]).stdout);
     assert!(said.contains(&formatted), "{said}");
     assert!(!said.contains("adopt"), "{said}");
     let trace = data.path().join("__cluster_metadata-0");
     fs::create_dir(&trace).expect("creates");
-    assert!(!text(&site.split(&[]).stdout).contains("adopt"), "ours");
+    assert!(!text(&folder.split(&[]).stdout).contains("adopt"), "ours");
     fs::write(trace.join("00000000000000000000.log"), "").expect("writes");
-    let said = text(&site.split(&[]).stdout);
+    let said = text(&folder.split(&[]).stdout);
     assert!(!said.contains("adopt"), "kraftd takes it over: {said}");
     let partition = data.path().join("orders-11");
     fs::create_dir(&partition).expect("creates");
-    let said = text(&site.split(&[]).stdout);
+    let said = text(&folder.split(&[]).stdout);
     assert!(!said.contains("adopt"), "somebody's folder");
     fs::write(partition.join("00000000000000000000.log"), "").expect("writes");
-    assert_migration_reported(&site, &formatted);
+    assert_migration_reported(&folder, &formatted);
 }
 
 #[track_caller]
-fn assert_migration_reported(site: &Site, formatted: &str) {
-    let said = text(&site.split(&[]).stdout);
+fn assert_migration_reported(folder: &Folder, formatted: &str) {
+    let said = text(&folder.split(&[]).stdout);
     let way = "start the other voters, and run `kraftd adopt server.properties`";
     assert!(said.contains(formatted) && said.contains(way), "{said}");
 }
@@ -376,9 +351,9 @@ fn the_shipped_file_can_be_split() {
         let key = key.replace("advertised.Listeners", "advertised.listeners");
         assert!(value(&shipped, &key).is_some(), "{key}");
     }
-    let site = Site::new(&shipped);
-    assert_eq!(site.split(&[]).status.code(), Some(0));
-    let controller = site.path("controller.properties");
+    let folder = Folder::new(&shipped);
+    assert_eq!(folder.split(&[]).status.code(), Some(0));
+    let controller = folder.path("controller.properties");
     let config = kraftd::config::Config::load(&controller, &[]).expect("a controller's file");
     assert_eq!(config.identity.node_id.0, 1);
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
@@ -388,12 +363,12 @@ fn the_shipped_file_can_be_split() {
 fn keys_that_refer_to_directories_or_listeners_are_split() {
     let more =
         "cordoned.log.dirs=/opt/module/kafka2/data\nearly.start.listeners=CONTROLLER,PLAINTEXT\n";
-    let site = Site::new(format!("{LESSON}{more}"));
-    let output = site.split(&[]);
+    let folder = Folder::new(format!("{LESSON}{more}"));
+    let output = folder.split(&[]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     let (controller, broker) = (
-        site.read("controller.properties"),
-        site.read("broker.properties"),
+        folder.read("controller.properties"),
+        folder.read("broker.properties"),
     );
     assert_eq!(value(&controller, "cordoned.log.dirs"), None);
     assert_eq!(
@@ -410,17 +385,17 @@ fn keys_that_refer_to_directories_or_listeners_are_split() {
 /// Java ignores a backslash at the end of a file.
 #[test]
 fn a_backslash_at_the_end_does_not_swallow_added_lines() {
-    let site = Site::new(format!("{LESSON}num.partitions=3\\"));
+    let folder = Folder::new(format!("{LESSON}num.partitions=3\\"));
     let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
     command
         .args(["split", "server.properties"])
-        .current_dir(site.dir.path());
+        .current_dir(folder.dir());
     let output = command
         .envs([("KRAFTD_CONTAINER", "1"), ("KAFKA_NODE_ID", "3")])
         .output_in_time();
     let output = output.expect("kraftd runs");
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-    let controller = site.read("controller.properties");
+    let controller = folder.read("controller.properties");
     let last = controller
         .lines()
         .rfind(|line| line.starts_with("node.id="));

@@ -17,42 +17,27 @@ use kraftd::{
 use rustix::fs::{FlockOperation, flock};
 use testing::{limit::RunInTime, process::new_command};
 
-const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
+use crate::cli::{folder::Folder, home::CLUSTER_ID};
 
-/// A folder with a configuration file.
-struct Site {
-    dir: tempfile::TempDir,
+/// Returns a folder whose file has `log.dirs` and these lines.
+fn with_lines(lines: &[&str]) -> Folder {
+    let folder = Folder::new("");
+    let data = folder.data();
+    folder.write(format!("log.dirs={}\n{}", data.display(), lines.join("\n")));
+    folder
 }
 
-impl Site {
-    fn new(lines: &[&str]) -> Site {
-        let site = Site {
-            dir: tempfile::tempdir().expect("a folder"),
-        };
-        let mut text = format!("log.dirs={}\n", site.data().display());
-        text.push_str(&lines.join("\n"));
-        fs::write(site.file(), text).expect("writes");
-        site
-    }
+fn controller() -> Folder {
+    with_lines(&[
+        "process.roles=controller",
+        "node.id=1",
+        "controller.quorum.voters=1@localhost:9093",
+        "controller.listener.names=CONTROLLER",
+        "listeners=CONTROLLER://localhost:9093",
+    ])
+}
 
-    fn controller() -> Site {
-        Site::new(&[
-            "process.roles=controller",
-            "node.id=1",
-            "controller.quorum.voters=1@localhost:9093",
-            "controller.listener.names=CONTROLLER",
-            "listeners=CONTROLLER://localhost:9093",
-        ])
-    }
-
-    fn data(&self) -> std::path::PathBuf {
-        self.dir.path().join("data")
-    }
-
-    fn file(&self) -> std::path::PathBuf {
-        self.dir.path().join("server.properties")
-    }
-
+impl Folder {
     fn format(&self, arguments: &[&str]) -> Output {
         let file = self.file();
         let file = file.to_str().expect("a path in ASCII");
@@ -93,11 +78,11 @@ fn properties(dir: &Path) -> String {
 
 #[test]
 fn a_directory_is_formatted_once() {
-    let site = Site::controller();
-    let dir = site.data();
+    let folder = controller();
+    let dir = folder.data();
     let shown = dir.display();
     let said = format!("Formatting metadata directory {shown} with metadata.version 4.3-IV0.\n");
-    assert_output(&site.format(&[]), 0, &said, "");
+    assert_output(&folder.format(&[]), 0, &said, "");
     let written = properties(&dir);
     assert!(
         written.contains(&format!("cluster.id={CLUSTER_ID}\n")),
@@ -108,8 +93,8 @@ fn a_directory_is_formatted_once() {
         "Log directory {shown} is already formatted. Use --ignore-formatted to ignore this directory \
          and format the others."
     );
-    assert_refused(&site.format(&[]), &again);
-    let ignored = site.format(&["-g"]);
+    assert_refused(&folder.format(&[]), &again);
+    let ignored = folder.format(&["-g"]);
     assert_output(
         &ignored,
         0,
@@ -121,9 +106,9 @@ fn a_directory_is_formatted_once() {
 
 #[test]
 fn a_directory_of_another_cluster_or_node_is_not_formatted() {
-    let site = Site::controller();
-    site.format(&[]);
-    let file = site.file();
+    let folder = controller();
+    folder.format(&[]);
+    let file = folder.file();
     let file = file.to_str().expect("a path in ASCII");
     let other = storage(&["format", "-t", "AAAAAAAAAAAAAAAAAAAAAg", "-c", file, "-g"]);
     assert_refused(
@@ -131,13 +116,13 @@ fn a_directory_of_another_cluster_or_node_is_not_formatted() {
         &format!(
             "Invalid cluster.id in: {}/meta.properties. Expected AAAAAAAAAAAAAAAAAAAAAg, but read \
              {CLUSTER_ID}\nhint: if this node belongs to cluster {CLUSTER_ID}, format with -t {CLUSTER_ID}. To move it to another cluster, set log.dirs to an empty directory, or move the existing files away",
-            site.data().display()
+            folder.data().display()
         ),
     );
-    let text = fs::read_to_string(site.file()).expect("reads");
+    let text = fs::read_to_string(folder.file()).expect("reads");
     let text = text.replace("node.id=1", "node.id=7").replace("1@", "7@");
-    fs::write(site.file(), text).expect("writes");
-    let stderr = String::from_utf8_lossy(&site.format(&["-g"]).stderr).into_owned();
+    fs::write(folder.file(), text).expect("writes");
+    let stderr = String::from_utf8_lossy(&folder.format(&["-g"]).stderr).into_owned();
     assert!(
         stderr.starts_with("Stored node id 1 doesn't match previous node id 7 in "),
         "{stderr}"
@@ -147,8 +132,8 @@ fn a_directory_of_another_cluster_or_node_is_not_formatted() {
 /// A controller could not start on such a log. What a broker does with it is up to Java.
 #[test]
 fn a_directory_with_a_log_but_no_id_is_not_formatted() {
-    let site = Site::controller();
-    let log = site.data().join("__cluster_metadata-0");
+    let folder = controller();
+    let log = folder.data().join("__cluster_metadata-0");
     fs::create_dir_all(&log).expect("creates");
     fs::write(log.join("voter-state"), "").expect("writes");
     let reason = format!(
@@ -159,41 +144,41 @@ fn a_directory_with_a_log_but_no_id_is_not_formatted() {
          keep the directory and run `kraftd recover FILE` instead.",
         log.display()
     );
-    assert_refused(&site.format(&[]), &reason);
-    assert_refused(&site.format(&["-g"]), &reason);
-    assert!(!site.data().join("meta.properties").exists());
-    assert!(!site.data().join("bootstrap.checkpoint").exists());
+    assert_refused(&folder.format(&[]), &reason);
+    assert_refused(&folder.format(&["-g"]), &reason);
+    assert!(!folder.data().join("meta.properties").exists());
+    assert!(!folder.data().join("bootstrap.checkpoint").exists());
     fs::remove_file(log.join("voter-state")).expect("removes");
     assert_eq!(
-        site.format(&[]).status.code(),
+        folder.format(&[]).status.code(),
         Some(0),
         "there is nothing in it"
     );
 
-    let site = Site::new(&[
+    let folder = with_lines(&[
         "process.roles=broker",
         "node.id=2",
         "controller.quorum.voters=1@localhost:9093",
         "controller.listener.names=CONTROLLER",
     ]);
-    let log = site.data().join("__cluster_metadata-0");
+    let log = folder.data().join("__cluster_metadata-0");
     fs::create_dir_all(&log).expect("creates");
     fs::write(log.join("00000000000000000000.log"), "").expect("writes");
-    assert_eq!(site.format(&[]).status.code(), Some(0));
+    assert_eq!(folder.format(&[]).status.code(), Some(0));
 }
 
 #[test]
 fn an_empty_cluster_id_is_rejected_and_an_odd_one_gets_a_hint() {
     for id in ["", " "] {
-        let site = Site::controller();
-        let output = site.format(&["-t", id]);
+        let folder = controller();
+        let output = folder.format(&["-t", id]);
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(
             said.starts_with("You must specify the cluster id.\nhint: the value of -t is empty: is the variable set?"),
             "{said}"
         );
         assert_eq!(output.status.code(), Some(1));
-        assert!(!site.data().exists());
+        assert!(!folder.data().exists());
     }
     for (id, doubt) in [
         (
@@ -206,23 +191,23 @@ fn an_empty_cluster_id_is_rejected_and_an_odd_one_gets_a_hint() {
             "hint: the cluster id `prod` does not have the usual form",
         ),
     ] {
-        let site = Site::controller();
-        let output = site.format(&["-t", id]);
+        let folder = controller();
+        let output = folder.format(&["-t", id]);
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(
             said.starts_with(doubt) && said.lines().count() == 1,
             "{said}"
         );
         assert_eq!(output.status.code(), Some(0), "Kafka takes it");
-        assert!(properties(&site.data()).contains(&format!("cluster.id={id}\n")));
+        assert!(properties(&folder.data()).contains(&format!("cluster.id={id}\n")));
     }
 }
 
 /// The command was `format -t $ID -c FILE`, and the variable is not set.
 #[test]
 fn a_missing_cluster_id_is_explained() {
-    let site = Site::controller();
-    let file = site.file();
+    let folder = controller();
+    let file = folder.file();
     let output = storage(&[
         "format",
         "-t",
@@ -240,9 +225,9 @@ fn a_missing_cluster_id_is_explained() {
 #[test]
 fn a_format_waits_for_another_and_keeps_what_that_wrote() {
     const LONG_ENOUGH_TO_LOOK: Duration = Duration::from_millis(300);
-    let [site, other] = [Site::controller(), Site::controller()];
+    let [folder, other] = [controller(), controller()];
     other.format(&[]);
-    fs::create_dir(site.data()).expect("creates");
+    fs::create_dir(folder.data()).expect("creates");
     for (arguments, code, said) in [
         (&[][..], 1, "is already formatted. Use --ignore-formatted"),
         (
@@ -251,14 +236,14 @@ fn a_format_waits_for_another_and_keeps_what_that_wrote() {
             "All of the log directories are already formatted.",
         ),
     ] {
-        let another = File::open(site.data()).expect("a directory");
+        let another = File::open(folder.data()).expect("a directory");
         flock(&another, FlockOperation::LockExclusive).expect("locks");
         let output = thread::scope(|scope| {
-            let format = scope.spawn(|| site.format(arguments));
+            let format = scope.spawn(|| folder.format(arguments));
             thread::sleep(LONG_ENOUGH_TO_LOOK);
             assert!(!format.is_finished(), "it waits");
             let written = other.data().join("meta.properties");
-            fs::copy(written, site.data().join("meta.properties")).expect("copies");
+            fs::copy(written, folder.data().join("meta.properties")).expect("copies");
             drop(another);
             format.join().expect("no panic")
         });
@@ -266,23 +251,23 @@ fn a_format_waits_for_another_and_keeps_what_that_wrote() {
         let told = String::from_utf8_lossy(&told);
         assert!(told.contains(said), "{told}");
         assert_eq!(output.status.code(), Some(code));
-        assert_eq!(properties(&site.data()), properties(&other.data()));
-        fs::remove_file(site.data().join("meta.properties")).expect("removes");
+        assert_eq!(properties(&folder.data()), properties(&other.data()));
+        fs::remove_file(folder.data().join("meta.properties")).expect("removes");
     }
 }
 
 /// Some users name a directory twice, once through a link.
 #[test]
 fn a_format_of_the_same_directory_under_two_names_ends() {
-    let site = Site::controller();
-    let (data, link) = (site.data(), site.dir.path().join("link"));
+    let folder = controller();
+    let (data, link) = (folder.data(), folder.path("link"));
     fs::create_dir(&data).expect("creates");
     symlink(&data, &link).expect("links");
-    let text = fs::read_to_string(site.file()).expect("reads");
+    let text = fs::read_to_string(folder.file()).expect("reads");
     let both = format!("{},{}", data.display(), link.display());
     let text = text.replace(&format!("{}\n", data.display()), &format!("{both}\n"));
-    fs::write(site.file(), text).expect("writes");
-    assert_eq!(site.format(&[]).status.code(), Some(0));
+    fs::write(folder.file(), text).expect("writes");
+    assert_eq!(folder.format(&[]).status.code(), Some(0));
 }
 
 /// Without the word `storage`, the command prints a hint.
@@ -302,19 +287,19 @@ fn storage_commands_without_the_word_storage_get_a_hint() {
 
 #[test]
 fn info_reports_the_state_of_each_directory() {
-    let site = Site::controller();
-    let missing = site.info();
-    let shown = site.data().display().to_string();
+    let folder = controller();
+    let missing = folder.info();
+    let shown = folder.data().display().to_string();
     let said = format!("Found problem:\n  {shown} does not exist\n\n");
     assert_output(&missing, 1, &said, "");
-    fs::create_dir(site.data()).expect("creates");
-    let said = String::from_utf8_lossy(&site.info().stdout).into_owned();
+    fs::create_dir(folder.data()).expect("creates");
+    let said = String::from_utf8_lossy(&folder.info().stdout).into_owned();
     assert!(
         said.ends_with(&format!("Found problem:\n  {shown} is not formatted.\n\n")),
         "{said}"
     );
-    site.format(&[]);
-    let found = site.info();
+    folder.format(&[]);
+    let found = folder.info();
     let said = String::from_utf8_lossy(&found.stdout).into_owned();
     let expected = format!(
         "Found log directory:\n  {shown}\n\nFound metadata: {{cluster.id={CLUSTER_ID}, directory.id="
@@ -326,8 +311,8 @@ fn info_reports_the_state_of_each_directory() {
 
 #[test]
 fn release_and_features_can_be_chosen() {
-    let site = Site::controller();
-    let done = site.format(&["--release-version", "3.9"]);
+    let folder = controller();
+    let done = folder.format(&["--release-version", "3.9"]);
     let said = String::from_utf8_lossy(&done.stdout).into_owned();
     let level = FeatureLevelRecord {
         name: "metadata.version".to_owned(),
@@ -335,14 +320,14 @@ fn release_and_features_can_be_chosen() {
         ..Default::default()
     };
     assert_eq!(
-        bootstrap::read(&site.data()).expect("reads"),
+        bootstrap::read(&folder.data()).expect("reads"),
         Some(vec![level.into()])
     );
     assert!(
         said.ends_with(" with metadata.version 3.9-IV0.\n"),
         "{said}"
     );
-    let site = Site::controller();
+    let folder = controller();
     for (arguments, reason) in [
         (
             &["-r", "9.9"][..],
@@ -376,17 +361,20 @@ fn release_and_features_can_be_chosen() {
              controller.quorum.voters and specify controller.quorum.bootstrap.servers instead.",
         ),
     ] {
-        let refused = site.format(arguments);
+        let refused = folder.format(arguments);
         let stderr = String::from_utf8_lossy(&refused.stderr).into_owned();
         assert!(stderr.starts_with(reason), "{arguments:?}: {stderr}");
         assert_eq!(refused.status.code(), Some(1));
-        assert!(!site.data().exists(), "{arguments:?}: nothing was written");
+        assert!(
+            !folder.data().exists(),
+            "{arguments:?}: nothing was written"
+        );
     }
 }
 
 /// Returns a controller whose file names no voters.
-fn joining() -> Site {
-    Site::new(&[
+fn joining() -> Folder {
+    with_lines(&[
         "process.roles=controller",
         "node.id=1",
         "controller.quorum.bootstrap.servers=localhost:9093",
@@ -397,12 +385,12 @@ fn joining() -> Site {
 
 #[test]
 fn format_writes_the_initial_voters_into_the_log() {
-    let site = joining();
+    let folder = joining();
     let reason = "Because controller.quorum.voters is not set on this controller, you must specify one of the following: \
                   --standalone, --initial-controllers, or --no-initial-controllers.";
-    assert_refused(&site.format(&[]), reason);
-    assert_eq!(site.format(&["--standalone"]).status.code(), Some(0));
-    let log = site.data().join("__cluster_metadata-0");
+    assert_refused(&folder.format(&[]), reason);
+    assert_eq!(folder.format(&["--standalone"]).status.code(), Some(0));
+    let log = folder.data().join("__cluster_metadata-0");
     let voters = snapshot_file::first_voters(&log).expect("readable");
     let [
         ControlRecord::KRaftVersion(level),
@@ -412,7 +400,7 @@ fn format_writes_the_initial_voters_into_the_log() {
         panic!("{voters:?}");
     };
     assert_eq!((level.kraft_version, voters.voters.len()), (1, 1));
-    let properties = meta_properties::read(&site.data()).expect("readable");
+    let properties = meta_properties::read(&folder.data()).expect("readable");
     let directory_id = properties.and_then(|properties| properties.directory_id);
     assert_eq!(Some(voters.voters[0].voter_directory_id), directory_id);
 }
@@ -421,15 +409,15 @@ fn format_writes_the_initial_voters_into_the_log() {
 #[test]
 fn an_interrupted_format_can_be_repeated() {
     for (again, voters) in [("--standalone", 2), ("--no-initial-controllers", 0)] {
-        let site = joining();
-        let obstacle = site.data().join("meta.properties.tmp");
+        let folder = joining();
+        let obstacle = folder.data().join("meta.properties.tmp");
         fs::create_dir_all(&obstacle).expect("creates");
-        assert_eq!(site.format(&["--standalone"]).status.code(), Some(1));
+        assert_eq!(folder.format(&["--standalone"]).status.code(), Some(1));
         fs::remove_dir(obstacle).expect("removes");
-        let log = site.data().join("__cluster_metadata-0");
+        let log = folder.data().join("__cluster_metadata-0");
         let first = snapshot_file::path(&log, OffsetAndEpoch::default());
         fs::copy(&first, first.with_extension("checkpoint.part")).expect("copies");
-        let output = site.format(&[again]);
+        let output = folder.format(&[again]);
         assert_eq!(output.status.code(), Some(0), "{output:?}");
         let found = snapshot_file::first_voters(&log).expect("readable");
         assert_eq!(found.len(), voters, "{again}: {found:?}");
@@ -438,14 +426,14 @@ fn an_interrupted_format_can_be_repeated() {
 
 #[test]
 fn the_file_of_a_node_with_both_roles_can_be_formatted() {
-    let site = Site::new(&[
+    let folder = with_lines(&[
         "process.roles=broker,controller",
         "node.id=1",
         "controller.quorum.voters=1@localhost:9093",
         "controller.listener.names=CONTROLLER",
         "listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093",
     ]);
-    assert_eq!(site.format(&[]).status.code(), Some(0));
+    assert_eq!(folder.format(&[]).status.code(), Some(0));
 }
 
 #[test]
@@ -457,12 +445,12 @@ fn a_cluster_id_may_begin_with_a_dash() {
         &[&format!("-t={id}")],
         &["--cluster-id", id],
     ] {
-        let site = Site::controller();
-        let file = site.file();
+        let folder = controller();
+        let file = folder.file();
         let mut all = vec!["format", "-c", file.to_str().expect("a path in ASCII")];
         all.extend(arguments);
         assert_eq!(storage(&all).status.code(), Some(0), "{arguments:?}");
-        let written = properties(&site.data());
+        let written = properties(&folder.data());
         assert!(written.contains(&format!("cluster.id={id}\n")), "{written}");
     }
 }
@@ -503,29 +491,29 @@ fn usage_errors_exit_with_code_1() {
 /// The password may come from a variable that is not set. Such a credential could not be removed later.
 #[test]
 fn an_empty_password_is_refused() {
-    let site = Site::controller();
+    let folder = controller();
     for secret in ["password=", "password=\"\"", "salt=eA==,saltedpassword="] {
         let argument = format!("SCRAM-SHA-256=[name=admin,{secret}]");
-        let output = site.format(&["-S", &argument]);
+        let output = folder.format(&["-S", &argument]);
         assert_refused(
             &output,
             "Empty key: 'password' and 'saltedpassword' must not be empty in add-scram",
         );
-        assert!(!site.data().exists(), "{secret}");
+        assert!(!folder.data().exists(), "{secret}");
     }
 }
 
 /// Kafka's tool does the same since KAFKA-16363.
 #[test]
 fn format_skips_an_unreadable_directory() {
-    let site = Site::controller();
-    let at = |name: &str| site.dir.path().join(name).display().to_string();
+    let folder = controller();
+    let at = |name: &str| folder.path(name).display().to_string();
     let (good, bad, metadata) = (at("good"), at("bad"), at("metadata"));
-    let mut text = fs::read_to_string(site.file()).expect("reads");
+    let mut text = fs::read_to_string(folder.file()).expect("reads");
     text.push_str(&format!(
         "\nlog.dirs={bad},{good}\nmetadata.log.dir={metadata}\n"
     ));
-    fs::write(site.file(), text).expect("writes");
+    fs::write(folder.file(), text).expect("writes");
     fs::write(&bad, "").expect("writes");
     let ignoring = format!("I/O error trying to read log directory {bad}. Ignoring...\n");
     let why = |dir: &str| {
@@ -538,13 +526,13 @@ fn format_skips_an_unreadable_directory() {
         "{ignoring}Formatting metadata directory {metadata} with metadata.version 4.3-IV0.\n\
          Formatting data directory {good} with metadata.version 4.3-IV0.\n"
     );
-    assert_output(&site.format(&[]), 0, &said, &why(&bad));
+    assert_output(&folder.format(&[]), 0, &said, &why(&bad));
     for dir in [&good, &metadata] {
         assert!(properties(Path::new(dir)).contains(CLUSTER_ID));
         fs::remove_dir_all(dir).expect("removes");
         fs::write(dir, "").expect("writes");
     }
-    let output = site.format(&[]);
+    let output = folder.format(&[]);
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
         said.ends_with("No available log directories to format.\n"),

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use kraftd::config::{Config, Environment, values::Values};
 
-use crate::cli::config_commands::{CONTROLLER, Site};
+use crate::cli::config_commands::{CONTROLLER, ConfigFile};
 
 #[test]
 fn utf_16_and_binary_files_are_rejected() {
@@ -19,16 +19,16 @@ fn utf_16_and_binary_files_are_rejected() {
         utf_16(u16::to_be_bytes, b"\xfe\xff"),
         utf_16(u16::to_le_bytes, b""),
     ] {
-        Site::new(&bytes).assert_refused(cause);
+        ConfigFile::new(&bytes).assert_refused(cause);
     }
     // A file system may leave such a file after a power failure.
     let torn = [CONTROLLER.as_bytes(), &[0; 64]].concat();
-    Site::new(&torn).assert_refused(
+    ConfigFile::new(&torn).assert_refused(
         "cannot read FILE: the file contains NUL bytes\nhint: check the path. If it is right, \
          the file is corrupt: restore it from a backup",
     );
     let long = format!("{CONTROLLER}{}", "# no end\n".repeat(120_000));
-    Site::new(long.as_bytes()).assert_refused(
+    ConfigFile::new(long.as_bytes()).assert_refused(
         "cannot read FILE: it is larger than 1 MiB, the limit for a configuration file",
     );
 }
@@ -37,22 +37,22 @@ fn utf_16_and_binary_files_are_rejected() {
 fn values_that_java_decodes_differently_cause_a_warning() {
     let with = |line: &str| CONTROLLER.replace("log.dirs=DATA\n", line);
     let beyond = "log.dirs contains non-ASCII characters, and Java reads this file as ISO-8859-1";
-    Site::utf_8(&with("log.dirs=DATA/données\n")).assert_warned(&[&format!(
+    ConfigFile::utf_8(&with("log.dirs=DATA/données\n")).assert_warned(&[&format!(
         "{beyond}, not as UTF-8: the value is DATA/donnÃ©es. For DATA/données write DATA/donn\\u00e9es"
     )]);
     // The letter in Windows-1252, and in the code page of a French Windows console.
     for (letter, shown) in [("é", "é"), ("\u{82}", "\\u0082")] {
-        Site::latin_1(&with(&format!("log.dirs=DATA/donn{letter}es\n"))).assert_warned(&[&format!(
+        ConfigFile::latin_1(&with(&format!("log.dirs=DATA/donn{letter}es\n"))).assert_warned(&[&format!(
             "{beyond}: the value is DATA/donn{shown}es. If that is wrong, write each of them as an escape such as \\u00e9"
         )]);
     }
     let blank = "log.dirs contains a no-break space, which Java reads as part of the value: DATA\\u00a0. Delete it";
-    Site::utf_8(&with("log.dirs=DATA\u{a0}\n")).assert_warned(&[blank]);
-    Site::latin_1(&with("log.dirs=DATA\u{a0}\n")).assert_warned(&[blank]);
+    ConfigFile::utf_8(&with("log.dirs=DATA\u{a0}\n")).assert_warned(&[blank]);
+    ConfigFile::latin_1(&with("log.dirs=DATA\u{a0}\n")).assert_warned(&[blank]);
     // The correct escape, and a comment.
-    Site::utf_8(&with("# données\nlog.dirs=DATA/donn\\u00e9es\n")).assert_warned(&[]);
+    ConfigFile::utf_8(&with("# données\nlog.dirs=DATA/donn\\u00e9es\n")).assert_warned(&[]);
     // A value that may be a password is not printed.
-    Site::utf_8(&format!("{CONTROLLER}ssl.key.password=geheimnisträger\n")).assert_warned(&[
+    ConfigFile::utf_8(&format!("{CONTROLLER}ssl.key.password=geheimnisträger\n")).assert_warned(&[
         "ssl.key.password contains non-ASCII characters, and Java reads this file as ISO-8859-1: write each of them as an \
          escape such as \
          \\u00e9",
@@ -82,11 +82,11 @@ fn keys_with_invisible_characters_cause_a_warning() {
              \"early.start.listeners",
         ),
     ] {
-        Site::utf_8(&text).assert_warned(&[warning]);
+        ConfigFile::utf_8(&text).assert_warned(&[warning]);
     }
     // If the key is required, the warning becomes the hint of the error.
     let missing = CONTROLLER.replace("process.roles", "\u{a0}process.roles");
-    Site::utf_8(&missing).assert_refused(
+    ConfigFile::utf_8(&missing).assert_refused(
         "FILE: Missing required configuration \"process.roles\" which has no default value.\nhint: delete the no-break \
          space in \\u00a0process.roles",
     );
@@ -94,7 +94,7 @@ fn keys_with_invisible_characters_cause_a_warning() {
         "controller.quorum.voters=1@localhost:PORT",
         "\"controller.quorum.voters=1@localhost:PORT,2@localhost:1\"",
     );
-    Site::utf_8(&quoted).assert_refused(
+    ConfigFile::utf_8(&quoted).assert_refused(
         "FILE: If using process.roles, either controller.quorum.bootstrap.servers must contain the set of bootstrap \
          controllers or controller.quorum.voters must contain a parseable set of controllers.\nhint: delete the quotation \
          marks around the line that begins with \"controller.quorum.voters",
@@ -108,7 +108,7 @@ fn comments_and_quotes_inside_values_cause_a_warning() {
     let text =
         format!("{CONTROLLER}broker.rack=a # on the left\nssl.keystore.location=\"/keys\"\n")
             .replace("log.dirs=DATA", "log.dirs=DATA   # the big disk");
-    Site::utf_8(&text).assert_warned(&[
+    ConfigFile::utf_8(&text).assert_warned(&[
         &format!("log.dirs has the directory DATA   # the big disk: {comment}"),
         &format!("broker.rack is a # on the left: {comment}"),
         "ssl.keystore.location is \"/keys\": the quotes are read as part of the value; remove them",
@@ -133,7 +133,8 @@ fn errors_name_invisible_characters_in_a_value() {
             "Invalid value ï¼\\u0093 for configuration num.partitions: Not a number of type INT\nhint: in ３, replace ３ with 3 (in ASCII)",
         ),
     ] {
-        Site::utf_8(&format!("{CONTROLLER}{line}\n")).assert_refused(&format!("FILE: {message}"));
+        ConfigFile::utf_8(&format!("{CONTROLLER}{line}\n"))
+            .assert_refused(&format!("FILE: {message}"));
     }
 }
 
@@ -257,7 +258,7 @@ fn a_blank_after_a_continuation_backslash_is_reported() {
         "localhost:PORT,\\ \n  2@localhost:1\nl",
     );
     assert_ne!(voters, CONTROLLER);
-    Site::utf_8(&voters).assert_refused(
+    ConfigFile::utf_8(&voters).assert_refused(
         "FILE: Invalid configuration value for controller.quorum.voters. Each entry should be in the form \
          `{id}@{host}:{port}`.\nhint: remove the extra comma",
     );

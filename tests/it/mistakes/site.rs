@@ -10,13 +10,13 @@ use std::{
 };
 
 use kraftd::protocol::NodeId;
-use tempfile::TempDir;
 use testing::{
     client::Client,
     cluster::describe_quorum,
     process::{Process, free_port, run_to_end, tail, wait_for},
 };
 
+use crate::cli::folder::Folder;
 pub use crate::cli::home::{CLUSTER_ID, kraftd};
 
 /// Enough time for a start, an election or a shutdown on a busy machine.
@@ -27,7 +27,7 @@ pub const OTHER_CLUSTER: &str = "QkM2RDM0MkQ1MDc1QkVFNw";
 /// A directory with the configuration file of a controller. It also holds the controller's log directory once
 /// that is formatted.
 pub struct Site {
-    folder: TempDir,
+    folder: Folder,
     pub id: usize,
     pub port: u16,
 }
@@ -47,10 +47,9 @@ impl Site {
 
     /// Returns controller `id` of a quorum. `voters` are the addresses of its voters, from id 1 on.
     pub fn of(id: usize, voters: &[(&str, u16)]) -> Site {
-        let folder = tempfile::Builder::new().prefix("kraftd-test-").tempdir();
         let port = voters[id - 1].1;
         let site = Site {
-            folder: folder.expect("a temporary folder"),
+            folder: Folder::new(""),
             id,
             port,
         };
@@ -64,20 +63,20 @@ impl Site {
             voters.join(","),
             site.data().display(),
         );
-        fs::write(site.file(), text).expect("writes");
+        site.folder.write(text);
         site
     }
 
     pub fn folder(&self) -> &Path {
-        self.folder.path()
+        self.folder.dir()
     }
 
     pub fn file(&self) -> PathBuf {
-        self.folder().join("server.properties")
+        self.folder.file()
     }
 
     pub fn data(&self) -> PathBuf {
-        self.folder().join("data")
+        self.folder.data()
     }
 
     pub fn meta_properties(&self) -> PathBuf {
@@ -101,16 +100,13 @@ impl Site {
     }
 
     pub fn format(&self, cluster_id: &str) {
-        let mut command = kraftd(&["storage", "format", "-t", cluster_id, "-g", "-c"]);
-        command.arg(self.file());
-        run_to_end("kraftd storage format", command);
+        let words = ["storage", "format", "-t", cluster_id, "-g", "-c"];
+        run_to_end("kraftd storage format", self.folder.command(&words));
     }
 
     /// `kraftd server FILE`.
     pub fn server(&self) -> Command {
-        let mut command = kraftd(&["server"]);
-        command.arg(self.file());
-        command
+        self.folder.command(&["server"])
     }
 
     /// Starts the node, and waits until it serves requests.

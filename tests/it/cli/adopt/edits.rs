@@ -9,17 +9,17 @@ use kraftd::{
 };
 use testing::{client::Client, isolate, limit::RunInTime, process::new_command};
 
-use super::{FILE, KRAFTD, SEGMENT, Site, broker};
+use super::{FILE, JavaNode, KRAFTD, SEGMENT, broker};
 use crate::cli::home::{self, CLUSTER_ID, Node, START};
 
 const NOTE: &str = "kraftd-adopted.properties";
 const STATUS: [&str; 4] = [KRAFTD, "status", "--timeout", "5000"];
 
-impl Site {
-    fn adopted(id: usize) -> Site {
-        let site = Site::new(id, &[]);
-        site.says(&[KRAFTD, "adopt"], 0, "Adopted node");
-        site
+impl JavaNode {
+    fn adopted(id: usize) -> JavaNode {
+        let java_node = JavaNode::new(id, &[]);
+        java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
+        java_node
     }
 
     fn start_until(&self, line: &str) {
@@ -55,98 +55,102 @@ impl Site {
 #[test]
 fn a_node_without_the_broker_role_keeps_its_controller() {
     isolate!();
-    let site = Site::adopted(7_420);
-    site.node.write(&format!(
+    let java_node = JavaNode::adopted(7_420);
+    java_node.node.write(&format!(
         "process.roles=controller\nlisteners=CONTROLLER://localhost:{}\n",
-        site.node.port
+        java_node.node.port
     ));
-    fs::remove_file(site.path("__cluster_metadata-0")).expect("deletes the link");
-    site.start_until("Kafka Server started");
-    site.node.wait_until("a leader", || {
-        site.node.log().contains("Becoming the active")
+    fs::remove_file(java_node.path("__cluster_metadata-0")).expect("deletes the link");
+    java_node.start_until("Kafka Server started");
+    java_node.node.wait_until("a leader", || {
+        java_node.node.log().contains("Becoming the active")
     });
-    site.says(&STATUS, 0, &format!("the leader is {}", site.node.id + 100));
-    site.says(&STATUS, 0, concat!("  kraftd ", env!("CARGO_PKG_VERSION")));
-    site.says(&STATUS, 0, "1 broker,");
-    site.stop();
+    java_node.says(
+        &STATUS,
+        0,
+        &format!("the leader is {}", java_node.node.id + 100),
+    );
+    java_node.says(&STATUS, 0, concat!("  kraftd ", env!("CARGO_PKG_VERSION")));
+    java_node.says(&STATUS, 0, "1 broker,");
+    java_node.stop();
 
-    let note = fs::read_to_string(site.path(NOTE)).expect("reads");
-    fs::remove_file(site.path(NOTE)).expect("deletes");
-    site.says(&[START], 1, note.split_once('\n').expect("a comment").1);
-    site.write(NOTE, note.as_bytes());
-    site.says(&[KRAFTD, "adopt", "--undo"], 0, "Gave node");
+    let note = fs::read_to_string(java_node.path(NOTE)).expect("reads");
+    fs::remove_file(java_node.path(NOTE)).expect("deletes");
+    java_node.says(&[START], 1, note.split_once('\n').expect("a comment").1);
+    java_node.write(NOTE, note.as_bytes());
+    java_node.says(&[KRAFTD, "adopt", "--undo"], 0, "Gave node");
 }
 
 #[test]
 fn a_node_without_the_controller_role_becomes_a_plain_broker() {
     isolate!();
-    let (site, voter) = (Site::adopted(7_421), Site::adopted(7_422));
-    let of_broker = format!("__cluster_metadata-{}/broker", site.node.id + 100);
-    site.as_broker(&voter.voter(0));
-    site.start_until("the broker runs");
-    assert!(!site.node.serves());
+    let (java_node, voter) = (JavaNode::adopted(7_421), JavaNode::adopted(7_422));
+    let of_broker = format!("__cluster_metadata-{}/broker", java_node.node.id + 100);
+    java_node.as_broker(&voter.voter(0));
+    java_node.start_until("the broker runs");
+    assert!(!java_node.node.serves());
     let generated =
-        fs::read_to_string(site.path(&format!("{of_broker}.properties"))).expect("reads");
+        fs::read_to_string(java_node.path(&format!("{of_broker}.properties"))).expect("reads");
     assert!(
         generated.contains(&format!("voters={}\n", voter.voter(100))),
         "{generated}"
     );
-    site.stop();
+    java_node.stop();
 
-    site.write(
+    java_node.write(
         &format!("{of_broker}/__cluster_metadata-0/{SEGMENT}"),
         b"the broker's",
     );
-    site.says(
+    java_node.says(
         &[KRAFTD, "adopt", "--undo"],
         1,
         "Cannot tell whether controller",
     );
     voter.runs(|| {
-        site.says(
+        java_node.says(
             &[KRAFTD, "adopt", "--undo"],
             0,
             &format!("voters={}", voter.voter(100)),
         )
     });
-    let log = fs::read(site.path(&format!("__cluster_metadata-0/{SEGMENT}")));
+    let log = fs::read(java_node.path(&format!("__cluster_metadata-0/{SEGMENT}")));
     assert_eq!(log.expect("reads"), b"the broker's");
-    assert!(!site.path(NOTE).exists() && !site.path(&of_broker).exists());
+    assert!(!java_node.path(NOTE).exists() && !java_node.path(&of_broker).exists());
 }
 
 #[test]
 fn the_log_of_a_voter_is_not_deleted_for_a_plain_broker() {
     isolate!();
-    let site = Site::adopted(7_423);
-    site.runs(|| {
-        site.as_broker(&format!("1@localhost:{}", site.node.port));
-        site.says(&[KRAFTD, "adopt", "--undo"], 1, "is still a voter");
-        site.node.write("");
+    let java_node = JavaNode::adopted(7_423);
+    java_node.runs(|| {
+        java_node.as_broker(&format!("1@localhost:{}", java_node.node.port));
+        java_node.says(&[KRAFTD, "adopt", "--undo"], 1, "is still a voter");
+        java_node.node.write("");
     });
 }
 
 #[test]
 fn a_new_broker_with_the_old_ids_is_given_the_right_line() {
     isolate!();
-    let site = Site::adopted(7_424);
-    let new = Site {
+    let java_node = JavaNode::adopted(7_424);
+    let new = JavaNode {
         node: Node::new(7_425, FILE, "broker", ""),
-        kafka: site.kafka.clone(),
+        kafka: java_node.kafka.clone(),
     };
-    new.as_broker(&site.voter(0));
+    new.as_broker(&java_node.voter(0));
     new.format();
-    let line = format!("controller.quorum.voters={}\n", site.voter(100));
-    site.runs(|| {
+    let line = format!("controller.quorum.voters={}\n", java_node.voter(100));
+    java_node.runs(|| {
         new.says(&[KRAFTD, "server", "--check"], 0, &line);
         new.says(&STATUS, 1, &line);
-        let epoch = Survivor::read(&site.path("")).expect("a log").epoch;
+        let epoch = Survivor::read(&java_node.path("")).expect("a log").epoch;
         let mut fetch = fetch_request(epoch, OffsetAndEpoch::default(), None);
         fetch.replica_state.replica_id = NodeId(new.node.id as i32);
-        let mut client = Client::connect(site.node.port).expect("connects");
+        let mut client = Client::connect(java_node.node.port).expect("connects");
         client
             .exchange(FETCH_VERSION, &fetch.into())
             .expect("a response");
-        site.says(&STATUS, 0, &line);
+        java_node.says(&STATUS, 0, &line);
     });
 }
 
@@ -155,10 +159,11 @@ fn a_node_with_an_empty_disk_follows_the_adopted_voters() {
     isolate!();
     let ids = [7_426, 7_427, 7_428];
     let brokers = ids.map(broker);
-    let sites = ids.map(|id| Site::new(id, &brokers));
+    let sites = ids.map(|id| JavaNode::new(id, &brokers));
     let voters = sites.each_ref().map(|it| it.voter(0)).join(",");
-    for site in &sites {
-        site.node
+    for java_node in &sites {
+        java_node
+            .node
             .write(&format!("controller.quorum.voters={voters}\n"));
     }
     let [others @ .., wiped] = &sites;
@@ -189,8 +194,11 @@ fn a_node_with_an_empty_disk_follows_the_adopted_voters() {
 #[test]
 fn a_copy_that_follows_links_lacks_only_the_link() {
     isolate!();
-    let site = Site::adopted(7_429);
-    let (data, copy) = (site.node.home().join("data"), site.node.home().join("copy"));
+    let java_node = JavaNode::adopted(7_429);
+    let (data, copy) = (
+        java_node.node.home().join("data"),
+        java_node.node.home().join("copy"),
+    );
     let copied = new_command("cp")
         .arg("-rL")
         .args([&data, &copy])
@@ -202,7 +210,7 @@ fn a_copy_that_follows_links_lacks_only_the_link() {
     );
     fs::remove_dir_all(&data).expect("deletes");
     fs::rename(&copy, &data).expect("renames");
-    site.runs(|| ());
-    assert!(site.path("__cluster_metadata-0").is_symlink());
+    java_node.runs(|| ());
+    assert!(java_node.path("__cluster_metadata-0").is_symlink());
     assert!(Survivor::read(&data).expect("a log").end.offset > Offset(2));
 }

@@ -13,10 +13,10 @@ use testing::{
     limit::{RunInTime, WaitInTime},
 };
 
-use super::{BROKER, FILE, START_BROKER, Site, children, kill};
+use super::{BROKER, CombinedNode, FILE, START_BROKER, children, kill};
 use crate::cli::home::{self, START, text};
 
-impl Site {
+impl CombinedNode {
     /// Starts the node with a broker that takes this many seconds to stop.
     fn start_slow_broker(&self, seconds: u32) -> std::process::Child {
         let kafka = self.kafka("4.3.1");
@@ -32,22 +32,22 @@ impl Site {
 #[test]
 fn the_node_dies_of_the_signal_that_has_killed_its_broker() {
     isolate!();
-    let site = Site::formatted(7_400);
-    let mut running = site.foreground();
+    let combined = CombinedNode::formatted(7_400);
+    let mut running = combined.foreground();
     let tether = children(running.id())[1];
     kill(children(tether)[0]);
     assert_eq!(running.wait_in_time().expect("ends").signal(), Some(9));
-    site.all_ended();
+    combined.all_ended();
 }
 
 /// A broker would wait five minutes for a permission to stop.
 #[test]
 fn a_broker_does_not_outlive_the_only_voter_for_long() {
     isolate!();
-    let site = Site::formatted(7_401);
-    let mut running = site.start_slow_broker(600);
+    let combined = CombinedNode::formatted(7_401);
+    let mut running = combined.start_slow_broker(600);
     kill(children(running.id())[0]);
-    site.wait_for("killing broker");
+    combined.wait_for("killing broker");
     assert_eq!(running.wait_in_time().expect("ends").signal(), Some(9));
 }
 
@@ -55,19 +55,19 @@ fn a_broker_does_not_outlive_the_only_voter_for_long() {
 fn a_start_waits_for_a_predecessor_that_is_stopping() {
     isolate!();
     for (id, is_killed) in [(7_402, false), (7_403, true)] {
-        let site = Site::formatted(id);
-        let mut old = site.start_slow_broker(3);
+        let combined = CombinedNode::formatted(id);
+        let mut old = combined.start_slow_broker(3);
         match is_killed {
             true => old.kill().expect("kills"),
-            false => assert!(site.stop().status.success()),
+            false => assert!(combined.stop().status.success()),
         }
-        let kafka = site.home().join("java-kafka");
-        let started = site.typed(&[START, "-daemon", FILE], Some(&kafka));
+        let kafka = combined.home().join("java-kafka");
+        let started = combined.typed(&[START, "-daemon", FILE], Some(&kafka));
         assert!(started.status.success(), "{started:?}");
         old.wait_in_time().expect("ends");
         // The old process writes to the same file, but does not append.
-        site.wait_until("a second broker", || {
-            let status = site.typed(&["bin/kraftd", "status", "--json", FILE], None);
+        combined.wait_until("a second broker", || {
+            let status = combined.typed(&["bin/kraftd", "status", "--json", FILE], None);
             text(&status.stdout).contains("\"isStopping\": false")
                 && text(&status.stdout).contains("\"epoch\": 2")
         });
@@ -77,51 +77,54 @@ fn a_start_waits_for_a_predecessor_that_is_stopping() {
 #[test]
 fn a_stop_by_file_reaches_the_children_of_a_killed_supervisor() {
     isolate!();
-    let site = Site::formatted(7_408);
-    let mut running = site.start_slow_broker(600);
+    let combined = CombinedNode::formatted(7_408);
+    let mut running = combined.start_slow_broker(600);
     running.kill().expect("kills");
     running.wait_in_time().expect("ends");
-    let mut stop = site.command(&["bin/kraftd", "stop", FILE, "--wait"], None);
+    let mut stop = combined.command(&["bin/kraftd", "stop", FILE, "--wait"], None);
     assert!(
         stop.env("SIGNAL", "KILL")
             .status_in_time()
             .expect("runs")
             .success()
     );
-    site.all_ended();
+    combined.all_ended();
 }
 
 #[test]
 fn a_second_start_does_not_wait_for_a_node_that_runs() {
     isolate!();
-    let site = Site::formatted(7_404);
-    let mut running = site.foreground();
-    let second = site.typed(&[START, FILE], Some(&site.home().join("java-kafka")));
+    let combined = CombinedNode::formatted(7_404);
+    let mut running = combined.foreground();
+    let second = combined.typed(&[START, FILE], Some(&combined.home().join("java-kafka")));
     assert!(
         text(&second.stderr).starts_with("Failed to acquire lock"),
         "{second:?}"
     );
-    assert!(site.stop().status.success() && running.wait_in_time().expect("ends").success());
+    assert!(combined.stop().status.success() && running.wait_in_time().expect("ends").success());
 }
 
 #[test]
 fn a_stop_that_names_a_node_stops_no_other() {
     isolate!();
-    let (site, other) = (Site::formatted(7_405), Site::formatted(7_406));
+    let (combined, other) = (
+        CombinedNode::formatted(7_405),
+        CombinedNode::formatted(7_406),
+    );
     let mut bystander = other.foreground();
-    let (id, of_broker) = (site.id.to_string(), (site.id + 100).to_string());
+    let (id, of_broker) = (combined.id.to_string(), (combined.id + 100).to_string());
     for words in [
         &[FILE, "--wait"][..],
         &["--wait", FILE],
         &["--node-id", &id, "--wait"],
         &["--node-id", &of_broker, "--wait"],
     ] {
-        let mut running = site.foreground();
-        let stopped = site.typed(&[&["bin/kraftd", "stop"], words].concat(), None);
+        let mut running = combined.foreground();
+        let stopped = combined.typed(&[&["bin/kraftd", "stop"], words].concat(), None);
         assert!(stopped.status.success(), "{words:?}: {stopped:?}");
         assert!(running.wait_in_time().expect("ends").success());
     }
-    let mistyped = site.typed(&["bin/kraftd", "stop", "server.propertise"], None);
+    let mistyped = combined.typed(&["bin/kraftd", "stop", "server.propertise"], None);
     assert_eq!(text(&mistyped.stdout), "No kafka server to stop\n");
     assert!(other.serves() && !other.log().contains("Terminating"));
     assert!(other.stop().status.success() && bystander.wait_in_time().expect("ends").success());
@@ -130,18 +133,18 @@ fn a_stop_that_names_a_node_stops_no_other() {
 #[test]
 fn the_exporters_port_has_the_metrics_of_both_roles() {
     isolate!();
-    let (site, [port]) = (Site::formatted(7_407), home::free_ports());
-    let kafka = site.kafka_with(
+    let (combined, [port]) = (CombinedNode::formatted(7_407), home::free_ports());
+    let kafka = combined.kafka_with(
         "4.3.1",
         &START_BROKER.replace("exec ", "echo \"$KAFKA_OPTS\"\nexec "),
     );
-    let mut command = site.command(&[START, FILE], Some(&kafka));
+    let mut command = combined.command(&[START, FILE], Some(&kafka));
     command.env(
         "KAFKA_OPTS",
         format!("-javaagent:jmx.jar=127.0.0.1:{port}:rules.yml"),
     );
-    let mut running = site.spawn(command);
-    site.wait_for(&site.hello());
+    let mut running = combined.spawn(command);
+    combined.wait_for(&combined.hello());
     let scrape = || {
         let answer = ureq::get(format!("http://127.0.0.1:{port}/metrics")).call();
         answer
@@ -156,7 +159,7 @@ fn the_exporters_port_has_the_metrics_of_both_roles() {
         "before the broker's exporter listens"
     );
 
-    let log = site.log();
+    let log = combined.log();
     let moved = log.lines().find_map(|it| {
         it.strip_prefix("-javaagent:jmx.jar=")?
             .strip_suffix(":rules.yml")
@@ -178,5 +181,5 @@ fn the_exporters_port_has_the_metrics_of_both_roles() {
     );
     assert!(!log.contains("has no effect"), "{log}");
     exporter.join().expect("ends");
-    assert!(site.stop().status.success() && running.wait_in_time().expect("ends").success());
+    assert!(combined.stop().status.success() && running.wait_in_time().expect("ends").success());
 }

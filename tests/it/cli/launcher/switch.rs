@@ -9,31 +9,31 @@ use kraftd::protocol::{
 };
 use testing::{isolate, limit::RunInTime, process::new_command};
 
-use super::{BY_JAVA, FILE, LEADS, LOG, START, Site, format};
+use super::{BY_JAVA, FILE, LEADS, LOG, LaunchedNode, START, format};
 
 const POLICY: &str = "--override create.topic.policy.class.name=a.B";
 
 #[test]
 fn check_runs_java_and_says_whether_the_switch_would_work() {
     isolate!();
-    let site = Site::of_java(8_010);
-    site.ends(&format!("KRAFTD=check {}", format()), BY_JAVA, "");
-    site.ends(
+    let launched = LaunchedNode::of_java(8_010);
+    launched.ends(&format!("KRAFTD=check {}", format()), BY_JAVA, "");
+    launched.ends(
         &format!("KRAFTD=check {START}"),
         BY_JAVA,
         "kraftd could take it over",
     );
-    site.ends(
+    launched.ends(
         &format!("KRAFTD=check {START} {POLICY}"),
         BY_JAVA,
         "could not take it over: ",
     );
-    assert!(site.is_javas());
-    site.runs(START, LEADS, || ());
+    assert!(launched.is_javas());
+    launched.runs(START, LEADS, || ());
     // It gives nothing back, either.
-    site.runs(&format!("KRAFTD=check {START}"), LEADS, || ());
+    launched.runs(&format!("KRAFTD=check {START}"), LEADS, || ());
 
-    let both = Site(Site::new(8_011, "broker,controller").0.formatted());
+    let both = LaunchedNode(LaunchedNode::new(8_011, "broker,controller").0.formatted());
     both.ends(
         &format!("KRAFTD=check {START}"),
         BY_JAVA,
@@ -45,39 +45,39 @@ fn check_runs_java_and_says_whether_the_switch_would_work() {
 #[test]
 fn require_never_runs_a_controller_on_java() {
     isolate!();
-    let site = Site::of_java(8_012);
-    site.ends(
+    let launched = LaunchedNode::of_java(8_012);
+    launched.ends(
         &format!("{START} {POLICY}"),
         BY_JAVA,
         "Each later start tries again",
     );
-    site.ends(
+    launched.ends(
         &format!("KRAFTD=require {START} {POLICY}"),
         Some(1),
         "names a Java class",
     );
-    site.ends(
+    launched.ends(
         &format!("KRAFTD=require {START} --later-option"),
         Some(1),
         "cannot read the arguments",
     );
-    site.ends(
+    launched.ends(
         &format!("KRAFTD=require {START} --override process.roles=broker"),
         BY_JAVA,
         "",
     );
-    site.runs(&format!("KRAFTD=require {START}"), LEADS, || ());
+    launched.runs(&format!("KRAFTD=require {START}"), LEADS, || ());
 }
 
 #[test]
 fn off_changes_nothing_if_the_jars_cannot_read_the_log() {
     isolate!();
-    let site = Site(Site::new(8_013, "controller").0.formatted());
-    site.runs(START, LEADS, || ());
+    let launched = LaunchedNode(LaunchedNode::new(8_013, "controller").0.formatted());
+    launched.runs(START, LEADS, || ());
     let line = format!("KRAFTD=off -cp kafka_2.13-3.9.2.jar {START}");
-    let output = site.runs(&line, LEADS, || ());
+    let output = launched.runs(&line, LEADS, || ());
     assert!(
-        output.contains("supports metadata.version 3.9-IV0 at most") && !site.is_javas(),
+        output.contains("supports metadata.version 3.9-IV0 at most") && !launched.is_javas(),
         "{output}"
     );
 }
@@ -85,13 +85,13 @@ fn off_changes_nothing_if_the_jars_cannot_read_the_log() {
 #[test]
 fn a_misspelt_variable_is_named_whichever_program_runs() {
     isolate!();
-    let site = Site::of_java(8_014);
-    site.ends(
+    let launched = LaunchedNode::of_java(8_014);
+    launched.ends(
         &format!("KRAFTD=off KRAFTD_JAVAHOME=jdk {START}"),
         BY_JAVA,
         "did you mean KRAFTD_JAVA_HOME?",
     );
-    site.runs(
+    launched.runs(
         &format!("KRAFTD_OFF=1 {START}"),
         "did you mean KRAFTD=off?",
         || (),
@@ -101,8 +101,8 @@ fn a_misspelt_variable_is_named_whichever_program_runs() {
 #[test]
 fn a_node_with_its_text_logs_in_its_directory_is_adopted() {
     isolate!();
-    let site = Site(Site::new(8_015, "broker,controller").0.formatted());
-    site.runs(
+    let launched = LaunchedNode(LaunchedNode::new(8_015, "broker,controller").0.formatted());
+    launched.runs(
         &format!("-Dkafka.logs.dir=data {START}"),
         "broker.properties]",
         || (),
@@ -112,23 +112,23 @@ fn a_node_with_its_text_logs_in_its_directory_is_adopted() {
 #[test]
 fn a_later_kafka_stops_no_node() {
     isolate!();
-    let site = Site::of_java(8_016);
+    let launched = LaunchedNode::of_java(8_016);
     let (later, format) = ("-cp kafka_2.13-9.1.0.jar", format());
-    site.0.write("a.key.of.kafka.9=true\n");
-    site.ends(
+    launched.0.write("a.key.of.kafka.9=true\n");
+    launched.ends(
         &format!("{later} {format} -r=9.1-IV0 -f=teleport.version=1"),
         Some(0),
         "already formatted",
     );
-    site.ends(
+    launched.ends(
         &format!("{later} {format} --later-flag"),
         BY_JAVA,
         "[--later-flag]",
     );
-    site.runs(&format!("{later} {START}"), LEADS, || ());
+    launched.runs(&format!("{later} {START}"), LEADS, || ());
 
     // A log that already uses one of its features stays with Java.
-    let site = Site(Site::new(8_017, "controller").0.formatted());
+    let launched = LaunchedNode(LaunchedNode::new(8_017, "controller").0.formatted());
     let levels =
         [("metadata.version", 21), ("teleport.version", 1)].map(|(name, feature_level)| {
             MetadataRecord::from(FeatureLevelRecord {
@@ -138,15 +138,15 @@ fn a_later_kafka_stops_no_node() {
             })
         });
     let batch = RecordBatch::of_records(Offset(0), Epoch(1), 7, levels.iter().map(|it| (it, 0)));
-    fs::create_dir(site.path(LOG)).expect("creates");
+    fs::create_dir(launched.path(LOG)).expect("creates");
     fs::write(
-        site.path(LOG).join("00000000000000000000.log"),
+        launched.path(LOG).join("00000000000000000000.log"),
         batch.expect("encodes").bytes(),
     )
     .expect("writes");
     let vote = r#"{"leaderId":-1,"leaderEpoch":1,"votedId":-1,"data_version":0}"#;
-    fs::write(site.path(LOG).join("quorum-state"), vote).expect("writes");
-    site.ends(
+    fs::write(launched.path(LOG).join("quorum-state"), vote).expect("writes");
+    launched.ends(
         &format!("{later} kafka.Kafka {FILE}"),
         BY_JAVA,
         "feature teleport.version",
@@ -157,22 +157,22 @@ fn a_later_kafka_stops_no_node() {
 #[test]
 fn java_gets_no_node_whose_file_has_lost_sight_of_its_log() {
     isolate!();
-    let site = Site(Site::new(8_018, "broker,controller").0.formatted());
-    site.runs(START, "broker.properties]", || ());
-    fs::create_dir(site.path("data/orders-0")).expect("creates");
-    fs::write(site.path("data/orders-0/00000000000000000000.log"), "").expect("writes");
-    site.0.write(&format!(
+    let launched = LaunchedNode(LaunchedNode::new(8_018, "broker,controller").0.formatted());
+    launched.runs(START, "broker.properties]", || ());
+    fs::create_dir(launched.path("data/orders-0")).expect("creates");
+    fs::write(launched.path("data/orders-0/00000000000000000000.log"), "").expect("writes");
+    launched.0.write(&format!(
         "metadata.log.dir={}\n",
-        site.path("new").display()
+        launched.path("new").display()
     ));
-    fs::create_dir(site.path("new")).expect("creates");
-    let properties = site.read("data/meta.properties");
+    fs::create_dir(launched.path("new")).expect("creates");
+    let properties = launched.read("data/meta.properties");
     fs::write(
-        site.path("new/meta.properties"),
+        launched.path("new/meta.properties"),
         properties.replace("directory.id", "#"),
     )
     .expect("writes");
-    let said = site.ends(START, Some(1), "Found unexpected metadata location");
+    let said = launched.ends(START, Some(1), "Found unexpected metadata location");
     let advice = said
         .lines()
         .find_map(|it| it[it.find("mkdir")?..].split(" (").next());
@@ -180,8 +180,8 @@ fn java_gets_no_node_whose_file_has_lost_sight_of_its_log() {
         .args(["-c", advice.expect("a command")])
         .status_in_time();
     assert!(moved.expect("runs").success());
-    site.runs(START, "broker.properties]", || ());
+    launched.runs(START, "broker.properties]", || ());
 
-    site.0.write("");
-    site.ends(START, Some(1), "would found an empty cluster");
+    launched.0.write("");
+    launched.ends(START, Some(1), "would found an empty cluster");
 }
