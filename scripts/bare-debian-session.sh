@@ -8,6 +8,9 @@ refused() { # refused COMMAND...
 cd /opt/kraftd-*
 set -x
 bin/kraftd --version
+grep "Apache Kafka" NOTICE
+grep -w raft-engine licenses/crates.txt
+ls licenses/aws-lc.txt licenses/jemalloc.txt licenses/musl.txt
 id=$(bin/kafka-storage.sh random-uuid)
 
 # A file with both roles needs a Java Kafka, which is not installed here.

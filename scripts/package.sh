@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds all packages around one static binary (musl), which needs no libraries of the machine:
-#   tarball  target/kraftd-VERSION.tgz, with bin/, launcher/, config/, docs/, examples/, the licence, and in share/ man pages,
+#   tarball  target/kraftd-VERSION.tgz, with bin/, launcher/, config/, docs/, examples/, licenses/, and in share/ man pages,
 #            shell completions and a systemd unit
 #   image    target/kraftd-VERSION-image.tar, a container image
 #   deb      target/kraftd_VERSION-1_ARCHITECTURE.deb, a Debian package
@@ -44,13 +44,14 @@ if [ "$machine" != "$(uname -m)" ]; then
     run=qemu-aarch64
     export CC_aarch64_unknown_linux_musl=aarch64-linux-musl-gcc CARGO_TARGET_AARCH64_UNKNOWN_LINUX_MUSL_LINKER=aarch64-linux-gnu-gcc
 fi
+target=$machine-unknown-linux-musl
 # A missing tool must not show only after the long build.
+scripts/setup.sh --licenses
 for package in $packages; do
     [ "$package" = tarball ] || scripts/setup.sh "--$package"
 done
 if [ -z "$binary" ]; then
     scripts/setup.sh --musl
-    target=$machine-unknown-linux-musl
     # The allocator needs pages of at most the size that it was built for. Some kernels for ARM have 64 KiB.
     [ "$machine" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
     # GCC's helpers for atomic operations need glibc.
@@ -73,7 +74,8 @@ name=kraftd-$version
 stage=$out/package/$name
 rm -rf "$stage"
 mkdir -p "$stage/launcher/bin" "$stage/libexec" "$stage/share/systemd"
-cp -R --parents bin config docs examples tests/*.md CONTRIBUTING.md LICENSE README.md "$stage"
+cp -R --parents bin config docs examples tests/*.md CONTRIBUTING.md LICENSE NOTICE README.md "$stage"
+sh -eu scripts/licenses/build.sh "$stage/licenses" "$target"
 ln -s ../../libexec/kraftd "$stage/launcher/bin/java"
 $strip --remove-section=.comment -o "$stage/libexec/kraftd" "$binary"
 $run "$stage/libexec/kraftd" manual "$stage/share"

@@ -3,9 +3,11 @@
 # the script names them and fails. Without an argument it checks the C compiler and cargo. One argument adds tools:
 #   --java         for the tests with real Kafka
 #   --clients      for client libraries of other languages, together with --java
+#   --new-go       for those libraries, and for the benchmark against etcd; it only checks
 #   --postgres     for examples/shop
 #   --musl         for a static binary
 #   --arm64        for a static arm64 binary, on another kind of machine
+#   --licenses     for the list of licences in the packages
 #   --image        for a container image
 #   --deb          for a Debian package
 #   --bare-debian  for a Debian with nothing else installed
@@ -41,6 +43,7 @@ if [ "${1:-}" = "--java" ]; then
     need go golang-go
     # Runs the examples of the docs, and makes a disk that can hang (tests/it).
     need jq jq
+    need curl curl
     # Issues certificates (tests/support/src/issuer.rs).
     need openssl openssl
     need mkfs.ext4 e2fsprogs
@@ -53,12 +56,22 @@ if [ "${1:-}" = "--clients" ]; then
     fi
     need node nodejs
     need npm npm
-    need go golang-go
 fi
 if [ "${1:-}" = "--musl" ]; then
     need musl-gcc musl-tools
     need strip binutils
     need make make
+fi
+if [ "${1:-}" = "--licenses" ]; then
+    need jq jq
+fi
+if [ "${1:-}" = "--new-go" ]; then
+    wanted=$(cut -d . -f 1,2 "$(dirname "$0")/../.go-version")
+    found=$(go env GOVERSION 2>/dev/null | sed 's/^go//')
+    if ! printf '%s\n' "$wanted" "$found" | sort -VC; then
+        echo "missing: Go $wanted or later (found: ${found:-none}). Install it from https://go.dev/dl and run this again." >&2
+        exit 1
+    fi
 fi
 if [ "${1:-}" = "--image" ]; then
     # The image takes its shell from Debian's packages.

@@ -29,6 +29,7 @@ for page in "$files"/*.md "$files"/docs/*.md "$files"/tests/*.md; do
     sed -E 's#\]\((\.\./|docs/|tests/)+#](#g' "$page" >"$docs/${page##*/}"
 done
 install -m 644 scripts/deb/copyright "$docs"
+cp -R "$files/NOTICE" "$files/licenses" "$docs"
 cat >"$docs/changelog.Debian" <<END
 kraftd ($version) unstable; urgency=medium
 

@@ -22,6 +22,7 @@ refused systemctl is-enabled kraftd
 refused systemctl is-active kraftd
 test -z "$(systemd-analyze verify --man=no kraftd.service 2>&1)"
 test "$(stat -c %U:%G:%a /etc/kraftd /var/lib/kraftd | xargs)" = "root:kraftd:750 kraftd:kraftd:750"
+ls /usr/share/doc/kraftd/NOTICE /usr/share/doc/kraftd/licenses/crates.txt
 ls /usr/share/man/man1/kraftd.1.gz /usr/share/bash-completion/completions/kraftd*
 /usr/share/kraftd/launcher/bin/java -version 2>&1 | grep "kraftd's launcher finds no java"
 

@@ -23,6 +23,8 @@ eventually() {
     echo "ok: $what"
 }
 
+ls image/opt/kafka/NOTICE image/opt/kafka/licenses/crates.txt
+
 # Each host is a network namespace on one bridge, and all know each other by name, as in a network of compose. A container
 # without a `hostname` has its id as host name, and the others know that name, too.
 mount -t tmpfs none /run
