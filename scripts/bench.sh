@@ -10,6 +10,7 @@ fi
 name=$1
 shift
 scripts/setup.sh --java
+[ "$name" != etcd ] || scripts/setup.sh --new-go
 scripts/package.sh tarball
 KRAFTD_BINARY=$(realpath "target/$(uname -m)-unknown-linux-musl/dist/kraftd")
 export KRAFTD_BINARY

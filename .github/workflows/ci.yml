@@ -18,4 +18,6 @@ jobs:
       options: --privileged --init --shm-size 4g
     steps:
       - uses: actions/checkout@v4
+      # The container runs as root, and another user owns the checkout.
+      - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run

@@ -15,6 +15,16 @@ jobs:
       options: --privileged --init --shm-size 4g
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The check of public paths builds an earlier commit.
+          fetch-depth: 0
+      # The container runs as root, and another user owns the checkout.
+      - run: git config --global --add safe.directory "$PWD"
+      # Debian's Go is too old for the client libraries.
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: .go-version
+          cache: false
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
