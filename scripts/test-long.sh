@@ -6,6 +6,7 @@
 #   bug-bank        known bugs are built in, and the tests must find each one
 #   fuzz            each fuzz target for 20 seconds
 #   dependencies    licences and security advisories (deny.toml)
+#   public-paths    no public Rust path of 9ee88fe is gone
 #   build-packages  the tarball, the image and the Debian package
 #   java            the ignored tests with real Kafka, and new seeds of random commands, lives and pairs of faults
 #   faults          new seeds of faults and signals for real processes, and silent leaders
@@ -54,6 +55,10 @@ dependencies() {
     command -v cargo-deny >/dev/null 2>&1 || cargo install --locked cargo-deny
     cargo deny fetch db || echo "The advisories cannot be updated. The check uses those of the last run."
     cargo deny check --disable-fetch
+}
+
+public_paths() {
+    scripts/public-paths.sh 9ee88fe
 }
 
 java() {
@@ -134,7 +139,7 @@ run() {
 }
 
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
-beside_java="bug-bank build-packages simulation search dependencies fuzz"
+beside_java="bug-bank build-packages simulation search dependencies public-paths fuzz"
 # These parts measure time, or need the packages.
 alone="faults shop twins monitoring limits try-packages arm64 kubernetes"
 all="java $beside_java $alone"
@@ -153,7 +158,7 @@ export CI=true
 seed=${KRAFTD_FIRST_SEED:-$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}
 echo "KRAFTD_FIRST_SEED=$seed. The output of each part goes to $logs."
 mkdir -p $logs
-for tools in java clients postgres browser dashboards musl image deb fuzz; do
+for tools in java new-go clients postgres browser dashboards musl image deb fuzz; do
     scripts/setup.sh --$tools
 done
 cargo test --locked --workspace --no-run --quiet
