@@ -4,16 +4,16 @@ use std::{collections::BTreeSet, fs, process::Command, time::Instant};
 
 use super::{
     cluster::shared_turn,
+    java_hosts::{DATA, FILE, FIRST_VOTERS, JavaHosts, KRAFTD},
     kafka,
     process::{Process, run_to_end, tail, wait_for},
-    site::{DATA, FILE, FIRST_VOTERS, KRAFTD, Site},
     tutorial::{HOSTS, TIMEOUT},
 };
 
 #[test]
 fn static_voters_of_kafka_3_9_are_adopted_and_given_back() {
     let _turn = shared_turn();
-    let site = Site::start("3.9.2", &HOSTS, "");
+    let site = JavaHosts::start("3.9.2", &HOSTS, "");
     site.visit(&["java"]);
     let segments = site.segments();
     let refused = site.fails(HOSTS[0], &format!("{KRAFTD} check {FILE}"));
@@ -65,7 +65,7 @@ fn static_voters_of_kafka_3_9_are_adopted_and_given_back() {
 #[ignore = "scripts/test-long.sh runs it"]
 fn voters_in_the_log_are_adopted_and_given_back_while_messages_flow() {
     let _turn = shared_turn();
-    let site = Site::start(
+    let site = JavaHosts::start(
         kafka::RELEASE,
         &HOSTS,
         &format!("--initial-controllers {FIRST_VOTERS}"),
@@ -133,7 +133,7 @@ fn voters_in_the_log_are_adopted_and_given_back_while_messages_flow() {
 #[ignore = "scripts/test-long.sh runs it"]
 fn a_new_disk_joins_adopted_voters_in_the_log() {
     let _turn = shared_turn();
-    let site = Site::start(
+    let site = JavaHosts::start(
         kafka::RELEASE,
         &HOSTS,
         &format!("--initial-controllers {FIRST_VOTERS}"),
@@ -154,7 +154,7 @@ fn a_new_disk_joins_adopted_voters_in_the_log() {
 #[ignore = "scripts/test-long.sh runs it"]
 fn the_only_voter_in_a_log_is_adopted_and_given_back() {
     let _turn = shared_turn();
-    let site = Site::start(kafka::RELEASE, &HOSTS[..1], "--standalone");
+    let site = JavaHosts::start(kafka::RELEASE, &HOSTS[..1], "--standalone");
     site.visit(&["java"]);
     println!("{}", site.cluster("adopt"));
     site.visit(&["java", "kraftd"]);
@@ -164,7 +164,7 @@ fn the_only_voter_in_a_log_is_adopted_and_given_back() {
     site.visit(&["java", "kraftd", "returned"]);
 }
 
-impl Site {
+impl JavaHosts {
     pub fn witness(&self, words: &[&str]) -> Command {
         let mut command = self.application("Witness");
         command.arg(self.names.len().to_string()).args(words);

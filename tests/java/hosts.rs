@@ -59,7 +59,7 @@ impl Hosts {
         fs::write(folder.join("profile"), profile).expect("writes");
         write_script(&folder.join("bin/ssh"), SSH);
         let etc_hosts = format!("mount --bind {}/hosts /etc/hosts", folder.display());
-        let bridge = format!("ip link add lan type bridge && ip addr add {NETWORK}.1/24 dev lan");
+        let bridge = format!("ip link add lan type bridge && ip addr add {NETWORK}.254/24 dev lan");
         let user: &[&str] = match rustix::process::getuid().is_root() {
             true => &[],
             false => &["--user", "--map-root-user"],

@@ -131,14 +131,18 @@ const UNRELATED_BROKER: &str = "#!/bin/sh\nwhile :; do sleep 1; done\n";
 #[test]
 fn the_tutorial_works_as_typed_with_kafka_3_9() {
     let _turn = shared_turn();
-    follow("3.9.2", "3.9-IV0", |module, _| install_kraftd(module));
+    follow("3.9.2", "3.9-IV0", |module, _| {
+        install_kraftd(&module.join("kafka2"))
+    });
 }
 
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn the_tutorial_works_as_typed_with_the_oldest_kafka() {
     let _turn = shared_turn();
-    follow("3.3.2", "3.3-IV3", |module, _| install_kraftd(module));
+    follow("3.3.2", "3.3-IV3", |module, _| {
+        install_kraftd(&module.join("kafka2"))
+    });
 }
 
 #[test]
@@ -146,19 +150,18 @@ fn the_tutorial_works_as_typed_with_the_oldest_kafka() {
 fn the_tutorial_works_as_typed_with_the_newest_kafka() {
     let _turn = shared_turn();
     follow(kafka::RELEASE, NEWEST_VERSION, |module, _| {
-        install_kraftd(module)
+        install_kraftd(&module.join("kafka2"))
     });
 }
 
 /// Puts the program of this build into a folder like the one in the tarball.
-pub fn install_kraftd(module: &Path) {
-    let home = module.join("kafka2");
+pub fn install_kraftd(home: &Path) {
     fs::create_dir_all(home.join("libexec")).expect("creates");
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut copy = new_command("cp");
     copy.arg("-R")
         .args(["bin", "config", "launcher"].map(|it| root.join(it)))
-        .arg(&home);
+        .arg(home);
     run_to_end("cp", copy);
     symlink(env!("CARGO_BIN_EXE_kraftd"), home.join("libexec/kraftd")).expect("links");
 }

@@ -168,7 +168,7 @@ pub fn refuse_founding(
     Err(LogError::Refused(format!(
         "{data} holds data, but {dir} has no metadata log, and {cause}. If the log is in another directory, set \
          metadata.log.dir to it. If other voters have it, start them first. If all logs are lost, see \"Restore a backup\" in \
-         docs/RUNNING.md. For a new node, empty all its directories, and format them again"
+         docs/BACKUPS.md. For a new node, empty all its directories, and format them again"
     )))
 }
 

@@ -5,6 +5,7 @@ use std::fs;
 use testing::repository;
 
 pub const TROUBLESHOOTING: &str = "TROUBLESHOOTING.md";
+pub const BACKUPS: &str = "BACKUPS.md";
 pub const RUNNING: &str = "RUNNING.md";
 
 pub struct Instruction {
@@ -62,12 +63,15 @@ pub fn numbered(text: &str) -> Vec<String> {
     items
 }
 
-/// Returns the lines of the code blocks in a text.
+/// Returns the commands in the code blocks of a text. In a block with output, they follow `$ `.
 pub fn commands(text: &str) -> Vec<String> {
-    let lines = text.split("```").skip(1).step_by(2).flat_map(str::lines);
-    lines
-        .map(str::trim)
-        .filter(|it| !it.is_empty())
-        .map(str::to_owned)
-        .collect()
+    let mut commands = Vec::new();
+    for block in text.split("```").skip(1).step_by(2).map(str::trim) {
+        let prompt = if block.starts_with("$ ") { "$ " } else { "" };
+        let lines = block
+            .lines()
+            .filter_map(|it| it.trim().strip_prefix(prompt));
+        commands.extend(lines.filter(|it| !it.is_empty()).map(str::to_owned));
+    }
+    commands
 }

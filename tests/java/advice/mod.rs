@@ -7,7 +7,7 @@
 mod brokers;
 mod controllers;
 mod histories;
-mod manual;
+pub mod manual;
 mod moves;
 mod operator;
 mod pairs;

@@ -10,11 +10,11 @@ use testing::{
 };
 
 use super::{
-    manual::{self, Instruction, RUNNING, TROUBLESHOOTING},
+    manual::{self, BACKUPS, Instruction, RUNNING, TROUBLESHOOTING},
     stage::{Quorum, Stage, TIMEOUT},
 };
 use crate::{
-    site::{FILE, KRAFTD, Site},
+    java_hosts::{FILE, JavaHosts, KRAFTD},
     tutorial::HOSTS,
 };
 
@@ -31,7 +31,7 @@ fn controllers_are_restarted_one_at_a_time() {
 #[ignore = "scripts/test-long.sh runs it"]
 fn nodes_with_both_roles_are_restarted_one_at_a_time() {
     let _turn = shared_turn();
-    let site = Site::start(RELEASE, &HOSTS, "");
+    let site = JavaHosts::start(RELEASE, &HOSTS, "");
     site.visit(&["java"]);
     site.cluster("adopt");
     let steps = manual::procedure(RUNNING, "Rolling restart");
@@ -74,7 +74,7 @@ fn restore_a_backup(quorum: Quorum) {
     let backups = stage.cluster.folder().join("backups");
     fs::create_dir(&backups).expect("creates");
     let backups = backups.display().to_string();
-    for command in manual::commands(&manual::section(RUNNING, "Backups")) {
+    for command in manual::commands(&manual::section(BACKUPS, "Take a backup")) {
         stage.type_in(1, &command, &[("/backups", &backups)]);
     }
     stage.produce("older");
@@ -286,7 +286,7 @@ impl Stage {
     }
 
     fn restore(&mut self, backup: &str) {
-        for step in &manual::procedure(RUNNING, "Restore a backup") {
+        for step in &manual::procedure(BACKUPS, "Restore a backup") {
             match step.title.as_str() {
                 "Stop all nodes" => {
                     self.stop(&self.ids());

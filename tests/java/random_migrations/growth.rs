@@ -9,9 +9,9 @@ use super::operator::{BOOTSTRAP_SERVERS, Operator};
 use crate::{
     cluster::shared_turn,
     hosts::Hosts,
+    java_hosts::{CLUSTER_ID, JavaHosts},
     kafka,
     process::{Process, tail, wait_for},
-    site::{CLUSTER_ID, Site},
     tutorial::{HOSTS, TIMEOUT, java_kafka, profile, server_properties, unpack_tarball},
 };
 
@@ -86,7 +86,7 @@ fn found() -> Operator {
         unpack_tarball(&module, &|line| drop(hosts.ssh(host, line)));
     }
     let operator = Operator {
-        site: Site {
+        site: JavaHosts {
             hosts,
             names: &HOSTS,
         },

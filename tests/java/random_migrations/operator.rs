@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, fs, path::PathBuf};
 use kraftd::properties;
 
 use crate::{
+    java_hosts::{CLUSTER_ID, DATA, FILE, FIRST_VOTERS, JavaHosts, KRAFTD},
     kafka,
     process::wait_for,
-    site::{CLUSTER_ID, DATA, FILE, FIRST_VOTERS, KRAFTD, Site},
     tutorial::{HOSTS, TIMEOUT},
 };
 
@@ -18,7 +18,7 @@ pub const VOTERS: &str = "controller.quorum.voters";
 pub const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
 
 pub struct Operator {
-    pub site: Site,
+    pub site: JavaHosts,
     pub release: &'static str,
     pub is_adopted: bool,
 }
@@ -38,7 +38,7 @@ impl Operator {
             lines += &format!("metadata.log.dir={METADATA_DISK}\n");
         }
         Operator {
-            site: Site::start_with(release, &HOSTS, &options, &lines),
+            site: JavaHosts::start_with(release, &HOSTS, &options, &lines),
             release,
             is_adopted: false,
         }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::operator::{METADATA_DISK, Operator};
-use crate::{process::wait_for, site::DATA, tutorial::TIMEOUT};
+use crate::{java_hosts::DATA, process::wait_for, tutorial::TIMEOUT};
 
 const START: &str = "kafka-server-start.sh -daemon FILE";
 

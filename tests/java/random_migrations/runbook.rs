@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use testing::{repository, seeds};
 
 use super::twin::{Host, NO_ENDPOINTS, SPARES, Shape, Twin, Way};
-use crate::{cluster::shared_turn, kafka, site::DATA, tutorial::HOSTS};
+use crate::{cluster::shared_turn, java_hosts::DATA, kafka, tutorial::HOSTS};
 
 const LOCKED: &str = "Failed to acquire lock";
 const STEPS: usize = 10;

@@ -14,9 +14,9 @@ use serde_json::Value;
 
 use super::operator::{Operator, QUICK, VOTERS};
 use crate::{
+    java_hosts::{CLUSTER_ID, FIRST_VOTERS, JavaHosts},
     kafka,
     process::{Process, tail, wait_for},
-    site::{CLUSTER_ID, FIRST_VOTERS, Site},
     tutorial::{TIMEOUT, profile},
     verifying_client::VerifyingClient,
 };
@@ -78,7 +78,7 @@ impl Twin {
         }: Shape,
     ) -> Twin {
         let operator = Operator {
-            site: Site::install(release, hosts, &SPARES, is_dynamic, QUICK),
+            site: JavaHosts::install(release, hosts, &SPARES, is_dynamic, QUICK),
             release,
             is_adopted: false,
         };
@@ -201,7 +201,7 @@ impl Twin {
         self.starts += 1;
         let line = format!(
             "echo $$ >/opt/newest; exec kafka-server-start.sh {}",
-            crate::site::FILE
+            crate::java_hosts::FILE
         );
         let hosts = &self.operator.site.hosts;
         let (command, output) = (

@@ -1,8 +1,8 @@
 //! Clusters move from ZooKeeper to kraftd, with the steps of docs/ZOOKEEPER.md. All programs are real.
 
 mod obstacles;
+mod old_cluster;
 mod reading;
 mod records;
-mod site;
 mod untidy;
 mod way_back;

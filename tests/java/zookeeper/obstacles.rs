@@ -9,7 +9,7 @@ use testing::{
     zookeeper::LAST_RELEASE,
 };
 
-use super::site::{BACKUP, Site, from_manual, new_file, old_file};
+use super::old_cluster::{BACKUP, OldCluster, from_manual, new_file, old_file};
 
 const CHECK: &str = "import-zookeeper --check old-1.properties";
 
@@ -17,36 +17,36 @@ const CHECK: &str = "import-zookeeper --check old-1.properties";
 #[ignore = "takes a minute"]
 fn each_remedy_removes_its_obstacle() {
     let _turn = shared_turn();
-    let mut site = Site::start(LAST_RELEASE, 4);
-    site.tell(&[
+    let mut cluster = OldCluster::start(LAST_RELEASE, 4);
+    cluster.tell(&[
         "create orders 1,2 segment.bytes=1000",
         "create doomed 4,1",
         "create bare 1",
         "send orders doomed",
     ]);
     for id in [3, 4] {
-        let file = site.path(&old_file(id));
+        let file = cluster.path(&old_file(id));
         let text = fs::read_to_string(&file).expect("the file");
         fs::write(file, text.replace("for-passwords", &format!("only-{id}"))).expect("writes");
-        site.stop(&old_file(id));
+        cluster.stop(&old_file(id));
     }
-    site.start_old(&[3, 4]);
-    site.tell(&[
+    cluster.start_old(&[3, 4]);
+    cluster.tell(&[
         "set BROKER 3 listener.name.internal.ssl.key.password=a",
         "set BROKER 4 listener.name.internal.ssl.key.password=b",
     ]);
     // ZooKeeper lists a killed broker for some seconds, so a move to it begins.
-    site.kill(&old_file(4));
-    site.tell(&["move orders 1,4", "delete doomed"]);
-    let address = format!("127.0.0.1:{}/kafka", site.zookeeper.port);
-    site.zookeeper_shell(&format!("{address} delete /config/topics/bare"));
+    cluster.kill(&old_file(4));
+    cluster.tell(&["move orders 1,4", "delete doomed"]);
+    let address = format!("127.0.0.1:{}/kafka", cluster.zookeeper.port);
+    cluster.zookeeper_shell(&format!("{address} delete /config/topics/bare"));
 
-    let report = site.refusal(CHECK);
+    let report = cluster.refusal(CHECK);
     assert!(report.contains("Found 5 obstacles"), "{report}");
-    site.tell(&["cancel orders", "set TOPIC orders segment.bytes=1048576"]);
+    cluster.tell(&["cancel orders", "set TOPIC orders segment.bytes=1048576"]);
     [1, 2, 3]
         .into_iter()
-        .for_each(|id| site.stop(&old_file(id)));
+        .for_each(|id| cluster.stop(&old_file(id)));
     let commands = report
         .lines()
         .filter_map(|it| it.trim().strip_prefix("zookeeper-shell.sh "));
@@ -56,15 +56,16 @@ fn each_remedy_removes_its_obstacle() {
         } else {
             "doomed"
         };
-        site.zookeeper_shell(&command.replace("TOPIC", topic).replace("/ID", "/4"));
+        cluster.zookeeper_shell(&command.replace("TOPIC", topic).replace("/ID", "/4"));
     }
     let import = format!("import-zookeeper old-1.properties --output {BACKUP}");
     assert!(
-        site.refusal(&import)
+        cluster
+            .refusal(&import)
             .contains("broker 3: listener.name.internal.ssl.key.password")
     );
-    site.kraftd(&format!("{import} old-3.properties"));
-    site.kraftd(&format!("{CHECK} old-3.properties"));
+    cluster.kraftd(&format!("{import} old-3.properties"));
+    cluster.kraftd(&format!("{CHECK} old-3.properties"));
 }
 
 #[test]
@@ -72,39 +73,42 @@ fn each_remedy_removes_its_obstacle() {
 fn an_unprepared_start_and_unclean_elections_lose_no_message() {
     const STARTED: &str = "Kafka Server started";
     let _turn = shared_turn();
-    let mut site = Site::start(LAST_RELEASE, 3);
-    site.tell(&[
+    let mut cluster = OldCluster::start(LAST_RELEASE, 3);
+    cluster.tell(&[
         "create orders 1,3 unclean.leader.election.enable=true",
         "send orders",
     ]);
-    let controller = site.write_new_files(&[1, 2, 3], &[3001]).remove(0);
-    site.stop(&old_file(1));
-    site.tell(&["send orders"]);
-    [2, 3].into_iter().for_each(|id| site.stop(&old_file(id)));
-    let report = site.import();
+    let controller = cluster.write_new_files(&[1, 2, 3], &[3001]).remove(0);
+    cluster.stop(&old_file(1));
+    cluster.tell(&["send orders"]);
+    [2, 3]
+        .into_iter()
+        .for_each(|id| cluster.stop(&old_file(id)));
+    let report = cluster.import();
 
     // A start script formats the controller, and starts the only broker that has all messages.
     let cluster_id = report.split(' ').nth(1).expect("the id");
-    site.kraftd(&format!("storage format -t {cluster_id} -c {controller} -S SCRAM-SHA-256=[name=admin,password=admin-secret]"));
-    site.launch_kraftd(RELEASE, &controller);
-    site.launch_java(RELEASE, &new_file(3));
-    site.wait_for_log(&new_file(3), "No `meta.properties` found");
-    site.kill(&new_file(3));
+    cluster.kraftd(&format!("storage format -t {cluster_id} -c {controller} -S SCRAM-SHA-256=[name=admin,password=admin-secret]"));
+    cluster.launch_kraftd(RELEASE, &controller);
+    cluster.launch_java(RELEASE, &new_file(3));
+    cluster.wait_for_log(&new_file(3), "No `meta.properties` found");
+    cluster.kill(&new_file(3));
     // A file that the operator has written lacks that protection.
-    let text = fs::read_to_string(site.path(&new_file(3))).expect("the file");
+    let text = fs::read_to_string(cluster.path(&new_file(3))).expect("the file");
     fs::write(
-        site.path(&new_file(3)),
+        cluster.path(&new_file(3)),
         text.replace("\nmetadata.log.dir", "\n#"),
     )
     .expect("writes");
-    site.launch_java(RELEASE, &new_file(3));
-    site.wait_for_log(&new_file(3), STARTED);
+    cluster.launch_java(RELEASE, &new_file(3));
+    cluster.wait_for_log(&new_file(3), STARTED);
     [&new_file(3), &controller]
         .into_iter()
-        .for_each(|it| site.stop(it));
+        .for_each(|it| cluster.stop(it));
     let prepare = |file: &str| format!("import-zookeeper {file} --prepare {BACKUP}");
     assert!(
-        site.refusal(&prepare(&new_file(3)))
+        cluster
+            .refusal(&prepare(&new_file(3)))
             .contains("A broker has started unprepared")
     );
     for (disk, steps) in [
@@ -114,15 +118,15 @@ fn an_unprepared_start_and_unclean_elections_lose_no_message() {
         for step in steps {
             let mut shell = new_command("sh");
             shell.args(["-ec", &from_manual(step).replace("ELSEWHERE", "../../..")]);
-            shell.current_dir(site.path(&format!("disks/3/{disk}")));
+            shell.current_dir(cluster.path(&format!("disks/3/{disk}")));
             run_to_end(step, shell);
         }
     }
     for file in [&controller, &new_file(1), &new_file(2), &new_file(3)] {
-        site.kraftd(&prepare(file));
+        cluster.kraftd(&prepare(file));
     }
 
-    site.launch_kraftd(RELEASE, &controller);
+    cluster.launch_kraftd(RELEASE, &controller);
     let remedy = report
         .lines()
         .map(str::trim)
@@ -130,17 +134,17 @@ fn an_unprepared_start_and_unclean_elections_lose_no_message() {
         .expect("a remedy");
     for owner in ["--topic orders", "--broker-defaults"] {
         let typed = remedy.replace("--topic TOPIC", owner);
-        site.tool(
+        cluster.tool(
             RELEASE,
             "org.apache.kafka.tools.ConfigCommand",
             &typed,
-            &site.address_in(&controller),
+            &cluster.address_in(&controller),
         );
     }
     for id in [1, 2, 3] {
-        site.launch_java(RELEASE, &new_file(id));
-        site.wait_for_log(&new_file(id), STARTED);
+        cluster.launch_java(RELEASE, &new_file(id));
+        cluster.wait_for_log(&new_file(id), STARTED);
     }
-    site.wait_for_answer("out-of-sync", "[]");
-    assert_eq!(site.ask("differences"), "[]");
+    cluster.wait_for_answer("out-of-sync", "[]");
+    assert_eq!(cluster.ask("differences"), "[]");
 }

@@ -18,12 +18,12 @@ use testing::{
 
 use super::records::assert_equal_to_kafkas;
 
-struct Site {
+struct Importer {
     zookeeper: Server,
     folder: TempDir,
 }
 
-impl Site {
+impl Importer {
     /// Imports with a file of these lines. Returns the output if that fails.
     fn import(&self, lines: &str, kafka_options: &str) -> Result<Vec<u8>, String> {
         let [file, backup] = ["server.properties", "backup"].map(|it| self.folder.path().join(it));
@@ -76,45 +76,48 @@ fn a_whole_cluster_is_read_or_no_file_is_written() {
     let _turn = shared_turn();
     let folder = tempfile::tempdir().expect("a folder");
     let zookeeper = Server::start(LAST_RELEASE, folder.path(), SMALL_JVM);
-    let site = Site { zookeeper, folder };
-    logins_and_tls(&site);
-    bad_znodes(&site);
-    lost_connection(&site);
-    rare_znodes(&site);
+    let importer = Importer { zookeeper, folder };
+    logins_and_tls(&importer);
+    bad_znodes(&importer);
+    lost_connection(&importer);
+    rare_znodes(&importer);
 }
 
-fn logins_and_tls(site: &Site) {
+fn logins_and_tls(importer: &Importer) {
     let (line, login) = (
-        site.cluster("/a/b", &small_cluster(), true),
-        site.zookeeper.login_option(),
+        importer.cluster("/a/b", &small_cluster(), true),
+        importer.zookeeper.login_option(),
     );
-    let backup = site.import(&line, &login).expect("a login");
+    let backup = importer.import(&line, &login).expect("a login");
     // The responses to the session and to the login could overtake each other.
     for _ in 0..20 {
-        assert_eq!(site.import(&line, &login).as_ref(), Ok(&backup));
+        assert_eq!(importer.import(&line, &login).as_ref(), Ok(&backup));
     }
-    site.refuses(&line, "", "does not let this command read");
-    let wrong = site.folder.path().join("wrong.conf");
+    importer.refuses(&line, "", "does not let this command read");
+    let wrong = importer.folder.path().join("wrong.conf");
     fs::write(
         &wrong,
         "Client { a.Module required username=kafka password=guess; };",
     )
     .expect("writes");
-    site.refuses(
+    importer.refuses(
         &line,
         &format!("-Djava.security.auth.login.config={}", wrong.display()),
         "refuses the login",
     );
     let with_dead = line.replace('=', &format!("=127.0.0.1:{}, ", free_port()));
-    assert_eq!(site.import(&with_dead, &login).as_ref(), Ok(&backup));
-    site.refuses(
+    assert_eq!(importer.import(&with_dead, &login).as_ref(), Ok(&backup));
+    importer.refuses(
         &format!("zookeeper.connect=127.0.0.1:{}", free_port()),
         "",
         "Connection refused",
     );
-    site.refuses(&line.replace("/a/b", "/b"), &login, "no Kafka cluster here");
+    importer.refuses(&line.replace("/a/b", "/b"), &login, "no Kafka cluster here");
 
-    let (port, stores) = (site.zookeeper.tls_port, repository("tests/certificates"));
+    let (port, stores) = (
+        importer.zookeeper.tls_port,
+        repository("tests/certificates"),
+    );
     let (line, stores) = (
         format!("zookeeper.connect=127.0.0.1:{port}/a/b\n"),
         stores.display(),
@@ -130,7 +133,8 @@ fn logins_and_tls(site: &Site) {
     );
     for keystore in ["admin.jks", "admin.p12", "admin.pem"] {
         assert_eq!(
-            site.import(&(tls.clone() + &store("keystore", keystore)), &login)
+            importer
+                .import(&(tls.clone() + &store("keystore", keystore)), &login)
                 .as_ref(),
             Ok(&backup)
         );
@@ -139,17 +143,17 @@ fn logins_and_tls(site: &Site) {
         "{login} -Dzookeeper.client.secure=true -Dzookeeper.ssl.keyStore.location={stores}/admin.pem \
          -Dzookeeper.ssl.trustStore.location={stores}/authority.pem"
     );
-    assert_eq!(site.import(&line, &as_options).as_ref(), Ok(&backup));
-    site.refuses(&line, &login, "zookeeper.ssl.client.enable");
-    site.refuses(&tls, &login, "zookeeper.ssl");
-    site.refuses(
+    assert_eq!(importer.import(&line, &as_options).as_ref(), Ok(&backup));
+    importer.refuses(&line, &login, "zookeeper.ssl.client.enable");
+    importer.refuses(&tls, &login, "zookeeper.ssl");
+    importer.refuses(
         &(line + &store("truststore", "foreign.pem")),
         &as_options,
         "certificate",
     );
 }
 
-fn bad_znodes(site: &Site) {
+fn bad_znodes(importer: &Importer) {
     let huge = settings(&format!(r#""a":"{}""#, "x".repeat(17_000_000)));
     let cases = [
         (
@@ -178,22 +182,22 @@ fn bad_znodes(site: &Site) {
         let mut znodes = small_cluster();
         znodes.remove(path);
         znodes.extend(data.map(|it| (path.to_owned(), it.to_owned())));
-        site.refuses(
-            &site.cluster(&format!("/bad-{number}"), &znodes, false),
+        importer.refuses(
+            &importer.cluster(&format!("/bad-{number}"), &znodes, false),
             "",
             cause,
         );
     }
 }
 
-fn lost_connection(site: &Site) {
-    site.cluster("/large", &large_cluster(20, 100), false);
+fn lost_connection(importer: &Importer) {
+    importer.cluster("/large", &large_cluster(20, 100), false);
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let line = format!(
         "zookeeper.connect={}/large",
         listener.local_addr().expect("its address")
     );
-    let port = site.zookeeper.port;
+    let port = importer.zookeeper.port;
     let relay = thread::spawn(move || {
         let (client, _) = listener.accept().expect("the command");
         let server = TcpStream::connect(("127.0.0.1", port)).expect("ZooKeeper");
@@ -203,12 +207,12 @@ fn lost_connection(site: &Site) {
             client.shutdown(Shutdown::Both).expect("closes");
         });
     });
-    site.refuses(&line, "", "was lost while reading /brokers/topics/topic-");
+    importer.refuses(&line, "", "was lost while reading /brokers/topics/topic-");
     relay.join().expect("the relay");
 }
 
 /// The brokers of the other tests do not write these.
-fn rare_znodes(site: &Site) {
+fn rare_znodes(importer: &Importer) {
     let mut znodes = large_cluster(1, 2);
     znodes.retain(|path, _| !path.contains("/old"));
     let token = r#""owner":"User%3Aa+b","renewers":["User%3A%C3%BC"],"issueTimestamp":1,"maxTimestamp":3,"expiryTimestamp":2"#;
@@ -236,8 +240,12 @@ fn rare_znodes(site: &Site) {
         ("/kafka-acl-extended/prefixed", String::new()),
     ];
     znodes.extend(rare.map(|(path, data)| (path.to_owned(), data)));
-    site.import(&site.cluster("/rare", &znodes, false), "")
+    importer
+        .import(&importer.cluster("/rare", &znodes, false), "")
         .expect("an import");
-    let [file, backup] = ["server.properties", "backup"].map(|it| site.folder.path().join(it));
-    assert_eq!(assert_equal_to_kafkas(&site.zookeeper, &file, &backup), 18);
+    let [file, backup] = ["server.properties", "backup"].map(|it| importer.folder.path().join(it));
+    assert_eq!(
+        assert_equal_to_kafkas(&importer.zookeeper, &file, &backup),
+        18
+    );
 }

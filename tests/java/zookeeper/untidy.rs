@@ -9,12 +9,14 @@ use testing::{
 };
 
 use super::{
+    old_cluster::{BACKUP, OldCluster, from_manual, new_file, old_file},
     records::assert_equal_to_kafkas,
-    site::{BACKUP, Site, from_manual, new_file, old_file},
 };
 
 const BROKERS: [i32; 3] = [1, 2, 3];
 const CONTROLLERS: [i32; 3] = [3001, 3002, 3003];
+/// The samples in the manual come from the move of this release.
+const RELEASE_OF_SAMPLES: &str = "2.4.1";
 const SEND_ALL: &str = "send orders prices single wide again";
 
 #[test]
@@ -25,7 +27,7 @@ fn from_3_9_to_4_4() {
 #[test]
 #[ignore = "takes two minutes"]
 fn from_2_4_to_4_4_after_a_return() {
-    move_cluster("2.4.1", RELEASE, CONTROLLERS, true);
+    move_cluster(RELEASE_OF_SAMPLES, RELEASE, CONTROLLERS, true);
 }
 
 #[test]
@@ -42,12 +44,12 @@ fn from_3_9_to_3_9_after_a_return() {
 
 fn move_cluster(from: &'static str, to: &str, voters: [i32; 3], returns_first: bool) {
     let _turn = shared_turn();
-    let mut site = Site::start(from, 4);
+    let mut cluster = OldCluster::start(from, 4);
     let has_topic_ids = from >= "2.8";
-    live(&mut site);
+    live(&mut cluster);
     let (facts, quotas) = (
-        site.ask("describe"),
-        has_topic_ids.then(|| site.ask("quotas")),
+        cluster.ask("describe"),
+        has_topic_ids.then(|| cluster.ask("quotas")),
     );
     for fact in [
         "alice sees [orders]",
@@ -57,78 +59,85 @@ fn move_cluster(from: &'static str, to: &str, voters: [i32; 3], returns_first: b
     ] {
         assert!(facts.contains(fact), "{fact}: {facts}");
     }
-    let controllers = site.write_new_files(&BROKERS, &voters);
-    let refusal = site.refusal(&format!(
+    let controllers = cluster.write_new_files(&BROKERS, &voters);
+    let refusal = cluster.refusal(&format!(
         "import-zookeeper old-1.properties --output {BACKUP}"
     ));
-    assert!(refusal.contains("1, 2 and 3") && !site.path(BACKUP).exists());
+    assert!(refusal.contains("1, 2 and 3") && !cluster.path(BACKUP).exists());
 
-    stop_untidily(&mut site);
+    stop_untidily(&mut cluster);
     if returns_first {
-        let disks = site.disks();
-        import_and_prepare(&site, &controllers);
-        BROKERS
-            .iter()
-            .for_each(|id| _ = site.kraftd(&format!("import-zookeeper {} --undo", new_file(*id))));
-        assert!(site.disks() == disks, "the disks are not as they were");
-        site.start_old(&BROKERS);
-        site.wait_for_answer("out-of-sync", "[4]");
+        let disks = cluster.disks();
+        import_and_prepare(&cluster, &controllers);
+        BROKERS.iter().for_each(|id| {
+            _ = cluster.kraftd(&format!("import-zookeeper {} --undo", new_file(*id)))
+        });
+        assert!(cluster.disks() == disks, "the disks are not as they were");
+        cluster.start_old(&BROKERS);
+        cluster.wait_for_answer("out-of-sync", "[4]");
         assert_eq!(
-            (site.ask("describe"), site.ask("differences")),
+            (cluster.ask("describe"), cluster.ask("differences")),
             (facts.clone(), "[]".to_owned())
         );
-        stop_untidily(&mut site);
+        stop_untidily(&mut cluster);
     }
-    let znodes = site.zookeeper.versions();
-    import_and_prepare(&site, &controllers);
-    assert_eq!(site.zookeeper.versions(), znodes);
+    let znodes = cluster.zookeeper.versions();
+    import_and_prepare(&cluster, &controllers);
+    assert_eq!(cluster.zookeeper.versions(), znodes);
+    if from == RELEASE_OF_SAMPLES {
+        cluster.assert_samples_are_true();
+    }
     if has_topic_ids {
         let equal = assert_equal_to_kafkas(
-            &site.zookeeper,
-            &site.path(&old_file(1)),
-            &site.path(BACKUP),
+            &cluster.zookeeper,
+            &cluster.path(&old_file(1)),
+            &cluster.path(BACKUP),
         );
         assert!(equal > 40, "only {equal} records");
     }
 
     controllers
         .iter()
-        .for_each(|file| site.launch_kraftd(to, file));
+        .for_each(|file| cluster.launch_kraftd(to, file));
     for file in BROKERS.map(new_file) {
         match controllers.is_empty() {
-            true => site.launch_kraftd(to, &file),
-            false => site.launch_java(to, &file),
+            true => cluster.launch_kraftd(to, &file),
+            false => cluster.launch_java(to, &file),
         }
     }
     BROKERS
         .map(new_file)
         .iter()
-        .for_each(|file| site.wait_for_log(file, "Kafka Server started"));
-    site.wait_for_answer("out-of-sync", "[4]");
-    assert_eq!(site.ask("describe"), facts);
+        .for_each(|file| cluster.wait_for_log(file, "Kafka Server started"));
+    cluster.wait_for_answer("out-of-sync", "[4]");
+    assert_eq!(cluster.ask("describe"), facts);
     match quotas {
-        Some(before) => assert_eq!(site.ask("quotas"), before),
+        Some(before) => assert_eq!(cluster.ask("quotas"), before),
         None => assert_eq!(
-            site.ask("quotas"),
+            cluster.ask("quotas"),
             "[ClientQuotaEntity(entries={user=alice})={producer_byte_rate=5.0E7}]"
         ),
     }
-    assert_eq!(site.ask("differences"), "[]");
-    site.tell(&[
+    assert_eq!(cluster.ask("differences"), "[]");
+    cluster.tell(&[
         SEND_ALL,
         "commit",
         "send-anew orders",
         "create later 1,2,3",
         "send later",
     ]);
-    site.wait_for_answer("differences", "[]");
-    assert_only_leftovers_are_strays(&site);
-    finish(&mut site, to, controllers.first().unwrap_or(&new_file(1)));
+    cluster.wait_for_answer("differences", "[]");
+    assert_only_leftovers_are_strays(&cluster);
+    finish(
+        &mut cluster,
+        to,
+        controllers.first().unwrap_or(&new_file(1)),
+    );
 }
 
 /// Gives the cluster a past. Broker 4 is dead afterwards.
-fn live(site: &mut Site) {
-    site.tell(&[
+fn live(cluster: &mut OldCluster) {
+    cluster.tell(&[
         "create orders 1,2,3/2,3,1/3,1,2 min.insync.replicas=2",
         "create prices 1,2/3,2 cleanup.policy=compact",
         "create single 2 message.format.version=2.3",
@@ -143,51 +152,51 @@ fn live(site: &mut Site) {
         "set BROKER * log.cleaner.threads=2",
         "set BROKER 2 listener.name.internal.ssl.key.password=päss num.io.threads=9",
     ]);
-    match site.release {
-        "2.4.1" => site.configure(&[
+    match cluster.release {
+        "2.4.1" => cluster.configure(&[
             "--entity-type=users",
             "--entity-name=alice",
             "--add-config=producer_byte_rate=50000000",
         ]),
-        _ => site.tell(&["limit"]),
+        _ => cluster.tell(&["limit"]),
     }
-    site.stop(&old_file(4));
-    site.wait_for_answer("create again 2,3/3,1", "done");
-    site.tell(&["save-offset 7", "begin books"]);
+    cluster.stop(&old_file(4));
+    cluster.wait_for_answer("create again 2,3/3,1", "done");
+    cluster.tell(&["save-offset 7", "begin books"]);
     // Broker 3 never learns that it has lost this replica.
-    site.stop(&old_file(3));
-    site.tell(&["move moved 1,2", "send orders"]);
-    site.wait_for_answer("moving", "[]");
-    site.start_old(&[3]);
-    site.wait_for_answer("out-of-sync", "[4]");
-    site.tell(&[SEND_ALL]);
+    cluster.stop(&old_file(3));
+    cluster.tell(&["move moved 1,2", "send orders"]);
+    cluster.wait_for_answer("moving", "[]");
+    cluster.start_old(&[3]);
+    cluster.wait_for_answer("out-of-sync", "[4]");
+    cluster.tell(&[SEND_ALL]);
 }
 
 /// Broker 1 misses the last messages, and broker 3 is killed. Returns when ZooKeeper has noticed that.
-fn stop_untidily(site: &mut Site) {
-    site.stop(&old_file(1));
-    site.tell(&[SEND_ALL]);
-    site.stop(&old_file(2));
-    site.kill(&old_file(3));
-    site.import();
+fn stop_untidily(cluster: &mut OldCluster) {
+    cluster.stop(&old_file(1));
+    cluster.tell(&[SEND_ALL]);
+    cluster.stop(&old_file(2));
+    cluster.kill(&old_file(3));
+    cluster.import();
 }
 
-fn import_and_prepare(site: &Site, controllers: &[String]) {
-    site.import();
+fn import_and_prepare(cluster: &OldCluster, controllers: &[String]) {
+    cluster.import();
     for file in BROKERS.map(new_file).iter().chain(controllers) {
         let command = format!("import-zookeeper {file} --prepare {BACKUP}");
-        if let (false, text) = site.try_kraftd(&command) {
+        if let (false, text) = cluster.try_kraftd(&command) {
             assert!(
                 text.contains("--accept-strays") && text.matches("Obstacle").count() == 1,
                 "{text}"
             );
-            site.kraftd(&format!("{command} --accept-strays"));
+            cluster.kraftd(&format!("{command} --accept-strays"));
         }
     }
 }
 
-fn assert_only_leftovers_are_strays(site: &Site) {
-    let disks = site.disks();
+fn assert_only_leftovers_are_strays(cluster: &OldCluster) {
+    let disks = cluster.disks();
     let strays = disks
         .keys()
         .map(|it| it.to_string_lossy())
@@ -197,36 +206,37 @@ fn assert_only_leftovers_are_strays(site: &Site) {
 }
 
 /// Takes the last steps of the manual.
-fn finish(site: &mut Site, release: &str, controller: &str) {
+fn finish(cluster: &mut OldCluster, release: &str, controller: &str) {
     let drain = from_manual("kraftd broker drain").replace("kraftd ", "");
-    site.kraftd(&drain.replace("ID", "4").replace("FILE", controller));
-    site.wait_for_answer("out-of-sync", "[]");
+    cluster.kraftd(&drain.replace("ID", "4").replace("FILE", controller));
+    cluster.wait_for_answer("out-of-sync", "[]");
     let (unregister, address) = (
         from_manual("kafka-cluster.sh"),
-        site.address_in(&old_file(1)),
+        cluster.address_in(&old_file(1)),
     );
-    site.tool(
+    cluster.tool(
         release,
         "org.apache.kafka.tools.ClusterTool",
         &unregister.replace("ID", "4"),
         &address,
     );
     if release == RELEASE {
-        site.tool(
+        cluster.tool(
             release,
             "org.apache.kafka.tools.FeatureCommand",
             &from_manual("kafka-features.sh"),
             &address,
         );
         assert!(
-            site.kraftd(&format!("status {controller}"))
+            cluster
+                .kraftd(&format!("status {controller}"))
                 .contains("The voters are listed in")
         );
     }
-    site.tell(&[SEND_ALL]);
-    assert_eq!(site.ask("differences"), "[]");
+    cluster.tell(&[SEND_ALL]);
+    assert_eq!(cluster.ask("differences"), "[]");
     wait_for("a status without findings", START_TIMEOUT, || {
-        let (_, text) = site.try_kraftd(&format!("status {controller} --json"));
+        let (_, text) = cluster.try_kraftd(&format!("status {controller} --json"));
         let report: Value = serde_json::from_str(&text).map_err(|_| text.clone())?;
         if report["findings"].as_array().is_some_and(Vec::is_empty) {
             Ok(())

@@ -5,7 +5,7 @@ use std::fs;
 use kraftd::log::zookeeper::Directories;
 use testing::{cluster::shared_turn, zookeeper::LAST_RELEASE};
 
-use super::site::{BACKUP, Site, new_file, old_file};
+use super::old_cluster::{BACKUP, OldCluster, new_file, old_file};
 
 const BROKERS: [i32; 3] = [1, 2, 3];
 const STARTED: &str = "Kafka Server started";
@@ -14,31 +14,32 @@ const STARTED: &str = "Kafka Server started";
 #[ignore = "takes two minutes"]
 fn the_way_back_ends_when_a_broker_reads_the_metadata() {
     let _turn = shared_turn();
-    let mut site = Site::start(LAST_RELEASE, 3);
-    site.tell(&["create orders 1,2,3", "send orders"]);
-    let controller = site.write_new_files(&BROKERS, &[3001]).remove(0);
-    let prepare = |site: &mut Site| {
+    let mut cluster = OldCluster::start(LAST_RELEASE, 3);
+    cluster.tell(&["create orders 1,2,3", "send orders"]);
+    let controller = cluster.write_new_files(&BROKERS, &[3001]).remove(0);
+    let prepare = |cluster: &mut OldCluster| {
         // Broker 3 is the last one in sync.
-        BROKERS.into_iter().for_each(|id| site.stop(&old_file(id)));
-        site.import();
         BROKERS
-            .map(new_file)
-            .iter()
-            .for_each(|it| _ = site.kraftd(&format!("import-zookeeper {it} --prepare {BACKUP}")));
+            .into_iter()
+            .for_each(|id| cluster.stop(&old_file(id)));
+        cluster.import();
+        BROKERS.map(new_file).iter().for_each(|it| {
+            _ = cluster.kraftd(&format!("import-zookeeper {it} --prepare {BACKUP}"))
+        });
     };
 
     // The operator follows a tutorial, and starts an empty controller.
-    prepare(&mut site);
-    let meta = fs::read_to_string(site.path("disks/1/a/meta.properties")).expect("the file");
+    prepare(&mut cluster);
+    let meta = fs::read_to_string(cluster.path("disks/1/a/meta.properties")).expect("the file");
     let cluster_id = meta
         .lines()
         .find_map(|it| it.strip_prefix("cluster.id="))
         .expect("an id");
-    site.kraftd(&format!(
+    cluster.kraftd(&format!(
         "storage format -t {cluster_id} -c {controller} --release-version 3.9"
     ));
-    site.launch_kraftd(LAST_RELEASE, &controller);
-    let file = site.path(&new_file(3));
+    cluster.launch_kraftd(LAST_RELEASE, &controller);
+    let file = cluster.path(&new_file(3));
     let text = fs::read_to_string(&file).expect("the file");
     fs::write(
         &file,
@@ -47,63 +48,63 @@ fn the_way_back_ends_when_a_broker_reads_the_metadata() {
         ),
     )
     .expect("writes");
-    site.launch_java(LAST_RELEASE, &new_file(3));
-    site.wait_for_log(&new_file(3), "Exiting Kafka|fatal fault");
-    site.kill(&new_file(3));
+    cluster.launch_java(LAST_RELEASE, &new_file(3));
+    cluster.wait_for_log(&new_file(3), "Exiting Kafka|fatal fault");
+    cluster.kill(&new_file(3));
     fs::write(&file, text).expect("writes");
-    site.try_kraftd(&format!("status {controller}"));
-    site.stop(&controller);
+    cluster.try_kraftd(&format!("status {controller}"));
+    cluster.stop(&controller);
     BROKERS
         .map(new_file)
         .iter()
-        .for_each(|it| _ = site.kraftd(&format!("import-zookeeper {it} --undo")));
-    site.start_old(&BROKERS);
-    site.wait_for_answer("out-of-sync", "[]");
-    assert_eq!(site.ask("differences"), "[]");
+        .for_each(|it| _ = cluster.kraftd(&format!("import-zookeeper {it} --undo")));
+    cluster.start_old(&BROKERS);
+    cluster.wait_for_answer("out-of-sync", "[]");
+    assert_eq!(cluster.ask("differences"), "[]");
 
     // The brokers start, and no client writes.
-    prepare(&mut site);
-    run_on_kraftd(&mut site, &controller, &[]);
-    assert_eq!(site.ask("differences"), "[]");
+    prepare(&mut cluster);
+    run_on_kraftd(&mut cluster, &controller, &[]);
+    assert_eq!(cluster.ask("differences"), "[]");
 
     // Clients write while broker 3 is down. ZooKeeper still takes it for the only one in sync.
-    fs::remove_dir_all(site.path("controllers")).expect("deletes");
-    prepare(&mut site);
-    run_on_kraftd(&mut site, &controller, &["send orders"]);
-    assert_eq!(site.ask("differences"), "[orders-0 has 10 of 20]");
+    fs::remove_dir_all(cluster.path("controllers")).expect("deletes");
+    prepare(&mut cluster);
+    run_on_kraftd(&mut cluster, &controller, &["send orders"]);
+    assert_eq!(cluster.ask("differences"), "[orders-0 has 10 of 20]");
 }
 
 /// Runs the cluster on kraftd. Then returns to ZooKeeper, although `--undo` refuses that.
-fn run_on_kraftd(site: &mut Site, controller: &str, without_broker_3: &[&str]) {
-    site.kraftd(&format!("import-zookeeper {controller} --prepare {BACKUP}"));
-    site.launch_kraftd(LAST_RELEASE, controller);
+fn run_on_kraftd(cluster: &mut OldCluster, controller: &str, without_broker_3: &[&str]) {
+    cluster.kraftd(&format!("import-zookeeper {controller} --prepare {BACKUP}"));
+    cluster.launch_kraftd(LAST_RELEASE, controller);
     BROKERS
         .map(new_file)
         .iter()
-        .for_each(|it| site.launch_java(LAST_RELEASE, it));
+        .for_each(|it| cluster.launch_java(LAST_RELEASE, it));
     BROKERS
         .map(new_file)
         .iter()
-        .for_each(|it| site.wait_for_log(it, STARTED));
-    site.wait_for_answer("out-of-sync", "[]");
-    site.stop(&new_file(3));
-    site.tell(without_broker_3);
+        .for_each(|it| cluster.wait_for_log(it, STARTED));
+    cluster.wait_for_answer("out-of-sync", "[]");
+    cluster.stop(&new_file(3));
+    cluster.tell(without_broker_3);
     for file in [&new_file(2), &new_file(1), controller] {
-        site.stop(file);
+        cluster.stop(file);
     }
-    let refusal = site.refusal(&format!("import-zookeeper {controller} --prepare {BACKUP}"));
+    let refusal = cluster.refusal(&format!("import-zookeeper {controller} --prepare {BACKUP}"));
     assert!(refusal.contains("past the point of no return"), "{refusal}");
     for id in BROKERS {
-        let refusal = site.refusal(&format!("import-zookeeper {} --undo", new_file(id)));
+        let refusal = cluster.refusal(&format!("import-zookeeper {} --undo", new_file(id)));
         assert!(refusal.contains("past the point of no return"), "{refusal}");
         let dirs = ["a/__cluster_metadata-1", "a", "b"]
-            .map(|disk| site.path(&format!("disks/{id}/{disk}")));
+            .map(|disk| cluster.path(&format!("disks/{id}/{disk}")));
         assert!(
             Directories::lock(dirs.into())
                 .and_then(|it| it.undo())
                 .expect("undoes")
         );
     }
-    site.start_old(&BROKERS);
-    site.wait_for_answer("out-of-sync", "[]");
+    cluster.start_old(&BROKERS);
+    cluster.wait_for_answer("out-of-sync", "[]");
 }

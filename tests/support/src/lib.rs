@@ -41,6 +41,7 @@ pub mod pulse;
 pub mod quorum;
 pub mod quorum_of_one;
 pub mod requests;
+pub mod samples;
 pub mod sandbox;
 pub mod script;
 pub mod secrets_api;

@@ -1,6 +1,7 @@
 //! A secured cluster on ZooKeeper, its clients, and the nodes that it has later.
 
 use std::{
+    cell::RefCell,
     collections::BTreeMap,
     fs,
     os::unix::fs::symlink,
@@ -16,6 +17,7 @@ use testing::{
     limit::RunInTime,
     process::{Process, free_port, run_to_end, tail, wait_for},
     programs::write_program,
+    samples,
     zookeeper::Server,
 };
 
@@ -23,7 +25,7 @@ use crate::oracle::Oracle;
 
 pub const BACKUP: &str = "cluster.backup";
 
-pub struct Site {
+pub struct OldCluster {
     /// The release that runs on ZooKeeper.
     pub release: &'static str,
     /// By the name of their file.
@@ -31,11 +33,13 @@ pub struct Site {
     clients: Oracle,
     pub zookeeper: Server,
     folder: TempDir,
+    /// The commands of kraftd that have succeeded, each with its output.
+    transcript: RefCell<Vec<(String, String)>>,
 }
 
-impl Site {
+impl OldCluster {
     /// Starts ZooKeeper and the brokers 1 to `brokers`. Each has two disks, and the file `old-ID.properties`.
-    pub fn start(release: &'static str, brokers: i32) -> Site {
+    pub fn start(release: &'static str, brokers: i32) -> OldCluster {
         let folder = tempfile::Builder::new()
             .prefix("kraftd-test-")
             .tempdir()
@@ -43,18 +47,19 @@ impl Site {
         let clients = Oracle::of_applications();
         let zookeeper = Server::start(release, folder.path(), SMALL_JVM);
         zookeeper.create("", &[("/kafka".to_owned(), String::new())].into(), false);
-        let mut site = Site {
+        let mut cluster = OldCluster {
             release,
             processes: BTreeMap::new(),
             clients,
             zookeeper,
             folder,
+            transcript: RefCell::default(),
         };
-        fs::write(site.path("log4j.properties"), LOG4J).expect("writes");
+        fs::write(cluster.path("log4j.properties"), LOG4J).expect("writes");
         for user in ["admin", "alice"] {
             let credentials =
                 format!("SCRAM-SHA-256=[password={user}-secret],SCRAM-SHA-512=[password=other]");
-            site.configure(&[
+            cluster.configure(&[
                 "--entity-type",
                 "users",
                 "--entity-name",
@@ -63,11 +68,11 @@ impl Site {
                 &credentials,
             ]);
         }
-        let ports = Vec::from_iter((1..=brokers).map(|id| site.write_broker(id)));
-        site.start_old(&Vec::from_iter(1..=brokers));
+        let ports = Vec::from_iter((1..=brokers).map(|id| cluster.write_broker(id)));
+        cluster.start_old(&Vec::from_iter(1..=brokers));
         let servers = ports.iter().take(3).map(|port| format!("127.0.0.1:{port}"));
-        site.ask(&Vec::from_iter(servers).join(","));
-        site
+        cluster.ask(&Vec::from_iter(servers).join(","));
+        cluster
     }
 
     fn write_broker(&self, id: i32) -> u16 {
@@ -193,6 +198,11 @@ impl Site {
         let output = self.command(words).output_in_time().expect("kraftd runs");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         println!("$ kraftd {words}\n{text}");
+        if output.status.success() {
+            self.transcript
+                .borrow_mut()
+                .push((words.to_owned(), text.clone()));
+        }
         (output.status.success(), text)
     }
 
@@ -208,6 +218,18 @@ impl Site {
         let (succeeded, text) = self.try_kraftd(words);
         assert!(!succeeded, "{words}: {text}");
         text
+    }
+
+    /// Compares each sample of the manual with the first run of such a command.
+    pub fn assert_samples_are_true(&self) {
+        let without_digits = |line: &str| line.replace(|it: char| it.is_ascii_digit(), "");
+        let transcript = self.transcript.borrow();
+        for sample in samples::of_page("ZOOKEEPER.md") {
+            let is_same =
+                |words: &str| without_digits(&sample.command).contains(&without_digits(words));
+            let run = transcript.iter().find(|(words, _)| is_same(words));
+            sample.assert_shows(&run.expect(&sample.command).1);
+        }
     }
 
     fn command(&self, words: &str) -> Command {
@@ -361,7 +383,7 @@ impl Site {
     }
 }
 
-impl Drop for Site {
+impl Drop for OldCluster {
     fn drop(&mut self) {
         if thread::panicking() {
             self.folder.disable_cleanup(true);

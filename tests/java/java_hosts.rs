@@ -18,15 +18,15 @@ pub const KRAFTD: &str = "/opt/module/kafka2/bin/kraftd";
 pub const FIRST_VOTERS: &str = "2@hadoop102:9093:AAAAAAAAAAAAAAAAAAACAA,3@hadoop103:9093:AAAAAAAAAAAAAAAAAAADAA,\
                             4@hadoop104:9093:AAAAAAAAAAAAAAAAAAAEAA";
 
-pub struct Site {
+pub struct JavaHosts {
     pub hosts: Hosts,
     pub names: &'static [&'static str],
 }
 
-impl Site {
+impl JavaHosts {
     /// Starts Java nodes. The options of `format` decide whether the voters are in the log.
-    pub fn start(release: &str, names: &'static [&'static str], format_options: &str) -> Site {
-        Site::start_with(release, names, format_options, "")
+    pub fn start(release: &str, names: &'static [&'static str], format_options: &str) -> JavaHosts {
+        JavaHosts::start_with(release, names, format_options, "")
     }
 
     /// The same, with further lines in the files.
@@ -35,11 +35,11 @@ impl Site {
         names: &'static [&'static str],
         format_options: &str,
         lines: &str,
-    ) -> Site {
+    ) -> JavaHosts {
         let is_dynamic = ["--standalone", "--initial-controllers"]
             .iter()
             .any(|it| format_options.contains(it));
-        let site = Site::install(release, names, &[], is_dynamic, lines);
+        let site = JavaHosts::install(release, names, &[], is_dynamic, lines);
         for host in names {
             let format = format!(
                 "/opt/module/kafka/bin/kafka-storage.sh format -t {CLUSTER_ID} -c {FILE} {format_options}"
@@ -57,16 +57,16 @@ impl Site {
         spares: &[&'static str],
         is_dynamic: bool,
         lines: &str,
-    ) -> Site {
+    ) -> JavaHosts {
         let all = [names, spares].concat();
-        let site = Site {
+        let site = JavaHosts {
             hosts: Hosts::start(&all, &profile(release)),
             names,
         };
         for host in all {
             let module = site.hosts.opt(host).join("module");
             java_kafka(&module.join("kafka"), release);
-            install_kraftd(&module);
+            install_kraftd(&module.join("kafka2"));
         }
         for host in names {
             let module = site.hosts.opt(host).join("module");
