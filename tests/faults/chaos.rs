@@ -28,10 +28,10 @@ use testing::{
     kafka,
     limit::{LIMIT, RunInTime, WaitInTime, within},
     process::wait_for,
-    repository,
+    repository, samples,
 };
 
-use crate::{porcupine, variable};
+use crate::{edn, porcupine, variable};
 
 /// If fewer operations succeed on average, the quorum was hardly available.
 const LEAST_PER_SECOND: u64 = 5;
@@ -211,6 +211,7 @@ fn real_processes_survive_the_faults_of_a_seed() {
         "there was hardly any service"
     );
 
+    edn::assert_is_readable(&run.dir, "kill-leader");
     run.check_again(0);
     let history = run.file("history.jsonl");
     let kept = history
@@ -227,16 +228,16 @@ fn real_processes_survive_the_faults_of_a_seed() {
 
 #[test]
 fn a_producer_with_acks_1_loses_messages() {
-    let mut run = Run::new(
-        7,
-        "--faults isolate-leader --rounds 1 --producer-property acks=1",
-    );
-    run.perform(1);
+    let sample = samples::find("CHAOS.md", "--producer-property acks=1");
+    let arguments = sample.command.strip_prefix("kraftd chaos --seed 7 ");
+    let mut run = Run::new(7, arguments.expect("a run of seed 7"));
+    sample.assert_shows(&run.perform(1));
     assert!(run.violations().contains(&Violation::LostMessage));
     assert!(
         run.dir.join("controller-1/data/meta.properties").exists(),
         "the disks are kept"
     );
+    edn::assert_is_readable(&run.dir, "isolate-leader");
 }
 
 #[test]

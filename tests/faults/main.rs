@@ -4,6 +4,7 @@
 //! `KRAFTD_CHAOS_SECONDS=3600 KRAFTD_SEED=7 cargo test --test faults -- --nocapture survive`
 
 mod chaos;
+mod edn;
 mod hand_over;
 mod network;
 mod porcupine;

@@ -41,6 +41,10 @@ pub fn classpath_with_strimzi() -> String {
     )
 }
 
+pub fn clojure_classpath() -> String {
+    downloaded("clojure-jars", "clojure")
+}
+
 fn downloaded(project: &str, release: &str) -> String {
     let jars = target_dir().join("kafka").join(release);
     let _lock = lock("kafka");

@@ -66,7 +66,7 @@ pub fn write(events: &[Event], out: &mut impl Write) -> io::Result<()> {
             .call
             .and_then(|it| it.error.as_ref())
             .filter(|_| end == 1);
-        let error = error.map_or(String::new(), |it| format!(", :error {it:?}"));
+        let error = error.map_or(String::new(), |it| format!(", :error {}", quoted(it)));
         let (time, function, value) = (time_us * 1000, &entry.function, &entry.ends[end].1);
         writeln!(
             out,
@@ -74,6 +74,11 @@ pub fn write(events: &[Event], out: &mut impl Write) -> io::Result<()> {
         )?;
     }
     Ok(())
+}
+
+/// Clojure reads the escapes of JSON, but not those of Rust, such as `\u{1b}`.
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
 }
 
 /// The history has an event for each message of a poll. This joins them again.
@@ -183,7 +188,7 @@ fn entry(event: &Event) -> Option<Entry<'_>> {
                 Client::Metadata(it.client),
                 function,
                 &it.call,
-                values.map(|value| format!("[{:?} {}]", it.object, or_nil(value))),
+                values.map(|value| format!("[{} {}]", quoted(&it.object), or_nil(value))),
             )
         }
         _ => return None,
@@ -200,6 +205,11 @@ fn entry(event: &Event) -> Option<Entry<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn control_characters_have_escapes_that_clojure_reads() {
+        assert_eq!(quoted("\"a\"\0\x1b\n"), r#""\"a\"\u0000\u001b\n""#);
+    }
 
     #[test]
     fn a_process_has_one_request_in_flight_and_ends_with_an_unknown_one() {
