@@ -41,6 +41,7 @@ mod raft {
     mod scripts;
 }
 
+mod keystores;
 mod messages;
 mod search;
 mod simulation;

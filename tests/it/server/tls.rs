@@ -18,7 +18,6 @@ use kraftd::{
             AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
         },
     },
-    security::keystore::{StoreType, trusted_certificates},
 };
 use testing::issuer::{CA, Issuer, NODE, by};
 
@@ -345,18 +344,5 @@ fn invalid_tls_settings_are_reported() {
         };
         let error = refused(&lines);
         assert!(error.contains(expected), "{lines}: {error}");
-    }
-}
-
-#[test]
-fn corrupt_stores_cause_no_panic() {
-    for name in ["node.jks", "trust.jks", "trust.p12"] {
-        let bytes = fs::read(certificate(name)).expect("a store");
-        for at in 0..bytes.len() {
-            let mut damaged = bytes.clone();
-            damaged[at] ^= 0xff;
-            let _any = trusted_certificates(&damaged, StoreType::Java, None);
-            let _any = trusted_certificates(&damaged[..at], StoreType::Java, None);
-        }
     }
 }
