@@ -5,7 +5,7 @@
 #   image    target/kraftd-VERSION-image.tar, a container image
 #   deb      target/kraftd_VERSION-1_ARCHITECTURE.deb, a Debian package
 # Arguments name the packages that are wanted. The tarball is always built, because the others are made from its files.
-# `--binary FILE` takes a static binary that exists instead of building one. The script runs from any folder.
+# `--binary FILE` takes a static binary that exists instead of building one. Cargo is still needed, for the licences.
 # `--arm64` builds for arm64 on another kind of machine, and writes to target/arm64.
 set -eu
 # All users may read what this builds.

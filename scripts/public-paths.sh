@@ -7,8 +7,9 @@
 set -eu
 cd "$(dirname "$0")/.."
 commit=${1?usage: scripts/public-paths.sh COMMIT}
-export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PWD/target}" LC_ALL=C
-work=$CARGO_TARGET_DIR/public-paths
+work=${CARGO_TARGET_DIR:-$PWD/target}/public-paths
+# In the usual folder, RUSTC_BOOTSTRAP would make Cargo compile most dependencies again, now and at the next build.
+export CARGO_TARGET_DIR="$work/target" LC_ALL=C
 lister=$PWD/scripts/list-public-paths.py
 
 # Prints the paths of the checkout in the current folder.
@@ -20,13 +21,14 @@ list() {
     sort -u "$work/unsorted"
 }
 
-rm -rf "$work"
+rm -rf "$work/source"
 mkdir -p "$work/source"
 git archive --output "$work/source.tar" "$commit"
 tar -xf "$work/source.tar" -C "$work/source"
 # With another version, the old crates replace no build of the present ones.
 (cd "$work/source" && sed -i 's/^version = "[^"]*/&-old/' Cargo.toml && cargo update --quiet --workspace && list) >"$work/old"
 list >"$work/new"
+[ -s "$work/old" ] || { echo "rustdoc has listed no path of $commit" >&2 && exit 1; }
 if comm -23 "$work/old" "$work/new" | grep .; then
     echo "These paths of $commit are gone. Add a deprecated alias for each, as CONTRIBUTING.md says." >&2
     exit 1
