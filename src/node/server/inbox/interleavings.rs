@@ -3,7 +3,10 @@
 //! No wait times out under loom, so a lost wake-up shows as a deadlock.
 
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -69,6 +72,8 @@ fn spawn(work: impl FnOnce() + Send + 'static) -> JoinHandle<()> {
 
 /// Pushes each input from a thread of its own, while the controller thread runs until its timer is due.
 fn check(inputs: [fn() -> Input; 2]) {
+    let shortcuts = Arc::new(AtomicUsize::new(0));
+    let counted = shortcuts.clone();
     loom::model(move || {
         let inbox = Arc::new(Inbox {
             waiting: LoomMonitor::default(),
@@ -79,8 +84,11 @@ fn check(inputs: [fn() -> Input; 2]) {
             remaining: Mutex::new(inputs.len()),
             past: Instant::now(),
         });
-        let same = node.clone();
-        inbox.set_shortcut(Box::new(move |_, _| same.handle(1)));
+        let (same, shortcuts) = (node.clone(), counted.clone());
+        inbox.set_shortcut(Box::new(move |_, _| {
+            shortcuts.fetch_add(1, Ordering::Relaxed);
+            same.handle(1)
+        }));
         let senders = inputs.map(|input| {
             let inbox = inbox.clone();
             spawn(move || inbox.push(input()))
@@ -96,6 +104,10 @@ fn check(inputs: [fn() -> Input; 2]) {
             thread.join().expect("no panic");
         }
     });
+    assert!(
+        shortcuts.load(Ordering::Relaxed) > 0,
+        "no order took the shortcut"
+    );
 }
 
 fn quick() -> Input {
