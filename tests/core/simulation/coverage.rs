@@ -143,8 +143,8 @@ pub enum Mark {
     LiveLeaderChallenged,
     /// A static voter stood in the first election, and restarted without the list of voters.
     BlankCandidateWithoutVoterList,
-    /// A session has timed out, and its last heartbeat had waited for its answer.
-    TimedOutAfterSlowAnswer,
+    /// A session has passed a check only because it counts from the answer to its last heartbeat.
+    SessionLastedFromAnswer,
     /// A broker has fetched with records of an epoch before the first one in the leader's log.
     BrokerHadFailedFirstEpoch,
     TransactionAborted,

@@ -252,8 +252,9 @@ fn run_case(plan: Plan, case: Mark) {
     );
 }
 
-/// A broker's last heartbeat waits some milliseconds for its answer. These seeds have met that by chance. With a slow
-/// disk, short sessions and lost messages, they meet it several times, also after the timing has changed.
+/// A broker's last heartbeat waits some milliseconds for its answer, and a check comes that much before the end of its
+/// session. These seeds have met that by chance. In a long run with short sessions and lost messages, they meet it
+/// several times, also after the timing has changed.
 #[test]
 fn a_session_lasts_from_the_answer_to_a_heartbeat() {
     for plan in [
@@ -269,11 +270,11 @@ fn a_session_lasts_from_the_answer_to_a_heartbeat() {
             max_sync_us: 10_000,
             crash_one_in: None,
             lose_one_in: Some(10),
-            faults_until_ms: 200_000,
-            ends_at_ms: 220_000,
+            faults_until_ms: 1_000_000,
+            ends_at_ms: 1_020_000,
             ..Plan::with_moves(plan.seed)
         };
-        run_case(likely, Mark::TimedOutAfterSlowAnswer);
+        run_case(likely, Mark::SessionLastedFromAnswer);
     }
 }
 

@@ -58,8 +58,8 @@ pub struct Watch {
     pub earlier_epochs: Vec<(Time, Time)>,
     /// When each broker has last answered a probe.
     pub probe_answers: BTreeMap<Session, Time>,
-    /// When it has last answered a heartbeat of each broker that had waited for a millisecond or more.
-    pub slow_answers: BTreeMap<Session, Time>,
+    /// When it has last answered a heartbeat of each broker, and how many milliseconds that had waited.
+    pub answered: BTreeMap<Session, (Time, u64)>,
     /// How long its last disk task took.
     disk_task_us: u64,
     /// The last epoch in which its disk may have delayed a Fetch beyond the fetch timeout.

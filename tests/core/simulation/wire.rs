@@ -199,13 +199,8 @@ impl World {
         let node = self.node(from);
         if let Some(session) = node.heartbeats.remove(&token) {
             let now = node.now(time).time;
-            if node
-                .heard
-                .get(&session)
-                .is_some_and(|at| now.ms_since(*at) > 0)
-            {
-                node.watch.slow_answers.insert(session, now);
-            }
+            let waited_ms = node.heard.get(&session).map_or(0, |at| now.ms_since(*at));
+            node.watch.answered.insert(session, (now, waited_ms));
             node.record_heartbeat(session, now);
             self.note_late_heartbeat(from, session, &response);
         }

@@ -1,6 +1,7 @@
 //! Shows the checker, after every event, what a node has become and what it writes.
 
 use kraftd::{
+    metadata::brokers::sessions::CHECKS_PER_SESSION,
     protocol::{NodeId, Offset, api::Request, record_batch::RecordBatch, records::MetadataRecord},
     raft::Raft,
 };
@@ -267,8 +268,14 @@ impl World {
                 silent_ms >= timeout_ms,
                 "{id} fences broker {broker}, heard from {silent_ms} ms ago"
             );
-            if heard.is_some() && heard == node.watch.slow_answers.get(&session) {
-                self.coverage.reach(Mark::TimedOutAfterSlowAnswer);
+            // Without the wait for the answer, the session would have ended at the check before this one.
+            if let Some((at, waited_ms)) = node.watch.answered.get(&session)
+                && heard == Some(at)
+                && (1..=*waited_ms).contains(
+                    &(timeout_ms + timeout_ms / CHECKS_PER_SESSION).saturating_sub(silent_ms),
+                )
+            {
+                self.coverage.reach(Mark::SessionLastedFromAnswer);
             }
             let is_from = |event: &Event| match event {
                 Event::Request {
