@@ -1,6 +1,6 @@
 //! The samples of the manual: commands that follow `$ ` in a code block, each with its output below it.
 //!
-//! A sample is true if a run prints the same words. Numbers, ids, line breaks and who leads may differ. `...`
+//! A sample is true if a run prints the same words. Numbers, ids, line breaks and the leader may differ. `...`
 //! stands for any text. With `UPDATE=1`, the output of the run replaces a sample that is not true.
 
 use std::{env, fs, ops::Range, path::PathBuf, sync::LazyLock};
@@ -105,7 +105,7 @@ impl Sample {
 fn masked(text: &str) -> String {
     static MASKS: LazyLock<[(Regex, &str); 9]> = LazyLock::new(|| {
         [
-            // The last column of `kraftd status`, and the vote, depend on who leads.
+            // The last column of `kraftd status`, and the vote, depend on which voter leads.
             (r"(?m)^(\d+ .* (kraftd|java) [\d.]+)  .*$", "$1"),
             (r", (voted for \d+|has not voted)", ""),
             (r"\s+", " "),
