@@ -11,8 +11,7 @@ name=$1
 shift
 scripts/setup.sh --java
 [ "$name" != etcd ] || scripts/setup.sh --new-go
-scripts/package.sh tarball
-KRAFTD_BINARY=$(realpath "target/$(uname -m)-unknown-linux-musl/dist/kraftd")
+KRAFTD_BINARY=$(scripts/build-static.sh)
 export KRAFTD_BINARY
 if [ "$name" = limits ]; then
     # These tests print times. Here they also fail if one is above its limit.

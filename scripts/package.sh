@@ -42,7 +42,6 @@ if [ "$machine" != "$(uname -m)" ]; then
     scripts/setup.sh --arm64
     strip=aarch64-linux-gnu-strip
     run=qemu-aarch64
-    export CC_aarch64_unknown_linux_musl=aarch64-linux-musl-gcc CARGO_TARGET_AARCH64_UNKNOWN_LINUX_MUSL_LINKER=aarch64-linux-gnu-gcc
 fi
 target=$machine-unknown-linux-musl
 # A missing tool must not show only after the long build.
@@ -50,15 +49,7 @@ scripts/setup.sh --licenses
 for package in $packages; do
     [ "$package" = tarball ] || scripts/setup.sh "--$package"
 done
-if [ -z "$binary" ]; then
-    scripts/setup.sh --musl
-    # The allocator needs pages of at most the size that it was built for. Some kernels for ARM have 64 KiB.
-    [ "$machine" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
-    # GCC's helpers for atomic operations need glibc.
-    export CFLAGS_aarch64_unknown_linux_musl=-mno-outline-atomics
-    cargo build --profile dist --locked --target "$target"
-    binary=target/$target/dist/kraftd
-fi
+[ -n "$binary" ] || binary=$(scripts/build-static.sh "$machine")
 libraries=$(readelf --dynamic "$binary")
 if echo "$libraries" | grep NEEDED >&2; then
     echo "$binary is not static: it needs these libraries" >&2

@@ -12,9 +12,10 @@ cargo fetch --locked --quiet
 $tools/bin/cargo-about generate --frozen --fail --target "$target" --config scripts/licenses/about.toml \
     --output-file "$folder/crates.txt" scripts/licenses/template.hbs
 
+crates=$(cargo metadata --frozen --format-version 1)
 # copy_from_crate CRATE FILE NAME
 copy_from_crate() {
-    manifest=$(cargo metadata --frozen --format-version 1 | jq -er ".packages[] | select(.name == \"$1\").manifest_path")
+    manifest=$(printf %s "$crates" | jq -er ".packages[] | select(.name == \"$1\").manifest_path")
     cp "${manifest%/*}/$2" "$folder/$3"
 }
 # These crates build a library in C, which has a licence of its own.
