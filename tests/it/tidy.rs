@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use testing::repository;
+use testing::{repository, samples};
 
 /// A row of the table of modules in docs/ARCHITECTURE.md.
 struct Module {
@@ -444,9 +444,7 @@ fn files_begin_with_a_summary_and_are_not_too_long() {
 
 /// Returns all pages of the repository.
 fn pages() -> Vec<PathBuf> {
-    let docs = fs::read_dir(repository("docs")).expect("docs");
-    let files = docs.map(|entry| entry.expect("a folder entry").path());
-    let pages = files.filter(|path| path.extension().is_some_and(|ending| ending == "md"));
+    let pages = samples::pages().into_iter().map(|it| samples::path(&it));
     let others = [
         "README.md",
         "CONTRIBUTING.md",

@@ -4,10 +4,11 @@ use std::{collections::BTreeSet, fs, process::Command, time::Instant};
 
 use super::{
     cluster::shared_turn,
+    hosts::TIMEOUT,
     java_hosts::{DATA, FILE, FIRST_VOTERS, JavaHosts, KRAFTD},
     kafka,
     process::{Process, run_to_end, tail, wait_for},
-    tutorial::{HOSTS, TIMEOUT},
+    tutorial::HOSTS,
 };
 
 #[test]

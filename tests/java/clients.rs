@@ -20,12 +20,12 @@ use testing::{process::new_command, repository};
 use super::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, turn},
     differential::without_description,
-    kafka::{RELEASE, lock, target_dir},
+    kafka::{RELEASE, lock, main_class, target_dir},
     process::{Process, run_to_end, tail, wait_for},
     requests,
     sasl::secured,
     tool_runner::ToolRunner,
-    tools::{UNTIL_KNOWN, line_differences, main_class, masked_text, without_digits},
+    tools::{UNTIL_KNOWN, line_differences, masked_text, without_digits},
 };
 
 /// `admin` is the super user, `operator` has rights on the cluster, `writer` has rights on what begins with `data-`,

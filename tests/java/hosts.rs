@@ -7,6 +7,7 @@ use std::{
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
+    time::Duration,
 };
 
 use tempfile::TempDir;
@@ -15,10 +16,15 @@ use testing::{
     process::new_command,
 };
 
-use super::process::run_to_end;
+use super::process::{run_to_end, tail, wait_for};
 
 /// Addresses are 10.77.0.N, where N is the number at the end of the host's name.
 const NETWORK: &str = "10.77.0";
+
+const SERVER_OUTPUT: &str = "server.out";
+
+/// Timeout. Three JVMs and whatever else runs on the machine share two cores.
+pub const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Replaces ssh. The command runs in a shell on the host, with the environment from the user's profile. As with ssh,
 /// the caller waits until no process has the outputs open any more.
@@ -155,6 +161,24 @@ impl Hosts {
             self.admin(&["ssh", host, line]),
         )
     }
+
+    /// Starts a command that runs a Kafka server, and does not wait for it. Variables may precede the command.
+    pub fn start_server(&self, host: &str, command: &str) {
+        let output = format!("/opt/{SERVER_OUTPUT}");
+        let start = format!("setsid env {command} >{output} 2>&1 </dev/null &");
+        self.ssh(host, &format!("rm -f {output}; {start}"));
+    }
+
+    #[track_caller]
+    pub fn wait_for_server(&self, host: &str) {
+        let log = self.opt(host).join(SERVER_OUTPUT);
+        wait_for(&format!("the server on {host}"), TIMEOUT, || {
+            let text = fs::read_to_string(&log).unwrap_or_default();
+            text.contains("Kafka Server started")
+                .then_some(())
+                .ok_or_else(|| tail(&log))
+        });
+    }
 }
 
 impl Drop for Hosts {
@@ -197,11 +221,13 @@ impl Drop for Holder {
     }
 }
 
+/// Returns the number at the end of a host's name.
+pub fn number(host: &str) -> &str {
+    host.trim_start_matches(|char: char| !char.is_ascii_digit())
+}
+
 fn address(host: &str) -> String {
-    format!(
-        "{NETWORK}.{}",
-        host.trim_start_matches(|char: char| !char.is_ascii_digit())
-    )
+    format!("{NETWORK}.{}", number(host))
 }
 
 fn command(program: &str, arguments: &[&str]) -> Command {

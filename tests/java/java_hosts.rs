@@ -5,10 +5,10 @@ use std::{fs, process::Command};
 use testing::repository;
 
 use super::{
-    hosts::Hosts,
+    hosts::{Hosts, TIMEOUT},
     kafka,
-    process::{run_to_end, tail, wait_for},
-    tutorial::{TIMEOUT, install_kraftd, java_kafka, profile, server_properties},
+    process::run_to_end,
+    tutorial::{install_kraftd, java_kafka, profile, server_properties},
 };
 
 pub const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
@@ -93,21 +93,12 @@ impl JavaHosts {
     }
 
     pub fn start_java(&self, hosts: &[&str]) {
+        let start = format!("/opt/module/kafka/bin/kafka-server-start.sh {FILE}");
         for host in hosts {
-            let start = format!(
-                "setsid /opt/module/kafka/bin/kafka-server-start.sh {FILE} >/opt/java.out 2>&1 </dev/null &"
-            );
-            self.hosts
-                .ssh(host, &format!("rm -f /opt/java.out; {start}"));
+            self.hosts.start_server(host, &start);
         }
         for host in hosts {
-            let log = self.hosts.opt(host).join("java.out");
-            wait_for(&format!("Java on {host}"), TIMEOUT, || {
-                let text = fs::read_to_string(&log).unwrap_or_default();
-                text.contains("Kafka Server started")
-                    .then_some(())
-                    .ok_or_else(|| tail(&log))
-            });
+            self.hosts.wait_for_server(host);
         }
     }
 

@@ -12,9 +12,10 @@ use testing::{
     process::new_command,
 };
 
-use super::{helpers::classpath_with_helpers, kafka::QUIET_JVM};
-
-pub const METADATA_SHELL: &str = "org.apache.kafka.shell.MetadataShell";
+use super::{
+    helpers::classpath_with_helpers,
+    kafka::{METADATA_SHELL, QUIET_JVM},
+};
 
 /// The result of one run of a tool.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,10 +14,10 @@ use kraftd::protocol::api::Response;
 
 use super::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, turn},
-    kafka::RELEASE,
+    kafka::{METADATA_SHELL, RELEASE, main_class},
     process::wait_for,
     requests,
-    tool_runner::{METADATA_SHELL, Said, ToolRunner},
+    tool_runner::{Said, ToolRunner},
 };
 
 /// Within this time, the broker and all controllers have applied what they have read.
@@ -168,31 +168,6 @@ fn expected(command: &str, java: &str) -> String {
     }
     lines.retain(|line| !line.is_empty());
     lines.join("\n")
-}
-
-/// Returns the main class of a tool. Some have moved from Scala to Java.
-pub fn main_class(tool: &str, release: &str) -> &'static str {
-    match tool {
-        "kafka-cluster" => "org.apache.kafka.tools.ClusterTool",
-        "kafka-metadata-quorum" => "org.apache.kafka.tools.MetadataQuorumCommand",
-        "kafka-features" => "org.apache.kafka.tools.FeatureCommand",
-        "kafka-configs" if release == RELEASE => "org.apache.kafka.tools.ConfigCommand",
-        "kafka-configs" => "kafka.admin.ConfigCommand",
-        "kafka-topics" => "org.apache.kafka.tools.TopicCommand",
-        "kafka-broker-api-versions" if release.starts_with("3.") => {
-            "kafka.admin.BrokerApiVersionsCommand"
-        }
-        "kafka-broker-api-versions" => "org.apache.kafka.tools.BrokerApiVersionsCommand",
-        "kafka-dump-log" if ["3.9.2", "4.1.2"].contains(&release) => "kafka.tools.DumpLogSegments",
-        "kafka-dump-log" => "org.apache.kafka.tools.DumpLogSegments",
-        "kafka-metadata-shell" => METADATA_SHELL,
-        // Only of the newest release.
-        "kafka-acls" => "org.apache.kafka.tools.AclCommand",
-        "kafka-delegation-tokens" => "org.apache.kafka.tools.DelegationTokenCommand",
-        "kafka-leader-election" => "org.apache.kafka.tools.LeaderElectionCommand",
-        "kafka-reassign-partitions" => "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
-        _ => panic!("no tool {tool}"),
-    }
 }
 
 #[test]

@@ -6,25 +6,18 @@ use std::{
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::Output,
-    time::Duration,
 };
 
 use testing::{class_archive, process::new_command};
 
 use super::{
     cluster::{LOG4J, shared_turn},
-    hosts::{Hosts, write_script},
+    hosts::{Hosts, TIMEOUT, write_script},
     kafka,
     process::{run_to_end, tail, wait_for},
 };
 
 pub const HOSTS: [&str; 3] = ["hadoop102", "hadoop103", "hadoop104"];
-
-/// The metadata.version of [`kafka::RELEASE`].
-const NEWEST_VERSION: &str = "4.4-IV2";
-
-/// Timeout. Three JVMs and whatever else runs on the machine share two cores.
-pub const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns the user's profile on each host. The hosts share `/tmp`. With `UsePerfData`, two JVMs with the same process
 /// id on two hosts would use the same file, and print warnings about it among the messages.
@@ -92,38 +85,14 @@ for process in /proc/[0-9]*; do
 done 2>/dev/null
 "#;
 
-/// Returns the scripts of a release, each with its main class. Kafka has moved its tools one by one.
-fn java_scripts(release: &str) -> [(&'static str, &'static str); 5] {
-    let since = |first: &str, new, old| if release >= first { new } else { old };
-    [
-        ("kafka-server-start", "kafka.Kafka"),
-        ("kafka-storage", "kafka.tools.StorageTool"),
-        (
-            "kafka-topics",
-            since(
-                "3.7",
-                "org.apache.kafka.tools.TopicCommand",
-                "kafka.admin.TopicCommand",
-            ),
-        ),
-        (
-            "kafka-console-producer",
-            since(
-                "4.0",
-                "org.apache.kafka.tools.ConsoleProducer",
-                "kafka.tools.ConsoleProducer",
-            ),
-        ),
-        (
-            "kafka-console-consumer",
-            since(
-                "3.8",
-                "org.apache.kafka.tools.consumer.ConsoleConsumer",
-                "kafka.tools.ConsoleConsumer",
-            ),
-        ),
-    ]
-}
+/// The other scripts of Kafka that the tutorial needs.
+const JAVA_SCRIPTS: [&str; 5] = [
+    "kafka-server-start",
+    "kafka-storage",
+    "kafka-topics",
+    "kafka-console-producer",
+    "kafka-console-consumer",
+];
 
 /// Looks like a Java broker to a stop script, but kraftd did not start it. Our stop scripts must not end it.
 const UNRELATED_BROKER: &str = "#!/bin/sh\nwhile :; do sleep 1; done\n";
@@ -149,7 +118,7 @@ fn the_tutorial_works_as_typed_with_the_oldest_kafka() {
 #[ignore = "scripts/test-long.sh runs it"]
 fn the_tutorial_works_as_typed_with_the_newest_kafka() {
     let _turn = shared_turn();
-    follow(kafka::RELEASE, NEWEST_VERSION, |module, _| {
+    follow(kafka::RELEASE, kafka::NEWEST_VERSION, |module, _| {
         install_kraftd(&module.join("kafka2"))
     });
 }
@@ -170,7 +139,7 @@ pub fn install_kraftd(home: &Path) {
 #[ignore = "needs the tarball; scripts/test-long.sh runs it"]
 fn the_tutorial_works_with_the_tarball() {
     let _turn = shared_turn();
-    follow(kafka::RELEASE, NEWEST_VERSION, unpack_tarball);
+    follow(kafka::RELEASE, kafka::NEWEST_VERSION, unpack_tarball);
 }
 
 /// Installs the static program from the tarball, which `scripts/package.sh` builds if it does not exist.
@@ -215,7 +184,8 @@ pub fn java_kafka(home: &Path, release: &str) {
     write_script(&home.join("bin/kafka-run-class.sh"), RUN_CLASS);
     write_script(&home.join("bin/kafka-server-stop.sh"), STOP_SERVERS);
     fs::write(home.join("log4j.properties"), LOG4J).expect("writes");
-    for (name, main) in java_scripts(release) {
+    for name in JAVA_SCRIPTS {
+        let main = kafka::main_class(name, release);
         let script =
             format!("#!/bin/sh\nexec \"$(dirname \"$0\")/kafka-run-class.sh\" {main} \"$@\"\n");
         write_script(&home.join(format!("bin/{name}.sh")), &script);

@@ -3,8 +3,8 @@
 use std::{fs, io::Write, path::PathBuf, process::Command};
 
 use crate::{
+    hosts::TIMEOUT,
     process::{Process, tail, wait_for},
-    tutorial::TIMEOUT,
 };
 
 pub struct VerifyingClient {

@@ -8,7 +8,7 @@ use std::{
 
 use regex::Regex;
 use serde_json::Value;
-use testing::{limit::RunInTime, process::new_command};
+use testing::{limit::RunInTime, process::new_command, repository, samples};
 
 use crate::{
     cli::home::{kraftd, text, wait_until},
@@ -17,11 +17,8 @@ use crate::{
 
 /// Returns README.md and the pages in docs/.
 fn pages() -> Vec<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let entries = fs::read_dir(root.join("docs")).expect("the docs");
-    let files = entries.map(|entry| entry.expect("an entry").path());
-    let pages = files.filter(|file| file.extension().is_some_and(|it| it == "md"));
-    pages.chain([root.join("README.md")]).collect()
+    let pages = samples::pages().into_iter().map(|it| samples::path(&it));
+    pages.chain([repository("README.md")]).collect()
 }
 
 fn regex(pattern: &str) -> Regex {

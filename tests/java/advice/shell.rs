@@ -5,20 +5,13 @@ use std::{env, fs, iter, os::unix::fs::symlink, path::PathBuf};
 use kraftd::words::shell_word;
 use testing::{
     cluster::{Cluster, SMALL_JVM, java},
-    kafka::RELEASE,
+    kafka::{RELEASE, main_class},
     limit::RunInTime,
     process::new_command,
     programs::write_program,
 };
 
-const TOOLS: [(&str, &str); 3] = [
-    ("kafka-cluster.sh", "org.apache.kafka.tools.ClusterTool"),
-    (
-        "kafka-metadata-quorum.sh",
-        "org.apache.kafka.tools.MetadataQuorumCommand",
-    ),
-    ("kafka-storage.sh", "kafka.tools.StorageTool"),
-];
+const TOOLS: [&str; 3] = ["kafka-cluster", "kafka-metadata-quorum", "kafka-storage"];
 
 /// All hosts share one file system, so this drops the host of each path.
 const SCP: &str = "#!/bin/sh\nfor word; do words=\"$words ${word#*:}\"; done\nexec cp $words\n";
@@ -41,11 +34,11 @@ impl Shell {
         fs::create_dir(&bin).expect("creates");
         symlink(testing::kraftd(), bin.join("kraftd")).expect("links");
         write_program(&bin.join("scp"), SCP);
-        for (name, class) in TOOLS {
-            let tool = java(RELEASE, SMALL_JVM, class);
+        for name in TOOLS {
+            let tool = java(RELEASE, SMALL_JVM, main_class(name, RELEASE));
             let words = Vec::from_iter(tool.get_args().map(|it| shell_word(it.display())));
             write_program(
-                &bin.join(name),
+                &bin.join(format!("{name}.sh")),
                 &format!("#!/bin/sh\nexec java {} \"$@\"\n", words.join(" ")),
             );
         }

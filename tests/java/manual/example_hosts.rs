@@ -8,29 +8,25 @@ use std::{
 use testing::samples::{self, Sample};
 
 use crate::{
-    hosts::{Hosts, write_script},
-    kafka::RELEASE,
-    process::{tail, wait_for},
-    tutorial::{TIMEOUT, install_kraftd, java_kafka, profile},
+    hosts::{Hosts, TIMEOUT, number, write_script},
+    kafka::{RELEASE, main_class},
+    process::wait_for,
+    tutorial::{install_kraftd, java_kafka, profile},
 };
 
 pub const CONTROLLERS: [&str; 3] = ["controller-1", "controller-2", "controller-3"];
 pub const BROKERS: [&str; 4] = ["kafka-101", "kafka-102", "kafka-103", "kafka-104"];
 
 /// The tools that the tutorial does not need.
-const TOOLS: [(&str, &str); 4] = [
-    ("kafka-cluster.sh", "org.apache.kafka.tools.ClusterTool"),
-    ("kafka-configs.sh", "org.apache.kafka.tools.ConfigCommand"),
-    ("kafka-features.sh", "org.apache.kafka.tools.FeatureCommand"),
-    (
-        "kafka-metadata-quorum.sh",
-        "org.apache.kafka.tools.MetadataQuorumCommand",
-    ),
+const TOOLS: [&str; 4] = [
+    "kafka-cluster",
+    "kafka-configs",
+    "kafka-features",
+    "kafka-metadata-quorum",
 ];
 /// Kafka's scripts give the tools a log configuration with this effect.
 const QUIET: &str = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn";
 const FILE: &str = "kafka/config/server.properties";
-const OUTPUT: &str = "kafka/logs/kafkaServer.out";
 const PLACEHOLDERS: [(&str, &str); 5] = [
     ("FILE", "/opt/kafka/config/server.properties"),
     ("KAFKA/", "/opt/kafka/"),
@@ -58,11 +54,12 @@ impl ExampleHosts {
         for opt in names.iter().map(|host| hosts.opt(host)) {
             install_kraftd(&opt.join("kraftd"));
             java_kafka(&opt.join("kafka"), RELEASE);
-            for (name, main) in TOOLS {
+            for name in TOOLS {
+                let main = main_class(name, RELEASE);
                 let script = format!(
                     "#!/bin/sh\nexec /opt/kafka/bin/kafka-run-class.sh {QUIET} {main} \"$@\"\n"
                 );
-                write_script(&opt.join("kafka/bin").join(name), &script);
+                write_script(&opt.join(format!("kafka/bin/{name}.sh")), &script);
             }
             for folder in ["kafka/config", "kafka/logs", "backups", "tmp/logs"] {
                 fs::create_dir_all(opt.join(folder)).expect("creates");
@@ -149,22 +146,13 @@ impl ExampleHosts {
 
     /// Starts the node through Kafka's script, with these variables.
     pub fn start_node(&self, host: &str, variables: &str) {
-        let start = format!("{variables} setsid KAFKA/bin/kafka-server-start.sh FILE");
-        self.run(
-            host,
-            &format!("rm -f /opt/{OUTPUT}; {start} >/opt/{OUTPUT} 2>&1 </dev/null &"),
-        );
+        let start = format!("{variables} /opt/kafka/bin/kafka-server-start.sh /opt/{FILE}");
+        self.hosts.start_server(host, &start);
     }
 
     #[track_caller]
     pub fn wait_until_started(&self, host: &str) {
-        let log = self.hosts.opt(host).join(OUTPUT);
-        wait_for(&format!("the start on {host}"), TIMEOUT, || {
-            let text = fs::read_to_string(&log).unwrap_or_default();
-            text.contains("Kafka Server started")
-                .then_some(())
-                .ok_or_else(|| tail(&log))
-        });
+        self.hosts.wait_for_server(host);
     }
 
     /// Stops a node that Kafka's script has started, and waits for its end.
@@ -186,14 +174,10 @@ impl ExampleHosts {
             .hosts
             .opt(CONTROLLERS[0])
             .join("tmp/logs")
-            .join(id(host));
+            .join(number(host));
         fs::create_dir(&copy).expect("creates");
         let files = "/opt/kafka/data/meta.properties /opt/kafka/data/__cluster_metadata-0";
         self.hosts
             .ssh(host, &format!("cp -r {files} {}", copy.display()));
     }
-}
-
-pub fn id(host: &str) -> &str {
-    host.trim_start_matches(|it: char| !it.is_ascii_digit())
 }

@@ -8,8 +8,8 @@ use std::fs;
 
 use testing::{repository, samples};
 
-use self::example_hosts::{BROKERS, CONTROLLERS, ExampleHosts, id};
-use crate::cluster::shared_turn;
+use self::example_hosts::{BROKERS, CONTROLLERS, ExampleHosts};
+use crate::{cluster::shared_turn, hosts::number};
 
 /// The tests of the import and of `kraftd chaos` check the samples of these pages.
 const CHECKED_ELSEWHERE: [&str; 2] = ["CHAOS.md", "ZOOKEEPER.md"];
@@ -26,12 +26,9 @@ const MESSAGES: usize = 30_000;
 #[test]
 fn every_sample_is_true() {
     let _turn = shared_turn();
-    let files = fs::read_dir(repository("docs"))
-        .expect("the manual")
-        .flatten();
-    let pages = files.filter_map(|it| it.file_name().into_string().ok());
-    let pages = pages.filter(|it| it.ends_with(".md") && !CHECKED_ELSEWHERE.contains(&it.as_str()));
-    let mut hosts = ExampleHosts::start(pages.flat_map(|it| samples::of_page(&it)).collect());
+    let mut pages = samples::pages();
+    pages.retain(|it| !CHECKED_ELSEWHERE.contains(&it.as_str()));
+    let mut hosts = ExampleHosts::start(pages.iter().flat_map(|it| samples::of_page(it)).collect());
 
     start_a_quorum(&mut hosts);
     change_the_voters(&mut hosts);
@@ -58,7 +55,8 @@ fn settings(page: &str, heading: &str) -> String {
 }
 
 fn controller_file(host: &str) -> String {
-    settings("RUNNING.md", "Start a cluster").replace("node.id=1", &format!("node.id={}", id(host)))
+    settings("RUNNING.md", "Start a cluster")
+        .replace("node.id=1", &format!("node.id={}", number(host)))
 }
 
 fn start_a_quorum(hosts: &mut ExampleHosts) {
@@ -79,26 +77,19 @@ fn start_a_quorum(hosts: &mut ExampleHosts) {
     hosts.perform(FIRST, "Upgrades");
 }
 
-/// Restarts the controllers of the new quorum one at a time, each with a new file.
-fn restart_with(hosts: &ExampleHosts, file: impl Fn(&str) -> String) {
+fn change_the_voters(hosts: &mut ExampleHosts) {
+    let servers = CONTROLLERS.map(|host| format!("{host}:9093")).join(",");
+    hosts.perform(FIRST, "Move static voters into the log");
     for host in CONTROLLERS {
-        hosts.write_file(host, &file(host));
+        let lines = format!(
+            "controller.quorum.bootstrap.servers={servers}\nadvertised.listeners=CONTROLLER://{host}:9093"
+        );
+        hosts.write_file(host, &controller_file(host).replace(VOTERS, &lines));
         hosts.run(
             host,
             &format!("kafka-server-stop.sh --wait && kafka-server-start.sh -daemon FILE && {WAIT}"),
         );
     }
-}
-
-fn change_the_voters(hosts: &mut ExampleHosts) {
-    let servers = CONTROLLERS.map(|host| format!("{host}:9093")).join(",");
-    hosts.perform(FIRST, "Move static voters into the log");
-    restart_with(hosts, |host| {
-        let lines = format!(
-            "controller.quorum.bootstrap.servers={servers}\nadvertised.listeners=CONTROLLER://{host}:9093"
-        );
-        controller_file(host).replace(VOTERS, &lines)
-    });
     hosts.observe(FIRST, "Move static voters into the log", 0);
 
     hosts.perform(THIRD, "Remove a voter");
@@ -155,7 +146,7 @@ fn start_a_java_cluster(hosts: &ExampleHosts) {
         let file = format!(
             "process.roles=broker\nnode.id={}\n{VOTERS}\ncontroller.listener.names=CONTROLLER\n\
              listeners=PLAINTEXT://{host}:9092\nlog.dirs=/opt/kafka/data\nlog.cleaner.enable=false\noffsets.topic.num.partitions=1\n",
-            id(host)
+            number(host)
         );
         hosts.write_file(host, &file);
         // Plans depend on the free space, so it must not be that of this machine.

@@ -8,11 +8,11 @@ use serde_json::Value;
 use super::operator::{BOOTSTRAP_SERVERS, Operator};
 use crate::{
     cluster::shared_turn,
-    hosts::Hosts,
+    hosts::{Hosts, TIMEOUT},
     java_hosts::{CLUSTER_ID, JavaHosts},
     kafka,
     process::{Process, tail, wait_for},
-    tutorial::{HOSTS, TIMEOUT, java_kafka, profile, server_properties, unpack_tarball},
+    tutorial::{HOSTS, java_kafka, profile, server_properties, unpack_tarball},
 };
 
 const CONTROLLERS: [&str; 3] = ["hadoop105", "hadoop106", "hadoop107"];

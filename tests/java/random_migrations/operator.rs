@@ -5,10 +5,11 @@ use std::{collections::BTreeMap, fs, path::PathBuf};
 use kraftd::properties;
 
 use crate::{
+    hosts::TIMEOUT,
     java_hosts::{CLUSTER_ID, DATA, FILE, FIRST_VOTERS, JavaHosts, KRAFTD},
     kafka,
     process::wait_for,
-    tutorial::{HOSTS, TIMEOUT},
+    tutorial::HOSTS,
 };
 
 pub const METADATA_DISK: &str = "/opt/metadata";

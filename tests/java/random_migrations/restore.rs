@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::operator::{METADATA_DISK, Operator};
-use crate::{java_hosts::DATA, process::wait_for, tutorial::TIMEOUT};
+use crate::{hosts::TIMEOUT, java_hosts::DATA, process::wait_for};
 
 const START: &str = "kafka-server-start.sh -daemon FILE";
 

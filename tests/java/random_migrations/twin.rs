@@ -14,10 +14,11 @@ use serde_json::Value;
 
 use super::operator::{Operator, QUICK, VOTERS};
 use crate::{
+    hosts::TIMEOUT,
     java_hosts::{CLUSTER_ID, FIRST_VOTERS, JavaHosts},
     kafka,
     process::{Process, tail, wait_for},
-    tutorial::{TIMEOUT, profile},
+    tutorial::profile,
     verifying_client::VerifyingClient,
 };
 

@@ -23,6 +23,8 @@ pub const QUIET_JVM: &[&str] = &[
     "-Xlog:all=warning:stderr",
 ];
 
+pub const METADATA_SHELL: &str = "org.apache.kafka.shell.MetadataShell";
+
 const COPY_DEPENDENCIES: &str =
     "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies";
 
@@ -60,6 +62,37 @@ pub fn jvm(release: &str, options: &[&str], main: &str) -> Command {
     command.args(QUIET_JVM).args(options);
     command.args(["-cp", &classpath(release), main]);
     command
+}
+
+/// Returns the main class behind one of Kafka's scripts, which is named without `.sh`.
+pub fn main_class(script: &str, release: &str) -> &'static str {
+    // Kafka has moved its tools from Scala to Java one by one.
+    match script {
+        "kafka-broker-api-versions" if release < "4.0" => "kafka.admin.BrokerApiVersionsCommand",
+        "kafka-broker-api-versions" => "org.apache.kafka.tools.BrokerApiVersionsCommand",
+        "kafka-cluster" => "org.apache.kafka.tools.ClusterTool",
+        "kafka-configs" if release < "4.4" => "kafka.admin.ConfigCommand",
+        "kafka-configs" => "org.apache.kafka.tools.ConfigCommand",
+        "kafka-console-consumer" if release < "3.8" => "kafka.tools.ConsoleConsumer",
+        "kafka-console-consumer" => "org.apache.kafka.tools.consumer.ConsoleConsumer",
+        "kafka-console-producer" if release < "4.0" => "kafka.tools.ConsoleProducer",
+        "kafka-console-producer" => "org.apache.kafka.tools.ConsoleProducer",
+        "kafka-dump-log" if release < "4.2" => "kafka.tools.DumpLogSegments",
+        "kafka-dump-log" => "org.apache.kafka.tools.DumpLogSegments",
+        "kafka-features" => "org.apache.kafka.tools.FeatureCommand",
+        "kafka-metadata-quorum" => "org.apache.kafka.tools.MetadataQuorumCommand",
+        "kafka-metadata-shell" => METADATA_SHELL,
+        "kafka-server-start" => "kafka.Kafka",
+        "kafka-storage" => "kafka.tools.StorageTool",
+        "kafka-topics" if release < "3.7" => "kafka.admin.TopicCommand",
+        "kafka-topics" => "org.apache.kafka.tools.TopicCommand",
+        // The tests run these only in the newest release.
+        "kafka-acls" => "org.apache.kafka.tools.AclCommand",
+        "kafka-delegation-tokens" => "org.apache.kafka.tools.DelegationTokenCommand",
+        "kafka-leader-election" => "org.apache.kafka.tools.LeaderElectionCommand",
+        "kafka-reassign-partitions" => "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
+        _ => panic!("no script {script}"),
+    }
 }
 
 /// The folder for builds and downloads.

@@ -28,6 +28,13 @@ pub fn is_updating() -> bool {
     env::var_os("UPDATE").is_some()
 }
 
+/// Returns the names of the pages in `docs`.
+pub fn pages() -> Vec<String> {
+    let files = fs::read_dir(repository("docs")).expect("the manual");
+    let names = files.map(|it| it.expect("a file").file_name().display().to_string());
+    names.filter(|it| it.ends_with(".md")).collect()
+}
+
 /// Returns the samples of a page in their order.
 pub fn of_page(page: &str) -> Vec<Sample> {
     let text = fs::read_to_string(path(page)).expect("a page of the manual");
@@ -66,7 +73,7 @@ pub fn find(page: &str, words: &str) -> Sample {
     found.unwrap_or_else(|| panic!("{page} has no sample with `{words}`"))
 }
 
-fn path(page: &str) -> PathBuf {
+pub fn path(page: &str) -> PathBuf {
     repository("docs").join(page)
 }
 
