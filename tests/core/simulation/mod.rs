@@ -102,7 +102,8 @@ fn for_each_seed<T: Send>(range: Range<u64>, work: impl Fn(u64) -> T + Sync) -> 
             if seed >= range.end {
                 return results;
             }
-            results.push(work(seed));
+            let result = panic::catch_unwind(AssertUnwindSafe(|| work(seed)));
+            results.push(result.unwrap_or_else(|_| panic!("seed {seed} failed")));
         }
     };
     thread::scope(|scope| {
