@@ -125,6 +125,7 @@ impl Active {
     /// may depend on them.
     pub(super) fn park(
         &mut self,
+        now: Now,
         reply_to: ReplyTo,
         request: Request,
         done: Result<(Response, Offset), ApiError>,
@@ -134,7 +135,8 @@ impl Active {
             let response = error_response(&request, reply_to.api_version, code, &message);
             (response, self.accumulator.next_offset(log_end))
         });
-        self.deferred.park(reply_to, request, response, end_offset);
+        self.deferred
+            .park(now, reply_to, request, response, end_offset);
     }
 }
 
@@ -211,7 +213,9 @@ impl Controller {
             return self.effects.push_back(refusal);
         }
         if let Some(active) = &mut self.active
-            && active.steps.has_work()
+            && active
+                .steps
+                .must_hold(&request, active.deferred.are_admins_ahead(now))
         {
             return active.steps.hold(now, caller.clone(), reply_to, request);
         }
@@ -251,7 +255,7 @@ impl Controller {
             (Some(unfinished), Ok((response, _))) => {
                 unfinished.cause = Some((reply_to, request, response));
             }
-            (_, done) => active.park(reply_to, request, done, self.raft.end_offset()),
+            (_, done) => active.park(now, reply_to, request, done, self.raft.end_offset()),
         }
     }
 

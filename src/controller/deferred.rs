@@ -9,15 +9,19 @@ use kraftd_protocol::{
 };
 use kraftd_raft::Raft;
 
-use super::{caller::ReplyTo, effect::Effect, read_your_writes::HeldResponses};
+use super::{Lane, caller::ReplyTo, effect::Effect, read_your_writes::HeldResponses};
 
 /// Maximum number of responses that wait. Further requests are told to try again.
 pub(super) const MAX_DEFERRED_REPLIES: usize = 10_000;
+/// Administrators are ahead of the quorum if one of their responses has waited longer than this for its commit.
+const MAX_ADMIN_WAIT_MS: u64 = 1_000;
 
 /// The waiting responses of an active controller, in the order of the offsets that they wait for.
 #[derive(Default)]
 pub(super) struct Deferred {
     replies: VecDeque<Reply>,
+    /// For each reply to an administrator: the offset that it waits for, and since when.
+    admin_waits: VecDeque<(Offset, Time)>,
     committed: HeldResponses,
 }
 
@@ -35,12 +39,20 @@ impl Deferred {
         self.replies.len() >= MAX_DEFERRED_REPLIES
     }
 
+    /// Returns whether administrators write faster than the quorum commits. Only a commit ends that. The requests of
+    /// brokers do not count, so they cannot lock the administrators out.
+    pub(super) fn are_admins_ahead(&self, now: Now) -> bool {
+        let oldest = self.admin_waits.front();
+        oldest.is_some_and(|(_, since)| now.time.ms_since(*since) > MAX_ADMIN_WAIT_MS)
+    }
+
     pub(super) fn deadline(&self) -> Option<Time> {
         self.committed.deadline()
     }
 
     pub(super) fn park(
         &mut self,
+        now: Now,
         reply_to: ReplyTo,
         request: Request,
         response: Response,
@@ -51,6 +63,9 @@ impl Deferred {
             .back()
             .map_or(Offset(0), |reply| reply.end_offset);
         assert!(end_offset >= last, "later operations end later in the log");
+        if Lane::of_request(request.api_key()) == Lane::Admin {
+            self.admin_waits.push_back((end_offset, now.time));
+        }
         self.replies.push_back(Reply {
             reply_to,
             request,
@@ -62,6 +77,10 @@ impl Deferred {
     /// Removes and returns the responses that may be sent, now that everything below
     /// `stable_end` is committed and stable.
     pub(super) fn release(&mut self, now: Now, raft: &Raft, stable_end: Offset) -> Vec<Effect> {
+        let committed = self
+            .admin_waits
+            .partition_point(|(end, _)| *end <= stable_end);
+        self.admin_waits.drain(..committed);
         let waiting = self
             .replies
             .partition_point(|reply| reply.end_offset <= stable_end);

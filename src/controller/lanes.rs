@@ -91,6 +91,16 @@ impl<T> Lanes<T> {
         self.queues[lane].pop_front().map(|(_, input)| input)
     }
 
+    /// Removes and returns the oldest input of one lane.
+    pub(super) fn pop_from(&mut self, lane: Lane) -> Option<T> {
+        let oldest = self.queues[lane as usize].pop_front();
+        oldest.map(|(_, input)| input)
+    }
+
+    pub(super) fn has_input(&self, lane: Lane) -> bool {
+        !self.queues[lane as usize].is_empty()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.queues.iter().all(VecDeque::is_empty)
     }

@@ -436,7 +436,8 @@ impl Controller {
                 .push_back(Effect::WriteSnapshot { id, batches });
         }
         if let Some(active) = &mut self.active {
-            self.effects.extend(active.steps.ask_to_resume());
+            let admins_wait = active.deferred.are_admins_ahead(now);
+            self.effects.extend(active.steps.ask_to_resume(admins_wait));
         }
         let lingers = self.active.as_ref().is_some_and(Active::lingers);
         self.recorder.settled(now, &self.raft, lingers);

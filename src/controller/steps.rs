@@ -8,6 +8,9 @@
 //! asks for it again or its new session times out, and a shutdown continues at the broker's next heartbeat. After an
 //! unfencing, the new controller elects the missing leaders by itself. A registration, a removal and the failure of a
 //! disk are on record only after their last step, so their senders repeat them.
+//!
+//! The writes of administrators also wait here while they are ahead of the quorum. Otherwise the uncommitted part of
+//! the log would grow for as long as the followers are slower, and each write of a broker would wait for all of it.
 
 use std::mem;
 
@@ -29,7 +32,7 @@ use super::{
 #[derive(Default)]
 pub(super) struct Steps {
     pub(super) unfinished: Option<Unfinished>,
-    /// The requests that arrived between the steps. Each [`Effect::Resume`] serves one.
+    /// The writes that wait for their turn. Each [`Effect::Resume`] serves one.
     held: Lanes<(Caller, ReplyTo, Request)>,
     awaits_resume: bool,
     /// The end offset of the last transition that took several steps.
@@ -53,22 +56,25 @@ impl Steps {
 
     /// Returns whether a new write must be held. It must not overtake older ones of its lane: the registration of a
     /// broker's dead process would replace that of its new one.
-    pub(super) fn has_work(&self) -> bool {
-        self.unfinished.is_some() || !self.held.is_empty()
+    pub(super) fn must_hold(&self, request: &Request, admins_wait: bool) -> bool {
+        self.has_work(admins_wait) || admins_wait && lane_of(request) == Lane::Admin
     }
 
-    /// The requests of brokers keep their order, and need not wait for those of administrators.
+    fn has_work(&self, admins_wait: bool) -> bool {
+        self.unfinished.is_some()
+            || self.held.has_input(Lane::Broker)
+            || self.held.has_input(Lane::Admin) && !admins_wait
+    }
+
     pub(super) fn hold(&mut self, now: Now, caller: Caller, reply_to: ReplyTo, request: Request) {
-        let lane = match Lane::of_request(request.api_key()) {
-            Lane::Quorum | Lane::Broker | Lane::Probes => Lane::Broker,
-            Lane::Admin => Lane::Admin,
-        };
+        let lane = lane_of(&request);
         self.held.push(now.time, lane, (caller, reply_to, request));
     }
 
     /// Returns [`Effect::Resume`] if work is left and the controller has not asked to be resumed yet.
-    pub(super) fn ask_to_resume(&mut self) -> Option<Effect> {
-        (self.has_work() && !mem::replace(&mut self.awaits_resume, true)).then_some(Effect::Resume)
+    pub(super) fn ask_to_resume(&mut self, admins_wait: bool) -> Option<Effect> {
+        let asks = self.has_work(admins_wait) && !mem::replace(&mut self.awaits_resume, true);
+        asks.then_some(Effect::Resume)
     }
 
     /// Answers all requests with an error, because this controller is no longer active.
@@ -82,6 +88,14 @@ impl Steps {
     }
 }
 
+/// The requests of brokers keep their order, and need not wait for those of administrators.
+fn lane_of(request: &Request) -> Lane {
+    match Lane::of_request(request.api_key()) {
+        Lane::Quorum | Lane::Broker | Lane::Probes => Lane::Broker,
+        Lane::Admin => Lane::Admin,
+    }
+}
+
 impl Controller {
     /// Must be called after each [`Effect::Resume`].
     pub fn on_resume(&mut self, now: Now) {
@@ -90,7 +104,8 @@ impl Controller {
             if let Some(unfinished) = active.steps.unfinished.take() {
                 self.write_step(now, unfinished);
             } else {
-                self.serve_next_held(now);
+                let admins_wait = active.deferred.are_admins_ahead(now);
+                self.serve_next_held(now, admins_wait);
             }
         }
         self.settle(now);
@@ -108,10 +123,14 @@ impl Controller {
         self.is_between_steps() || last_end.is_some_and(|end| self.stable_end() < end)
     }
 
-    fn serve_next_held(&mut self, now: Now) {
+    fn serve_next_held(&mut self, now: Now, admins_wait: bool) {
         // While the others are set aside, this request is not held again.
         let mut held = mem::take(&mut self.steps().held);
-        if let Some((caller, reply_to, request)) = held.pop(now.time) {
+        let next = match admins_wait {
+            true => held.pop_from(Lane::Broker),
+            false => held.pop(now.time),
+        };
+        if let Some((caller, reply_to, request)) = next {
             self.recorder.begin(caller.received);
             self.serve(now, &caller, reply_to, request);
         }
@@ -160,7 +179,7 @@ impl Controller {
         }
         if let Some((reply_to, request, response)) = unfinished.cause {
             let done = written.map(|end| (response, end));
-            active.park(reply_to, request, done, log_end);
+            active.park(now, reply_to, request, done, log_end);
         }
     }
 }

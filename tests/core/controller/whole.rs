@@ -20,6 +20,7 @@ use kraftd::{
             },
             unregister_broker::UnregisterBrokerRequest,
         },
+        records::MetadataRecord,
     },
 };
 
@@ -359,6 +360,60 @@ fn an_overloaded_controller_rejects_requests() {
     assert_eq!(topic_errors(&quorum.answer(first)), [ErrorCode::NONE]);
     let answer = ask!(quorum, BrokerHeartbeat 2 heartbeat);
     assert_eq!(answer.error_code, ErrorCode::NONE);
+}
+
+/// Sends these requests to a controller whose disk stalls, each followed by a pause. A request creates a topic with
+/// that name, or asks for producer ids if it has none. Returns the order in which the log gets them.
+fn order_on_a_stalled_disk(requests: &[(Option<&str>, u64)]) -> Vec<String> {
+    let mut quorum = Quorum::of(1);
+    let active = quorum.active();
+    let broker = Broker::start(1, &mut quorum);
+    let producer_ids = AllocateProducerIdsRequest {
+        broker_id: broker.id,
+        broker_epoch: broker.epoch,
+        ..Default::default()
+    };
+    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = true;
+    let mut tokens = Vec::new();
+    for (name, pause_ms) in requests {
+        tokens.push(match name {
+            Some(name) => quorum.send(active, 7, topic(name, 1, 1)),
+            None => quorum.send(active, 0, producer_ids.clone()),
+        });
+        quorum.run_for(*pause_ms);
+    }
+    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = false;
+    for token in tokens {
+        quorum.answer(token);
+    }
+    let records = quorum.records(active).into_iter();
+    let names = records.filter_map(|(_, record)| match record {
+        MetadataRecord::Topic(topic) => Some(topic.name),
+        MetadataRecord::ProducerIds(_) => Some("ids".to_owned()),
+        _ => None,
+    });
+    names.collect()
+}
+
+#[test]
+fn brokers_overtake_administrators_who_are_a_second_ahead_of_the_quorum() {
+    let requests = [
+        (Some("a"), 900),
+        (Some("b"), 200),
+        (Some("c"), 1),
+        (Some("d"), 1),
+        (None, 100),
+    ];
+    assert_eq!(
+        order_on_a_stalled_disk(&requests),
+        ["a", "b", "ids", "c", "d"]
+    );
+}
+
+#[test]
+fn a_slow_write_of_a_broker_holds_no_administrator() {
+    let requests = [(None, 1_100), (Some("a"), 1), (None, 100)];
+    assert_eq!(order_on_a_stalled_disk(&requests), ["ids", "a", "ids"]);
 }
 
 /// Lets an hour pass after a few records, and then one without any.

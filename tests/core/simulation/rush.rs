@@ -5,14 +5,15 @@ use kraftd::metadata::partitions::transition::PARTITIONS_PER_STEP;
 
 use crate::simulation::{
     clients::Heartbeats, coverage::Mark, for_each_seed, must_reach_rare_cases, nemesis::Fault,
-    plan::Plan, seeds, world::World,
+    node::Node, plan::Plan, seeds, world::World,
 };
 
 const SEEDS: u64 = 2;
 const MANY: usize = 100_000;
+/// The most records that one request writes.
+const LARGEST_REQUEST: i64 = 10_000;
 
-/// Returns the number of partitions at the end.
-fn run(seed: u64) -> usize {
+fn overloaded(seed: u64) -> World {
     let mut plan = Plan {
         nodes: 3,
         election_timeout_ms: 1_000,
@@ -36,7 +37,12 @@ fn run(seed: u64) -> usize {
         ..Plan::with_controllers(seed)
     };
     plan.faults.clear();
-    let mut world = World::new(plan.with(Fault::Rush, 1_000));
+    World::new(plan.with(Fault::Rush, 1_000))
+}
+
+/// Returns the number of partitions at the end.
+fn run(seed: u64) -> usize {
+    let mut world = overloaded(seed);
     while world.step() {}
     world.check_end();
     let state = world.checker.images.latest();
@@ -61,4 +67,22 @@ fn no_live_broker_is_fenced_under_overload() {
         least >= MANY || !must_reach_rare_cases(&seeds, SEEDS),
         "only {least} partitions"
     );
+}
+
+/// The followers copy more slowly than the leader writes. A leader that took every request would get 70,000 records
+/// ahead, and answer only after ten seconds.
+#[test]
+fn the_leader_waits_for_slow_followers() {
+    let mut world = overloaded(3_909_376_064);
+    let mut uncommitted = 0;
+    // After the overload, records cost no time.
+    while world.step() && !world.healed {
+        let rafts = world.nodes.values().filter_map(Node::raft);
+        let leaders = rafts.filter(|it| it.is_leader());
+        let tails = leaders.filter_map(|it| Some(it.end_offset().0 - it.high_watermark()?.0));
+        uncommitted = tails.fold(uncommitted, i64::max);
+    }
+    // The leader writes for a second, and may then begin one more request.
+    let expected = LARGEST_REQUEST..2 * LARGEST_REQUEST;
+    assert!(expected.contains(&uncommitted), "{uncommitted} records");
 }
