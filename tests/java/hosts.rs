@@ -21,7 +21,8 @@ use super::process::{run_to_end, tail, wait_for};
 /// Addresses are 10.77.0.N, where N is the number at the end of the host's name.
 const NETWORK: &str = "10.77.0";
 
-const SERVER_OUTPUT: &str = "server.out";
+/// The file in `/opt` with the output of a server. The manual has samples that read it.
+const SERVER_OUTPUT: &str = "kafka/logs/kafkaServer.out";
 
 /// Timeout. Three JVMs and whatever else runs on the machine share two cores.
 pub const TIMEOUT: Duration = Duration::from_secs(300);
@@ -166,7 +167,10 @@ impl Hosts {
     pub fn start_server(&self, host: &str, command: &str) {
         let output = format!("/opt/{SERVER_OUTPUT}");
         let start = format!("setsid env {command} >{output} 2>&1 </dev/null &");
-        self.ssh(host, &format!("rm -f {output}; {start}"));
+        self.ssh(
+            host,
+            &format!("mkdir -p $(dirname {output}); rm -f {output}; {start}"),
+        );
     }
 
     #[track_caller]

@@ -61,7 +61,7 @@ impl ExampleHosts {
                 );
                 write_script(&opt.join(format!("kafka/bin/{name}.sh")), &script);
             }
-            for folder in ["kafka/config", "kafka/logs", "backups", "tmp/logs"] {
+            for folder in ["kafka/config", "backups", "tmp/logs"] {
                 fs::create_dir_all(opt.join(folder)).expect("creates");
             }
         }
