@@ -7,7 +7,9 @@ use std::{fs, thread, time::Duration};
 
 use super::{
     cluster::{Cluster, Kind, Node, START_TIMEOUT, Settings, shared_turn},
-    metadata_log, status,
+    metadata_log,
+    process::wait_for,
+    status,
 };
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -77,18 +79,18 @@ fn assert_status_explains_missing_leader(cluster: &Cluster) {
     ] {
         assert!(said.contains(told), "no `{told}` in:\n{said}");
     }
-    let said = status::text(&status::status(behind, status::PATIENT));
     let cause = "Controller 1 does not vote yet, because its disk is new or has lost records.";
-    assert!(said.contains(cause), "no `{cause}` in:\n{said}");
     let told = [
         &format!("127.0.0.1:{} ", damaged.port),
         "pre-vote: rejected",
     ];
     let is_told = |line: &str| told.iter().all(|part| line.contains(part));
-    assert!(
-        said.lines().any(is_told),
-        "no line with {told:?} in:\n{said}"
-    );
+    // Between two pre-votes, the voter follows its last leader for a moment. Its last response is then to a Fetch.
+    wait_for(&format!("a line with {told:?}"), TIMEOUT, || {
+        let said = status::text(&status::status(behind, status::PATIENT));
+        assert!(said.contains(cause), "no `{cause}` in:\n{said}");
+        said.lines().any(is_told).then_some(()).ok_or(said)
+    });
 }
 
 #[test]
