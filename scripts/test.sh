@@ -3,7 +3,7 @@
 # and the slower tests.
 set -eu
 cd "$(dirname "$0")/.."
-echo "This takes 10 to 18 minutes on two cores, and half of that once everything is built." >&2
+echo "This takes 10 to 20 minutes on two cores, and half of that once everything is built." >&2
 scripts/setup.sh --java
 # Each commit gives the property tests other cases, and always the same ones.
 commit=$(git rev-parse --short=8 HEAD 2>/dev/null || echo 0)
