@@ -29,6 +29,7 @@ use super::{
     caller::{Caller, ReplyTo},
     decisions::Decisions,
     deferred::Deferred,
+    held_writes::HeldWrites,
     leaving::{Held, HeldHeartbeats},
     measurements::Recorder,
     periodic::{Periodic, Task},
@@ -44,6 +45,7 @@ pub(super) struct Active {
     pub(super) deferred: Deferred,
     pub(super) leader: LeaderState,
     pub(super) steps: Steps,
+    pub(super) held: HeldWrites,
     pub(super) leaving: HeldHeartbeats,
     pub(super) unregistered: Unregistered,
     periodic: Periodic,
@@ -73,7 +75,7 @@ impl Active {
     }
 
     fn is_overloaded(&self) -> bool {
-        self.deferred.is_full() || self.steps.is_full()
+        self.deferred.is_full() || self.held.is_full()
     }
 
     /// Begins an operation after all earlier ones. `log_end` is the current end of the log.
@@ -174,6 +176,7 @@ impl Controller {
             deferred: Deferred::default(),
             leader: LeaderState::activate(state, now.time, log_end),
             steps: Steps::default(),
+            held: HeldWrites::default(),
             leaving: HeldHeartbeats::default(),
             unregistered: Unregistered::default(),
             periodic: Periodic::new(self.options.periodic, session_timeout_ms, now),
@@ -213,11 +216,9 @@ impl Controller {
             return self.effects.push_back(refusal);
         }
         if let Some(active) = &mut self.active
-            && active
-                .steps
-                .must_hold(&request, active.deferred.are_admins_ahead(now))
+            && active.must_hold(now, &request)
         {
-            return active.steps.hold(now, caller.clone(), reply_to, request);
+            return active.held.hold(now, caller.clone(), reply_to, request);
         }
         if let Some(until) = self.hold_until(now, caller, &request)
             && let Some(active) = &mut self.active

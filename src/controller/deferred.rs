@@ -63,7 +63,7 @@ impl Deferred {
             .back()
             .map_or(Offset(0), |reply| reply.end_offset);
         assert!(end_offset >= last, "later operations end later in the log");
-        if Lane::of_request(request.api_key()) == Lane::Admin {
+        if Lane::of_write(&request) == Lane::Admin {
             self.admin_waits.push_back((end_offset, now.time));
         }
         self.replies.push_back(Reply {

@@ -53,7 +53,7 @@ impl Controller {
                 Some(active)
                     if active.accumulator.next_offset(log_end) > log_end.plus(MAX_RECORDS) =>
                 {
-                    active.steps.hold(now, caller, reply_to, request);
+                    active.held.hold(now, caller, reply_to, request);
                 }
                 Some(_) => self.serve(now, &caller, reply_to, request),
                 None => {

@@ -4,6 +4,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use kraftd_base::time::Time;
+use kraftd_protocol::api::Request;
 
 /// An input that has waited this long may overtake the inputs of more urgent lanes.
 const PATIENCE_MS: u64 = 20;
@@ -32,6 +33,15 @@ impl Lane {
     /// The lane of [`Effect::Resume`](super::Effect::Resume). Voters and brokers begin each connection with
     /// ApiVersions, which waits in this lane, too. So they can connect during a large operation.
     pub const OF_RESUME: Lane = Lane::Broker;
+
+    /// Returns the lane of a write that has reached the active controller. There the requests of brokers keep their
+    /// order, and need not wait for those of administrators.
+    pub(super) fn of_write(request: &Request) -> Lane {
+        match Lane::of_request(request.api_key()) {
+            Lane::Quorum | Lane::Broker | Lane::Probes => Lane::Broker,
+            Lane::Admin => Lane::Admin,
+        }
+    }
 }
 
 /// The waiting inputs, by lane.

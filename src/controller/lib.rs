@@ -25,6 +25,7 @@ mod effect;
 mod envelope;
 mod error_response;
 pub mod gate;
+mod held_writes;
 mod journal;
 mod lanes;
 mod leaving;
@@ -436,8 +437,7 @@ impl Controller {
                 .push_back(Effect::WriteSnapshot { id, batches });
         }
         if let Some(active) = &mut self.active {
-            let admins_wait = active.deferred.are_admins_ahead(now);
-            self.effects.extend(active.steps.ask_to_resume(admins_wait));
+            self.effects.extend(active.ask_to_resume(now));
         }
         let lingers = self.active.as_ref().is_some_and(Active::lingers);
         self.recorder.settled(now, &self.raft, lingers);
@@ -557,6 +557,7 @@ impl Controller {
             self.effects
                 .extend(active.deferred.fail(ErrorCode::NOT_CONTROLLER, &message));
             self.effects.extend(active.steps.fail(&message));
+            self.effects.extend(active.held.fail(&message));
             self.effects.extend(active.leaving.fail(&message));
         }
         self.leader = leader;

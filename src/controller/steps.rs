@@ -1,18 +1,13 @@
 //! Writes a [`Transition`] in steps, so that the active controller serves the quorum while it changes millions of
 //! partitions. The followers copy one step while the leader makes the next.
 //!
-//! Requests that change metadata wait until the last step is written, and so do periodic tasks. So the partitions get
-//! the same records as from one large step.
+//! Requests that change metadata wait until the last step is written (see `held_writes`), and so do periodic tasks. So
+//! the partitions get the same records as from one large step.
 //!
 //! If another controller takes over in between, the log has only the first steps. A fencing continues when the broker
 //! asks for it again or its new session times out, and a shutdown continues at the broker's next heartbeat. After an
 //! unfencing, the new controller elects the missing leaders by itself. A registration, a removal and the failure of a
 //! disk are on record only after their last step, so their senders repeat them.
-//!
-//! The writes of administrators also wait here while they are ahead of the quorum. Otherwise the uncommitted part of
-//! the log would grow for as long as the followers are slower, and each write of a broker would wait for all of it.
-
-use std::mem;
 
 use kraftd_base::time::Now;
 use kraftd_metadata::{changes::Author, partitions::transition::Transition};
@@ -21,20 +16,12 @@ use kraftd_protocol::{
     api::{Request, Response},
 };
 
-use super::{
-    Controller, Effect, Lane, Lanes,
-    caller::{Caller, ReplyTo},
-    decisions::Decisions,
-    deferred::MAX_DEFERRED_REPLIES,
-};
+use super::{Controller, Effect, caller::ReplyTo, decisions::Decisions};
 
-/// The work that the active controller continues after each [`Effect::Resume`].
+/// The transition that the active controller continues after each [`Effect::Resume`].
 #[derive(Default)]
 pub(super) struct Steps {
     pub(super) unfinished: Option<Unfinished>,
-    /// The writes that wait for their turn. Each [`Effect::Resume`] serves one.
-    held: Lanes<(Caller, ReplyTo, Request)>,
-    awaits_resume: bool,
     /// The end offset of the last transition that took several steps.
     last_end: Offset,
 }
@@ -50,67 +37,14 @@ pub(super) struct Unfinished {
 }
 
 impl Steps {
-    pub(super) fn is_full(&self) -> bool {
-        self.held.len() >= MAX_DEFERRED_REPLIES
-    }
-
-    /// Returns whether a new write must be held. It must not overtake older ones of its lane: the registration of a
-    /// broker's dead process would replace that of its new one.
-    pub(super) fn must_hold(&self, request: &Request, admins_wait: bool) -> bool {
-        self.has_work(admins_wait) || admins_wait && lane_of(request) == Lane::Admin
-    }
-
-    fn has_work(&self, admins_wait: bool) -> bool {
-        self.unfinished.is_some()
-            || self.held.has_input(Lane::Broker)
-            || self.held.has_input(Lane::Admin) && !admins_wait
-    }
-
-    pub(super) fn hold(&mut self, now: Now, caller: Caller, reply_to: ReplyTo, request: Request) {
-        let lane = lane_of(&request);
-        self.held.push(now.time, lane, (caller, reply_to, request));
-    }
-
-    /// Returns [`Effect::Resume`] if work is left and the controller has not asked to be resumed yet.
-    pub(super) fn ask_to_resume(&mut self, admins_wait: bool) -> Option<Effect> {
-        let asks = self.has_work(admins_wait) && !mem::replace(&mut self.awaits_resume, true);
-        asks.then_some(Effect::Resume)
-    }
-
-    /// Answers all requests with an error, because this controller is no longer active.
-    pub(super) fn fail(self, message: &str) -> impl Iterator<Item = Effect> {
-        let cause = self.unfinished.and_then(|unfinished| unfinished.cause);
-        let cause = cause.map(|(reply_to, request, _)| (reply_to, request));
-        let held = self.held.into_inputs();
-        let held = held.map(|(_, reply_to, request)| (reply_to, request));
-        let all = cause.into_iter().chain(held);
-        all.map(|(reply_to, request)| reply_to.fail(&request, ErrorCode::NOT_CONTROLLER, message))
-    }
-}
-
-/// The requests of brokers keep their order, and need not wait for those of administrators.
-fn lane_of(request: &Request) -> Lane {
-    match Lane::of_request(request.api_key()) {
-        Lane::Quorum | Lane::Broker | Lane::Probes => Lane::Broker,
-        Lane::Admin => Lane::Admin,
+    /// Answers the request that has caused the transition with an error, because this controller is no longer active.
+    pub(super) fn fail(self, message: &str) -> Option<Effect> {
+        let (reply_to, request, _) = self.unfinished?.cause?;
+        Some(reply_to.fail(&request, ErrorCode::NOT_CONTROLLER, message))
     }
 }
 
 impl Controller {
-    /// Must be called after each [`Effect::Resume`].
-    pub fn on_resume(&mut self, now: Now) {
-        if let Some(active) = &mut self.active {
-            active.steps.awaits_resume = false;
-            if let Some(unfinished) = active.steps.unfinished.take() {
-                self.write_step(now, unfinished);
-            } else {
-                let admins_wait = active.deferred.are_admins_ahead(now);
-                self.serve_next_held(now, admins_wait);
-            }
-        }
-        self.settle(now);
-    }
-
     /// Returns whether this controller has begun a transition that it has not finished.
     pub fn is_between_steps(&self) -> bool {
         let active = self.active.as_ref();
@@ -123,26 +57,7 @@ impl Controller {
         self.is_between_steps() || last_end.is_some_and(|end| self.stable_end() < end)
     }
 
-    fn serve_next_held(&mut self, now: Now, admins_wait: bool) {
-        // While the others are set aside, this request is not held again.
-        let mut held = mem::take(&mut self.steps().held);
-        let next = match admins_wait {
-            true => held.pop_from(Lane::Broker),
-            false => held.pop(now.time),
-        };
-        if let Some((caller, reply_to, request)) = next {
-            self.recorder.begin(caller.received);
-            self.serve(now, &caller, reply_to, request);
-        }
-        self.steps().held = held;
-    }
-
-    fn steps(&mut self) -> &mut Steps {
-        let active = self.active.as_mut();
-        &mut active.expect("only the active controller has steps").steps
-    }
-
-    fn write_step(&mut self, now: Now, mut unfinished: Unfinished) {
+    pub(super) fn write_step(&mut self, now: Now, mut unfinished: Unfinished) {
         self.note_awake(now);
         let active = self
             .active
