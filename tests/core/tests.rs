@@ -13,6 +13,7 @@ mod controller {
     mod many_brokers;
     mod measurements;
     mod never_emits;
+    mod overload;
     mod read_your_writes;
     mod steps;
     mod transactions;

@@ -20,7 +20,6 @@ use kraftd::{
             },
             unregister_broker::UnregisterBrokerRequest,
         },
-        records::MetadataRecord,
     },
 };
 
@@ -317,103 +316,6 @@ fn an_error_waits_for_the_commit_of_the_change_it_is_based_on() {
         };
         assert_eq!(answer.error_code, ErrorCode::NOT_CONTROLLER);
     }
-}
-
-#[test]
-fn a_request_that_waited_too_long_gets_a_timeout_error() {
-    let mut quorum = Quorum::of(1);
-    let active = quorum.active();
-    Broker::start(1, &mut quorum);
-    let mut request = topic("late", 1, 1);
-    request.timeout_ms = 1000;
-    for (queued_for_ms, expected) in [
-        (1001, ErrorCode::REQUEST_TIMED_OUT),
-        (1000, ErrorCode::NONE),
-    ] {
-        quorum.queued_for_ms = queued_for_ms;
-        let token = quorum.send(active, 7, request.clone());
-        assert_eq!(topic_errors(&quorum.answer(token)), [expected]);
-    }
-}
-
-#[test]
-fn an_overloaded_controller_rejects_requests() {
-    let mut quorum = Quorum::of(1);
-    let active = quorum.active();
-    let broker = Broker::start(1, &mut quorum);
-    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = true;
-    let first = quorum.send(active, 7, topic("first", 1, 1));
-    // Only the controller answers a broker that has not read its own registration.
-    let mut heartbeat = broker.heartbeat(&mut quorum);
-    heartbeat.current_metadata_offset = Offset(0);
-    for _ in 1..10_000 {
-        quorum.send(active, 2, heartbeat.clone());
-    }
-    let token = quorum.send(active, 2, heartbeat.clone());
-    let Some(Response::BrokerHeartbeat(answer)) = quorum.answered(token) else {
-        panic!("one too many is not made to wait")
-    };
-    assert_eq!(answer.error_code, ErrorCode::REQUEST_TIMED_OUT);
-    assert_eq!(quorum.answered(first), None);
-
-    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = false;
-    assert_eq!(topic_errors(&quorum.answer(first)), [ErrorCode::NONE]);
-    let answer = ask!(quorum, BrokerHeartbeat 2 heartbeat);
-    assert_eq!(answer.error_code, ErrorCode::NONE);
-}
-
-/// Sends these requests to a controller whose disk stalls, each followed by a pause. A request creates a topic with
-/// that name, or asks for producer ids if it has none. Returns the order in which the log gets them.
-fn order_on_a_stalled_disk(requests: &[(Option<&str>, u64)]) -> Vec<String> {
-    let mut quorum = Quorum::of(1);
-    let active = quorum.active();
-    let broker = Broker::start(1, &mut quorum);
-    let producer_ids = AllocateProducerIdsRequest {
-        broker_id: broker.id,
-        broker_epoch: broker.epoch,
-        ..Default::default()
-    };
-    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = true;
-    let mut tokens = Vec::new();
-    for (name, pause_ms) in requests {
-        tokens.push(match name {
-            Some(name) => quorum.send(active, 7, topic(name, 1, 1)),
-            None => quorum.send(active, 0, producer_ids.clone()),
-        });
-        quorum.run_for(*pause_ms);
-    }
-    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = false;
-    for token in tokens {
-        quorum.answer(token);
-    }
-    let records = quorum.records(active).into_iter();
-    let names = records.filter_map(|(_, record)| match record {
-        MetadataRecord::Topic(topic) => Some(topic.name),
-        MetadataRecord::ProducerIds(_) => Some("ids".to_owned()),
-        _ => None,
-    });
-    names.collect()
-}
-
-#[test]
-fn brokers_overtake_administrators_who_are_a_second_ahead_of_the_quorum() {
-    let requests = [
-        (Some("a"), 900),
-        (Some("b"), 200),
-        (Some("c"), 1),
-        (Some("d"), 1),
-        (None, 100),
-    ];
-    assert_eq!(
-        order_on_a_stalled_disk(&requests),
-        ["a", "b", "ids", "c", "d"]
-    );
-}
-
-#[test]
-fn a_slow_write_of_a_broker_holds_no_administrator() {
-    let requests = [(None, 1_100), (Some("a"), 1), (None, 100)];
-    assert_eq!(order_on_a_stalled_disk(&requests), ["ids", "a", "ids"]);
 }
 
 /// Lets an hour pass after a few records, and then one without any.
