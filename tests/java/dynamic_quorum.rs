@@ -13,7 +13,7 @@ use kraftd::protocol::Uuid;
 use super::{
     admin_load::{AdminLoad, commit},
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, SMALL_JVM, Settings, java, turn},
-    kafka::{self, RELEASE},
+    kafka::{self, RELEASE, main_class},
     load::Load,
     process::wait_for,
     requests,
@@ -211,7 +211,7 @@ impl QuorumTool {
         wait_for(expected, ELECTION_TIMEOUT, || {
             let said = self
                 .0
-                .run("org.apache.kafka.tools.MetadataQuorumCommand", &arguments);
+                .run(main_class("kafka-metadata-quorum", RELEASE), &arguments);
             match said.code == 0 && said.stdout.contains(expected) {
                 true => Ok(()),
                 false => Err(said.to_string()),

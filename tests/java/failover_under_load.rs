@@ -14,7 +14,7 @@ use testing::limit::{WaitInTime, in_time};
 
 use super::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings, java, turn},
-    kafka::RELEASE,
+    kafka::{RELEASE, main_class},
     load::{Load, helper},
     metadata_log::{self, PartitionMove},
     process::{run_to_end, wait_for},
@@ -106,7 +106,7 @@ impl Run {
         let mut command = java(
             RELEASE,
             &["-XX:TieredStopAtLevel=1"],
-            "org.apache.kafka.tools.TopicCommand",
+            main_class("kafka-topics", RELEASE),
         );
         let servers = self.cluster.bootstrap_servers();
         command.args(["--bootstrap-server", &servers, "--create", "--topic", TOPIC]);

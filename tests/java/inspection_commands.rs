@@ -15,7 +15,7 @@ use testing::{
 
 use super::{
     cluster::{Cluster, Kind, START_TIMEOUT, Settings, shared_turn},
-    kafka::RELEASE,
+    kafka::{RELEASE, main_class},
     load::Load,
     lost_majority::{copy_log, recover},
     process::wait_for,
@@ -256,7 +256,7 @@ fn the_commands_read_the_log_of_java_controllers() {
         &file.display().to_string(),
     ]
     .map(str::to_owned);
-    let said = ToolRunner::start(RELEASE).run("org.apache.kafka.tools.DumpLogSegments", &words);
+    let said = ToolRunner::start(RELEASE).run(main_class("kafka-dump-log", RELEASE), &words);
     assert!(
         said.code == 0 && said.stdout.contains("\"name\":\"scratch\""),
         "{said}"

@@ -11,7 +11,7 @@ use super::{
         Cluster, ELECTION_TIMEOUT, Kind, Node, SMALL_JVM, START_TIMEOUT, Settings, java, kraftd,
         turn,
     },
-    kafka::RELEASE,
+    kafka::{RELEASE, main_class},
     load::helper,
     process::{Process, free_port, tail, wait_for},
     requests,
@@ -75,7 +75,7 @@ fn check_confirms_that_a_java_quorum_can_be_replaced() {
         .split(' ')
         .map(str::to_owned)
         .collect();
-    let upgraded = ToolRunner::start(RELEASE).run("org.apache.kafka.tools.FeatureCommand", &words);
+    let upgraded = ToolRunner::start(RELEASE).run(main_class("kafka-features", RELEASE), &words);
     assert!(
         upgraded.stdout.contains("kraft.version was upgraded to 1"),
         "{upgraded}"

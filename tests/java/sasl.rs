@@ -11,10 +11,6 @@ use super::{
     tool_runner::{Said, ToolRunner},
 };
 
-const QUORUM_TOOL: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
-const TOPIC_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
-const CONFIG_TOOL: &str = "org.apache.kafka.tools.ConfigCommand";
-
 /// Adds what makes every node and the test authenticate as `admin`. The controllers also get `users`, further options
 /// of the login module.
 pub fn secured(mut settings: Settings, mechanism: &str, module: &str, users: &str) -> Settings {
@@ -45,11 +41,6 @@ pub fn secured(mut settings: Settings, mechanism: &str, module: &str, users: &st
 }
 
 /// Runs a tool that takes these words, separated by blanks.
-fn run(tools: &mut ToolRunner, main: &str, words: &str) -> Said {
-    let words: Vec<String> = words.split(' ').map(str::to_owned).collect();
-    tools.run(main, &words)
-}
-
 const ALICE: &str = "username=\"alice\" password=\"alice-secret\"";
 const WRONG: &str = "username=\"alice\" password=\"open-sesame\"";
 
@@ -71,13 +62,13 @@ fn describe(
         "--bootstrap-controller {address} --command-config {} describe --status",
         file.display()
     );
-    run(tools, QUORUM_TOOL, &words)
+    tools.run_script("kafka-metadata-quorum", &words)
 }
 
 fn create_topic(cluster: &Cluster, tools: &mut ToolRunner, topic: &str) {
     let servers = cluster.bootstrap_servers();
     let words = format!("--bootstrap-server {servers} --create --topic {topic} --partitions 3");
-    let said = run(tools, TOPIC_TOOL, &words);
+    let said = tools.run_script("kafka-topics", &words);
     assert_eq!(said.code, 0, "{said}");
 }
 
@@ -129,7 +120,7 @@ fn a_quorum_works_with_scram_and_tokens() {
          SCRAM-SHA-256=[password=alice-secret]",
         cluster.bootstrap_servers()
     );
-    let said = run(&mut tools, CONFIG_TOOL, &words);
+    let said = tools.run_script("kafka-configs", &words);
     assert_eq!(said.code, 0, "{said}");
     let scram = (mechanism, module);
     wait_for("alice's authentication", ELECTION_TIMEOUT, || {

@@ -18,7 +18,7 @@ use testing::limit::RunInTime;
 
 use super::{
     cluster::kraftd,
-    kafka::RELEASE,
+    kafka::{RELEASE, main_class},
     tool_runner::{Said, ToolRunner},
 };
 
@@ -553,7 +553,7 @@ fn run_java(commands: &[(PathBuf, Vec<String>)]) -> Vec<Said> {
     runs.map(|(_, words)| {
         let written = write_file(words);
         let words = with_our_default(words);
-        written.unwrap_or_else(|| tools.run("kafka.tools.StorageTool", &words))
+        written.unwrap_or_else(|| tools.run(main_class("kafka-storage", RELEASE), &words))
     })
     .collect()
 }

@@ -11,21 +11,13 @@ use super::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings, turn},
     kafka::RELEASE,
     process::free_port,
-    tool_runner::{Said, ToolRunner},
+    tool_runner::ToolRunner,
 };
-
-const QUORUM_TOOL: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
-const TOPIC_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
-
-fn run(tools: &mut ToolRunner, main: &str, words: &str) -> Said {
-    let words: Vec<String> = words.split(' ').map(str::to_owned).collect();
-    tools.run(main, &words)
-}
 
 fn create_topic(cluster: &Cluster, tools: &mut ToolRunner, topic: &str) {
     let servers = cluster.bootstrap_servers();
     let words = format!("--bootstrap-server {servers} --create --topic {topic} --partitions 3");
-    let said = run(tools, TOPIC_TOOL, &words);
+    let said = tools.run_script("kafka-topics", &words);
     assert_eq!(said.code, 0, "{said}");
 }
 
@@ -56,7 +48,7 @@ fn a_quorum_with_a_java_voter_works_with_certificates() {
         let file = file.display();
         let words =
             format!("--bootstrap-controller {address} --command-config {file} describe --status");
-        run(&mut tools, QUORUM_TOOL, &words)
+        tools.run_script("kafka-metadata-quorum", &words)
     };
     let said = describe("admin.p12");
     assert!(said.stdout.contains("HighWatermark"), "{said}");

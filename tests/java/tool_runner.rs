@@ -14,7 +14,7 @@ use testing::{
 
 use super::{
     helpers::classpath_with_helpers,
-    kafka::{METADATA_SHELL, QUIET_JVM},
+    kafka::{METADATA_SHELL, QUIET_JVM, main_class},
 };
 
 /// The result of one run of a tool.
@@ -54,6 +54,12 @@ impl ToolRunner {
             child,
             answers,
         }
+    }
+
+    /// Runs one of Kafka's scripts, which is named without `.sh`. Blanks separate the arguments.
+    pub fn run_script(&mut self, script: &str, arguments: &str) -> Said {
+        let arguments: Vec<String> = arguments.split(' ').map(str::to_owned).collect();
+        self.run(main_class(script, &self.release), &arguments)
     }
 
     /// Runs the tool with this main class, and waits until it ends.

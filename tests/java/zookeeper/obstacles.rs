@@ -134,12 +134,7 @@ fn an_unprepared_start_and_unclean_elections_lose_no_message() {
         .expect("a remedy");
     for owner in ["--topic orders", "--broker-defaults"] {
         let typed = remedy.replace("--topic TOPIC", owner);
-        cluster.tool(
-            RELEASE,
-            "org.apache.kafka.tools.ConfigCommand",
-            &typed,
-            &cluster.address_in(&controller),
-        );
+        cluster.tool(RELEASE, &typed, &cluster.address_in(&controller));
     }
     for id in [1, 2, 3] {
         cluster.launch_java(RELEASE, &new_file(id));

@@ -125,7 +125,10 @@ impl OldCluster {
 
     /// Runs `kafka-configs.sh --zookeeper --alter`.
     pub fn configure(&self, arguments: &[&str]) {
-        let mut command = self.java(self.release, "kafka.admin.ConfigCommand");
+        let mut command = self.java(
+            self.release,
+            kafka::main_class("kafka-configs", self.release),
+        );
         command
             .args(["--zookeeper", &self.address(), "--alter"])
             .args(arguments);
@@ -133,12 +136,13 @@ impl OldCluster {
     }
 
     /// Runs a command of one of Kafka's tools as the admin. `address` stands for HOST:PORT in it.
-    pub fn tool(&self, release: &str, main: &str, typed: &str, address: &str) {
+    pub fn tool(&self, release: &str, typed: &str, address: &str) {
         let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config=\
                      org.apache.kafka.common.security.scram.ScramLoginModule required username=admin password=admin-secret;";
         fs::write(self.path("login"), login).expect("writes");
-        let mut command = self.java(release, main);
-        let option = if main.ends_with("ClusterTool") {
+        let (script, _) = typed.split_once(".sh ").expect("a script");
+        let mut command = self.java(release, kafka::main_class(script, release));
+        let option = if script == "kafka-cluster" {
             "--config"
         } else {
             "--command-config"

@@ -214,19 +214,9 @@ fn finish(cluster: &mut OldCluster, release: &str, controller: &str) {
         from_manual("kafka-cluster.sh"),
         cluster.address_in(&old_file(1)),
     );
-    cluster.tool(
-        release,
-        "org.apache.kafka.tools.ClusterTool",
-        &unregister.replace("ID", "4"),
-        &address,
-    );
+    cluster.tool(release, &unregister.replace("ID", "4"), &address);
     if release == RELEASE {
-        cluster.tool(
-            release,
-            "org.apache.kafka.tools.FeatureCommand",
-            &from_manual("kafka-features.sh"),
-            &address,
-        );
+        cluster.tool(release, &from_manual("kafka-features.sh"), &address);
         assert!(
             cluster
                 .kraftd(&format!("status {controller}"))

@@ -4,7 +4,7 @@ use std::{fs, net::TcpStream, path::Path, time::Duration};
 
 use crate::{
     cluster::SMALL_JVM,
-    kafka::{jvm, lock, target_dir},
+    kafka::{jvm, lock, main_class, target_dir},
     process::{Process, free_port, run_to_end, wait_for},
 };
 
@@ -37,7 +37,7 @@ fn create(release: &str, archive: &Path) {
         folder.path().join("data").display()
     );
     fs::write(&file, properties).expect("writes");
-    let mut format = jvm(release, SMALL_JVM, "kafka.tools.StorageTool");
+    let mut format = jvm(release, SMALL_JVM, main_class("kafka-storage", release));
     format.args(["format", "-t", "MkU3OEVBNTcwNTJENDM2Qk", "-c"]);
     format.arg(&file);
     run_to_end("Kafka's StorageTool", format);

@@ -20,7 +20,7 @@ use kraftd::{
 use crate::{
     client::{self, Client},
     cluster::{Cluster, ELECTION_TIMEOUT, java},
-    kafka::RELEASE,
+    kafka::{RELEASE, main_class},
     process::{run_to_end, wait_for},
     requests::fetch_request,
 };
@@ -195,7 +195,7 @@ pub fn dump_file_with_java(file: &Path) -> String {
     let mut command: Command = java(
         RELEASE,
         &["-XX:TieredStopAtLevel=1"],
-        "org.apache.kafka.tools.DumpLogSegments",
+        main_class("kafka-dump-log", RELEASE),
     );
     command
         .args([

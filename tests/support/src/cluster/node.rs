@@ -161,7 +161,7 @@ impl Node {
             Kind::Java(release) => java(
                 release,
                 &["-XX:TieredStopAtLevel=1"],
-                "kafka.tools.StorageTool",
+                kafka::main_class("kafka-storage", release),
             ),
             Kind::Kraftd => kraftd("storage"),
             Kind::OtherBuild(program) => subcommand(program, "storage"),
