@@ -18,4 +18,6 @@ if [ "$name" = limits ]; then
     KRAFTD_TIME_LIMITS=1 exec scripts/run-tests.sh --test faults --test java -- --include-ignored --nocapture --test-threads 1 \
         hand_over:: is_not_ready silent_leader two_unreachable_voters
 fi
-cargo bench --locked --bench "$name" -- "$@"
+# Cargo also builds the program, which is not measured. Benchmarks always unwind, so with `panic = "abort"` it would compile
+# every library twice.
+CARGO_PROFILE_RELEASE_PANIC=unwind cargo bench --locked --bench "$name" -- "$@"
