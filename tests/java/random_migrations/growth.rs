@@ -38,9 +38,15 @@ fn the_tutorials_cluster_grows_with_the_tarball() {
     });
 
     move_voters_into_the_log(&operator);
-    CONTROLLERS
-        .iter()
-        .for_each(|host| add_controller(&operator, host));
+    let mut voters = HOSTS.to_vec();
+    for host in CONTROLLERS {
+        add_controller(&operator, host);
+        // This is the last step of "Add a voter". The files of the new controllers list all voters from the start.
+        voters.push(host);
+        for old in HOSTS {
+            operator.set(old, BOOTSTRAP_SERVERS, Some(addresses(&voters)));
+        }
+    }
     HOSTS
         .iter()
         .for_each(|host| drop_controller_role(&operator, host));
