@@ -40,7 +40,6 @@ pub fn secured(mut settings: Settings, mechanism: &str, module: &str, users: &st
     settings
 }
 
-/// Runs a tool that takes these words, separated by blanks.
 const ALICE: &str = "username=\"alice\" password=\"alice-secret\"";
 const WRONG: &str = "username=\"alice\" password=\"open-sesame\"";
 
