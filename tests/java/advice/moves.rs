@@ -45,7 +45,11 @@ pub fn the_throttle_is_too_low() -> Stage {
     stage.fill("orders", "101");
     stage.run(1, "kraftd broker maintain 102 -c FILE");
     let server = stage.node(101).endpoint();
-    stage.run(1, &format!("kraftd broker drain 101 --execute --no-wait --throttle 100kB --bootstrap-server {server} -c FILE"));
+    let options = format!("--throttle 100kB --max-disk-use 100 --bootstrap-server {server}");
+    stage.run(
+        1,
+        &format!("kraftd broker drain 101 --execute --no-wait {options} -c FILE"),
+    );
     (0..150).for_each(|_| stage.produce("orders"));
     stage.run(1, "kraftd broker resume 102 -c FILE");
     stage.knows(Code::MovesStalled, "producers write faster");

@@ -191,8 +191,22 @@ impl Stage {
             } else if command.contains("kraftd status") {
                 self.view = (host, command.clone());
             } else {
-                self.run(host, command);
+                self.run_advised(host, command);
             }
+        }
+    }
+
+    /// Runs a command of a step. The brokers use the disk of this machine, which may be too full for a drain. The
+    /// operator then follows the remedy that the command prints.
+    fn run_advised(&self, host: i32, command: &str) {
+        let said = self.shell.run(host, command);
+        if !said.has_succeeded {
+            let output = said.stdout + &said.stderr;
+            assert!(
+                output.contains("raise --max-disk-use"),
+                "on host {host}: {command}\n{output}"
+            );
+            self.run(host, &format!("{command} --max-disk-use 100"));
         }
     }
 
