@@ -11,7 +11,7 @@ use super::{
         Cluster, ELECTION_TIMEOUT, Kind, Node, SMALL_JVM, START_TIMEOUT, Settings, java, kraftd,
         turn,
     },
-    kafka::{RELEASE, main_class},
+    kafka::RELEASE,
     load::helper,
     process::{Process, free_port, tail, wait_for},
     requests,
@@ -69,13 +69,11 @@ fn check_confirms_that_a_java_quorum_can_be_replaced() {
     let summary = "metadata.version 4.4-IV2: 1 broker, 1 topic, 3 partitions.";
     assert_verdict("static voters", node, true, &[summary]);
 
-    let words = "--bootstrap-controller ADDRESS upgrade --feature kraft.version=1";
-    let words: Vec<String> = words
-        .replace("ADDRESS", &node.address().to_string())
-        .split(' ')
-        .map(str::to_owned)
-        .collect();
-    let upgraded = ToolRunner::start(RELEASE).run(main_class("kafka-features", RELEASE), &words);
+    let words = format!(
+        "--bootstrap-controller {} upgrade --feature kraft.version=1",
+        node.address()
+    );
+    let upgraded = ToolRunner::start(RELEASE).run_script("kafka-features", &words);
     assert!(
         upgraded.stdout.contains("kraft.version was upgraded to 1"),
         "{upgraded}"

@@ -123,7 +123,7 @@ fn a_deposed_leader_returns_not_controller_on_the_envelope() {
     let first = quorum.active();
     Broker::start(11, &mut quorum);
     quorum.run_for(500);
-    quorum.nodes.get_mut(&first).expect("a node").is_cut_off = true;
+    quorum.node_mut(first).is_cut_off = true;
     let token = quorum.send(first, 0, envelope(&topic("lost", 1, 1).into(), 7));
     quorum.active();
     let Response::Envelope(response) = quorum.answer(token) else {

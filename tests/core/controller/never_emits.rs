@@ -324,7 +324,7 @@ fn an_open_transaction_of_a_former_leader_is_aborted() {
     let mut quorum = Quorum::of(1);
     let only = quorum.active();
     quorum.kill(only);
-    let node = quorum.nodes.get_mut(&only).expect("a node");
+    let node = quorum.node_mut(only);
     let begin = MetadataRecord::from(BeginTransactionRecord::default());
     let end = node.disk.log.end();
     let epoch = node
@@ -404,7 +404,7 @@ fn a_response_is_sent_only_after_its_record_is_committed() {
     quorum.settle();
     assert_eq!(quorum.answered(token), None, "on no disk at all");
 
-    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = false;
+    quorum.node_mut(active).disk_stalls = false;
     quorum.settle();
     assert_eq!(quorum.answered(token), None, "on one disk of three");
     // This request is refused because there are no brokers. The refusal may depend on what is not committed yet, so

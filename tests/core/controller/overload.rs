@@ -32,7 +32,7 @@ fn an_overloaded_controller_rejects_requests() {
     let mut quorum = Quorum::of(1);
     let active = quorum.active();
     let broker = Broker::start(1, &mut quorum);
-    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = true;
+    quorum.node_mut(active).disk_stalls = true;
     let first = quorum.send(active, 7, topic("first", 1, 1));
     // Only the controller answers a broker that has not read its own registration.
     let mut heartbeat = broker.heartbeat(&mut quorum);
@@ -47,7 +47,7 @@ fn an_overloaded_controller_rejects_requests() {
     assert_eq!(answer.error_code, ErrorCode::REQUEST_TIMED_OUT);
     assert_eq!(quorum.answered(first), None);
 
-    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = false;
+    quorum.node_mut(active).disk_stalls = false;
     assert_eq!(topic_errors(&quorum.answer(first)), [ErrorCode::NONE]);
     let answer = ask!(quorum, BrokerHeartbeat 2 heartbeat);
     assert_eq!(answer.error_code, ErrorCode::NONE);
@@ -64,7 +64,7 @@ fn order_on_a_stalled_disk(requests: &[(Option<&str>, u64)]) -> Vec<String> {
         broker_epoch: broker.epoch,
         ..Default::default()
     };
-    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = true;
+    quorum.node_mut(active).disk_stalls = true;
     let mut tokens = Vec::new();
     for (name, pause_ms) in requests {
         tokens.push(match name {
@@ -73,7 +73,7 @@ fn order_on_a_stalled_disk(requests: &[(Option<&str>, u64)]) -> Vec<String> {
         });
         quorum.run_for(*pause_ms);
     }
-    quorum.nodes.get_mut(&active).expect("a node").disk_stalls = false;
+    quorum.node_mut(active).disk_stalls = false;
     for token in tokens {
         quorum.answer(token);
     }

@@ -266,7 +266,7 @@ fn uncommitted_requests_fail_when_the_leader_loses_its_quorum() {
     let first = quorum.active();
     Broker::start(11, &mut quorum);
     quorum.run_for(500);
-    quorum.nodes.get_mut(&first).expect("a node").is_cut_off = true;
+    quorum.node_mut(first).is_cut_off = true;
     let token = quorum.send(first, 7, topic("lost", 1, 1));
     quorum.settle();
     assert_eq!(
@@ -280,7 +280,7 @@ fn uncommitted_requests_fail_when_the_leader_loses_its_quorum() {
     let answer = quorum.answer(token);
     assert_eq!(topic_errors(&answer), [ErrorCode::NOT_CONTROLLER]);
 
-    quorum.nodes.get_mut(&first).expect("a node").is_cut_off = false;
+    quorum.node_mut(first).is_cut_off = false;
     assert_eq!(
         create_topic(&mut quorum, "kept", 1, 1).error_code,
         ErrorCode::NONE
@@ -304,7 +304,7 @@ fn an_error_waits_for_the_commit_of_the_change_it_is_based_on() {
         broker_id: broker.id,
         ..Default::default()
     };
-    quorum.nodes.get_mut(&first).expect("a node").is_cut_off = true;
+    quorum.node_mut(first).is_cut_off = true;
     let done = quorum.send(first, 0, unregister.clone());
     let refused = quorum.send(first, 0, unregister);
     quorum.settle();
@@ -329,14 +329,7 @@ fn a_snapshot_is_written_every_hour_if_records_were_added() {
     let end = quorum.node(active).stable_end();
     for _ in 0..2 {
         quorum.run_for(3_601_000);
-        let snapshots = quorum
-            .nodes
-            .get_mut(&active)
-            .expect("a node")
-            .disk
-            .log
-            .recover()
-            .snapshots;
+        let snapshots = quorum.node_mut(active).disk.log.recover().snapshots;
         let ends: Vec<_> = snapshots.keys().map(|id| id.offset).collect();
         assert_eq!(ends, [end]);
     }
@@ -418,7 +411,7 @@ fn old_snapshots_are_deleted_even_after_restarts() {
     let id = quorum.active();
     Broker::start(11, &mut quorum);
     let ends = |quorum: &mut Quorum| {
-        let log = &mut quorum.nodes.get_mut(&id).expect("a node").disk.log;
+        let log = &mut quorum.node_mut(id).disk.log;
         let snapshots = log.recover().snapshots;
         snapshots.keys().map(|id| id.offset).collect::<Vec<_>>()
     };
@@ -552,7 +545,7 @@ fn excess_log_is_deleted_at_the_next_start() {
     quorum.settings.snapshots = often();
     quorum.start(id);
     quorum.settle();
-    let log = &mut quorum.nodes.get_mut(&id).expect("a node").disk.log;
+    let log = &mut quorum.node_mut(id).disk.log;
     assert!(log.start().offset > Offset(0), "all of it is kept");
     let kept: u64 = log
         .recover()

@@ -17,7 +17,6 @@ use crate::{
 
 const CONTROLLERS: [&str; 3] = ["hadoop105", "hadoop106", "hadoop107"];
 const BROKER: &str = "hadoop108";
-const TOOL: &str = "/opt/module/kafka/bin/kafka-run-class.sh org.apache.kafka.tools";
 
 #[test]
 #[ignore = "needs the tarball; scripts/test-long.sh runs it"]
@@ -113,9 +112,16 @@ fn found() -> Operator {
     operator
 }
 
+/// Returns the command for a script of Kafka that the hosts lack.
+fn tool(script: &str) -> String {
+    let main = kafka::main_class(script, kafka::RELEASE);
+    format!("/opt/module/kafka/bin/kafka-run-class.sh {main}")
+}
+
 fn move_voters_into_the_log(operator: &Operator) {
     let upgrade = format!(
-        "{TOOL}.FeatureCommand --bootstrap-controller {}:9093 upgrade --feature kraft.version=1",
+        "{} --bootstrap-controller {}:9093 upgrade --feature kraft.version=1",
+        tool("kafka-features"),
         HOSTS[0]
     );
     operator.run(HOSTS[0], &upgrade);
@@ -148,7 +154,7 @@ fn add_controller(operator: &Operator, host: &str) {
     );
     operator.run(
         host,
-        &format!("{TOOL}.MetadataQuorumCommand {quorum} add-controller"),
+        &format!("{} {quorum} add-controller", tool("kafka-metadata-quorum")),
     );
 }
 
@@ -167,7 +173,7 @@ fn drop_controller_role(operator: &Operator, host: &str) {
         format!("remove-controller --controller-id {id} --controller-directory-id={directory}");
     operator.run(
         host,
-        &format!("{TOOL}.MetadataQuorumCommand {quorum} {remove}"),
+        &format!("{} {quorum} {remove}", tool("kafka-metadata-quorum")),
     );
     operator.set(host, "process.roles", Some("broker".to_owned()));
     operator.set(host, "listeners", Some("PLAINTEXT://:9092".to_owned()));
