@@ -22,6 +22,11 @@ background=$!
 status=0
 cargo test --locked --test it -- --test-threads $(($(nproc) + 4)) &&
     scripts/run-tests.sh --test java -- failover_under_load:: || status=$?
-wait $background || status=$?
+# The output ends with the failure, if there is one.
+if wait $background; then
+    [ $status = 0 ] || exit $status
+else
+    status=$?
+fi
 cat "$log"
 exit $status
