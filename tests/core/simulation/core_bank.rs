@@ -271,12 +271,27 @@ fn finds_a_proof_from_a_shared_proxy() {
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_an_early_fencing_by_an_isolated_leader() {
-    finds("MajorityNotNeeded", "early, and a majority", |seed| Plan {
+    finds("MajorityNotNeeded", "early, and a majority", long_isolation);
+}
+
+/// A leader that is cut off stays in office for many seconds, so brokers often die meanwhile. Their sessions last long
+/// enough for an early fencing, and no other fault gives the leader a doubt.
+fn long_isolation(seed: u64) -> Plan {
+    let mut plan = Plan {
         nodes: 3,
-        fetch_timeout_ms: 3_000,
+        fetch_timeout_ms: 10_000,
+        session_timeout_ms: 9_000,
         append_linger_ms: None,
-        ..probed(seed, Reach::Direct).with(Fault::Partition, 2_000)
-    });
+        one_way_partitions: false,
+        lose_one_in: None,
+        delay_one_in: None,
+        crash_one_in: None,
+        faults_until_ms: 30_000,
+        ends_at_ms: 46_000,
+        ..probed(seed, Reach::Direct)
+    };
+    plan.faults.clear();
+    plan.with(Fault::Partition, 2_000)
 }
 
 fn with_plans(seed: u64) -> Plan {
