@@ -2,7 +2,10 @@
 
 use std::{
     fs,
-    os::unix::{fs::chown, process::CommandExt},
+    os::unix::{
+        fs::{MetadataExt, chown},
+        process::CommandExt,
+    },
     process::{Output, Stdio},
     thread,
 };
@@ -238,10 +241,13 @@ fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
         below = procfs::running_descendants(Pid::from_child(&waiting))
             .into_iter()
             .collect();
+        // Until its first exec, a child of root has root's command line and files.
         below.iter().any(|it| {
-            procfs::command_line(*it)
-                .get(1)
-                .is_some_and(|word| word == "status")
+            let process = fs::metadata(format!("/proc/{}", it.as_raw_nonzero()));
+            process.is_ok_and(|it| it.uid() == NOBODY)
+                && procfs::command_line(*it)
+                    .get(1)
+                    .is_some_and(|word| word == "status")
         })
     });
     let has_file = |pid: &Pid| {
