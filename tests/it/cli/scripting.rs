@@ -2,15 +2,12 @@
 
 use std::{
     fs,
-    os::unix::{
-        fs::{MetadataExt, chown},
-        process::CommandExt,
-    },
+    os::unix::{fs::chown, process::CommandExt},
     process::{Output, Stdio},
     thread,
 };
 
-use kraftd::procfs;
+use kraftd::{procfs, supervisor::as_owner};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use serde_json::{Value, json};
 use testing::{
@@ -243,8 +240,7 @@ fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
             .collect();
         // Until its first exec, a child of root has root's command line and files.
         below.iter().any(|it| {
-            let process = fs::metadata(format!("/proc/{}", it.as_raw_nonzero()));
-            process.is_ok_and(|it| it.uid() == NOBODY)
+            as_owner::user(*it) == Some(NOBODY)
                 && procfs::command_line(*it)
                     .get(1)
                     .is_some_and(|word| word == "status")
