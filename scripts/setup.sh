@@ -123,9 +123,11 @@ if ! command -v cargo >/dev/null 2>&1; then
     echo "missing: cargo. Install Rust with rustup (https://rustup.rs) and run this again." >&2
     exit 1
 fi
-if [ "${1:-}" = "--musl" ]; then
-    rustup target add "$(uname -m)-unknown-linux-musl"
-fi
-if [ "${1:-}" = "--arm64" ]; then
-    rustup target add aarch64-unknown-linux-musl
-fi
+case ${1:-} in
+--musl) machine=$(uname -m) ;;
+--arm64) machine=aarch64 ;;
+*) exit 0 ;;
+esac
+# A call of cargo installs the toolchain that rust-toolchain.toml names. `rustup target add` only adds to it.
+cargo --version >/dev/null
+rustup target add "$machine-unknown-linux-musl"
