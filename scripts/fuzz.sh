@@ -19,7 +19,7 @@ fi
 seconds=${1:-60}
 [ $# -eq 0 ] || shift
 scripts/setup.sh --fuzz
-command -v cargo-fuzz >/dev/null 2>&1 || cargo install --locked cargo-fuzz
+command -v cargo-fuzz >/dev/null 2>&1 || cargo install --locked cargo-fuzz@0.13.2
 # cargo-fuzz uses flags of the nightly compiler; this variable makes the pinned compiler accept them. Sanitizers are off,
 # because they look for errors that safe Rust excludes. The build is optimised and has the checks of a debug build.
 export RUSTC_BOOTSTRAP=1

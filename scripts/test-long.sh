@@ -52,9 +52,10 @@ fuzz() {
 }
 
 dependencies() {
-    command -v cargo-deny >/dev/null 2>&1 || cargo install --locked cargo-deny
+    command -v cargo-deny >/dev/null 2>&1 || cargo install --locked cargo-deny@0.22.3
+    cargo fetch --locked
     cargo deny fetch db || echo "The advisories cannot be updated. The check uses those of the last run."
-    cargo deny check --disable-fetch
+    cargo deny --offline check
 }
 
 public_paths() {

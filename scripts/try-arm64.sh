@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 [ -e "target/arm64/kraftd-$version.tgz" ] || scripts/package.sh --arm64 tarball
 if [ "${1:-}" != --inside ]; then
-    [ -e target/qemu ] || micromamba create -qy -p "$PWD/target/qemu" -c conda-forge qemu-execve-aarch64
+    [ -e target/qemu ] || micromamba create -qy -p "$PWD/target/qemu" -c conda-forge qemu-execve-aarch64=10.2
     cargo test --locked --test it --no-run
     exec unshare --map-root-user --mount scripts/try-arm64.sh --inside
 fi

@@ -4,7 +4,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 PATH=$PWD/target/debug:$PATH:$PWD/target/kubernetes/bin
-command -v kube-apiserver >/dev/null || micromamba create -qy -p "$PWD/target/kubernetes" -c conda-forge kubernetes-server etcd
+command -v kube-apiserver >/dev/null || micromamba create -qy -p "$PWD/target/kubernetes" -c conda-forge kubernetes-server=1.34 etcd=3.4
 cargo test --locked --test it --no-run
 certificates=$PWD/tests/certificates
 folder=$(mktemp -d)
