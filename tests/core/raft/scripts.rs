@@ -5,6 +5,7 @@
 //! Before the next command, everything happens that needs no time.
 
 mod bank;
+mod cases;
 mod messages;
 mod random;
 mod rim;

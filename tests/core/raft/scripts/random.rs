@@ -20,7 +20,7 @@ use kraftd::{protocol::NodeId, raft::Raft};
 use rand::{Rng, seq::IndexedRandom};
 use testing::seeds;
 
-use super::world::World;
+use super::{cases::Case, world::World};
 use history::History;
 
 const HISTORIES: u64 = 200;
@@ -52,10 +52,10 @@ fn random_faults_and_changes_of_voters_lose_nothing() {
 /// The leader added a node that had lost records after its last Fetch, and the two could not elect a leader.
 #[test]
 fn a_node_that_has_lost_records_is_not_added() {
-    play_history(1_018_290);
+    play_history(1_018_290).assert_reached(Case::DamagedReplicaIsInvited);
 }
 
-fn play_history(seed: u64) {
+fn play_history(seed: u64) -> History {
     let mut history = History::new("random_faults_and_changes_of_voters", seed);
     history.begin();
     for _ in 0..STEPS {
@@ -63,6 +63,7 @@ fn play_history(seed: u64) {
     }
     history.end_faults();
     history.check_recovery();
+    history
 }
 
 fn runs(world: &World, id: NodeId) -> bool {

@@ -14,6 +14,7 @@ use kraftd::{
 use testing::voters::{api_versions, name_of, peer_of};
 
 use super::{
+    cases::Case,
     messages::{Content, Message, Step},
     text,
     world::{ADMINISTRATOR, Asker, REQUEST_TIMEOUT_MS, Shows, World},
@@ -284,6 +285,7 @@ impl World {
         }
         match content {
             Content::Request(mut request) => {
+                self.reached.extend(Case::of(self, from, to, &request));
                 let called = to;
                 let to = *self.wrong.get(&(from, to)).unwrap_or(&to);
                 if self.without_claims.iter().any(|id| [from, to].contains(id)) {

@@ -26,6 +26,7 @@ use tracing::Dispatch;
 use tracing_subscriber::{layer::SubscriberExt, registry};
 
 use super::{
+    cases::Case,
     messages::{Content, Message, Step},
     text::{self, Said},
 };
@@ -76,6 +77,8 @@ pub struct World {
     pub wrong: BTreeMap<(NodeId, NodeId), NodeId>,
     /// How far the wall clocks have been set back.
     pub set_back_ms: i64,
+    /// The rare cases that have occurred.
+    pub(super) reached: BTreeSet<Case>,
     pub shows: Shows,
     pub(super) lines: Vec<String>,
     pub(super) said: Said,
@@ -147,6 +150,7 @@ impl Default for World {
             fetch_max_bytes: 8 << 20,
             high_watermark_delay_ms: 0,
             is_dynamic: false,
+            reached: BTreeSet::new(),
             next: VecDeque::new(),
             held: BTreeSet::new(),
             awaits_leader: false,

@@ -4,7 +4,7 @@
 
 use std::{env, thread};
 
-use super::{partitions, play_history};
+use super::{History, partitions, play_history};
 
 /// `scripts/bug-bank.sh` sets this environment variable where the bugs are built in.
 const BUILT_IN: &str = "KRAFTD_CORE_BUGS";
@@ -15,9 +15,9 @@ const LOSES_RECORD: &str = "lacks a committed record";
 const NO_PROGRESS: &str = "nothing is committed, although";
 
 /// Plays a history on a thread of this name. If it fails, returns the panic message.
-fn attempt(play: fn(u64), name: &str, seed: u64) -> Result<(), String> {
+fn attempt(play: fn(u64) -> History, name: &str, seed: u64) -> Result<(), String> {
     let named = thread::Builder::new().name(name.to_owned());
-    let played = named.spawn(move || play(seed));
+    let played = named.spawn(move || drop(play(seed)));
     played.expect("a thread").join().map_err(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         text.unwrap_or_else(|| "panicked".to_owned())
@@ -30,7 +30,7 @@ fn finds(bug: &str, words: &str) {
 }
 
 /// Finds the first seed that fails with `words` in the message, and asserts that it passes without the bug.
-fn finds_with(play: fn(u64), bug: &str, words: &str) {
+fn finds_with(play: fn(u64) -> History, bug: &str, words: &str) {
     assert!(
         env::var_os(BUILT_IN).is_some(),
         "{bug} is not built in: run scripts/bug-bank.sh"

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use testing::seeds;
 
 use super::{
-    super::{play, world::World},
+    super::{cases::Case, play, world::World},
     invariants::Invariants,
 };
 use crate::script::Command;
@@ -61,6 +61,16 @@ impl History {
         if !self.may_have_two_histories {
             self.invariants.check(&self.world);
         }
+    }
+
+    /// Asserts that the history has reached its case. Any change of timing can take a case out of a seed.
+    #[track_caller]
+    pub fn assert_reached(&self, case: Case) {
+        assert!(
+            self.world.reached.contains(&case),
+            "seed {} no longer reaches {case:?}",
+            self.seed
+        );
     }
 
     /// Chooses one of the nodes for which `is_wanted` returns true.

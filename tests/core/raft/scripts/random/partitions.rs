@@ -8,7 +8,7 @@ use kraftd::protocol::NodeId;
 use rand::{Rng, seq::IndexedRandom};
 use testing::seeds;
 
-use super::{can_write_snapshot, history::History, is_down, leads, runs, stalls};
+use super::{Case, can_write_snapshot, history::History, is_down, leads, runs, stalls};
 
 const HISTORIES: u64 = 30;
 const ROUNDS: usize = 20;
@@ -39,10 +39,10 @@ fn partitions_during_changes_of_voters_lose_nothing() {
 /// A new replica helped a deposed leader of static voters to commit.
 #[test]
 fn a_new_replica_is_no_static_voter() {
-    play_history(701_415);
+    play_history(701_415).assert_reached(Case::NewReplicaFollowsStaticLeader);
 }
 
-pub fn play_history(seed: u64) {
+pub fn play_history(seed: u64) -> History {
     let mut history = History::new("partitions_during_changes_of_voters", seed);
     history.begin_with_spare_nodes();
     for _ in 0..ROUNDS {
@@ -50,6 +50,7 @@ pub fn play_history(seed: u64) {
     }
     history.end_faults();
     history.check_recovery();
+    history
 }
 
 /// Formats links for a command.
