@@ -9,7 +9,10 @@ if [ $# = 0 ]; then
 fi
 name=$1
 shift
-scripts/setup.sh --java
+case $name in
+limits | quorum) scripts/setup.sh --faults ;;
+*) scripts/setup.sh --java ;;
+esac
 [ "$name" != etcd ] || scripts/setup.sh --new-go
 KRAFTD_BINARY=$(scripts/build-static.sh)
 export KRAFTD_BINARY

@@ -4,10 +4,10 @@
 set -eu
 cd "$(dirname "$0")/.."
 case " $* " in
-*" --with-kafka "*) scripts/setup.sh --java ;;
+*" --with-kafka "*) scripts/setup.sh --kafka ;;
 *) scripts/setup.sh ;;
 esac
 if [ ! -e "${CARGO_TARGET_DIR:-target}/debug/kraftd" ]; then
-    echo "The first build takes about 3 minutes on two cores. The tests reuse most of it." >&2
+    echo "The first build takes about 5 minutes on two cores. The tests reuse it." >&2
 fi
 exec cargo run --locked -- quickstart "$@"

@@ -1,7 +1,11 @@
 #!/bin/sh
 # Checks that the tools for the build and the tests are installed. Root on Debian gets those that are missing; otherwise
 # the script names them and fails. Without an argument it checks the C compiler and cargo. One argument adds tools:
-#   --java         for the tests with real Kafka
+#   --kafka        for running a Kafka broker
+#   --java         for compiling Kafka clients, too
+#   --tests        for scripts/test.sh
+#   --faults       for network faults
+#   --ci           for .ci/run
 #   --clients      for client libraries of other languages, together with --java
 #   --new-go       for those libraries, and for the benchmark against etcd; it only checks
 #   --postgres     for examples/shop
@@ -16,6 +20,22 @@
 #   --dashboards   for queries to Prometheus
 #   --browser      for the test of the web page
 set -eu
+if [ "$(uname -s)" != Linux ]; then
+    echo "kraftd runs only on Linux, and this is $(uname -s). Use a Linux container or virtual machine." >&2
+    exit 1
+fi
+if ! command -v cargo >/dev/null 2>&1; then
+    echo "missing: cargo. Install Rust with rustup (https://rustup.rs) and run this again." >&2
+    exit 1
+fi
+if [ -n "${1:-}" ] && ! grep -q -e "^#   $1 " "$0"; then
+    echo "there is no option $1. The first lines of $0 list the options." >&2
+    exit 2
+fi
+
+can_install() {
+    [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1
+}
 
 need() { # need COMMAND PACKAGE...
     command -v "$1" >/dev/null 2>&1 && return
@@ -24,29 +44,57 @@ need() { # need COMMAND PACKAGE...
     packages="$packages $*"
 }
 
+# Prints the major release of `java` or `javac`. That of Java 8 is 1.
+java_release() {
+    "$1" -version 2>&1 | sed -En 's/^(javac |.* version ")([0-9]+).*/\2/p'
+}
+
+need_java() { # need_java COMMAND jre|jdk
+    # The default Java of older systems is too old, and newer ones no longer have 17.
+    if grep -Eqs '^(VERSION|UBUNTU)_CODENAME=(bullseye|focal|jammy)' /etc/os-release; then
+        java_package=openjdk-17-$2-headless
+    else
+        java_package=default-$2-headless
+    fi
+    need "$1" "$java_package"
+    need mvn maven
+    java_command=$1
+}
+
 # On Debian the network tools are in these folders, which are not in every user's PATH.
 PATH=$PATH:/usr/sbin:/sbin
 missing=""
 packages=""
+java_command=""
 need cc gcc libc6-dev
-if [ "${1:-}" = "--java" ]; then
-    need javac openjdk-17-jdk-headless
-    need mvn maven
-    need unzip unzip
-    # For several hosts on one machine (tests/java/tutorial.rs, tests/faults).
-    need ip iproute2
-    need unshare util-linux
-    # Records what the log writes (tests/crash_lab).
-    need strace strace
-    # For network faults and the linearizability checker (tests/faults).
-    need nft nftables
-    need go golang-go
-    # Runs the examples of the docs, and makes a disk that can hang (tests/it).
-    need jq jq
-    need curl curl
+case ${1:-} in
+--kafka) need_java java jre ;;
+--java | --tests | --faults | --ci) need_java javac jdk ;;
+esac
+if [ "${1:-}" = "--tests" ]; then
     # Issues certificates (tests/support/src/issuer.rs).
     need openssl openssl
+    need prlimit util-linux
+    # Only the tests with namespaces use it, and they are skipped without it.
+    if can_install && unshare --mount true 2>/dev/null; then
+        need ip iproute2
+    fi
+fi
+if [ "${1:-}" = "--faults" ] || [ "${1:-}" = "--ci" ]; then
+    need unshare util-linux
+    need ip iproute2
+    need nft nftables
+fi
+if [ "${1:-}" = "--ci" ]; then
+    need openssl openssl
+    need strace strace
     need mkfs.ext4 e2fsprogs
+    # For the linearizability checker (tests/faults).
+    need go golang-go
+    # For the samples of the manual, and for Kafka's stop script.
+    need jq jq
+    need curl curl
+    need ps procps
 fi
 if [ "${1:-}" = "--clients" ]; then
     # Debian's Python has no pip for virtual environments without this package.
@@ -107,7 +155,7 @@ if [ "${1:-}" = "--fuzz" ]; then
     need c++ g++
 fi
 if [ -n "$packages" ]; then
-    if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1; then
+    if can_install; then
         echo "installing$packages"
         export DEBIAN_FRONTEND=noninteractive
         case $packages in *:arm64*) dpkg --add-architecture arm64 ;; esac
@@ -119,8 +167,18 @@ if [ -n "$packages" ]; then
         exit 1
     fi
 fi
-if ! command -v cargo >/dev/null 2>&1; then
-    echo "missing: cargo. Install Rust with rustup (https://rustup.rs) and run this again." >&2
+if [ -n "$java_command" ]; then
+    for program in java "$java_command"; do
+        release=$(java_release "$program")
+        if [ "${release:-0}" -lt 17 ]; then
+            echo "Kafka needs Java 17 or later, but \`$program -version\` prints: $("$program" -version 2>&1 | sed 1q)" >&2
+            echo "Install $java_package (Debian's name), put it first in PATH, and run this again." >&2
+            exit 1
+        fi
+    done
+fi
+if [ "${1:-}" = "--tests" ] && openssl version | grep -Eq '^(OpenSSL [01]\.|LibreSSL)'; then
+    echo "The tests need OpenSSL 3 or later, but this is $(openssl version). Put a newer one first in PATH." >&2
     exit 1
 fi
 case ${1:-} in

@@ -28,7 +28,7 @@ pub fn build() -> PathBuf {
         .current_dir(source)
         .output_in_time()
         .unwrap_or_else(|error| {
-            panic!("cannot run `go`: {error}. Run scripts/setup.sh --java, which installs it")
+            panic!("cannot run `go`: {error}. Run scripts/setup.sh --ci, which installs it")
         });
     assert!(
         output.status.success(),
