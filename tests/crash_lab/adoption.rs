@@ -17,6 +17,8 @@ use kraftd::{
     stored::{QuorumState, Standing},
 };
 
+use testing::needs;
+
 use super::{
     conversions::{EPOCH_OF_JAVA, EPOCH_OF_KRAFTD, LOG, RECORDS_OF_JAVA, batch, write_as_java},
     lock_exclusive, outcomes, traced,
@@ -128,6 +130,7 @@ fn traced_adoption() {
 
 #[test]
 fn after_a_power_cut_either_command_can_follow() {
+    needs!(Strace);
     let _alone = lock_exclusive();
     let events = traced("adoption::traced_adoption", ("KRAFTD_CRASH_ADOPTION", "1"));
     outcomes(&events, &MARKS, DEFAULT_IMAGES, |dir, reached| {

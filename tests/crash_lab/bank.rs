@@ -7,6 +7,8 @@ use std::{
     path::Path,
 };
 
+use testing::needs;
+
 use super::{
     crash, lock_exclusive, record,
     recording::{Event, file_names},
@@ -48,6 +50,7 @@ fn without_syncs(left_out: fn(&Path) -> bool) -> impl Fn(&mut Vec<Event>) {
 
 #[test]
 fn finds_an_append_that_is_not_synced() {
+    needs!(Strace);
     let left_out = |file: &Path| file.extension().is_some_and(|ending| ending == "raftlog");
     finds(
         "an append that is not synced",
@@ -58,6 +61,7 @@ fn finds_an_append_that_is_not_synced() {
 
 #[test]
 fn finds_a_vote_that_is_not_synced() {
+    needs!(Strace);
     let left_out = |file: &Path| file.ends_with("voter-state");
     finds(
         "a vote that is not synced",
@@ -68,6 +72,7 @@ fn finds_a_vote_that_is_not_synced() {
 
 #[test]
 fn finds_a_snapshot_that_is_not_synced() {
+    needs!(Strace);
     let left_out = |file: &Path| file.to_string_lossy().contains(".checkpoint");
     finds(
         "a snapshot that is not synced",
@@ -78,6 +83,7 @@ fn finds_a_snapshot_that_is_not_synced() {
 
 #[test]
 fn finds_a_directory_that_is_not_synced() {
+    needs!(Strace);
     finds(
         "a directory that is not synced",
         "as before the step",
@@ -96,6 +102,7 @@ fn finds_a_directory_that_is_not_synced() {
 /// A power cut may then tear both slots, and no older vote is left to go back to.
 #[test]
 fn finds_a_vote_written_to_both_slots_before_the_sync() {
+    needs!(Strace);
     let words = "as before the step";
     finds("a vote in both slots before the sync", words, |events| {
         let names = file_names(events);

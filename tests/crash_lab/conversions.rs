@@ -13,6 +13,8 @@ use kraftd::{
     stored::{QuorumState, Standing},
 };
 
+use testing::needs;
+
 use super::{lock_exclusive, outcomes, traced};
 
 const DEFAULT_IMAGES: u64 = 400;
@@ -96,6 +98,7 @@ fn open(dir: &Path) -> Result<(EngineLog, Recovered), LogError> {
 
 #[test]
 fn a_power_cut_during_a_conversion_leaves_a_complete_log() {
+    needs!(Strace);
     let _alone = lock_exclusive();
     let events = traced(
         "conversions::traced_conversions",

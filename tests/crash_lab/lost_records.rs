@@ -20,6 +20,8 @@ use kraftd::{
     stored::{QuorumState, Standing},
 };
 
+use testing::needs;
+
 use super::{lock_exclusive, outcomes, traced};
 
 const DEFAULT_IMAGES: u64 = 300;
@@ -164,6 +166,7 @@ fn start(root: &Path) -> (Recovered, Vec<RecordBatch>) {
 /// starts must be the same new one.
 #[test]
 fn a_power_cut_during_a_new_directory_id_leaves_only_the_new_id() {
+    needs!(Strace);
     let _alone = lock_exclusive();
     let events = traced("lost_records::traced_voter", (WHAT, "rot"));
     let found = outcomes(&events, &MARKS, DEFAULT_IMAGES, |dir, reached| {
@@ -203,6 +206,7 @@ fn recover(root: &Path) {
 
 #[test]
 fn a_power_cut_during_a_recovery_leaves_the_old_quorum_or_the_new_one() {
+    needs!(Strace);
     let _alone = lock_exclusive();
     let events = traced("lost_records::traced_voter", (WHAT, "recover"));
     let found = outcomes(&events, &MARKS, DEFAULT_IMAGES, |dir, reached| {

@@ -32,7 +32,7 @@ use tempfile::TempDir;
 
 use disk::{Cut, Disk};
 use recording::{Event, TRACED};
-use testing::{limit::RunInTime, process::new_command};
+use testing::{limit::LIMIT, needs, rerun};
 use workload::{State, Step};
 
 const DEFAULT_IMAGES: u64 = 600;
@@ -87,16 +87,15 @@ fn traced(test: &str, (variable, value): (&str, &str)) -> Vec<Event> {
     let dir = temporary();
     let [root, marks, trace] = ["log", "marks", "trace"].map(|name| dir.path().join(name));
     fs::create_dir(&root).expect("creates");
-    let output = new_command("strace")
+    let mut strace = needs::strace();
+    strace
         .args(["-f", "-xx", "-s", "100000000", "-e", TRACED, "-o"])
         .arg(&trace)
         .arg(env::current_exe().expect("a path"))
-        .args(["--exact", test, "--ignored", "--test-threads=1"])
+        .arg("--test-threads=1")
         .env(variable, value)
-        .env("KRAFTD_CRASH_DIR", dir.path())
-        .output_in_time()
-        .expect("strace must be installed: it records what the log writes");
-    assert!(output.status.success(), "{output:?}");
+        .env("KRAFTD_CRASH_DIR", dir.path());
+    rerun::assert_passes(strace, test, LIMIT);
     let trace = fs::read_to_string(trace).expect("reads");
     recording::parse(&trace, &root, &marks)
 }
@@ -121,6 +120,7 @@ impl Progress {
 
 #[test]
 fn a_power_cut_at_any_moment_loses_no_acknowledged_record() {
+    needs!(Strace);
     let _alone = lock_exclusive();
     if let Some(seed) = variable("KRAFTD_CRASH_SEED") {
         crash(

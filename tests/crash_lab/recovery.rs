@@ -13,6 +13,8 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tempfile::TempDir;
 
+use testing::needs;
+
 use super::{
     CUTS, Found, Moment, check_starts, cut_of,
     disk::{Cut, Disk},
@@ -60,6 +62,7 @@ fn copy_durably(from: &Path, to: &Path) {
 
 #[test]
 fn a_power_cut_during_a_start_loses_no_acknowledged_record() {
+    needs!(Strace);
     let _alone = lock_exclusive();
     let images = variable("KRAFTD_CRASH_IMAGES").map_or(DEFAULT_IMAGES, |images| images / 4);
     let only = variable("KRAFTD_CRASH_SEED");

@@ -11,7 +11,7 @@ use kraftd::{
     protocol::NodeId,
 };
 use testing::{
-    cluster::{Cluster, Kind, Settings, turn},
+    cluster::{Cluster, Kind, Settings},
     limit::{RunInTime, in_time},
 };
 
@@ -26,16 +26,10 @@ const PING: &str = r"printf '\0\0\40\13\0\22\0\0ping\40\1%8193s' >&3; head -c 8 
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn documented_network_faults_have_their_effects() {
-    let _turn = turn();
-    assert!(sandbox::run("network::disturb_connections_in_the_sandbox").success());
+    sandbox::run(&[SERVER.0, PEER.0], disturb_connections);
 }
 
-#[test]
-#[ignore = "the other test runs it"]
-fn disturb_connections_in_the_sandbox() {
-    let Some(network) = sandbox::enter(&[SERVER.0, PEER.0]) else {
-        return;
-    };
+fn disturb_connections(network: Network) {
     let mut settings = Settings::new(Kind::Kraftd, 1, 0);
     settings.place = sandbox::place;
     let cluster = Cluster::start(&settings);

@@ -11,7 +11,7 @@ use kraftd::{
     protocol::NodeId,
 };
 use testing::{
-    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings, turn},
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings},
     process::wait_for,
     stopwatch,
 };
@@ -24,16 +24,10 @@ const AT_MOST: Duration = Duration::from_secs(3);
 
 #[test]
 fn a_voter_is_not_ready_while_it_is_cut_off() {
-    let _turn = turn();
-    assert!(sandbox::run("readiness::cut_voters_off_in_the_sandbox").success());
+    sandbox::run(&IDS, cut_voters_off);
 }
 
-#[test]
-#[ignore = "the other test runs it"]
-fn cut_voters_off_in_the_sandbox() {
-    let Some(network) = sandbox::enter(&IDS) else {
-        return;
-    };
+fn cut_voters_off(network: Network) {
     let listener = format!("kraftd.http.listener=:{HTTP_PORT}");
     let mut settings = Settings::new(Kind::Kraftd, 3, 0).with(&listener);
     settings.place = sandbox::place;

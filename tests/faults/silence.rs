@@ -45,16 +45,10 @@ const SLOW_DISK_FOR: Duration = Duration::from_secs(2);
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn a_silent_leader_is_replaced_and_returns_without_an_election() {
-    let _turn = turn();
-    assert!(sandbox::run("silence::silence_leaders_in_the_sandbox").success());
+    sandbox::run(&IDS, silence_leaders);
 }
 
-#[test]
-#[ignore = "the other test runs it"]
-fn silence_leaders_in_the_sandbox() {
-    let Some(network) = sandbox::enter(&IDS) else {
-        return;
-    };
+fn silence_leaders(network: Network) {
     for timeout in [FETCH_TIMEOUT, SHORT_FETCH_TIMEOUT] {
         let mut cluster = start_on_hosts(timeout);
         for fault in [Fault::Pause, Fault::Loss] {
@@ -66,16 +60,10 @@ fn silence_leaders_in_the_sandbox() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn resets_and_short_silences_cause_no_election() {
-    let _turn = turn();
-    assert!(sandbox::run("silence::disturb_a_leader_in_the_sandbox").success());
+    sandbox::run(&IDS, disturb_a_leader);
 }
 
-#[test]
-#[ignore = "the other test runs it"]
-fn disturb_a_leader_in_the_sandbox() {
-    let Some(network) = sandbox::enter(&IDS) else {
-        return;
-    };
+fn disturb_a_leader(network: Network) {
     let mut cluster = start_on_hosts(FETCH_TIMEOUT);
     let first = cluster.wait_for_leader(ELECTION_TIMEOUT);
     for round in 0..HICCUP_ROUNDS {

@@ -63,9 +63,11 @@ mod server {
     mod voters_in_log;
 }
 
+mod brokers;
 mod bug_bank;
 mod mistakes;
 mod stopping;
+mod test_commands;
 mod test_filters;
 mod tidy;
 

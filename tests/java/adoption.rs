@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeSet, fs, process::Command, time::Instant};
 
+use testing::needs;
+
 use super::{
     cluster::shared_turn,
     hosts::TIMEOUT,
@@ -13,6 +15,7 @@ use super::{
 
 #[test]
 fn static_voters_of_kafka_3_9_are_adopted_and_given_back() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     let site = JavaHosts::start("3.9.2", &HOSTS, "");
     site.visit(&["java"]);
@@ -65,6 +68,7 @@ fn static_voters_of_kafka_3_9_are_adopted_and_given_back() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn voters_in_the_log_are_adopted_and_given_back_while_messages_flow() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     let site = JavaHosts::start(
         kafka::RELEASE,
@@ -133,6 +137,7 @@ fn voters_in_the_log_are_adopted_and_given_back_while_messages_flow() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn a_new_disk_joins_adopted_voters_in_the_log() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     let site = JavaHosts::start(
         kafka::RELEASE,
@@ -154,6 +159,7 @@ fn a_new_disk_joins_adopted_voters_in_the_log() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn the_only_voter_in_a_log_is_adopted_and_given_back() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     let site = JavaHosts::start(kafka::RELEASE, &HOSTS[..1], "--standalone");
     site.visit(&["java"]);

@@ -13,7 +13,9 @@ use std::{
 use tempfile::TempDir;
 use testing::{
     limit::{RunInTime, WaitInTime, in_time},
+    namespaces,
     process::new_command,
+    users::is_root,
 };
 
 use super::process::{run_to_end, tail, wait_for};
@@ -67,18 +69,9 @@ impl Hosts {
         write_script(&folder.join("bin/ssh"), SSH);
         let etc_hosts = format!("mount --bind {}/hosts /etc/hosts", folder.display());
         let bridge = format!("ip link add lan type bridge && ip addr add {NETWORK}.254/24 dev lan");
-        let user: &[&str] = match rustix::process::getuid().is_root() {
-            true => &[],
-            false => &["--user", "--map-root-user"],
-        };
-        let unshare = [&["unshare", "--net", "--mount"], user].concat();
         let setup = format!("{bridge} && ip link set lan up && ip link set lo up && {etc_hosts}");
         let mut hosts = Hosts {
-            lan: Holder::start(
-                command("setpriv", &["--pdeathsig", "KILL"]),
-                &unshare,
-                &setup,
-            ),
+            lan: Holder::start(namespaces::as_root(&["--net", "--mount"]), &setup),
             hosts: BTreeMap::new(),
             site: Some(site),
         };
@@ -98,8 +91,8 @@ impl Hosts {
         let mut enter = command("setpriv", &["--pdeathsig", "KILL"]);
         enter.args(self.enter_lan());
         let unshare = "unshare --net --mount --uts --pid --mount-proc --fork --kill-child=KILL";
-        let unshare: Vec<&str> = unshare.split(' ').collect();
-        let mut holder = Holder::start(enter, &unshare, &setup);
+        enter.args(unshare.split(' '));
+        let mut holder = Holder::start(enter, &setup);
         // The first process inside is a child of `unshare`.
         let children = format!("/proc/{0}/task/{0}/children", holder.process.id());
         let children = fs::read_to_string(children).expect("the children of a process");
@@ -130,7 +123,7 @@ impl Hosts {
     fn enter_lan(&self) -> Vec<String> {
         let pid = self.lan.pid.to_string();
         let mut words = vec!["nsenter", "--target", &pid, "--net", "--mount"];
-        if !rustix::process::getuid().is_root() {
+        if !is_root() {
             words.extend(["--user", "--preserve-credentials"]);
         }
         words.into_iter().map(str::to_owned).collect()
@@ -197,23 +190,18 @@ impl Drop for Hosts {
 }
 
 impl Holder {
-    /// Creates namespaces, and runs a line of shell in them to set them up.
-    fn start(mut command: Command, unshare: &[&str], setup: &str) -> Holder {
+    /// Runs a command that creates namespaces, and then a line of shell that sets them up.
+    fn start(mut command: Command, setup: &str) -> Holder {
         let line = format!("{setup} && echo ready && exec sleep infinity");
-        command.args(unshare).args(["sh", "-c", &line]);
+        command.args(["sh", "-c", &line]);
         let started = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
-        let mut process = started.unwrap_or_else(|error| {
-            panic!("cannot run {command:?}: {error}. scripts/setup.sh --java installs util-linux and iproute2")
-        });
+        let mut process = started.unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
         let mut said = String::new();
         let output = process.stdout.take().expect("a pipe");
         in_time(|| BufReader::new(output).read_line(&mut said)).expect("reads");
         let pid = process.id();
         let holder = Holder { process, pid };
-        assert_eq!(
-            said, "ready\n",
-            "no namespaces: {command:?}. It takes root, or a kernel that gives users namespaces of their own"
-        );
+        assert_eq!(said, "ready\n", "{command:?} has failed");
         holder
     }
 }

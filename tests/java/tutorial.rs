@@ -8,7 +8,7 @@ use std::{
     process::Output,
 };
 
-use testing::{class_archive, process::new_command};
+use testing::{class_archive, needs, process::new_command};
 
 use super::{
     cluster::{LOG4J, shared_turn},
@@ -99,6 +99,7 @@ const UNRELATED_BROKER: &str = "#!/bin/sh\nwhile :; do sleep 1; done\n";
 
 #[test]
 fn the_tutorial_works_as_typed_with_kafka_3_9() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     follow("3.9.2", "3.9-IV0", |module, _| {
         install_kraftd(&module.join("kafka2"))
@@ -108,6 +109,7 @@ fn the_tutorial_works_as_typed_with_kafka_3_9() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn the_tutorial_works_as_typed_with_the_oldest_kafka() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     follow("3.3.2", "3.3-IV3", |module, _| {
         install_kraftd(&module.join("kafka2"))
@@ -117,6 +119,7 @@ fn the_tutorial_works_as_typed_with_the_oldest_kafka() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn the_tutorial_works_as_typed_with_the_newest_kafka() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     follow(kafka::RELEASE, kafka::NEWEST_VERSION, |module, _| {
         install_kraftd(&module.join("kafka2"))
@@ -138,6 +141,7 @@ pub fn install_kraftd(home: &Path) {
 #[test]
 #[ignore = "needs the tarball; scripts/test-long.sh runs it"]
 fn the_tutorial_works_with_the_tarball() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     follow(kafka::RELEASE, kafka::NEWEST_VERSION, unpack_tarball);
 }

@@ -6,7 +6,7 @@ use kraftd::{
     chaos::day::{Day, Step, Topic},
     protocol::NodeId,
 };
-use testing::{cluster::turn, kafka};
+use testing::{cluster::turn, kafka, needs};
 
 use super::{
     draw::{Scenario, Timed},
@@ -33,6 +33,7 @@ const PARTS: [(Timed, NodeId, (u64, u64)); 6] = [
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn documented_outages_are_felt_and_counted() {
+    needs!(Namespaces);
     let topic = |id| Topic {
         name: format!("on-{id}"),
         replicas: vec![vec![id]],

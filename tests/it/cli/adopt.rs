@@ -22,7 +22,6 @@ use kraftd::{
 };
 use testing::{
     client::Client,
-    isolate,
     limit::{RunInTime, WaitInTime},
     process::new_command,
 };
@@ -104,7 +103,7 @@ impl JavaNode {
             .wait_until("the broker", || self.node.log().contains("the broker runs"));
         meanwhile();
         let id = format!("--node-id={}", self.node.id);
-        let stopped = self.node.typed(&[KRAFTD, "stop", "--wait", "60", &id]);
+        let stopped = self.node.stop_with(&["--wait", "60", &id]);
         assert!(stopped.status.success(), "{stopped:?}");
     }
 
@@ -129,7 +128,6 @@ fn broker(id: usize) -> MetadataRecord {
 
 #[test]
 fn a_node_is_adopted_started_and_given_back() {
-    isolate!();
     let java_node = JavaNode::new(700, &[]);
     let (id, controller) = (java_node.node.id, java_node.node.id + 100);
     for (words, code) in [
@@ -177,10 +175,9 @@ fn a_node_is_adopted_started_and_given_back() {
     ] {
         assert!(generated.contains(&line), "{generated}");
     }
-    let stopped =
-        java_node
-            .node
-            .typed(&[KRAFTD, "stop", "--wait", "60", &format!("--node-id={id}")]);
+    let stopped = java_node
+        .node
+        .stop_with(&["--wait", "60", &format!("--node-id={id}")]);
     assert!(stopped.status.success(), "{stopped:?}");
 
     java_node.says(
@@ -208,7 +205,6 @@ fn a_node_is_adopted_started_and_given_back() {
 
 #[test]
 fn a_deleted_link_costs_no_log() {
-    isolate!();
     let java_node = JavaNode::new(707, &[]);
     let (link, segment) = (
         java_node.path("__cluster_metadata-0"),
@@ -230,7 +226,6 @@ fn a_deleted_link_costs_no_log() {
 
 #[test]
 fn check_demands_the_new_ids_of_other_brokers() {
-    isolate!();
     let java_node = JavaNode::new(730, &[]);
     let (id, port) = (java_node.node.id, java_node.node.port);
     let voters = |id| format!("controller.quorum.voters={id}@localhost:{port}");
@@ -251,7 +246,6 @@ fn check_demands_the_new_ids_of_other_brokers() {
 
 #[test]
 fn a_copy_of_an_adopted_log_is_read_without_the_note() {
-    isolate!();
     let java_node = JavaNode::new(731, &[]);
     java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
     fs::remove_file(java_node.path("kraftd-adopted.properties")).expect("deletes");
@@ -261,7 +255,6 @@ fn a_copy_of_an_adopted_log_is_read_without_the_note() {
 
 #[test]
 fn a_kafka_without_its_start_script_is_refused() {
-    isolate!();
     let java_node = JavaNode::new(732, &[]);
     fs::remove_file(java_node.kafka.join("bin/kafka-server-start.sh")).expect("deletes");
     java_node.refuses(&[], "so the broker cannot start");
@@ -269,7 +262,6 @@ fn a_kafka_without_its_start_script_is_refused() {
 
 #[test]
 fn a_keystore_that_cannot_be_loaded_is_refused() {
-    isolate!();
     let java_node = JavaNode::new(708, &[]);
     java_node.node.write("listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.keystore.location=missing\nssl.keystore.password=x\n\
          ssl.truststore.location=missing\n");
@@ -278,7 +270,6 @@ fn a_keystore_that_cannot_be_loaded_is_refused() {
 
 #[test]
 fn an_interrupted_command_must_be_repeated_before_a_start() {
-    isolate!();
     let java_node = JavaNode::new(701, &[]);
     let note = format!(
         "controller.id={}\nvoters=static\nstage=adopting\n",
@@ -297,7 +288,6 @@ fn an_interrupted_command_must_be_repeated_before_a_start() {
 
 #[test]
 fn the_controller_gets_no_id_of_a_broker() {
-    isolate!();
     let taken = 802;
     let java_node = JavaNode::new(702, &[broker(taken)]);
     java_node.refuses(
@@ -318,7 +308,6 @@ fn the_controller_gets_no_id_of_a_broker() {
 
 #[test]
 fn an_unfinished_migration_from_zookeeper_is_refused() {
-    isolate!();
     let state = |zk_migration_state| {
         ZkMigrationStateRecord {
             zk_migration_state,
@@ -341,7 +330,6 @@ fn an_unfinished_migration_from_zookeeper_is_refused() {
 
 #[test]
 fn a_voter_without_a_broker_is_refused() {
-    isolate!();
     let java_node = JavaNode::new(705, &[]);
     let (id, port) = (java_node.node.id, java_node.node.port);
     java_node.node.write(&format!(
@@ -353,7 +341,6 @@ fn a_voter_without_a_broker_is_refused() {
 /// Java gives up the lock of its directory when its broker has stopped. Its controller still writes the log then.
 #[test]
 fn a_node_whose_log_is_still_open_is_refused() {
-    isolate!();
     let java_node = JavaNode::new(706, &[]);
     let java = java_node.kafka.join("bin/java");
     symlink("/bin/sh", &java).expect("links");
@@ -382,7 +369,6 @@ fn a_node_whose_log_is_still_open_is_refused() {
 
 #[test]
 fn partitions_never_get_an_empty_log() {
-    isolate!();
     let java_node = JavaNode::new(710, &[]);
     fs::remove_file(java_node.path(&format!("__cluster_metadata-0/{SEGMENT}"))).expect("deletes");
     java_node.refuses(&[], "has no metadata log");
@@ -412,7 +398,6 @@ fn partitions_never_get_an_empty_log() {
 /// A link to itself stands in for the disk: each access fails.
 #[test]
 fn a_node_starts_with_a_failed_data_disk() {
-    isolate!();
     for (id, is_adopted) in [(712, true), (713, false)] {
         let java_node = JavaNode::new(id, &[]);
         symlink("failed", java_node.node.home().join("failed")).expect("links");
@@ -428,7 +413,6 @@ fn a_node_starts_with_a_failed_data_disk() {
 
 #[test]
 fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
-    isolate!();
     let java_node = JavaNode::new(714, &[]);
     java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
     java_node.runs(|| {
@@ -487,7 +471,6 @@ fn a_node_is_given_back_after_its_voter_has_moved_into_the_log() {
 
 #[test]
 fn a_node_starts_with_a_file_that_kafka_3_runs() {
-    isolate!();
     let java_node = JavaNode::new(715, &[]);
     java_node
         .node
@@ -508,7 +491,6 @@ fn a_node_starts_with_a_file_that_kafka_3_runs() {
 
 #[test]
 fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
-    isolate!();
     let other = RegisterBrokerRecord {
         broker_id: NodeId(7),
         fenced: false,
@@ -541,7 +523,6 @@ fn the_log_of_a_broker_is_evidence_only_for_that_broker() {
 
 #[test]
 fn a_node_without_partitions_is_not_given_back_without_its_log() {
-    isolate!();
     let java_node = JavaNode::new(717, &[]);
     java_node.says(&[KRAFTD, "adopt"], 0, "Adopted node");
     for name in [
@@ -555,7 +536,6 @@ fn a_node_without_partitions_is_not_given_back_without_its_log() {
 
 #[test]
 fn a_static_voter_without_a_leader_counts_as_running() {
-    isolate!();
     let (java_node, other) = (
         JavaNode::new(740, &[broker(741)]),
         Node::new(741, FILE, "controller", "").formatted(),

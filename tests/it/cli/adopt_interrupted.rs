@@ -8,7 +8,7 @@ use kraftd::{
     protocol::NodeId,
 };
 use serde_json::Value;
-use testing::{limit::RunInTime, process::new_command, seeds};
+use testing::{limit::RunInTime, needs, process::new_command, seeds};
 
 use crate::cli::{
     home::{fake_kafka, text, wait_until},
@@ -26,6 +26,7 @@ struct MixedQuorum {
 
 #[test]
 fn either_command_follows_an_interrupted_one() {
+    needs!(Strace);
     let mixed = MixedQuorum::start();
     let mut interrupted = 0;
     for seed in seeds::to_run(12) {

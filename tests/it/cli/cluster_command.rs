@@ -8,7 +8,7 @@ use std::{
 };
 
 use rustix::process::{Pid, Signal, kill_process};
-use testing::{isolate, limit::RunInTime, process::new_command};
+use testing::{daemons::Daemons, limit::RunInTime, process::new_command};
 
 use crate::{
     cli::home::{self, text},
@@ -21,6 +21,7 @@ const HOSTS: [&str; 3] = ["one", "two", "three"];
 const FIRST_ID: usize = 1;
 
 struct SshHosts {
+    daemons: Daemons,
     dir: tempfile::TempDir,
     ports: [u16; 3],
 }
@@ -34,6 +35,7 @@ impl SshHosts {
     fn of(is_dynamic: bool, further: &str) -> SshHosts {
         let ports = home::free_ports();
         let machines = SshHosts {
+            daemons: Daemons::watch(),
             dir: tempfile::tempdir().expect("a folder"),
             ports,
         };
@@ -88,6 +90,7 @@ impl SshHosts {
 
     fn cluster_with(&self, action: &str, hosts: &str, further: &[&str]) -> Output {
         let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
+        self.daemons.mark(&mut command);
         command
             .args(["cluster", action, "--hosts", hosts])
             .args(further);
@@ -121,18 +124,8 @@ impl SshHosts {
     }
 }
 
-impl Drop for SshHosts {
-    fn drop(&mut self) {
-        for host in HOSTS {
-            self.set_reachable(host, true);
-        }
-        self.cluster("stop", &HOSTS.join(","));
-    }
-}
-
 #[test]
 fn the_cluster_command_formats_starts_and_stops_all_hosts() {
-    isolate!();
     let machines = SshHosts::new();
     let hosts = HOSTS.join(",");
 
@@ -192,7 +185,6 @@ fn the_cluster_command_formats_starts_and_stops_all_hosts() {
 
 #[test]
 fn the_cluster_command_supports_voters_in_the_log() {
-    isolate!();
     let machines = SshHosts::of(true, "");
     let hosts = HOSTS.join(",");
     let some = machines.cluster("start", "one,two");
@@ -229,7 +221,6 @@ fn the_cluster_command_supports_voters_in_the_log() {
 /// The voters of a new quorum know each other by the ids that they are formatted with.
 #[test]
 fn a_new_quorum_starts_only_if_all_voters_could_be_formatted() {
-    isolate!();
     let machines = SshHosts::of(true, "");
     let hosts = HOSTS.join(",");
     let data = machines.home("two").join("data");
@@ -260,7 +251,6 @@ fn a_new_quorum_starts_only_if_all_voters_could_be_formatted() {
 /// Only the hosts have the stores with which their controllers answer.
 #[test]
 fn the_cluster_command_needs_no_certificates_of_its_own() {
-    isolate!();
     let machines = SshHosts::of(
         false,
         "listener.security.protocol.map=CONTROLLER:SSL\nlistener.name.controller.ssl.client.auth=required\n\
@@ -287,7 +277,6 @@ fn the_cluster_command_needs_no_certificates_of_its_own() {
 /// left out.
 #[test]
 fn an_unreachable_host_does_not_affect_the_others() {
-    isolate!();
     const UNREACHED: &str =
         "two: unreachable over ssh: ssh: connect to host two: No route to host\n";
     let machines = SshHosts::new();
@@ -341,7 +330,6 @@ fn an_unreachable_host_does_not_affect_the_others() {
 
 #[test]
 fn a_start_fails_if_a_controller_does_not_respond() {
-    isolate!();
     let machines = SshHosts::new();
     let hosts = HOSTS.join(",");
     let script = machines.home("three").join(home::START);
@@ -368,7 +356,6 @@ fn a_start_fails_if_a_controller_does_not_respond() {
 /// before its restart.
 #[test]
 fn a_node_without_a_leader_is_not_shown_as_a_follower() {
-    isolate!();
     let machines = SshHosts::new();
     let hosts = HOSTS.join(",");
     let assert_alone = |states: &[&str]| {
@@ -400,7 +387,6 @@ fn a_node_without_a_leader_is_not_shown_as_a_follower() {
 /// A node that waits for its disk runs, but does not answer. Here the whole process is suspended.
 #[test]
 fn a_node_that_does_not_respond_is_not_reported_as_stopped() {
-    isolate!();
     let machines = SshHosts::new();
     machines.cluster_with("start", "one,two,three", &[]);
     let one = Pid::from_raw(server_of(&machines.home("one")) as i32).expect("a process id");
@@ -419,7 +405,6 @@ fn a_node_that_does_not_respond_is_not_reported_as_stopped() {
 
 #[test]
 fn a_missing_directory_is_reported_with_its_option() {
-    isolate!();
     let machines = SshHosts::new();
     let missing = machines.cluster_with("status", "one", &["--dir", "elsewhere"]);
     assert_eq!(missing.status.code(), Some(1));
@@ -432,7 +417,6 @@ fn a_missing_directory_is_reported_with_its_option() {
 
 #[test]
 fn hosts_of_different_clusters_are_rejected() {
-    isolate!();
     let machines = SshHosts::new();
     for (host, id) in [
         ("one", "AAAAAAAAAAAAAAAAAAAAXQ"),
@@ -455,7 +439,6 @@ fn hosts_of_different_clusters_are_rejected() {
 /// The directory may be the mount point of a disk that is not mounted. Formatting it would hide what the disk has.
 #[test]
 fn a_host_with_an_unmounted_disk_is_not_formatted_again() {
-    isolate!();
     let machines = SshHosts::new();
     let hosts = HOSTS.join(",");
     let started = machines.cluster("start", &hosts);

@@ -15,8 +15,8 @@ use std::{
 };
 
 use kraftd::{log::bootstrap, protocol::features::MetadataVersion};
+use rustix::process::{Pid, Signal, kill_process};
 use testing::{
-    isolate,
     limit::{RunInTime, WaitInTime},
     process::new_command,
 };
@@ -136,6 +136,12 @@ impl CombinedNode {
         assert_eq!(running.wait_in_time().expect("ends").code(), Some(0));
     }
 
+    /// Calls Kafka's stop script so that it can only select the broker.
+    fn stop_broker(&self, options: &[&str]) -> Output {
+        let words = [STOP, "--of-file=data/broker.properties"];
+        self.typed(&[&words, options].concat(), None)
+    }
+
     /// Returns the line that the broker prints when it starts.
     fn hello(&self) -> String {
         format!("broker {} of {CLUSTER_ID}\n", self.id + 100)
@@ -156,7 +162,7 @@ impl CombinedNode {
     #[track_caller]
     fn all_ended(&self) {
         assert!(!self.serves());
-        let nothing = self.stop();
+        let nothing = self.typed(&["bin/kraftd", "stop", FILE], None);
         assert_eq!(text(&nothing.stdout), "No kafka server to stop\n");
     }
 }
@@ -168,10 +174,8 @@ fn children(pid: u32) -> Vec<u32> {
 }
 
 fn kill(pid: u32) {
-    let killed = new_command("kill")
-        .args(["-9", &pid.to_string()])
-        .status_in_time();
-    assert!(killed.expect("kills").success());
+    let pid = Pid::from_raw(pid as i32).expect("a process id");
+    kill_process(pid, Signal::KILL).expect("it runs");
 }
 
 fn refusal(why: &str) -> String {
@@ -186,7 +190,6 @@ fn refusal(why: &str) -> String {
 
 #[test]
 fn a_start_without_java_reports_the_alternatives() {
-    isolate!();
     let combined = CombinedNode::formatted(40);
     combined.refused(None, &refusal("No Kafka installation was specified."));
     combined.refused(
@@ -222,7 +225,6 @@ fn a_start_without_java_reports_the_alternatives() {
 
 #[test]
 fn a_broker_that_is_too_old_for_the_cluster_is_refused() {
-    isolate!();
     let combined = CombinedNode::formatted(720);
     let old = combined.kafka("3.9.2");
     let start = format!(
@@ -253,7 +255,6 @@ fn a_broker_that_is_too_old_for_the_cluster_is_refused() {
 
 #[test]
 fn the_cluster_and_the_brokers_directory_suit_the_installed_kafka() {
-    isolate!();
     let combined = CombinedNode::new(721);
     let kafka = combined.kafka("3.9.2");
     let format = ["bin/kafka-storage.sh", "format", "-t", CLUSTER_ID, "-c"];
@@ -284,7 +285,6 @@ fn the_cluster_and_the_brokers_directory_suit_the_installed_kafka() {
 
 #[test]
 fn an_unformatted_directory_is_reported() {
-    isolate!();
     let combined = CombinedNode::new(41);
     let kafka = combined.kafka("4.3.1");
     for words in [&[START, "-daemon", FILE][..], &[START, FILE]] {
@@ -320,7 +320,6 @@ fn an_unformatted_directory_is_reported() {
 /// partitions.
 #[test]
 fn a_directory_with_partitions_of_a_java_node_is_rejected() {
-    isolate!();
     let combined = CombinedNode::formatted(53);
     let kafka = combined.kafka("4.3.1");
     let data = combined.home().join("data");
@@ -338,7 +337,6 @@ fn a_directory_with_partitions_of_a_java_node_is_rejected() {
 /// After a reboot, a disk may be missing. Its mount point is an empty folder then.
 #[test]
 fn an_empty_mount_point_is_rejected_and_unchanged() {
-    isolate!();
     let combined = CombinedNode::new(57);
     let (data, disk) = (combined.home().join("data"), combined.home().join("disk"));
     combined.write(&format!("log.dirs={},{}\n", data.display(), disk.display()));
@@ -358,7 +356,6 @@ fn an_empty_mount_point_is_rejected_and_unchanged() {
 
 #[test]
 fn server_check_writes_nothing() {
-    isolate!();
     let combined = CombinedNode::formatted(58);
     let kafka = combined.kafka("4.3.1");
     let data = combined.home().join("data");
@@ -381,7 +378,6 @@ fn listing(dir: &Path) -> Vec<PathBuf> {
 /// Java would only log this error, after the controller has started.
 #[test]
 fn a_broker_port_that_is_in_use_is_reported() {
-    isolate!();
     let combined = CombinedNode::formatted(48);
     let kafka = combined.kafka("4.3.1");
     let taken = TcpListener::bind("localhost:0").expect("binds");
@@ -406,11 +402,11 @@ fn a_broker_port_that_is_in_use_is_reported() {
 /// environment.
 #[test]
 fn overrides_apply_to_controller_and_broker() {
-    isolate!();
     let combined = CombinedNode::formatted(47);
+    let [port] = home::free_ports();
     let kafka = combined.kafka("4.3.1");
     let listeners = format!(
-        "listeners=PLAINTEXT://localhost:1,CONTROLLER://localhost:{}",
+        "listeners=PLAINTEXT://localhost:{port},CONTROLLER://localhost:{}",
         combined.port
     );
     let words = ["bin/kraftd.sh", "server", FILE];
@@ -428,7 +424,7 @@ fn overrides_apply_to_controller_and_broker() {
     let own = format!("listeners=CONTROLLER://localhost:{}", combined.port);
     assert!(controller.contains(&own), "{controller:?}");
     assert!(
-        broker.contains(&"listeners=PLAINTEXT://localhost:1".to_owned()),
+        broker.contains(&format!("listeners=PLAINTEXT://localhost:{port}")),
         "{broker:?}"
     );
     for half in [&controller, &broker] {
@@ -454,7 +450,6 @@ fn overrides_apply_to_controller_and_broker() {
 
 #[test]
 fn controller_and_broker_start_and_stop_in_order() {
-    isolate!();
     let combined = CombinedNode::formatted(43);
     let kafka = combined.kafka("4.3.1");
     let directory = kafka.display().to_string();
@@ -470,7 +465,9 @@ fn controller_and_broker_start_and_stop_in_order() {
         combined.wait_for(&combined.hello());
         assert!(combined.serves());
         // The broker is part of a node with both roles, and cannot be stopped on its own.
-        let output = combined.typed(&[STOP, "--process-role=broker"], None);
+        let output = combined.stop_broker(&["--process-role=broker"]);
+        assert_eq!(text(&output.stdout), "No kafka server to stop\n");
+        let output = combined.stop_with(&["--process-role=broker"]);
         assert_eq!(text(&output.stdout), "No kafka server to stop\n");
         assert_eq!(combined.stop().status.code(), Some(0));
         combined.wait_for("shut down completed");
@@ -497,7 +494,6 @@ fn controller_and_broker_start_and_stop_in_order() {
 /// The file now has the id of a node that is to be started next.
 #[test]
 fn stop_finds_a_node_with_both_roles_whose_file_has_changed() {
-    isolate!();
     let combined = CombinedNode::formatted(59);
     let mut running = combined.foreground();
     let next = 97;
@@ -505,7 +501,7 @@ fn stop_finds_a_node_with_both_roles_whose_file_has_changed() {
     combined.write(&format!(
         "node.id={next}\ncontroller.quorum.voters={next}@localhost:{port}\n"
     ));
-    let stop = |id: usize| combined.typed(&[STOP, &format!("--node-id={id}")], None);
+    let stop = |id: usize| combined.stop_with(&[&format!("--node-id={id}")]);
     assert_eq!(stop(next).status.code(), Some(1), "it does not run");
     assert!(combined.serves());
     assert_eq!(stop(combined.id).status.code(), Some(0));
@@ -514,11 +510,9 @@ fn stop_finds_a_node_with_both_roles_whose_file_has_changed() {
 
 #[test]
 fn sigquit_logs_the_status_of_controller_and_broker() {
-    isolate!();
     let combined = CombinedNode::formatted(49);
     let mut running = combined.foreground();
-    let words = [STOP, &format!("--node-id={}", combined.id)];
-    let mut command = combined.command(&words, None);
+    let mut command = combined.stop_command(&[]);
     command
         .env("SIGNAL", "QUIT")
         .output_in_time()
@@ -532,7 +526,6 @@ fn sigquit_logs_the_status_of_controller_and_broker() {
 
 #[test]
 fn if_controller_or_broker_ends_the_other_is_stopped() {
-    isolate!();
     let combined = CombinedNode::formatted(44);
     let mut running = combined.foreground();
     fs::write(combined.home().join("end"), "").expect("writes");
@@ -562,10 +555,9 @@ fn if_controller_or_broker_ends_the_other_is_stopped() {
 
 #[test]
 fn sigkill_ends_controller_and_broker() {
-    isolate!();
     let combined = CombinedNode::formatted(46);
     let mut running = combined.foreground();
-    let mut command = combined.command(&[STOP, "--node-id", &combined.id.to_string()], None);
+    let mut command = combined.stop_command(&["--node-id", &combined.id.to_string()]);
     let killed = command
         .env("SIGNAL", "KILL")
         .output_in_time()
@@ -581,7 +573,6 @@ fn sigkill_ends_controller_and_broker() {
 /// The supervisor may be killed by the kernel, for example, when memory is short.
 #[test]
 fn a_killed_supervisor_leaves_no_process_running() {
-    isolate!();
     let combined = CombinedNode::formatted(39);
     let mut running = combined.foreground();
     running.kill().expect("kills");
@@ -600,7 +591,6 @@ fn a_killed_supervisor_leaves_no_process_running() {
 /// Some distributions have start scripts that wait for Java.
 #[test]
 fn a_broker_run_by_a_waiting_script_ends_before_the_controller() {
-    isolate!();
     for (id, is_killed) in [(54, false), (55, true)] {
         let combined = CombinedNode::formatted(id);
         let mut running = combined.start_with(START_BROKER_BELOW);
@@ -626,7 +616,6 @@ fn a_broker_run_by_a_waiting_script_ends_before_the_controller() {
 /// the broker is stopped.
 #[test]
 fn a_broker_that_goes_to_the_background_is_stopped() {
-    isolate!();
     let combined = CombinedNode::formatted(56);
     let start = START_BROKER_BELOW
         .replace("\"${0%/*}/java\"", "setsid \"${0%/*}/java\"")
@@ -643,20 +632,18 @@ fn a_broker_that_goes_to_the_background_is_stopped() {
 /// A broker normally stops with its supervisor. If one is left over, `stop` finds it by its id.
 #[test]
 fn stop_finds_a_broker_without_its_supervisor() {
-    isolate!();
     let combined = CombinedNode::formatted(50);
     let kafka = combined.kafka("4.3.1");
     combined.start_and_stop(combined.command(&[START, FILE], Some(&kafka)));
     let mut broker = JavaServer::start(combined.home(), "data/broker.properties");
     let id = format!("--node-id={}", combined.id + 100);
-    let stopped = combined.typed(&[STOP, &id, "--wait"], None);
+    let stopped = combined.stop_broker(&[&id, "--wait"]);
     assert_eq!(stopped.status.code(), Some(0), "{stopped:?}");
     assert_eq!(broker.exit_code(), Some(143));
 }
 
 #[test]
 fn a_start_logs_that_its_broker_waits_for_a_leader() {
-    isolate!();
     let combined = CombinedNode::formatted(51);
     let other = Node::new(52, "config/controller.properties", "controller", "").formatted();
     let voters = format!(

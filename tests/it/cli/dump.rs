@@ -3,7 +3,7 @@
 use std::{
     fs,
     io::Read,
-    os::unix::{fs::PermissionsExt, process::CommandExt},
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
 };
@@ -27,11 +27,13 @@ use rustix::{
 use serde_json::{Value, json};
 use testing::{
     limit::{RunInTime, WaitInTime, in_time},
+    needs,
     process::new_command,
+    users::{as_plain_user, copy_kraftd},
 };
 
 use crate::{
-    cli::home::{self, wait_until},
+    cli::home::wait_until,
     log::support::{batch, open_log, snapshot_id},
 };
 
@@ -284,23 +286,19 @@ fn dump_reports_a_file_that_is_not_a_log() {
 
 #[test]
 fn dump_reports_a_directory_without_read_permission() {
-    const NOBODY: u32 = 65_534;
+    needs!(PlainUser);
     let dir = tempfile::tempdir().expect("a folder");
     let allow = |path: &Path, mode| {
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("sets");
     };
     allow(dir.path(), 0o755);
-    // Another user may have no access to the folder of the build.
-    let program = dir.path().join("kraftd");
-    home::copy_program(Path::new(env!("CARGO_BIN_EXE_kraftd")), &program);
+    let program = copy_kraftd(dir.path());
     let data = dir.path().join("data");
     fs::create_dir(&data).expect("creates");
     allow(&data, 0o000);
     let mut command = new_command(&program);
     command.arg("dump").arg(&data);
-    if rustix::process::getuid().is_root() {
-        command.uid(NOBODY).gid(NOBODY);
-    }
+    as_plain_user(&mut command);
     let shown = command.output_in_time().expect("kraftd runs");
     allow(&data, 0o755);
     let error = String::from_utf8_lossy(&shown.stderr);

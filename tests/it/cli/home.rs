@@ -4,20 +4,19 @@
 use std::{
     fs,
     io::{Read, Write},
-    iter,
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     os::unix::{fs::symlink, process::CommandExt},
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
-    sync::atomic::{AtomicUsize, Ordering},
     thread,
     time::{Duration, Instant},
 };
 
 use testing::{
-    isolation::is_isolated,
+    daemons::Daemons,
     limit::{RunInTime, WaitInTime, in_time},
-    process::new_command,
+    namespaces::is_isolated,
+    process::{free_port, new_command},
 };
 
 pub use crate::programs::{copy_program, write_program};
@@ -42,6 +41,8 @@ pub fn install(home: &Path) {
 
 /// A node in its own folder. It ends with the test.
 pub struct Node {
+    /// It comes first, so that the processes end before their folder is deleted.
+    daemons: Daemons,
     dir: tempfile::TempDir,
     pub id: usize,
     pub port: u16,
@@ -53,10 +54,6 @@ pub struct Node {
 impl Node {
     /// Creates a node that is not formatted yet. `listeners` come before that of the controller.
     pub fn new(id: usize, file: &'static str, roles: &str, listeners: &str) -> Node {
-        assert!(
-            is_isolated(),
-            "a test with a node must begin with `isolate!()`"
-        );
         let [port] = free_ports();
         let dir = tempfile::tempdir().expect("a folder");
         let properties = format!(
@@ -67,6 +64,7 @@ impl Node {
             dir.path().join("data").display()
         );
         let node = Node {
+            daemons: Daemons::watch(),
             dir,
             id,
             port,
@@ -97,12 +95,11 @@ impl Node {
 
     /// Returns a command that runs in the folder.
     pub fn command(&self, words: &[&str]) -> Command {
+        assert_stops_only_own_nodes(words);
         let (script, arguments) = words.split_first().expect("a command");
         let mut command = new_command(self.home().join(script));
         command.args(arguments).current_dir(self.home());
-        for variable in ["KAFKA_HOME", "LOG_DIR", "SIGNAL"] {
-            command.env_remove(variable);
-        }
+        self.daemons.mark(&mut command);
         command
     }
 
@@ -112,8 +109,18 @@ impl Node {
             .expect("the script runs")
     }
 
+    /// Returns a call of Kafka's stop script that can only select this node.
+    pub fn stop_command(&self, options: &[&str]) -> Command {
+        self.command(&[&[STOP, "--of-file", self.file], options].concat())
+    }
+
+    pub fn stop_with(&self, options: &[&str]) -> Output {
+        let output = self.stop_command(options).output_in_time();
+        output.expect("the script runs")
+    }
+
     pub fn stop(&self) -> Output {
-        self.typed(&[STOP, &format!("--node-id={}", self.id)])
+        self.stop_with(&[&format!("--node-id={}", self.id)])
     }
 
     /// Whether it responds to an ApiVersions request. Before that, it does not handle signals.
@@ -139,10 +146,22 @@ impl Node {
     }
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.stop();
-    }
+/// Panics if a command could stop a node of the user, or of another test.
+#[track_caller]
+pub fn assert_stops_only_own_nodes(words: &[&str]) {
+    let names_file = |word: &&str| word.ends_with(".properties");
+    let is_harmless = match words {
+        // Kafka's script ignores a plain file.
+        [script, rest @ ..] if script.ends_with("kafka-server-stop.sh") => {
+            rest.iter().any(|word| word.starts_with("--of-file"))
+        }
+        [_, "stop", rest @ ..] => rest.iter().any(names_file),
+        _ => true,
+    };
+    assert!(
+        is_harmless || is_isolated(),
+        "{words:?} must name the node's file, or the test must begin with `isolate!()`"
+    );
 }
 
 #[track_caller]
@@ -165,22 +184,15 @@ pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// Returns the body of a page on this machine. The request ignores the user's `http_proxy`.
+pub fn http_get(port: u16, path: &str) -> Result<String, ureq::Error> {
+    let request = ureq::get(format!("http://127.0.0.1:{port}{path}"));
+    let mut response = request.config().proxy(None).build().call()?;
+    response.body_mut().read_to_string()
+}
+
 pub fn free_ports<const N: usize>() -> [u16; N] {
-    /// Below the ports that the system uses for outgoing connections. It might use one of those before our node
-    /// starts.
-    const FIRST: usize = 12_000;
-    const COUNT: usize = 20_000;
-    static TAKEN: AtomicUsize = AtomicUsize::new(0);
-    let offset = 7 * std::process::id() as usize;
-    let is_free = |port: &u16| TcpListener::bind(("localhost", *port)).is_ok();
-    let next = || {
-        let number = offset + TAKEN.fetch_add(1, Ordering::Relaxed);
-        (FIRST + number % COUNT) as u16
-    };
-    [(); N].map(|()| {
-        let mut ports = iter::repeat_with(next).take(COUNT);
-        ports.find(is_free).expect("a free port")
-    })
+    [(); N].map(|()| free_port())
 }
 
 /// Creates a folder that looks like Java's Kafka of a release, with this script as its start command.
@@ -227,6 +239,6 @@ impl Drop for JavaServer {
 
 pub fn kraftd(words: &[&str]) -> Command {
     let mut command = new_command(testing::kraftd());
-    command.args(words).env_remove("KAFKA_OPTS");
+    command.args(words);
     command
 }

@@ -8,7 +8,7 @@ use std::{
     process::Output,
 };
 
-use testing::{isolate, limit::RunInTime, process::new_command};
+use testing::{limit::RunInTime, process::new_command};
 
 use crate::cli::home::{self, JavaServer, text};
 
@@ -18,9 +18,6 @@ const OF_KAFKA: &str = "#!/bin/sh\necho \"Kafka's $(basename \"$0\"): $*\"\n";
 /// A start script to which its user has added an option. kraftd refuses that option.
 const WITH_OPTION: &str =
     "#!/bin/sh\n# JAVA_HOME=/opt/jdk\nexec \"$JAVA_HOME/bin/java\" @options kafka.Kafka \"$@\"\n";
-
-/// No node has this id.
-const NOBODY: &str = "--node-id=987654321";
 
 /// A Kafka folder, and configuration files of controllers and brokers.
 struct KafkaInstallation {
@@ -43,17 +40,20 @@ impl KafkaInstallation {
         }
         // Some people create links with such names.
         symlink("kafka-storage.sh", installation.bin().join("kafka-storage")).expect("links");
+        let [port, broker_port] = home::free_ports();
+        let of_controller = format!("CONTROLLER://localhost:{port}");
+        let of_broker = format!("PLAINTEXT://localhost:{broker_port}");
         for (name, roles, listeners) in [
-            ("controller", "controller", "CONTROLLER://:9093"),
-            ("broker", "broker", "PLAINTEXT://:9092"),
+            ("controller", "controller", &of_controller),
+            ("broker", "broker", &of_broker),
             (
                 "both",
                 "broker,controller",
-                "CONTROLLER://:9093,PLAINTEXT://:9092",
+                &format!("{of_controller},{of_broker}"),
             ),
         ] {
             let text = format!(
-                "process.roles={roles}\nnode.id={}\ncontroller.quorum.voters=1@localhost:9093\n\
+                "process.roles={roles}\nnode.id={}\ncontroller.quorum.voters=1@localhost:{port}\n\
                  controller.listener.names=CONTROLLER\nlisteners={listeners}\nlog.dirs={}\n",
                 if name == "broker" { 2 } else { 1 },
                 installation.dir.path().join(name).display()
@@ -93,6 +93,7 @@ impl KafkaInstallation {
     /// Runs a command of the folder. `FILE:name` stands for the path of the file with that name. Returns the exit
     /// code and the output.
     fn type_in(&self, line: &str) -> (Option<i32>, String) {
+        home::assert_stops_only_own_nodes(&Vec::from_iter(line.split_whitespace()));
         let mut words = line.split_whitespace();
         let script = self.bin().join(words.next().expect("a command"));
         let mut command = new_command(script);
@@ -139,7 +140,6 @@ impl KafkaInstallation {
 
 #[test]
 fn installed_scripts_use_kraftd_only_for_controllers() {
-    isolate!();
     let installation = KafkaInstallation::new();
     let installed = installation.install(&[]);
     let said = text(&installed.stdout);
@@ -207,7 +207,6 @@ fn installed_scripts_use_kraftd_only_for_controllers() {
 
 #[test]
 fn a_controller_starts_with_the_options_in_kafkas_script() {
-    isolate!();
     let installation = KafkaInstallation::new();
     installation.script("kafka-server-start.sh", WITH_OPTION);
     assert!(installation.install(&[]).status.success());
@@ -236,7 +235,6 @@ fn a_controller_starts_with_the_options_in_kafkas_script() {
 
 #[test]
 fn a_script_that_may_choose_its_own_java_is_named() {
-    isolate!();
     for line in [
         "export JAVA_HOME=/opt/jdk",
         "JAVA=/opt/jdk/bin/java",
@@ -259,7 +257,6 @@ fn a_script_that_may_choose_its_own_java_is_named() {
 
 #[test]
 fn installed_scripts_use_their_own_kafka() {
-    isolate!();
     let installation = KafkaInstallation::new();
     home::fake_kafka(installation.dir.path(), "3.9.2", OF_KAFKA);
     fs::create_dir(installation.kafka().join("libs")).expect("creates");
@@ -277,10 +274,10 @@ fn installed_scripts_use_their_own_kafka() {
 /// Kafka's own script would return at once.
 #[test]
 fn stop_waits_for_java_brokers() {
-    isolate!();
     let installation = KafkaInstallation::new();
     installation.install(&[]);
-    let (code, said) = installation.type_in(&format!("kafka-server-stop.sh {NOBODY} --wait"));
+    let stop = "kafka-server-stop.sh --of-file=FILE:broker --wait";
+    let (code, said) = installation.type_in(stop);
     assert_eq!(
         (code, said.as_str()),
         (Some(1), "No kafka server to stop\n")
@@ -290,14 +287,13 @@ fn stop_waits_for_java_brokers() {
     let text = text.replace("node.id=2", &format!("node.id={id}"));
     fs::write(installation.file("broker"), text).expect("writes");
     let mut broker = JavaServer::start(installation.dir.path(), "broker.properties");
-    let (code, said) = installation.type_in(&format!("kafka-server-stop.sh --node-id={id} --wait"));
+    let (code, said) = installation.type_in(&format!("{stop} --node-id={id}"));
     assert_eq!((code, said.as_str()), (Some(0), ""));
     assert_eq!(broker.exit_code(), Some(143));
 }
 
 #[test]
 fn undo_restores_the_folder() {
-    isolate!();
     let installation = KafkaInstallation::new();
     let before = installation.contents();
     installation.install(&[]);
@@ -317,7 +313,6 @@ fn undo_restores_the_folder() {
 /// A full disk or a kill may interrupt the installation after Kafka's script was renamed and before ours was written.
 #[test]
 fn undo_restores_scripts_after_an_interrupted_installation() {
-    isolate!();
     let installation = KafkaInstallation::new();
     let before = installation.contents();
     installation.install(&[]);
@@ -329,7 +324,6 @@ fn undo_restores_scripts_after_an_interrupted_installation() {
 
 #[test]
 fn an_installation_does_not_overwrite_other_scripts() {
-    isolate!();
     let installation = KafkaInstallation::new();
     installation.install(&[]);
     // A newer Kafka was unpacked into this folder.
@@ -368,7 +362,6 @@ fn an_installation_does_not_overwrite_other_scripts() {
 
 #[test]
 fn a_folder_without_kafka_is_rejected() {
-    isolate!();
     let installation = KafkaInstallation::new();
     fs::remove_dir_all(installation.bin()).expect("removes");
     fs::create_dir(installation.bin()).expect("creates");
@@ -385,7 +378,6 @@ fn a_folder_without_kafka_is_rejected() {
 
 #[test]
 fn the_installed_start_command_prints_its_help() {
-    isolate!();
     let installation = KafkaInstallation::new();
     assert!(installation.install(&[]).status.success());
     for word in ["--help", "-h"] {

@@ -5,12 +5,13 @@ mod switch;
 use std::{fs, os::unix::fs::symlink, path::PathBuf, process::Command, time::Duration};
 
 use testing::{
-    isolate,
     limit::RunInTime,
+    needs,
     process::{Process, wait_for},
+    users::NOBODY,
 };
 
-use super::home::{CLUSTER_ID, Node, free_ports, text, write_program};
+use super::home::{CLUSTER_ID, Node, free_ports, http_get, text, write_program};
 
 const FILE: &str = "config/server.properties";
 const LOG: &str = "data/__cluster_metadata-0";
@@ -127,14 +128,11 @@ fn format() -> String {
 }
 
 fn serves(port: u16, path: &str) -> bool {
-    ureq::get(format!("http://127.0.0.1:{port}{path}"))
-        .call()
-        .is_ok()
+    http_get(port, path).is_ok()
 }
 
 #[test]
 fn tools_and_brokers_go_to_java_untouched() {
-    isolate!();
     let launched = LaunchedNode::new(8_000, "controller");
     for line in [
         "-version",
@@ -161,7 +159,6 @@ fn tools_and_brokers_go_to_java_untouched() {
 
 #[test]
 fn a_controller_keeps_its_release_its_log_and_its_exporter() {
-    isolate!();
     let (launched, [exporter, own]) = (LaunchedNode::new(8_001, "controller"), free_ports());
     launched.ends(
         &format!("-cp a.jar:share/kafka_2.13-7.9.0-ccs.jar {}", format()),
@@ -206,12 +203,7 @@ fn a_controller_keeps_its_release_its_log_and_its_exporter() {
         &format!("KRAFTD_LOG=off {START}"),
         "kraftd runs the controller",
         || {
-            let answer = ureq::get(format!("http://127.0.0.1:{exporter}/metrics")).call();
-            let metrics = answer
-                .expect("metrics")
-                .body_mut()
-                .read_to_string()
-                .expect("text");
+            let metrics = http_get(exporter, "/metrics").expect("metrics");
             for name in [
                 "raft_metrics_current_state_info{current_state=",
                 "raft_channel_metrics_request ",
@@ -235,7 +227,6 @@ fn a_controller_keeps_its_release_its_log_and_its_exporter() {
 
 #[test]
 fn java_keeps_a_node_that_kraftd_cannot_run_unless_it_is_taken() {
-    isolate!();
     let launched = LaunchedNode::of_java(8_002);
     let with_policy = format!("{START} --override create.topic.policy.class.name=a.B");
     for (line, reason) in [
@@ -277,7 +268,6 @@ fn java_keeps_a_node_that_kraftd_cannot_run_unless_it_is_taken() {
 
 #[test]
 fn the_vote_survives_a_script_that_deletes_it_after_the_format() {
-    isolate!();
     let launched = LaunchedNode::of_java(8_003);
     let vote = launched.path(LOG).join("quorum-state");
     launched.ends(&format(), Some(0), "took over the log");
@@ -291,7 +281,6 @@ fn the_vote_survives_a_script_that_deletes_it_after_the_format() {
 
 #[test]
 fn a_new_node_with_both_roles_is_adopted_and_given_back() {
-    isolate!();
     for (id, options) in [(8_004, &[][..]), (8_005, &["--standalone"])] {
         let (launched, [exporter]) = (LaunchedNode::new(id, "broker,controller"), free_ports());
         if !options.is_empty() {
@@ -346,7 +335,6 @@ fn a_new_node_with_both_roles_is_adopted_and_given_back() {
 
 #[test]
 fn kraftd_runs_a_node_that_it_cannot_give_back() {
-    isolate!();
     let launched = LaunchedNode(LaunchedNode::new(8_007, "controller").0.formatted());
     launched.runs(START, LEADS, || ());
     let output = launched.runs(
@@ -359,11 +347,9 @@ fn kraftd_runs_a_node_that_it_cannot_give_back() {
 
 #[test]
 fn root_leaves_the_format_of_another_users_directory_to_java() {
-    isolate!();
-    if testing::can_run(rustix::process::geteuid().is_root(), "it needs root") {
-        let launched = LaunchedNode::of_java(8_006);
-        std::os::unix::fs::chown(launched.path("data"), Some(65_534), None).expect("changes");
-        launched.ends(&format(), BY_JAVA, "");
-        assert!(launched.is_javas());
-    }
+    needs!(Root);
+    let launched = LaunchedNode::of_java(8_006);
+    std::os::unix::fs::chown(launched.path("data"), Some(NOBODY), None).expect("changes");
+    launched.ends(&format(), BY_JAVA, "");
+    assert!(launched.is_javas());
 }

@@ -3,16 +3,19 @@
 use std::{
     fs::{self, File},
     net::TcpListener,
-    os::unix::{fs::chown, process::CommandExt},
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
 };
 
-use rustix::process::{Pid, Signal, getuid, kill_process, test_kill_process};
+use kraftd::procfs;
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use testing::{
     isolate,
     limit::{RunInTime, WaitInTime},
+    needs,
+    process::new_command,
+    users::{as_plain_user, copy_kraftd, give_to_plain_user},
 };
 
 use crate::cli::home::{free_ports, kraftd, text, wait_until, write_program};
@@ -27,10 +30,14 @@ struct Quickstart {
 impl Quickstart {
     /// Starts a quickstart in its own folder, after `change` has modified the command.
     fn start(change: impl FnOnce(&Path, &mut Command)) -> Quickstart {
+        Quickstart::start_program(kraftd(&[]), change)
+    }
+
+    fn start_program(mut command: Command, change: impl FnOnce(&Path, &mut Command)) -> Quickstart {
         let folder = tempfile::tempdir().expect("a folder");
         let dir = folder.path().canonicalize().expect("its path");
         let ports = free_ports::<3>().map(|port| port.to_string()).join(",");
-        let mut command = kraftd(&["quickstart", "--ports", &ports, "--dir"]);
+        command.args(["quickstart", "--ports", &ports, "--dir"]);
         command.arg(&dir).stderr(Stdio::null());
         command.stdout(File::create(dir.join("output")).expect("creates"));
         change(&dir, &mut command);
@@ -165,7 +172,6 @@ fn a_killed_leader_is_replaced_and_restarted() {
 
 #[test]
 fn a_controller_that_was_stopped_is_not_restarted() {
-    isolate!();
     let mut quickstart = Quickstart::start(|_, _| ());
     quickstart.wait_for("\nRunning. ");
     let mut stop = kraftd(&["stop", "--wait", "--of-file"]);
@@ -186,19 +192,21 @@ fn a_controller_that_was_stopped_is_not_restarted() {
 /// Neither command needs root, so root runs them as another user.
 #[test]
 fn stop_ends_the_whole_quickstart() {
-    const NOBODY: u32 = 65534;
+    needs!(PlainUser);
     isolate!();
-    let user = match getuid() {
-        user if user.is_root() => NOBODY,
-        user => user.as_raw(),
-    };
-    let mut quickstart = Quickstart::start(|dir, command| {
-        chown(dir, Some(user), None).expect("a new owner");
-        command.uid(user);
+    let bin = tempfile::tempdir().expect("a folder");
+    let program = copy_kraftd(bin.path());
+    give_to_plain_user(bin.path());
+    let mut quickstart = Quickstart::start_program(new_command(&program), |dir, command| {
+        give_to_plain_user(dir);
+        as_plain_user(command).current_dir(dir);
     });
     quickstart.wait_for("\nRunning. ");
-    let mut stop = kraftd(&["stop", "--wait"]);
-    let stopped = stop.uid(user).output_in_time().expect("runs");
+    let mut stop = new_command(&program);
+    let stopped = as_plain_user(&mut stop)
+        .args(["stop", "--wait"])
+        .output_in_time()
+        .expect("runs");
     assert_eq!(stopped.status.code(), Some(0), "{stopped:?}");
     let ended = quickstart.process.try_wait().expect("our child");
     assert_eq!(ended.and_then(|status| status.code()), Some(0));
@@ -223,5 +231,8 @@ fn a_signal_stops_the_quickstart_while_maven_runs() {
     let pid = pid.expect("a process id");
     quickstart.signal(Signal::TERM);
     assert_eq!(quickstart.exit_code(), Some(0));
-    wait_until("the end of Maven", || test_kill_process(pid).is_err());
+    // In a container, an orphan may stay a zombie for ever.
+    wait_until("the end of Maven", || {
+        procfs::stat(pid).is_none_or(|stat| !stat.runs())
+    });
 }

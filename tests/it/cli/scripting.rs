@@ -2,21 +2,23 @@
 
 use std::{
     fs,
-    os::unix::{fs::chown, process::CommandExt},
+    os::unix::process::CommandExt,
     process::{Output, Stdio},
     thread,
 };
 
 use kraftd::{procfs, supervisor::as_owner};
-use rustix::process::{Pid, Signal, geteuid, kill_process};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use testing::{
     cluster::{Cluster, Kind, Settings},
     isolate,
     kafka::NEWEST_VERSION,
     limit::{RunInTime, WaitInTime},
+    needs,
     process::{Process, new_command},
     requests,
+    users::{NOBODY, copy_kraftd, give_to_plain_user},
 };
 
 use super::{
@@ -186,21 +188,14 @@ fn wait_includes_the_broker_of_a_node_with_both_roles() {
 /// Without a file, root's command runs as the user of the node.
 #[test]
 fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
+    needs!(Root);
     isolate!();
-    const NOBODY: u32 = 65534;
-    if !testing::can_run(geteuid().is_root(), "it needs root") {
-        return;
-    }
     let node = Node::new(83, "config/controller.properties", "controller", "").formatted();
-    let (home, program) = (node.home(), node.home().join("program"));
-    fs::copy(testing::kraftd(), &program).expect("copies");
-    let mut give = new_command("chown");
-    give.arg("-R").arg(NOBODY.to_string()).arg(home);
-    assert!(give.output_in_time().expect("runs").status.success());
-    chown(&program, Some(0), None).expect("changes");
+    let home = node.home();
+    give_to_plain_user(home);
+    let program = copy_kraftd(home);
     let mut server = new_command(&program);
     server
-        .arg0("kraftd")
         .args(["server", "config/controller.properties"])
         .current_dir(home)
         .uid(NOBODY);

@@ -11,13 +11,15 @@ use std::{
 use kraftd::server::signals;
 use rustix::{
     fs::{CWD, FileType, Mode, mknodat},
-    process::{Pid, Signal, getuid, kill_process},
+    process::{Pid, Signal, kill_process},
 };
 use serde_json::json;
 use testing::{
     isolate,
     limit::{RunInTime, WaitInTime, in_time},
+    needs,
     process::new_command,
+    users::{NOBODY, copy_kraftd, give_to_plain_user},
 };
 use tokio::signal::unix::SignalKind;
 
@@ -55,7 +57,6 @@ fn refused(node: &Node, reason: &str) {
 
 #[test]
 fn a_start_without_arguments_prints_the_usage() {
-    isolate!();
     let site = controller(10);
     for words in [&[START][..], &[START, "-daemon"]] {
         let output = site.typed(words);
@@ -75,7 +76,6 @@ fn a_start_without_arguments_prints_the_usage() {
 
 #[test]
 fn the_start_script_prints_version_and_help() {
-    isolate!();
     let site = controller(11);
     let version = site.typed(&[START, "--version"]);
     let expected = format!("4.4.0 (kraftd {})\n", env!("CARGO_PKG_VERSION"));
@@ -96,7 +96,6 @@ fn the_start_script_prints_version_and_help() {
 
 #[test]
 fn an_invalid_command_line_is_reported() {
-    isolate!();
     let site = formatted(12);
     let missing = site.typed(&[START, "nosuch.properties"]);
     let said = text(&missing.stderr);
@@ -134,7 +133,6 @@ fn an_invalid_command_line_is_reported() {
 
 #[test]
 fn misspelled_daemon_options_are_explained() {
-    isolate!();
     let site = formatted(13);
     for words in [
         &["-", "daemon", FILE][..],
@@ -164,7 +162,6 @@ fn misspelled_daemon_options_are_explained() {
 
 #[test]
 fn a_daemon_reports_errors_before_it_detaches() {
-    isolate!();
     let site = controller(14);
     refused(&site, "No readable meta.properties files found");
     assert!(!site.home().join("data").exists());
@@ -215,7 +212,6 @@ fn a_daemon_reports_errors_before_it_detaches() {
 /// The log has another directory id, because the directory was formatted again after it was written.
 #[test]
 fn a_daemon_reports_a_foreign_log_before_it_detaches() {
-    isolate!();
     let site = formatted(22);
     let mut running = foreground(&site);
     site.stop();
@@ -244,7 +240,6 @@ fn a_daemon_reports_a_foreign_log_before_it_detaches() {
 /// A command over ssh ends only when no process holds its output any more.
 #[test]
 fn a_daemon_detaches_from_its_terminal_and_pipes() {
-    isolate!();
     let site = formatted(16);
     let mut command = site.command(&[START, "-daemon", FILE]);
     // Java's scripts use these variables. A controller does not need them.
@@ -289,7 +284,7 @@ fn a_daemon_detaches_from_its_terminal_and_pipes() {
     assert_eq!(open("0"), PathBuf::from("/dev/null"));
     assert_eq!((open("1"), open("2")), (log.clone(), log));
     assert!(!site.home().join("logs").exists());
-    let stopped = site.typed(&[STOP, &format!("--node-id={}", site.id), "--wait"]);
+    let stopped = site.stop_with(&[&format!("--node-id={}", site.id), "--wait"]);
     assert_eq!(
         (text(&stopped.stdout).as_str(), stopped.status.code()),
         ("", Some(0))
@@ -301,7 +296,6 @@ fn a_daemon_detaches_from_its_terminal_and_pipes() {
 
 #[test]
 fn an_unwritable_log_file_is_reported() {
-    isolate!();
     let site = formatted(17);
     fs::create_dir_all(site.home().join("logs/kafkaServer.out")).expect("creates");
     let output = site.typed(&[START, "-daemon", FILE]);
@@ -316,13 +310,12 @@ fn an_unwritable_log_file_is_reported() {
 /// The reason why a node ended is at the end of its log. It must still be there after the next start.
 #[test]
 fn a_restart_appends_to_the_log_file() {
-    isolate!();
     let site = formatted(21);
     for runs in 1..=2 {
         site.typed(&[START, "-daemon", FILE]);
         site.wait_until("serves", || site.serves());
-        let stop = [STOP, &format!("--node-id={}", site.id), "--wait", "60"];
-        assert_eq!(site.typed(&stop).status.code(), Some(0));
+        let options = [&format!("--node-id={}", site.id), "--wait", "60"];
+        assert_eq!(site.stop_with(&options).status.code(), Some(0));
         assert_eq!(site.log().matches("shut down completed").count(), runs);
     }
 }
@@ -401,7 +394,6 @@ fn stop_ends_only_the_selected_nodes() {
 /// The file now has the id of a node that is to be started next.
 #[test]
 fn stop_finds_a_node_whose_file_has_changed() {
-    isolate!();
     let site = formatted(73);
     let mut running = foreground(&site);
     let file = site.home().join(FILE);
@@ -411,7 +403,7 @@ fn stop_finds_a_node_whose_file_has_changed() {
         .replace(&format!("node.id={own}"), &format!("node.id={next}"))
         .replace(&format!("{own}@"), &format!("{next}@"));
     fs::write(&file, edited).expect("writes");
-    let stop = |id: usize| site.typed(&[STOP, &format!("--node-id={id}")]);
+    let stop = |id: usize| site.stop_with(&[&format!("--node-id={id}")]);
     assert_eq!(stop(next).status.code(), Some(1), "it does not run");
     assert!(site.serves());
     assert_eq!(stop(own).status.code(), Some(0));
@@ -447,7 +439,7 @@ fn stop_skips_a_node_with_an_unknown_id() {
     let mut running = foreground(&site);
     let file = site.home().join(FILE);
     fs::remove_file(&file).expect("removes");
-    let output = site.stop();
+    let output = site.typed(&[STOP, &format!("--node-id={}", site.id)]);
     let pid = running.id();
     let said = text(&output.stderr);
     assert!(
@@ -473,7 +465,6 @@ fn send(running: &Child, signal: Signal) {
 /// the same way.
 #[test]
 fn closing_the_terminal_stops_a_node_gracefully() {
-    isolate!();
     let site = formatted(23);
     let start = |words: &[&str]| {
         let log = fs::File::create(site.home().join("log")).expect("creates");
@@ -512,7 +503,6 @@ fn closing_the_terminal_stops_a_node_gracefully() {
 /// the node is still starting.
 #[test]
 fn a_node_that_is_still_starting_can_be_stopped() {
-    isolate!();
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("server.properties");
     mknodat(CWD, &file, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
@@ -532,14 +522,15 @@ fn a_node_that_is_still_starting_can_be_stopped() {
 /// SIGQUIT, at which Java prints its threads.
 #[test]
 fn sigquit_logs_the_status_of_a_running_node() {
-    isolate!();
     let site = formatted(24);
     let started = site.typed(&[START, "-daemon", FILE]);
     assert_eq!(started.status.code(), Some(0), "{started:?}");
     site.wait_until("leads", || site.log().contains("to Leader"));
     for times in 1..=2 {
-        let words = [STOP, &format!("--node-id={}", site.id)];
-        let asked = site.command(&words).env("SIGNAL", "QUIT").output_in_time();
+        let asked = site
+            .stop_command(&[])
+            .env("SIGNAL", "QUIT")
+            .output_in_time();
         assert_eq!(asked.expect("runs").status.code(), Some(0));
         site.wait_until("an answer", || {
             site.log().matches("SIGQUIT: status ").count() == times
@@ -560,7 +551,6 @@ fn sigquit_logs_the_status_of_a_running_node() {
 /// The log shows when the start failed, next to the other messages.
 #[test]
 fn the_reason_for_a_failed_start_is_logged() {
-    isolate!();
     let site = controller(25);
     let data = site.home().join("data");
     let reason = format!(
@@ -600,11 +590,10 @@ fn the_reason_for_a_failed_start_is_logged() {
 /// Many users name the configuration file, as they do at the start.
 #[test]
 fn stop_ignores_extra_arguments_as_kafkas_does() {
-    isolate!();
     let site = formatted(28);
     let mut running = foreground(&site);
     let id = format!("--node-id={}", site.id);
-    let output = site.typed(&[STOP, FILE, &id, "--wait", FILE]);
+    let output = site.stop_with(&[FILE, &id, "--wait", FILE]);
     assert_eq!(
         text(&output.stderr),
         format!("ignoring {FILE} {FILE}. To stop a single node, use --node-id=N\n")
@@ -618,16 +607,13 @@ fn stop_ignores_extra_arguments_as_kafkas_does() {
 /// may not stop.
 #[test]
 fn stop_continues_after_a_node_of_another_user() {
+    needs!(Root);
     isolate!();
-    const NOBODY: u32 = 65534;
-    if !testing::can_run(getuid().is_root(), "it needs root") {
-        return;
-    }
     let (of_root, site) = (formatted(26), formatted(27));
     let mut roots = foreground(&of_root);
-    let mut chown = new_command("chown");
-    chown.args(["-R", &NOBODY.to_string()]).arg(site.home());
-    assert!(chown.status_in_time().expect("chown runs").success());
+    fs::remove_file(site.home().join("libexec/kraftd")).expect("a link");
+    copy_kraftd(&site.home().join("libexec"));
+    give_to_plain_user(site.home());
     let mut start = site.command(&[START, FILE]);
     let mut running = start
         .uid(NOBODY)
@@ -656,12 +642,11 @@ fn stop_continues_after_a_node_of_another_user() {
 
 #[test]
 fn java_servers_are_stopped_only_with_the_option() {
-    isolate!();
     let site = controller(29);
     let mut java = JavaServer::start(site.home(), FILE);
     assert_eq!(text(&site.stop().stdout), "No kafka server to stop\n");
     let id = format!("--node-id={}", site.id);
-    let output = site.typed(&[STOP, "--java-too", &id, "--wait", "0"]);
+    let output = site.stop_with(&["--java-too", &id, "--wait", "0"]);
     let file = site.home().canonicalize().expect("exists").join(FILE);
     let node = format!("(node {}, {})", site.id, file.display());
     let said = text(&output.stderr);
@@ -671,7 +656,7 @@ fn java_servers_are_stopped_only_with_the_option() {
         "{said}"
     );
     assert_eq!(output.status.code(), Some(1));
-    let output = site.typed(&[STOP, "--java-too", &id, "--wait"]);
+    let output = site.stop_with(&["--java-too", &id, "--wait"]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert_eq!(java.exit_code(), Some(143));
 }

@@ -25,7 +25,6 @@ fn status(dir: &Path, arguments: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn status_names_its_configuration_file() {
-    isolate!();
     let node = Node::new(80, FILE, "controller", "");
     let read = node.home().join(FILE).display().to_string();
     let (code, said) = status(node.home(), &[FILE]);
@@ -72,7 +71,6 @@ fn status_does_not_describe_a_sample_that_has_never_run() {
 
 #[test]
 fn status_waits_for_a_slow_voter_but_not_for_the_whole_timeout() {
-    isolate!();
     let dir = tempfile::tempdir().expect("a folder");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");

@@ -8,7 +8,7 @@ use std::{
 
 use regex::Regex;
 use serde_json::Value;
-use testing::{limit::RunInTime, process::new_command, repository, samples};
+use testing::{limit::RunInTime, needs, process::new_command, repository, samples};
 
 use crate::{
     cli::home::{kraftd, text, wait_until},
@@ -73,6 +73,7 @@ fn is_valid(expression: &str, file: &Path) -> bool {
 
 #[test]
 fn documented_jq_expressions_work_on_real_output() {
+    needs!(Jq);
     let mut controllers = Controllers::start(|_| String::new(), &[], "");
     // With one voter down, the report has both a leader and findings.
     controllers.cluster.controllers[2].kill();

@@ -1,11 +1,7 @@
 //! Starts quorums from directories that earlier builds wrote. docs/STORAGE.md describes the formats, and how to add
 //! one.
 
-use std::{
-    env, fs,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, path::PathBuf, time::Duration};
 
 use kraftd::{
     log::lost_majority::Survivor,
@@ -18,9 +14,9 @@ use kraftd::{
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testing::{
-    can_run,
     client::Client,
     cluster::{describe_quorum, kraftd},
+    isolate,
     limit::RunInTime,
     process::{Process, free_port, new_command, run_to_end, tail, wait_for},
     repository,
@@ -33,8 +29,6 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const VOTERS: [usize; 3] = [1, 2, 3];
 /// The ports on which the voters listened when the archives were written.
 const STORED_PORTS: [u16; 3] = [24901, 24902, 24903];
-/// This environment variable is set when a test runs in a network namespace of its own.
-const IN_NAMESPACE: &str = "KRAFTD_TEST_IN_NAMESPACE";
 
 /// An archive, and what its voters have stored.
 struct Archive {
@@ -199,9 +193,7 @@ fn a_quorum_starts_from_format_3() {
 /// The log has the addresses of the voters, so they need their old ports. Other processes may use these on the host.
 #[test]
 fn a_quorum_starts_from_format_2() {
-    if env::var_os(IN_NAMESPACE).is_none() {
-        return run_in_network_namespace("log::stored_formats::a_quorum_starts_from_format_2");
-    }
+    isolate!();
     let quorum = Quorum::unpack(&FORMAT_2, STORED_PORTS);
     let records = quorum.records(1);
     assert_eq!(records[2]["type"], "KRAFT_VOTERS");
@@ -438,26 +430,4 @@ fn acls(leader: &mut Client) -> Vec<Value> {
         }));
     }
     acls
-}
-
-/// Runs a test of this program again, with a loopback device of its own.
-fn run_in_network_namespace(test: &str) {
-    let in_namespace = |program: &Path| {
-        let script = r#"PATH="$PATH:/usr/sbin:/sbin" ip link set lo up && exec "$@""#;
-        let mut command = new_command("unshare");
-        if !rustix::process::geteuid().is_root() {
-            command.arg("--map-root-user");
-        }
-        command.args(["--net", "sh", "-c", script, "sh"]);
-        command.arg(program).env(IN_NAMESPACE, "1");
-        command
-    };
-    let tried = in_namespace(Path::new("true")).output_in_time();
-    let is_possible = tried.is_ok_and(|output| output.status.success());
-    if can_run(is_possible, "`unshare --net` or `ip` does not work here") {
-        let mut command = in_namespace(&env::current_exe().expect("this program"));
-        command.args(["--exact", test]);
-        let output = run_to_end(test, command);
-        assert!(output.contains(" 1 passed"), "{output}");
-    }
 }

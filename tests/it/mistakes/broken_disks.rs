@@ -18,7 +18,8 @@ use kraftd::protocol::api::Response;
 use super::site::{Site, TIMEOUT};
 use testing::{
     client::Client,
-    process::{Process, new_command, wait_for},
+    needs,
+    process::{Process, wait_for},
     requests,
 };
 
@@ -113,7 +114,7 @@ impl Fault {
     /// of strace (`-D`), so that its end also ends strace. Without `-Z`, strace would print the file and the result of
     /// a call on separate lines if another thread comes between.
     fn node(&self, site: &Site, number: usize) -> Command {
-        let mut command = new_command("strace");
+        let mut command = needs::strace();
         command.args(["-D", "-f", "-y", "-Z", "--seccomp-bpf", "-o"]);
         command.arg(trace(site));
         for file in &self.files {
@@ -297,6 +298,7 @@ const SECOND: &str = "00000000000000000000.log/0000000000000002.raftlog";
 
 #[test]
 fn a_failed_sync_stops_the_node() {
+    needs!(Strace);
     assert_ends(&Fault::any("fdatasync", BROKEN));
     assert_ends(&Fault::any("fsync", BROKEN));
     assert_ends(&Fault::of_a_snapshot("fsync", BROKEN));
@@ -307,6 +309,7 @@ fn a_failed_sync_stops_the_node() {
 
 #[test]
 fn a_failed_write_stops_the_node() {
+    needs!(Strace);
     for failure in [BROKEN, FULL] {
         assert_ends(&Fault::any("pwrite64", failure));
     }
@@ -321,6 +324,7 @@ fn a_failed_write_stops_the_node() {
 
 #[test]
 fn a_file_that_cannot_be_created_stops_the_node() {
+    needs!(Strace);
     assert_ends(&Fault::any("mkdir", BROKEN));
     assert_ends(&Fault::any("mkdir", FULL));
     let files = ["voter-state", "voter-state.tmp", LOG, FIRST];
@@ -336,6 +340,7 @@ fn a_file_that_cannot_be_created_stops_the_node() {
 
 #[test]
 fn a_history_that_cannot_be_written_does_not_stop_the_node() {
+    needs!(Strace);
     for (call, file) in [("mkdir", "history"), ("pwrite64", "history/end")] {
         run_each_failure(&Fault::of(call, BROKEN, &[file]), |what, _, life| {
             assert!(
@@ -349,6 +354,7 @@ fn a_history_that_cannot_be_written_does_not_stop_the_node() {
 /// The log is whole without the snapshot.
 #[test]
 fn a_disk_too_full_for_a_snapshot_does_not_stop_the_node() {
+    needs!(Strace);
     for call in ["openat", "pwrite64"] {
         run_each_failure(&Fault::of_a_snapshot(call, FULL), |what, _, life| {
             assert!(life.ended.success() && life.said.is_empty(), "{what}");
@@ -360,6 +366,7 @@ fn a_disk_too_full_for_a_snapshot_does_not_stop_the_node() {
 /// another test.
 #[test]
 fn a_failed_preallocation_does_not_stop_the_node() {
+    needs!(Strace);
     run_each_failure(&Fault::any("fallocate", FULL), |what, _, life| {
         assert!(life.ended.success() && life.said.is_empty(), "{what}");
     });

@@ -5,18 +5,22 @@ use std::{env, fs, net::TcpListener, path::PathBuf, process::Command};
 use tempfile::TempDir;
 
 use super::{
-    disks::with_hosts,
+    disks::{mounting, with_hosts},
     site::{
         CLUSTER_ID, OTHER_CLUSTER, TIMEOUT, assert_same, exit_code_and_output, kraftd, listing,
     },
 };
-use testing::process::{Process, free_port, run_to_end, wait_for};
+use testing::{
+    needs,
+    process::{Process, free_port, run_to_end, wait_for},
+};
 
 /// A directory with the files of several nodes. In the files, `{folder}` stands for the directory, and `{p1}`
 /// to `{p5}` for ports.
 struct Files {
     folder: TempDir,
-    names: TempDir,
+    /// The folder for [`HOSTS`], if the files use those names.
+    names: Option<TempDir>,
     ports: [u16; 5],
 }
 
@@ -27,13 +31,19 @@ impl Files {
     fn new(files: &[(&str, &str)]) -> Files {
         let found = Files {
             folder: tempfile::tempdir().expect("a folder"),
-            names: tempfile::tempdir().expect("a folder"),
+            names: None,
             ports: [(); 5].map(|()| free_port()),
         };
         for (name, text) in files {
             fs::write(found.path(name), found.expand(text)).expect("writes");
         }
         found
+    }
+
+    /// Makes the check see only the host names of [`HOSTS`].
+    fn with_host_names(mut self) -> Files {
+        self.names = Some(tempfile::tempdir().expect("a folder"));
+        self
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -54,7 +64,7 @@ impl Files {
         run_to_end("kraftd storage format", command);
     }
 
-    /// Runs the check with only the host names of [`HOSTS`], and verifies that it changes nothing.
+    /// Runs the check, and verifies that it changes nothing.
     #[track_caller]
     fn check(&self, names: &[&str]) -> (Option<i32>, String) {
         let before = listing(self.folder.path());
@@ -64,7 +74,10 @@ impl Files {
     }
 
     fn command(&self, names: &[&str]) -> Command {
-        let mut command = with_hosts(self.names.path(), HOSTS, "exec \"$KRAFTD\" check \"$@\"");
+        let mut command = match &self.names {
+            Some(folder) => with_hosts(folder.path(), HOSTS, "exec \"$KRAFTD\" check \"$@\""),
+            None => kraftd(&["check"]),
+        };
         command.args(names).current_dir(self.folder.path());
         command
     }
@@ -127,7 +140,8 @@ const FOUND: &str = concat!(
 
 #[test]
 fn all_errors_are_reported_at_once() {
-    let files = Files::new(MISTAKEN);
+    needs!(Namespaces);
+    let files = Files::new(MISTAKEN).with_host_names();
     files.format("one.properties", CLUSTER_ID);
     files.format("four.properties", OTHER_CLUSTER);
     fs::create_dir(files.path("six")).expect("creates");
@@ -306,6 +320,7 @@ fn the_port_and_directory_of_a_running_node_are_no_error() {
 /// Nothing is formatted yet, so the directories do not exist.
 #[test]
 fn a_read_only_or_full_disk_is_an_error() {
+    needs!(Namespaces);
     let files = good();
     for (options, told) in [
         (
@@ -325,7 +340,7 @@ fn a_read_only_or_full_disk_is_an_error() {
         let text = text.replace("/data-1", "/disk/data-1");
         fs::write(files.path("on-disk"), text).expect("writes");
         let script = "mount -t tmpfs -o \"$OPTIONS\" none disk; exec \"$KRAFTD\" check on-disk";
-        let mut command = with_hosts(files.names.path(), HOSTS, script);
+        let mut command = mounting(script);
         command
             .current_dir(files.folder.path())
             .env("OPTIONS", options);
@@ -342,13 +357,14 @@ fn a_read_only_or_full_disk_is_an_error() {
 /// Kafka's sample advertises it, and tutorials change only the broker's address.
 #[test]
 fn an_advertised_localhost_is_reported_if_the_quorum_has_several_machines() {
+    needs!(Namespaces);
     for (other, is_reported) in [("hadoop103", true), ("hadoop102", false)] {
         let file = format!(
             "process.roles=controller\nnode.id=1\ncontroller.quorum.voters=1@hadoop102:{{p1}},2@{other}:{{p2}}\n\
              listeners=CONTROLLER://:{{p1}}\nadvertised.listeners=CONTROLLER://localhost:{{p1}}\n\
              controller.listener.names=CONTROLLER\nlog.dirs={{folder}}/data\n"
         );
-        let (_, said) = Files::new(&[("1", &file)]).check(&["1"]);
+        let (_, said) = Files::new(&[("1", &file)]).with_host_names().check(&["1"]);
         assert_eq!(
             said.contains("but the quorum runs on several machines"),
             is_reported,

@@ -1,13 +1,13 @@
 //! Tests that commands leave nodes in containers alone. Their paths name other files than those of this machine.
 
-use super::{
-    disks::with_mounts,
-    site::{Site, exit_code_and_output},
-};
+use testing::{namespaces, needs};
+
+use super::site::{Site, exit_code_and_output};
 
 /// Runs a process that only has the name and arguments of `kraftd server FILE` in a root directory of its own, and
 /// then `kraftd stop`.
 const SCRIPT: &str = r#"
+PATH=$PATH:/usr/sbin:/sbin
 root=$DATA-root
 mkdir -p "$root/usr"
 mount --bind /usr "$root/usr"
@@ -22,10 +22,13 @@ until head -c 7 /proc/$!/cmdline | grep -q /kraftd; do sleep 0.05; done
 /// `stop` without options ends all nodes that it finds, so the test has its own process ids.
 #[test]
 fn stop_skips_nodes_in_containers() {
+    needs!(Namespaces);
     let site = Site::new();
-    let script = "exec unshare --pid --fork --mount-proc sh -ec \"$SCRIPT\"";
-    let mut command = with_mounts(&site, script);
-    command.env("SCRIPT", SCRIPT);
+    let mut command = namespaces::as_root(&["--pid", "--kill-child", "--mount-proc"]);
+    command.args(["sh", "-ec", SCRIPT]);
+    command
+        .env("DATA", site.data())
+        .env("KRAFTD", testing::kraftd());
     let (code, said) = exit_code_and_output(command);
     let reason =
         "(/server.properties) was not stopped, because it runs in a container. Stop it there\n";

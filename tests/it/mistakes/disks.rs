@@ -1,9 +1,9 @@
-//! Tests disks that cannot be written: read-only, full, or owned by another user. Each test has its own mounts,
-//! which only its processes see.
+//! Tests disks that cannot be written: read-only, full, or owned by another user. Only the processes of a test
+//! see its mounts.
 
 use std::{
     fs,
-    os::unix::{fs::PermissionsExt, process::CommandExt},
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::Command,
     thread,
@@ -13,19 +13,13 @@ use std::{
 use super::site::{CLUSTER_ID, Listing, Site, TIMEOUT, assert_same, exit_code_and_output, listing};
 use testing::{
     client::Client,
+    namespaces, needs,
     process::{free_port, new_command, wait_for},
-    programs::copy_program,
     requests,
+    users::{as_plain_user, copy_kraftd},
 };
 
-/// The id of the user `nobody` on Linux.
-pub const NOBODY: u32 = 65_534;
-
-fn is_root() -> bool {
-    rustix::process::geteuid().is_root()
-}
-
-/// Returns a command that runs a script in its own mount namespace.
+/// Like [`mounting`], with variables for the files of a node.
 pub fn with_mounts(site: &Site, script: &str) -> Command {
     let mut command = mounting(script);
     command
@@ -36,10 +30,9 @@ pub fn with_mounts(site: &Site, script: &str) -> Command {
     command
 }
 
-fn mounting(script: &str) -> Command {
-    let mut command = new_command("unshare");
-    // Other users become root in a user namespace.
-    command.args(if is_root() { &["-m"][..] } else { &["-rm"] });
+/// Returns a command that runs a script in its own mount namespace.
+pub fn mounting(script: &str) -> Command {
+    let mut command = namespaces::as_root(&["--mount"]);
     command.args(["sh", "-ec", script, "sh"]);
     command.env("KRAFTD", env!("CARGO_BIN_EXE_kraftd"));
     command
@@ -78,6 +71,7 @@ fn a_node_whose_directory_is_moved_away_stops_with_an_error() {
 
 #[test]
 fn a_read_only_disk_is_rejected() {
+    needs!(Namespaces);
     let site = Site::formatted();
     let script = "mount --bind \"$DATA\" \"$DATA\"; mount -o remount,ro,bind \"$DATA\"; \
                   exec \"$KRAFTD\" server \"$FILE\"";
@@ -103,20 +97,20 @@ fn a_read_only_disk_is_rejected() {
 /// The permissions do not allow the node to use its files.
 #[test]
 fn files_without_access_permission_are_rejected() {
+    needs!(PlainUser);
     let site = Site::formatted();
     // A directory that other users can read, with a program that they can run.
-    let program = site.folder().join("kraftd");
-    copy_program(Path::new(env!("CARGO_BIN_EXE_kraftd")), &program);
+    let program = copy_kraftd(site.folder());
     let allow = |path: &Path, mode: u32| {
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("sets");
     };
     allow(site.folder(), 0o755);
+    allow(&site.file(), 0o644);
+    allow(&site.meta_properties(), 0o644);
     let as_nobody = || {
         let mut command = new_command(&program);
         command.arg("server").arg(site.file());
-        if is_root() {
-            command.uid(NOBODY).gid(NOBODY);
-        }
+        as_plain_user(&mut command);
         command
     };
     allow(&site.data(), 0o555);
@@ -151,9 +145,9 @@ fn files_without_access_permission_are_rejected() {
 /// before a process moves to the background.
 #[test]
 fn a_log_of_another_user_is_rejected_and_unchanged() {
+    needs!(PlainUser);
     let site = Site::formatted();
-    let program = site.folder().join("kraftd");
-    copy_program(Path::new(env!("CARGO_BIN_EXE_kraftd")), &program);
+    let program = copy_kraftd(site.folder());
     let mut running = site.start();
     site.wait_until_it_leads();
     running.terminate(TIMEOUT);
@@ -161,6 +155,8 @@ fn a_log_of_another_user_is_rejected_and_unchanged() {
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("sets");
     };
     allow(site.folder(), 0o755);
+    allow(&site.file(), 0o644);
+    allow(&site.meta_properties(), 0o644);
     allow(&site.data(), 0o777);
     let log = site.metadata().join("00000000000000000000.log");
     let first = log.join("0000000000000001.raftlog");
@@ -171,9 +167,7 @@ fn a_log_of_another_user_is_rejected_and_unchanged() {
             .args(words)
             .arg(site.file())
             .env("KRAFTD_LOG", "off");
-        if is_root() {
-            command.uid(NOBODY).gid(NOBODY);
-        }
+        as_plain_user(&mut command);
         command
     };
     for (place, what) in [
@@ -222,6 +216,7 @@ const FREE_SPACE: &str =
 
 #[test]
 fn a_full_disk_is_reported() {
+    needs!(Namespaces);
     let site = Site::new();
     let format = "\"$KRAFTD\" storage format -t \"$CLUSTER_ID\" -c \"$FILE\"";
     let (code, said) = on_a_full_disk(&site, "64k", FILL, &format!("{format} 2>&1 >/dev/null"));
@@ -285,6 +280,7 @@ fn write_until_it_ends(port: u16) {
 /// must exit with the reason, and start again when there is space.
 #[test]
 fn a_disk_that_fills_up_stops_the_node_and_loses_nothing() {
+    needs!(Namespaces);
     let site = Site::new();
     site.set("metadata.max.idle.interval.ms", "1");
     site.set("metadata.log.max.snapshot.interval.ms", "100");

@@ -1,7 +1,7 @@
 //! Tests what hangs: a leader whose connections stay open although it does not answer, and a disk.
 
 use std::{
-    fs::{self, File},
+    fs,
     io::{self, Write},
     net::TcpStream,
     path::PathBuf,
@@ -18,8 +18,8 @@ use super::{
 };
 use testing::{
     client::Client,
-    limit::RunInTime,
-    process::{free_port, new_command, wait_for},
+    needs,
+    process::{free_port, wait_for},
     programs::write_program,
     requests,
 };
@@ -56,28 +56,15 @@ fn a_hanging_leader_is_replaced_after_the_fetch_timeout() {
     assert!(expected.contains(&took), "{took:?}");
 }
 
-/// Mounts the node's disk, and formats it.
-const MOUNT: &str = "mount -o loop \"$FILE.disk\" \"$DATA\"; trap 'fsfreeze -u \"$DATA\" || true' EXIT; \
+/// Creates the node's disk, mounts it, and formats the node.
+const MOUNT: &str = "truncate -s 64M \"$FILE.disk\"; mkfs.ext4 -q \"$FILE.disk\"; mkdir -p \"$DATA\"; \
+     mount -o loop \"$FILE.disk\" \"$DATA\"; trap 'fsfreeze -u \"$DATA\" || true' EXIT; \
      \"$KRAFTD\" storage format -t \"$CLUSTER_ID\" -c \"$FILE\" >/dev/null;";
 const START: &str = "KRAFTD_LOG=info env --default-signal=INT \"$KRAFTD\" server \"$FILE\" >\"$FILE.out\" & node=$!;";
 /// From now on, whatever writes to the disk hangs.
 const FREEZE: &str = "fsfreeze -f \"$DATA\"; touch \"$FILE.frozen\";";
 const UNTIL_IT_LEADS: &str =
     "until grep -qs 'Becoming the active controller' \"$FILE.out\"; do sleep 0.1; done; sleep 0.5;";
-
-/// Loop devices need root, and some containers have none.
-fn can_mount_a_disk(site: &Site) -> bool {
-    let disk = format!("{}.disk", site.file().display());
-    let made = File::create(&disk).and_then(|file| file.set_len(64 << 20));
-    made.expect("a file");
-    fs::create_dir_all(site.data()).expect("creates");
-    let mut format = new_command("mkfs.ext4");
-    format.args(["-q", &disk]);
-    let has_made = format.status_in_time().is_ok_and(|status| status.success());
-    let mut mount = with_mounts(site, "mount -o loop \"$FILE.disk\" \"$DATA\"");
-    let has_mounted = has_made && mount.status_in_time().is_ok_and(|status| status.success());
-    testing::can_run(has_mounted, "it needs root, mkfs.ext4 and a loop device")
-}
 
 /// Returns the path of a file with which a test and its script wait for each other.
 fn beside(site: &Site, ending: &str) -> PathBuf {
@@ -110,10 +97,8 @@ fn failed_health_check(port: u16) -> io::Result<String> {
 /// kernel cannot end the thread that waits for the disk.
 #[test]
 fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
+    needs!(Namespaces, LoopDevice);
     let site = Site::new();
-    if !can_mount_a_disk(&site) {
-        return;
-    }
     let http = free_port();
     site.set("kraftd.http.listener", &format!("127.0.0.1:{http}"));
     let script = format!(
@@ -163,9 +148,6 @@ fn a_node_on_a_hanging_disk_is_reported_and_closes_its_connections() {
 /// Starts a node on a disk that hangs, and runs a command that stops it. The kernel cannot end a thread that waits for
 /// the disk, and keeps open what its process has open. The node must stop listening all the same.
 fn check_stops_listening(site: &Site, start: &str, stop: &str) {
-    if !can_mount_a_disk(site) {
-        return;
-    }
     let script = format!(
         "{MOUNT} {start} until [ -e \"$FILE.asked\" ]; do sleep 0.1; done; {stop}; \
          until [ -e \"$FILE.closed\" ]; do sleep 0.1; done; fsfreeze -u \"$DATA\"; wait $node || true"
@@ -189,12 +171,14 @@ fn check_stops_listening(site: &Site, start: &str, stop: &str) {
 
 #[test]
 fn a_node_that_is_stopped_while_it_starts_on_a_hanging_disk_stops_listening() {
+    needs!(Namespaces, LoopDevice);
     let start = format!("{FREEZE} {START}");
     check_stops_listening(&Site::new(), &start, "kill $node");
 }
 
 #[test]
 fn a_second_interrupt_ends_the_controller_of_both_roles_on_a_hanging_disk() {
+    needs!(Namespaces, LoopDevice);
     let site = Site::new();
     let kafka = site.folder().join("kafka");
     for folder in ["libs", "bin"] {

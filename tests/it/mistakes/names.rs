@@ -7,7 +7,10 @@ use super::{
     disks::with_hosts,
     site::{CLUSTER_ID, Site, TIMEOUT, exit_code_and_output, kraftd},
 };
-use testing::process::{free_port, new_command, run_to_end, wait_for};
+use testing::{
+    needs,
+    process::{free_port, new_command, run_to_end, wait_for},
+};
 
 /// An address that is assigned to no host (RFC 5737).
 const ELSEWHERE: &str = "192.0.2.1";
@@ -36,6 +39,7 @@ fn a_port_that_is_in_use_is_reported() {
 
 #[test]
 fn a_listener_on_the_address_of_another_machine_is_rejected() {
+    needs!(Namespaces);
     let site = Site::formatted();
     site.set(
         "listeners",
@@ -71,6 +75,7 @@ fn start_with_hosts(site: &Site, hosts: &str) -> Command {
 /// Voter 1 cannot reach voter 2 until its name resolves; neither can commit anything until then.
 #[test]
 fn a_peer_is_reached_as_soon_as_its_name_resolves() {
+    needs!(Namespaces);
     let (first, second) = (free_port(), free_port());
     let one = Site::of(1, &[("127.0.0.1", first), (NO_NAME, second)]);
     let two = Site::of(2, &[("127.0.0.1", first), ("127.0.0.1", second)]);
@@ -145,6 +150,7 @@ fn set_hosts(sites: &[Site], hosts: &str) {
 /// longer than that.
 #[test]
 fn a_leader_is_elected_while_names_do_not_resolve() {
+    needs!(Namespaces);
     fail_over(("connections.max.idle.ms", "1000"), |sites, _| {
         set_hosts(sites, "");
         thread::sleep(Duration::from_secs(3));
@@ -154,6 +160,7 @@ fn a_leader_is_elected_while_names_do_not_resolve() {
 /// The name of a container may lead to its replacement, which does not answer yet.
 #[test]
 fn a_dead_leader_is_checked_at_its_old_address() {
+    needs!(Namespaces);
     let never = (2 * TIMEOUT).as_millis().to_string();
     let mut _replacement = None;
     fail_over(

@@ -13,6 +13,7 @@ use super::{
 };
 use testing::{
     client::Client,
+    needs,
     process::{free_port, wait_for},
 };
 
@@ -79,17 +80,20 @@ fn assert_finds_the_leader(then: &str) {
 
 #[test]
 fn a_name_that_resolved_to_the_wrong_node_is_looked_up_again() {
+    needs!(Namespaces);
     assert_finds_the_leader(&hosts(&[TWO], &[THREE]));
 }
 
 #[test]
 fn every_address_of_a_name_is_tried_until_the_voter_responds() {
+    needs!(Namespaces);
     assert_finds_the_leader(&hosts(&[THREE, TWO], &[TWO, THREE]));
 }
 
 /// The node must listen on all of them, because its peers may try any address of a name.
 #[test]
 fn a_node_listens_on_all_addresses_of_its_name() {
+    needs!(Namespaces);
     let site = Site::formatted();
     let port = site.port;
     site.set("listeners", &format!("CONTROLLER://both:{port}"));

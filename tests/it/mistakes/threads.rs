@@ -1,51 +1,35 @@
 //! Tests nodes whose user has reached the limit of processes, so that they cannot start threads.
 
 use std::{
-    fs,
     io::{Read, Write},
     net::TcpStream,
-    os::unix::{fs::PermissionsExt, process::CommandExt},
-    path::Path,
 };
 
-use rustix::process::geteuid;
-
-use super::{
-    disks::NOBODY,
-    site::{CLUSTER_ID, Site, TIMEOUT},
-};
+use super::site::{CLUSTER_ID, Site, TIMEOUT};
 use testing::{
+    needs,
     process::{Process, free_port, new_command, run_to_end, wait_for},
-    programs::copy_program,
+    users::{as_plain_user, copy_kraftd, give_to_plain_user},
 };
 
 /// Starts the node, and sets the limit when it runs. The limit does not apply to root, so root starts the node as
 /// another user.
 #[track_caller]
 fn start_at_the_limit(site: &Site) -> Process {
-    let program = site.folder().join("kraftd");
-    copy_program(Path::new(env!("CARGO_BIN_EXE_kraftd")), &program);
-    let mut command = new_command(program);
-    command.arg("server").arg(site.file());
-    if geteuid().is_root() {
-        let mut chown = new_command("chown");
-        chown.args(["-R", &NOBODY.to_string()]).arg(site.folder());
-        run_to_end("chown", chown);
-        fs::set_permissions(site.folder(), fs::Permissions::from_mode(0o755)).expect("sets");
-        command.uid(NOBODY).gid(NOBODY);
-    }
+    let mut command = new_command(copy_kraftd(site.folder()));
+    as_plain_user(&mut command).arg("server").arg(site.file());
+    give_to_plain_user(site.folder());
     let mut running = site.run(command);
     let mut limit = new_command("prlimit");
     limit.args(["--pid", &running.child().id().to_string(), "--nproc=1:1"]);
-    if geteuid().is_root() {
-        limit.uid(NOBODY).gid(NOBODY);
-    }
+    as_plain_user(&mut limit);
     run_to_end("prlimit", limit);
     running
 }
 
 #[test]
 fn a_node_that_cannot_start_threads_writes_snapshots() {
+    needs!(PlainUser);
     let site = Site::formatted();
     site.set("metadata.max.idle.interval.ms", "10");
     site.set("metadata.log.max.snapshot.interval.ms", "100");
@@ -62,6 +46,7 @@ fn a_node_that_cannot_start_threads_writes_snapshots() {
 /// Voter 1 looks up the name of voter 2 for the first time when it can no longer start threads.
 #[test]
 fn a_voter_that_cannot_start_threads_looks_up_names() {
+    needs!(PlainUser);
     let (first, second) = (free_port(), free_port());
     let one = Site::of(1, &[("127.0.0.1", first), ("localhost", second)]);
     let two = Site::of(2, &[("127.0.0.1", first), ("127.0.0.1", second)]);
@@ -78,6 +63,7 @@ fn a_voter_that_cannot_start_threads_looks_up_names() {
 /// The page shows a report for which threads are started.
 #[test]
 fn a_node_that_cannot_start_threads_serves_its_page() {
+    needs!(PlainUser);
     let (site, port) = (Site::formatted(), free_port());
     site.set("kraftd.http.listener", &format!("127.0.0.1:{port}"));
     let _running = start_at_the_limit(&site);

@@ -7,7 +7,10 @@ use kraftd::{
     log::{meta_properties::random_uuid, snapshot_file},
     protocol::control_records::newest_voters,
 };
-use testing::process::{Process, free_port, wait_for};
+use testing::{
+    needs,
+    process::{Process, free_port, wait_for},
+};
 
 use super::{
     disks::with_hosts,
@@ -176,6 +179,7 @@ fn format_refuses_a_local_address_only_in_a_quorum_on_several_machines() {
 /// `gone` is the name of an earlier container.
 #[test]
 fn the_only_voter_replaces_a_host_that_others_cannot_use() {
+    needs!(Namespaces);
     for host in ["localhost", "0.0.0.0", "gone"] {
         let site = controller(7_453, "");
         format(&site, &option(&initial_controllers(&[(&site, host)])));
@@ -187,6 +191,7 @@ fn the_only_voter_replaces_a_host_that_others_cannot_use() {
 
 #[test]
 fn recover_keeps_the_host_in_the_log_and_refuses_a_local_one() {
+    needs!(Namespaces);
     let (one, two) = (controller(7_454, ""), controller(7_455, ""));
     let voters = option(&initial_controllers(&[(&one, "h1"), (&two, "h2")]));
     let running = [&one, &two].map(|site| {
@@ -220,6 +225,7 @@ fn recover_keeps_the_host_in_the_log_and_refuses_a_local_one() {
 
 #[test]
 fn a_leader_refuses_a_local_address_if_the_voters_run_on_several_machines() {
+    needs!(Namespaces);
     let [one, two, three] =
         [(7_456, "h1"), (7_457, "h2"), (7_458, "localhost")].map(|(id, host)| controller(id, host));
     format(&one, "--standalone");
@@ -248,6 +254,7 @@ fn a_leader_refuses_a_local_address_if_the_voters_run_on_several_machines() {
 
 #[test]
 fn a_leader_on_one_machine_adds_a_local_address_only_if_the_voter_answers_there() {
+    needs!(Namespaces);
     let (one, mut two) = (controller(7_459, "h1"), controller(7_460, "localhost"));
     format(&one, "--standalone");
     let _one = start(&one);
@@ -266,6 +273,7 @@ fn a_leader_on_one_machine_adds_a_local_address_only_if_the_voter_answers_there(
 /// The first address of the name is that of the new controller itself.
 #[test]
 fn every_address_of_a_bootstrap_server_is_asked() {
+    needs!(Namespaces);
     let (new, mut leader) = (controller(7_461, "127.0.0.1"), controller(7_462, ""));
     leader.port = new.port;
     leader.set("listeners", &format!("CONTROLLER://127.0.0.2:{}", new.port));
@@ -284,6 +292,7 @@ fn every_address_of_a_bootstrap_server_is_asked() {
 
 #[test]
 fn a_controller_that_is_formatted_with_the_list_of_all_joins_a_running_quorum() {
+    needs!(Namespaces);
     let (one, two) = (controller(7_463, "h1"), controller(7_464, "h2"));
     let voters = initial_controllers(&[(&one, "h1"), (&two, "h2")]);
     format(&one, &option(&voters[..1]));

@@ -54,6 +54,7 @@ impl Browser {
         let driver = Process::start("chromedriver", command, &folder.path().join("log"));
         let config = Agent::config_builder()
             .proxy(None)
+            .proxy(None)
             .http_status_as_error(false);
         let mut browser = Browser {
             agent: config.timeout_global(Some(TIMEOUT)).build().into(),

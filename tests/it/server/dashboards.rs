@@ -9,7 +9,6 @@ use std::{
 };
 
 use testing::{
-    isolate,
     limit::{RunInTime, WaitInTime},
     process::new_command,
 };
@@ -72,7 +71,6 @@ impl Drop for Prometheus {
 #[test]
 #[ignore = "needs Prometheus"]
 fn queries_of_strimzis_dashboard_return_series() {
-    isolate!();
     let node = Watched::start(82, "");
     node.samples_of_leader();
     let folder = tempfile::tempdir().expect("a folder");

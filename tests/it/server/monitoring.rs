@@ -11,10 +11,7 @@ use std::{
 };
 
 use rustix::fs::{CWD, FileType, Mode, mknodat};
-use testing::{
-    cluster::{Cluster, Kind, Settings},
-    isolate,
-};
+use testing::cluster::{Cluster, Kind, Settings};
 
 use crate::cli::home::{self, Node, START, free_ports, text};
 
@@ -119,7 +116,6 @@ fn family(sample: &str) -> &str {
 /// The names, types and labels of all metrics. `UPDATE=1 cargo test --test it monitoring` writes the file again.
 #[test]
 fn metrics_have_the_names_of_strimzi() {
-    isolate!();
     let watched = Watched::start(300, "");
     let samples = watched.samples_of_leader();
     let families: BTreeSet<&str> = samples.keys().map(|name| family(name)).collect();
@@ -158,7 +154,6 @@ fn metrics_have_the_names_of_strimzi() {
 
 #[test]
 fn metrics_have_correct_values() {
-    isolate!();
     let watched = Watched::start(301, "");
     let samples = watched.samples_of_leader();
     let id = watched.node.id as f64;
@@ -220,7 +215,6 @@ fn metrics_of_several_brokers_have_one_header() {
 
 #[test]
 fn metric_names_depend_on_the_configured_dialect() {
-    isolate!();
     for (id, dialect, expected) in [
         (
             302,
@@ -242,7 +236,6 @@ fn metric_names_depend_on_the_configured_dialect() {
 
 #[test]
 fn invalid_http_requests_are_rejected() {
-    isolate!();
     let watched = Watched::start(304, "");
     let long = "x".repeat(20_000);
     for (request, status) in [
@@ -267,7 +260,6 @@ fn invalid_http_requests_are_rejected() {
 /// As `nc -N` does.
 #[test]
 fn http_clients_that_close_their_side_after_the_request_get_a_response() {
-    isolate!();
     let watched = Watched::start(329, "");
     for _ in 0..20 {
         let mut stream = TcpStream::connect(("127.0.0.1", watched.port)).expect("connects");
@@ -283,7 +275,6 @@ fn http_clients_that_close_their_side_after_the_request_get_a_response() {
 /// Clients that send nothing keep others out for some seconds at most, and never the quorum.
 #[test]
 fn silent_http_clients_are_disconnected() {
-    isolate!();
     let watched = Watched::start(305, "");
     let connect = |_| TcpStream::connect(("127.0.0.1", watched.port)).expect("connects");
     let mut silent: Vec<TcpStream> = (0..100).map(connect).collect();
@@ -302,7 +293,6 @@ fn silent_http_clients_are_disconnected() {
 
 #[test]
 fn errors_explain_an_invalid_http_listener() {
-    isolate!();
     let [taken] = free_ports();
     let _holder = std::net::TcpListener::bind(("127.0.0.1", taken)).expect("binds");
     for (lines, expected) in [
@@ -343,7 +333,6 @@ fn errors_explain_an_invalid_http_listener() {
 
 #[test]
 fn health_checks_return_the_reason() {
-    isolate!();
     let watched = Watched::start(307, "");
     watched.samples_of_leader();
     for path in ["/healthz", "/readyz"] {
@@ -380,7 +369,6 @@ fn health_checks_return_the_reason() {
 
 #[test]
 fn the_web_page_gets_the_status_report() {
-    isolate!();
     let watched = Watched::start(309, "");
     watched.samples_of_leader();
     let (head, body) = watched.get("/");
@@ -404,7 +392,6 @@ fn the_web_page_gets_the_status_report() {
 /// The disk hangs: here, a file in the directory is a pipe that has no writer.
 #[test]
 fn reports_and_a_stop_do_not_wait_for_a_hanging_disk() {
-    isolate!();
     let watched = Watched::start(310, "");
     let threads = || watched.samples()["process_threads"];
     watched.get("/status.json");

@@ -16,9 +16,11 @@ use rustix::{
     process::{Pid, Signal, getuid, kill_process},
 };
 use testing::{
-    isolate,
     limit::{RunInTime, WaitInTime},
+    needs,
     process::new_command,
+    programs::copy_program,
+    users::NOBODY,
 };
 use tokio::signal::unix::SignalKind;
 
@@ -256,14 +258,12 @@ fn a_voter_whose_disk_hangs_can_be_stopped() {
     assert!(took < Duration::from_secs(15), "{took:?}");
 }
 
-const NOBODY: u32 = 65534;
-
 /// A process that only has the name and arguments of `kraftd server FILE`.
 struct Impostor(Child);
 
 impl Impostor {
     fn start(dir: &Path, file: &Path, user: u32) -> Impostor {
-        fs::write(dir.join("server"), "read nothing\n").expect("writes");
+        write(dir.join("server"), "read nothing\n", 0o644);
         let mut command = new_command("sh");
         command.arg0("kraftd").arg("server").arg(file);
         let command = command.current_dir(dir).stdin(Stdio::piped()).uid(user);
@@ -285,9 +285,11 @@ impl Drop for Impostor {
     }
 }
 
-fn stop(id: i32) -> Output {
+/// Stops the node with this id, if it runs from this file.
+fn stop(file: &Path, id: i32) -> Output {
     let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
-    let command = command.args(["stop", &format!("--node-id={id}"), "--wait"]);
+    command.args(["stop", &format!("--node-id={id}"), "--wait"]);
+    command.arg("--of-file").arg(file);
     command.output_in_time().expect("kraftd runs")
 }
 
@@ -305,13 +307,12 @@ fn write(path: PathBuf, text: &str, mode: u32) -> PathBuf {
 
 #[test]
 fn stop_does_not_read_a_huge_file() {
-    isolate!();
     let folder = open_folder();
     let huge = folder.path().join("huge");
     let file = fs::File::create(&huge).expect("creates");
     file.set_len(1 << 40).expect("a sparse file");
     let mut impostor = Impostor::start(folder.path(), &huge, getuid().as_raw());
-    let output = stop(77_101);
+    let output = stop(&huge, 77_101);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(
         said.contains("1099511627776 bytes, but a configuration file may have at most 1048576"),
@@ -324,10 +325,7 @@ fn stop_does_not_read_a_huge_file() {
 /// would read one.
 #[test]
 fn root_reads_no_file_that_another_user_names() {
-    isolate!();
-    if !testing::can_run(getuid().is_root(), "it needs root") {
-        return;
-    }
+    needs!(Root);
     let folder = open_folder();
     let id = 77_102;
     let controller = format!(
@@ -337,7 +335,7 @@ fn root_reads_no_file_that_another_user_names() {
     let text = format!("{controller}node.id={id}\n");
     let secret = write(folder.path().join("secret"), &text, 0o600);
     let mut impostor = Impostor::start(folder.path(), &secret, NOBODY);
-    let output = stop(id);
+    let output = stop(&secret, id);
     assert_eq!(
         String::from_utf8_lossy(&output.stdout),
         "No kafka server to stop\n",
@@ -354,14 +352,14 @@ fn root_reads_no_file_that_another_user_names() {
     );
     let provider = write(folder.path().join("provider"), &provider, 0o644);
     let mut impostor = Impostor::start(folder.path(), &provider, NOBODY);
-    let output = stop(id);
+    let output = stop(&provider, id);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert!(impostor.0.try_wait().expect("our child").is_none());
 
     // Files that the user can read are still found.
     let open = write(folder.path().join("open"), &text, 0o644);
     let mut impostor = Impostor::start(folder.path(), &open, NOBODY);
-    let output = stop(id);
+    let output = stop(&open, id);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert!(impostor.0.try_wait().expect("our child").is_some());
 }
@@ -370,10 +368,7 @@ fn root_reads_no_file_that_another_user_names() {
 /// arguments.
 #[test]
 fn root_reads_no_file_for_a_setuid_program_of_another_user() {
-    isolate!();
-    if !testing::can_run(getuid().is_root(), "it needs root") {
-        return;
-    }
+    needs!(Root);
     let folder = open_folder();
     let id = 77_103;
     let text = format!(
@@ -382,7 +377,7 @@ fn root_reads_no_file_for_a_setuid_program_of_another_user() {
     );
     let secret = write(folder.path().join("secret"), &text, 0o600);
     let program = folder.path().join("program");
-    fs::copy("/bin/cat", &program).expect("copies");
+    copy_program(Path::new("/bin/cat"), &program);
     fs::set_permissions(&program, fs::Permissions::from_mode(0o4755)).expect("sets");
     // The program blocks on a pipe that no process writes to.
     let pipe = folder.path().join("server");
@@ -391,7 +386,7 @@ fn root_reads_no_file_for_a_setuid_program_of_another_user() {
     command.arg0("kraftd").arg("server").arg(&secret);
     command.current_dir(folder.path()).uid(NOBODY);
     let mut impostor = Impostor(command.spawn().expect("starts"));
-    let output = stop(id);
+    let output = stop(&secret, id);
     assert_eq!(
         String::from_utf8_lossy(&output.stdout),
         "No kafka server to stop\n",

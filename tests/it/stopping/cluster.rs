@@ -13,6 +13,7 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use testing::{
     cluster::{self, Kind, Node, SMALL_JVM, Settings, java},
+    daemons::Daemons,
     kafka,
     limit::WaitInTime,
     process::{free_port, new_command, tail},
@@ -30,6 +31,7 @@ pub const STAND_IN: i32 = 4;
 pub const JAVA: i32 = 5;
 
 pub struct Cluster {
+    daemons: Daemons,
     nodes: cluster::Cluster,
 }
 
@@ -46,6 +48,7 @@ impl Cluster {
     /// Formats all nodes, and starts none.
     pub fn format() -> Cluster {
         let cluster = Cluster {
+            daemons: Daemons::watch(),
             nodes: cluster::Cluster::unformatted(&Settings::new(Kind::Kraftd, 3, 2)),
         };
         for folder in ["tmp", "kafka/libs", "kafka/bin"] {
@@ -107,6 +110,7 @@ impl Cluster {
             command.env("KAFKA_HOME", folder.join("kafka"));
         }
         command.process_group(0);
+        self.daemons.mark(&mut command);
         command
     }
 
@@ -202,15 +206,6 @@ impl Cluster {
 fn list(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).collect()
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        // After a failed test, a broker might otherwise wait for minutes.
-        for (pid, _) in self.running() {
-            let _ended = kill_process(pid, Signal::KILL);
-        }
-    }
 }
 
 impl Process {

@@ -6,6 +6,7 @@ use kraftd::{status::Code, words::joined};
 use testing::{
     cluster::shared_turn,
     kafka::RELEASE,
+    needs,
     process::{free_port, wait_for},
 };
 
@@ -30,6 +31,7 @@ fn controllers_are_restarted_one_at_a_time() {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn nodes_with_both_roles_are_restarted_one_at_a_time() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     let site = JavaHosts::start(RELEASE, &HOSTS, "");
     site.visit(&["java"]);

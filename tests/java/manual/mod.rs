@@ -1,12 +1,12 @@
 //! Runs every [sample](testing::samples) of the manual on the example cluster, and compares its output.
 //!
-//! `UPDATE=1 cargo test --test java manual::` replaces the samples that are not true any more.
+//! `UPDATE=1 cargo test-optimised --test java manual::` replaces the samples that are not true any more.
 
 mod example_hosts;
 
 use std::fs;
 
-use testing::{repository, samples};
+use testing::{needs, repository, samples};
 
 use self::example_hosts::{BROKERS, CONTROLLERS, ExampleHosts};
 use crate::{cluster::shared_turn, hosts::number};
@@ -25,6 +25,7 @@ const MESSAGES: usize = 30_000;
 
 #[test]
 fn every_sample_is_true() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     let mut pages = samples::pages();
     pages.retain(|it| !CHECKED_ELSEWHERE.contains(&it.as_str()));

@@ -5,6 +5,8 @@ use std::fs;
 
 use serde_json::Value;
 
+use testing::needs;
+
 use super::operator::{BOOTSTRAP_SERVERS, Operator};
 use crate::{
     cluster::shared_turn,
@@ -21,6 +23,7 @@ const BROKER: &str = "hadoop108";
 #[test]
 #[ignore = "needs the tarball; scripts/test-long.sh runs it"]
 fn the_tutorials_cluster_grows_with_the_tarball() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     let operator = found();
     let (end, log) = (operator.shared("end"), operator.shared("flow.log"));

@@ -15,7 +15,7 @@ use rand::{
     seq::{IndexedRandom, SliceRandom},
 };
 use rand_chacha::ChaCha8Rng;
-use testing::seeds;
+use testing::{needs, seeds};
 
 use self::{operator::Operator, restore::Evidence};
 use crate::{cluster::shared_turn, kafka, tutorial::HOSTS, verifying_client::VerifyingClient};
@@ -36,6 +36,7 @@ enum Step {
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn a_life_keeps_every_message() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     for seed in seeds::to_run(1) {
         let (began, mut life) = (Instant::now(), Life::start(seed));

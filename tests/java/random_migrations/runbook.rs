@@ -8,7 +8,7 @@ use rand::{
     seq::{IndexedRandom, SliceRandom},
 };
 use rand_chacha::ChaCha8Rng;
-use testing::{repository, seeds};
+use testing::{needs, repository, seeds};
 
 use super::twin::{Host, NO_ENDPOINTS, SPARES, Shape, Twin, Way};
 use crate::{cluster::shared_turn, java_hosts::DATA, kafka, tutorial::HOSTS};
@@ -56,6 +56,7 @@ const DIFFERENCES: [(&str, &str, &str); 4] = [
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn a_runbook_ends_as_it_does_on_java() {
+    needs!(Namespaces);
     let _turn = shared_turn();
     let manual = fs::read_to_string(repository("docs/BOTH-ROLES.md")).expect("the manual");
     for seed in seeds::to_run(1) {

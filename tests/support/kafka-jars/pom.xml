@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars of one Kafka release, for the tests against real Kafka: brokers, controllers, tools and shell. tests/java/kafka.rs copies them into target/kafka/<release>. -->
+<!-- The jars of one Kafka release, for the tests against real Kafka: brokers, controllers, tools and shell. scripts/fetch-jars.sh copies them into target/kafka/<release>. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>kraftd</groupId>

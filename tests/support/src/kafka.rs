@@ -2,11 +2,15 @@
 
 use std::{
     fs,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Command, Output},
 };
 
-use crate::{limit::RunInTime, process::new_command, repository};
+use crate::{
+    limit::RunInTime,
+    process::{new_command, run_to_end},
+    repository,
+};
 
 /// The release that brokers, tools and the oracle run, unless a test says otherwise.
 pub const RELEASE: &str = "4.4.0";
@@ -24,9 +28,6 @@ pub const QUIET_JVM: &[&str] = &[
 ];
 
 pub const METADATA_SHELL: &str = "org.apache.kafka.shell.MetadataShell";
-
-const COPY_DEPENDENCIES: &str =
-    "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies";
 
 /// Returns the class path with all jars of a release. The first call makes Maven download them.
 pub fn classpath(release: &str) -> String {
@@ -49,9 +50,10 @@ pub fn clojure_classpath() -> String {
 
 fn downloaded(project: &str, release: &str) -> String {
     let jars = target_dir().join("kafka").join(release);
-    let _lock = lock("kafka");
     if !jars.is_dir() {
-        download(project, release, &jars);
+        let mut fetch = new_command(repository("scripts/fetch-jars.sh"));
+        fetch.args([project, release]);
+        run_to_end("the download of the jars", fetch);
     }
     format!("{}/*", jars.display())
 }
@@ -97,7 +99,7 @@ pub fn main_class(script: &str, release: &str) -> &'static str {
 
 /// The folder for builds and downloads.
 pub fn target_dir() -> PathBuf {
-    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository("target"), PathBuf::from)
+    repository(&std::env::var("CARGO_TARGET_DIR").unwrap_or_else(|_| "target".to_owned()))
 }
 
 /// Runs a program that must be installed. If it is not, the panic message says how to install it.
@@ -108,32 +110,6 @@ pub fn run(program: &str, arguments: &[&str]) -> Output {
              and Maven: run scripts/setup.sh --java"
         )
     })
-}
-
-fn download(project: &str, release: &str, jars: &Path) {
-    let partial = jars.with_extension("partial");
-    let _ = fs::remove_dir_all(&partial);
-    let pom = repository(&format!("tests/support/{project}/pom.xml"));
-    let output = run(
-        "mvn",
-        &[
-            "--quiet",
-            "--batch-mode",
-            "--file",
-            &pom.display().to_string(),
-            &format!("-Dkafka.version={release}"),
-            COPY_DEPENDENCIES,
-            "-DincludeScope=runtime",
-            &format!("-DoutputDirectory={}", partial.display()),
-        ],
-    );
-    assert!(
-        output.status.success(),
-        "Maven could not fetch Kafka {release} (is a Maven repository reachable?):\n{}{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
-    fs::rename(&partial, jars).expect("the jars move to their place");
 }
 
 /// Takes a lock that is held while something below `target` is created, because several test processes may need it at

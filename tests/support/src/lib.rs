@@ -6,12 +6,7 @@
 //! Without processes: [`quorum`] runs controllers in memory. Golden scripts ([`script`]) and random histories play
 //! commands in a [`metadata_world`].
 
-use std::{
-    env,
-    io::{self, Write},
-    path::PathBuf,
-    thread,
-};
+use std::{env, path::PathBuf};
 
 pub mod broker;
 pub mod busy_cluster;
@@ -19,8 +14,8 @@ pub mod certificates;
 pub mod class_archive;
 pub mod client;
 pub mod cluster;
+pub mod daemons;
 pub mod helpers;
-pub mod isolation;
 pub mod issuer;
 pub mod kafka;
 pub mod kept_partition;
@@ -34,6 +29,8 @@ pub mod metadata_requests;
 mod metadata_restore;
 pub mod metadata_text;
 pub mod metadata_world;
+pub mod namespaces;
+pub mod needs;
 pub mod process;
 pub mod programs;
 pub mod proxy;
@@ -41,6 +38,7 @@ pub mod pulse;
 pub mod quorum;
 pub mod quorum_of_one;
 pub mod requests;
+pub mod rerun;
 pub mod samples;
 pub mod sandbox;
 pub mod script;
@@ -48,6 +46,7 @@ pub mod secrets_api;
 pub mod seeds;
 pub mod stopwatch;
 pub mod tokens;
+pub mod users;
 pub mod voters;
 pub mod watcher;
 pub mod zookeeper;
@@ -68,20 +67,4 @@ pub fn kraftd() -> PathBuf {
     };
     let named = env::var_os("KRAFTD_BINARY").or_else(|| env::var_os("CARGO_BIN_EXE_kraftd"));
     named.map_or_else(beside_tests, PathBuf::from)
-}
-
-/// Returns whether a test has what it needs. If not, this says that the test is skipped, and why. In CI it panics.
-#[track_caller]
-pub fn can_run(condition: bool, reason: &str) -> bool {
-    if !condition {
-        let thread = thread::current();
-        let test = thread.name().unwrap_or("a test");
-        assert!(
-            env::var_os("CI").is_none(),
-            "CI must run {test}, but {reason}"
-        );
-        // The test harness hides what `eprintln!` prints in a test that passes.
-        let _ = writeln!(io::stderr(), "SKIPPED {test}: {reason}");
-    }
-    condition
 }

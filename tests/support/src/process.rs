@@ -1,6 +1,7 @@
 //! A process under test. Its output goes to a file, signals go to its own process id, and it ends with the test.
 
 use std::{
+    env,
     ffi::OsStr,
     fs::{self, File},
     net::TcpListener,
@@ -26,7 +27,8 @@ use crate::limit::{RunInTime, WaitInTime};
 /// Number of lines of a log that a failure message shows.
 const TAIL_LINES: usize = 30;
 
-/// Returns a command whose process starts with the default action for the signals that tests send.
+/// Returns a command whose process inherits none of the user's settings for Kafka, and starts with the default action
+/// for the signals that tests send.
 ///
 /// `nohup` and a shell's `&` start the tests with some of them ignored, and a child would inherit that. A child does
 /// not inherit a handler. So this process gets a handler for each of them, which does nothing.
@@ -44,7 +46,31 @@ pub fn new_command(program: impl AsRef<OsStr>) -> Command {
             }
         }
     });
-    Command::new(program)
+    let mut command = Command::new(program);
+    for (name, _) in env::vars_os() {
+        if configures_users_nodes(&name.to_string_lossy()) {
+            command.env_remove(name);
+        }
+    }
+    command
+}
+
+/// Whether the user may have exported a variable for their own nodes. It would change what a test starts, or even lead
+/// a command to the user's cluster.
+fn configures_users_nodes(name: &str) -> bool {
+    const NAMES: [&str; 4] = ["JMX_PORT", "KRAFTD", "LOG_DIR", "SIGNAL"];
+    const PREFIXES: [&str; 9] = [
+        "KAFKA_",
+        "KRAFTD_BOOTSTRAP_",
+        "KRAFTD_COMMAND_",
+        "KRAFTD_CONTAINER",
+        "KRAFTD_HTTP_",
+        "KRAFTD_JAVA_",
+        "KRAFTD_LOG",
+        "KRAFTD_METRICS_",
+        "KRAFTD_RELEASE_",
+    ];
+    NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Lets this process open as many files as it may.

@@ -9,7 +9,7 @@
 //!     fenced 1
 //! ```
 //!
-//! `UPDATE=1 cargo test --test it scripts` writes the current outcomes into the scripts. Read the difference before
+//! `UPDATE=1 cargo test --test core _scripts` writes the current outcomes into the scripts. Read the difference before
 //! you commit it.
 
 use std::{collections::BTreeSet, env, fmt::Display, fs, str::FromStr, sync::LazyLock};

@@ -7,7 +7,7 @@ use kraftd::{
     log::lost_majority::Survivor,
     protocol::{NodeId, Offset, OffsetAndEpoch},
 };
-use testing::{client::Client, isolate, limit::RunInTime, process::new_command};
+use testing::{client::Client, limit::RunInTime, process::new_command};
 
 use super::{FILE, JavaNode, KRAFTD, SEGMENT, broker};
 use crate::cli::home::{self, CLUSTER_ID, Node, START};
@@ -54,7 +54,6 @@ impl JavaNode {
 
 #[test]
 fn a_node_without_the_broker_role_keeps_its_controller() {
-    isolate!();
     let java_node = JavaNode::adopted(7_420);
     java_node.node.write(&format!(
         "process.roles=controller\nlisteners=CONTROLLER://localhost:{}\n",
@@ -83,7 +82,6 @@ fn a_node_without_the_broker_role_keeps_its_controller() {
 
 #[test]
 fn a_node_without_the_controller_role_becomes_a_plain_broker() {
-    isolate!();
     let (java_node, voter) = (JavaNode::adopted(7_421), JavaNode::adopted(7_422));
     let of_broker = format!("__cluster_metadata-{}/broker", java_node.node.id + 100);
     java_node.as_broker(&voter.voter(0));
@@ -120,7 +118,6 @@ fn a_node_without_the_controller_role_becomes_a_plain_broker() {
 
 #[test]
 fn the_log_of_a_voter_is_not_deleted_for_a_plain_broker() {
-    isolate!();
     let java_node = JavaNode::adopted(7_423);
     java_node.runs(|| {
         java_node.as_broker(&format!("1@localhost:{}", java_node.node.port));
@@ -131,7 +128,6 @@ fn the_log_of_a_voter_is_not_deleted_for_a_plain_broker() {
 
 #[test]
 fn a_new_broker_with_the_old_ids_is_given_the_right_line() {
-    isolate!();
     let java_node = JavaNode::adopted(7_424);
     let new = JavaNode {
         node: Node::new(7_425, FILE, "broker", ""),
@@ -156,7 +152,6 @@ fn a_new_broker_with_the_old_ids_is_given_the_right_line() {
 
 #[test]
 fn a_node_with_an_empty_disk_follows_the_adopted_voters() {
-    isolate!();
     let ids = [7_426, 7_427, 7_428];
     let brokers = ids.map(broker);
     let sites = ids.map(|id| JavaNode::new(id, &brokers));
@@ -193,7 +188,6 @@ fn a_node_with_an_empty_disk_follows_the_adopted_voters() {
 /// The link to nowhere must stay that: a broker refuses a data directory in which this name exists.
 #[test]
 fn a_copy_that_follows_links_lacks_only_the_link() {
-    isolate!();
     let java_node = JavaNode::adopted(7_429);
     let (data, copy) = (
         java_node.node.home().join("data"),

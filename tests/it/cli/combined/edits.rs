@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::symlink};
 
 use kraftd::log::{lost_majority::Survivor, meta_properties};
-use testing::{isolate, limit::WaitInTime};
+use testing::limit::WaitInTime;
 
 use super::{CombinedNode, FILE};
 use crate::cli::home::{CLUSTER_ID, START, text};
@@ -56,7 +56,6 @@ impl CombinedNode {
 
 #[test]
 fn either_role_runs_alone_as_it_did_before() {
-    isolate!();
     let combined = CombinedNode::used(7_410);
     combined.write(&format!(
         "process.roles=controller\nlisteners=CONTROLLER://localhost:{}\n",
@@ -81,7 +80,6 @@ fn either_role_runs_alone_as_it_did_before() {
 
 #[test]
 fn a_copy_of_the_file_starts_a_plain_broker() {
-    isolate!();
     let combined = CombinedNode::new(7_411);
     combined.write(BROKER_ONLY);
     let combined = combined.format();
@@ -91,7 +89,6 @@ fn a_copy_of_the_file_starts_a_plain_broker() {
 
 #[test]
 fn a_node_with_partitions_founds_no_empty_cluster() {
-    isolate!();
     let combined = CombinedNode::used(7_412);
     let log = combined.home().join("data/__cluster_metadata-0");
     fs::remove_dir_all(&log).expect("deletes");
@@ -116,7 +113,6 @@ fn a_node_with_partitions_founds_no_empty_cluster() {
 /// These are the usual answers to "Invalid cluster.id".
 #[test]
 fn the_node_keeps_its_log_if_meta_properties_is_replaced_or_edited() {
-    isolate!();
     let combined = CombinedNode::used(7_413);
     let (data, hello) = (
         combined.home().join("data"),
@@ -141,7 +137,6 @@ fn the_node_keeps_its_log_if_meta_properties_is_replaced_or_edited() {
 
 #[test]
 fn a_copy_of_the_directory_does_not_run_as_its_original() {
-    isolate!();
     let combined = CombinedNode::used(7_416);
     combined.write(&format!("{BROKER_ONLY}node.id=7\n"));
     fs::remove_file(combined.home().join("data/meta.properties")).expect("deletes");
@@ -154,7 +149,6 @@ fn a_copy_of_the_directory_does_not_run_as_its_original() {
 
 #[test]
 fn a_broker_may_list_a_directory_with_the_name_broker() {
-    isolate!();
     let combined = CombinedNode::new(7_417);
     let data = combined.home().join("data");
     combined.write(&format!(
@@ -167,7 +161,6 @@ fn a_broker_may_list_a_directory_with_the_name_broker() {
 
 #[test]
 fn a_node_with_partitions_joins_no_empty_cluster() {
-    isolate!();
     let (combined, founder) = (CombinedNode::used(7_418), CombinedNode::formatted(7_419));
     let mut running = founder.foreground();
     fs::remove_dir_all(combined.home().join("data/__cluster_metadata-0")).expect("deletes");
@@ -190,7 +183,6 @@ fn a_node_with_partitions_joins_no_empty_cluster() {
 /// Strimzi formats before each start, and names the release of its Kafka.
 #[test]
 fn a_later_release_stops_only_the_first_format() {
-    isolate!();
     let combined = CombinedNode::new(7_414);
     combined.write("a.key.of.kafka.9=true\n");
     for is_formatted in [false, true] {
@@ -209,7 +201,6 @@ fn a_later_release_stops_only_the_first_format() {
 
 #[test]
 fn a_link_to_a_missing_disk_is_named() {
-    isolate!();
     let combined = CombinedNode::new(7_415);
     symlink("/missing/disk", combined.home().join("data")).expect("links");
     let cause = "/data is a link to /missing/disk, which does not exist. Mount that disk";

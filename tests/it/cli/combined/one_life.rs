@@ -31,7 +31,6 @@ impl CombinedNode {
 /// `Restart=on-abnormal` restarts only a process that has died of a signal.
 #[test]
 fn the_node_dies_of_the_signal_that_has_killed_its_broker() {
-    isolate!();
     let combined = CombinedNode::formatted(7_400);
     let mut running = combined.foreground();
     let tether = children(running.id())[1];
@@ -43,7 +42,6 @@ fn the_node_dies_of_the_signal_that_has_killed_its_broker() {
 /// A broker would wait five minutes for a permission to stop.
 #[test]
 fn a_broker_does_not_outlive_the_only_voter_for_long() {
-    isolate!();
     let combined = CombinedNode::formatted(7_401);
     let mut running = combined.start_slow_broker(600);
     kill(children(running.id())[0]);
@@ -53,7 +51,6 @@ fn a_broker_does_not_outlive_the_only_voter_for_long() {
 
 #[test]
 fn a_start_waits_for_a_predecessor_that_is_stopping() {
-    isolate!();
     for (id, is_killed) in [(7_402, false), (7_403, true)] {
         let combined = CombinedNode::formatted(id);
         let mut old = combined.start_slow_broker(3);
@@ -76,7 +73,6 @@ fn a_start_waits_for_a_predecessor_that_is_stopping() {
 
 #[test]
 fn a_stop_by_file_reaches_the_children_of_a_killed_supervisor() {
-    isolate!();
     let combined = CombinedNode::formatted(7_408);
     let mut running = combined.start_slow_broker(600);
     running.kill().expect("kills");
@@ -93,7 +89,6 @@ fn a_stop_by_file_reaches_the_children_of_a_killed_supervisor() {
 
 #[test]
 fn a_second_start_does_not_wait_for_a_node_that_runs() {
-    isolate!();
     let combined = CombinedNode::formatted(7_404);
     let mut running = combined.foreground();
     let second = combined.typed(&[START, FILE], Some(&combined.home().join("java-kafka")));
@@ -132,7 +127,6 @@ fn a_stop_that_names_a_node_stops_no_other() {
 
 #[test]
 fn the_exporters_port_has_the_metrics_of_both_roles() {
-    isolate!();
     let (combined, [port]) = (CombinedNode::formatted(7_407), home::free_ports());
     let kafka = combined.kafka_with(
         "4.3.1",
@@ -145,14 +139,7 @@ fn the_exporters_port_has_the_metrics_of_both_roles() {
     );
     let mut running = combined.spawn(command);
     combined.wait_for(&combined.hello());
-    let scrape = || {
-        let answer = ureq::get(format!("http://127.0.0.1:{port}/metrics")).call();
-        answer
-            .expect("metrics")
-            .body_mut()
-            .read_to_string()
-            .expect("text")
-    };
+    let scrape = || home::http_get(port, "/metrics").expect("metrics");
     let of_controller = "\nkafka_controller_kafkacontroller_activecontrollercount 1";
     assert!(
         scrape().contains(of_controller),

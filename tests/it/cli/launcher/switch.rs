@@ -7,7 +7,7 @@ use kraftd::protocol::{
     record_batch::RecordBatch,
     records::{FeatureLevelRecord, MetadataRecord},
 };
-use testing::{isolate, limit::RunInTime, process::new_command};
+use testing::{limit::RunInTime, process::new_command};
 
 use super::{BY_JAVA, FILE, LEADS, LOG, LaunchedNode, START, format};
 
@@ -15,7 +15,6 @@ const POLICY: &str = "--override create.topic.policy.class.name=a.B";
 
 #[test]
 fn check_runs_java_and_says_whether_the_switch_would_work() {
-    isolate!();
     let launched = LaunchedNode::of_java(8_010);
     launched.ends(&format!("KRAFTD=check {}", format()), BY_JAVA, "");
     launched.ends(
@@ -44,7 +43,6 @@ fn check_runs_java_and_says_whether_the_switch_would_work() {
 
 #[test]
 fn require_never_runs_a_controller_on_java() {
-    isolate!();
     let launched = LaunchedNode::of_java(8_012);
     launched.ends(
         &format!("{START} {POLICY}"),
@@ -71,7 +69,6 @@ fn require_never_runs_a_controller_on_java() {
 
 #[test]
 fn off_changes_nothing_if_the_jars_cannot_read_the_log() {
-    isolate!();
     let launched = LaunchedNode(LaunchedNode::new(8_013, "controller").0.formatted());
     launched.runs(START, LEADS, || ());
     let line = format!("KRAFTD=off -cp kafka_2.13-3.9.2.jar {START}");
@@ -84,7 +81,6 @@ fn off_changes_nothing_if_the_jars_cannot_read_the_log() {
 
 #[test]
 fn a_misspelt_variable_is_named_whichever_program_runs() {
-    isolate!();
     let launched = LaunchedNode::of_java(8_014);
     launched.ends(
         &format!("KRAFTD=off KRAFTD_JAVAHOME=jdk {START}"),
@@ -100,7 +96,6 @@ fn a_misspelt_variable_is_named_whichever_program_runs() {
 
 #[test]
 fn a_node_with_its_text_logs_in_its_directory_is_adopted() {
-    isolate!();
     let launched = LaunchedNode(LaunchedNode::new(8_015, "broker,controller").0.formatted());
     launched.runs(
         &format!("-Dkafka.logs.dir=data {START}"),
@@ -111,7 +106,6 @@ fn a_node_with_its_text_logs_in_its_directory_is_adopted() {
 
 #[test]
 fn a_later_kafka_stops_no_node() {
-    isolate!();
     let launched = LaunchedNode::of_java(8_016);
     let (later, format) = ("-cp kafka_2.13-9.1.0.jar", format());
     launched.0.write("a.key.of.kafka.9=true\n");
@@ -156,7 +150,6 @@ fn a_later_kafka_stops_no_node() {
 /// Java would found an empty cluster, and set the partitions aside.
 #[test]
 fn java_gets_no_node_whose_file_has_lost_sight_of_its_log() {
-    isolate!();
     let launched = LaunchedNode(LaunchedNode::new(8_018, "broker,controller").0.formatted());
     launched.runs(START, "broker.properties]", || ());
     fs::create_dir(launched.path("data/orders-0")).expect("creates");

@@ -15,6 +15,7 @@ use kraftd::{
 use tempfile::TempDir;
 use testing::{
     limit::RunInTime,
+    needs,
     process::{Process, free_port, new_command},
     repository,
     zookeeper::{CLUSTER_ID, ORDERS_ID, small_cluster},
@@ -187,6 +188,7 @@ impl Host {
 
 #[test]
 fn either_command_follows_one_that_was_killed_at_any_step() {
+    needs!(Strace);
     for has_both_roles in [false, true] {
         let host = Host::new(has_both_roles);
         let lines = fs::read_to_string(host.path("node")).expect("the file");
