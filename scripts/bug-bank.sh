@@ -4,6 +4,7 @@
 # the bug that it is named after (gate.rs). Arguments choose tests by name, as those of `cargo test` do.
 set -eu
 cd "$(dirname "$0")/.."
+scripts/setup.sh
 page=$PWD/tests/BUG-BANK.md
 bugs=$PWD/tests/core/simulation/core_bugs
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$PWD/target}"
@@ -21,7 +22,7 @@ for patch in "$bugs"/*.patch; do
 done
 [ $# != 0 ] || set -- bank:: every_bug_is_found
 status=0
-KRAFTD_CORE_BUGS=1 cargo test --test core -- \
+KRAFTD_CORE_BUGS=1 cargo test-optimised --test core -- \
     "$@" --include-ignored --nocapture --test-threads 1 >found.log 2>&1 || status=$?
 grep -aE "is found by|was not found|fails without|^test result|^error" found.log
 grep -aoE "[A-Za-z0-9-]+ is found by seed [0-9]+" found.log | while read -r bug _ _ _ _ seed; do

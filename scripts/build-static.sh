@@ -13,5 +13,5 @@ fi
 [ "$machine" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
 # GCC's helpers for atomic operations need glibc.
 export CFLAGS_aarch64_unknown_linux_musl=-mno-outline-atomics
-cargo build --profile dist --locked --target "$target"
+cargo build --package kraftd --profile dist --locked --target "$target"
 realpath "target/$target/dist/kraftd"

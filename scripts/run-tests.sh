@@ -1,8 +1,13 @@
 #!/bin/sh
-# Runs `cargo test --locked`, but fails if a filter selects no test. Cargo would pass, so a test that is renamed or
-# ignored would silently stop running.
-# Usage: scripts/run-tests.sh CARGO_OPTION... -- [OPTION | FILTER]...
+# Runs `cargo test-optimised --locked`, but fails if a filter selects no test. Cargo would pass, so a test that is renamed
+# or ignored would silently stop running.
+# Usage: scripts/run-tests.sh [--unoptimised] CARGO_OPTION... -- [OPTION | FILTER]...
 set -euf
+test="test-optimised"
+if [ "${1:-}" = --unoptimised ]; then
+    test="test"
+    shift
+fi
 targets=""
 while [ "${1?the arguments must include --}" != -- ]; do
     targets="$targets $1"
@@ -12,7 +17,7 @@ shift
 
 list() {
     # shellcheck disable=SC2086 # a list of options
-    listed=$(cargo test --locked $targets -- --list "$@") || exit
+    listed=$(CARGO_TERM_QUIET=true cargo $test --locked $targets -- --list "$@") || exit
     echo "$listed" | sed -n 's/: test$//p'
 }
 all=$(list)
@@ -28,7 +33,7 @@ esac
 # require FILTER TESTS
 require() {
     echo "$2" | grep -qF -e "$1" && return
-    echo "$1 selects no test of \`cargo test$targets\`. Check its name, and whether the test is ignored." >&2
+    echo "$1 selects no test of \`cargo $test$targets\`. Check its name, and whether the test is ignored." >&2
     exit 1
 }
 previous=""
@@ -41,4 +46,4 @@ for word; do
     previous=$word
 done
 # shellcheck disable=SC2086 # a list of options
-exec cargo test --locked $targets -- "$@"
+exec cargo $test --locked $targets -- "$@"

@@ -17,6 +17,7 @@
 #   try-packages    installs and runs what build-packages has built
 #   arm64           builds the packages for arm64, and runs the tarball under qemu
 #   kubernetes      Secrets from a real kube-apiserver
+#   unprivileged    the README's two commands in a clone of the last commit, as a user without namespaces
 # Every run draws new seeds and prints them. KRAFTD_FIRST_SEED=N repeats those of an earlier run.
 set -eu
 cd "$(dirname "$0")/.."
@@ -75,7 +76,7 @@ faults() {
     KRAFTD_SEED=$seed scripts/run-tests.sh --test faults -- survive --ignored
     KRAFTD_SEED=$seed scripts/run-tests.sh --test faults -- documented_ --ignored
     KRAFTD_SEED=$seed scripts/run-tests.sh --test it -- random_signals
-    KRAFTD_SEED=$seed scripts/run-tests.sh --test faults -- silence:: --ignored --skip in_the_sandbox --show-output
+    KRAFTD_SEED=$seed scripts/run-tests.sh --test faults -- silence:: --ignored --show-output
 }
 
 shop() {
@@ -84,7 +85,6 @@ shop() {
 }
 
 twins() {
-    scripts/run-tests.sh --test faults -- never_worse_than_java --ignored
     # shellcheck disable=SC2046 # a list of seeds
     scripts/twins.sh $(seq "$seed" $((seed + 4)))
     # shellcheck disable=SC2046 # a list of seeds
@@ -120,6 +120,17 @@ kubernetes() {
     scripts/try-kubernetes.sh
 }
 
+unprivileged() {
+    clone=$(mktemp -d)
+    git clone --quiet . "$clone"
+    chown -R nobody "$clone"
+    cd "$clone"
+    scripts/unprivileged.sh user sh -ec '
+        scripts/quickstart.sh --with-kafka --stop-when-ready --ports 19651,19652,19653 --broker-port 19650
+        scripts/test.sh'
+    rm -rf "$clone"
+}
+
 # Runs each part up to its first failure, with its output in a file, and notes those that fail.
 run() {
     for part; do
@@ -142,7 +153,7 @@ run() {
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
 beside_java="bug-bank build-packages simulation search dependencies public-paths fuzz"
 # These parts measure time, or need the packages.
-alone="faults shop twins monitoring limits try-packages arm64 kubernetes"
+alone="faults shop twins monitoring limits try-packages arm64 kubernetes unprivileged"
 all="java $beside_java $alone"
 for part; do
     case " $all " in
@@ -155,14 +166,14 @@ if [ "$(id -u)" != 0 ]; then
     exit 1
 fi
 # A test that lacks what it needs must fail, instead of being skipped.
-export CI=true
+export NO_SKIPS=1
 seed=${KRAFTD_FIRST_SEED:-$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}
 echo "KRAFTD_FIRST_SEED=$seed. The output of each part goes to $logs."
 mkdir -p $logs
-for tools in java new-go clients postgres browser dashboards musl image deb fuzz; do
+for tools in ci new-go clients postgres browser dashboards musl image deb fuzz; do
     scripts/setup.sh --$tools
 done
-cargo test --locked --workspace --no-run --quiet
+cargo test-optimised --locked --test '*' --no-run --quiet
 status=0
 # shellcheck disable=SC2086 # lists of parts
 if [ $# -gt 0 ]; then

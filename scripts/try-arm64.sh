@@ -10,7 +10,7 @@ version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 [ -e "target/arm64/kraftd-$version.tgz" ] || scripts/package.sh --arm64 tarball
 if [ "${1:-}" != --inside ]; then
     [ -e target/qemu ] || micromamba create -qy -p "$PWD/target/qemu" -c conda-forge qemu-execve-aarch64=10.2
-    cargo test --locked --test it --no-run
+    cargo test-optimised --locked --test it --no-run
     exec unshare --map-root-user --mount scripts/try-arm64.sh --inside
 fi
 # kraftd starts itself as a child, so the kernel must call qemu. This rule for arm64 programs holds only in these namespaces.

@@ -5,7 +5,7 @@ set -eu
 cd "$(dirname "$0")/.."
 PATH=$PWD/target/debug:$PATH:$PWD/target/kubernetes/bin
 command -v kube-apiserver >/dev/null || micromamba create -qy -p "$PWD/target/kubernetes" -c conda-forge kubernetes-server=1.34 etcd=3.4
-cargo test --locked --test it --no-run
+cargo test-optimised --locked --test it --no-run
 certificates=$PWD/tests/certificates
 folder=$(mktemp -d)
 pids=

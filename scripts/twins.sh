@@ -8,5 +8,5 @@ arguments="$*"
 case "${arguments#--brokers }" in
 "" | *[!0-9\ ]*) echo "usage: $0 [--brokers] SEED..., such as $0 \$(seq 100 119)" >&2 && exit 2 ;;
 esac
-scripts/setup.sh --java
-KRAFTD_TWINS=$arguments scripts/run-tests.sh --quiet --test faults -- never_worse_than_java --ignored --nocapture
+scripts/setup.sh --faults
+KRAFTD_TWINS=$arguments scripts/run-tests.sh --quiet --test faults -- never_worse_than_java --nocapture

@@ -11,7 +11,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 75
     # The tests need Debian's packages, root, namespaces and loop devices.
     container:
       image: rust:bookworm

@@ -6,6 +6,7 @@ use kraftd::security::keystore::{StoreType, trusted_certificates};
 use testing::repository;
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn corrupt_stores_cause_no_panic() {
     for name in ["node.jks", "trust.jks", "trust.p12"] {
         let bytes = fs::read(repository("tests/certificates").join(name)).expect("a store");

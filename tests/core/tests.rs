@@ -1,4 +1,6 @@
 //! Tests of the deterministic core. They start no process, and a seed or a script determines each run.
+//!
+//! `cargo test` runs the quick ones, with a few seeds. `cargo test-optimised --test core` runs all.
 
 mod controller {
     mod access;
@@ -49,3 +51,12 @@ mod simulation;
 mod stopping_scripts;
 
 use testing::{broker, metadata_world, quorum, script};
+
+/// Returns how many seeds or cases a random test runs. Without optimisation, each takes about ten times as long.
+fn runs(usual: u64) -> u64 {
+    if cfg!(optimised) {
+        usual
+    } else {
+        usual.div_ceil(60)
+    }
+}

@@ -1,7 +1,7 @@
 //! Real processes under faults. Most tests run `kraftd chaos`; the others measure single faults with its network.
 //!
 //! By default every kind of fault happens once. For a longer run:
-//! `KRAFTD_CHAOS_SECONDS=3600 KRAFTD_SEED=7 cargo test --test faults -- --nocapture survive`
+//! `KRAFTD_CHAOS_SECONDS=3600 KRAFTD_SEED=7 cargo test-optimised --test faults -- --ignored --nocapture survive`
 
 mod chaos;
 mod edn;

@@ -39,7 +39,10 @@ fn a_filter_that_selects_no_test_fails() {
             [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
         assert_eq!(output.status.success(), stale.is_none(), "{words}: {error}");
         match stale {
-            None => assert_eq!(printed, format!("test --locked --test it -- {words}\n")),
+            None => assert_eq!(
+                printed,
+                format!("test-optimised --locked --test it -- {words}\n")
+            ),
             Some(filter) => assert!(
                 error.starts_with(&format!("{filter} selects no test")),
                 "{error}"

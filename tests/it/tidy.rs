@@ -537,6 +537,38 @@ fn tests_start_and_await_processes_through_the_shared_functions() {
     );
 }
 
+#[test]
+fn tests_create_namespaces_through_the_shared_function() {
+    let mut files = Vec::new();
+    collect(&repository("tests"), &mut files);
+    // Hosts get further namespaces inside those of the shared function.
+    let own = ["support/src/namespaces.rs", "java/hosts.rs"];
+    files.retain(|file| !own.iter().any(|own| file.ends_with(own)));
+    let breaches = lines_where(files, |line| line.contains("unshare"));
+    assert_none("use `testing::namespaces`", breaches);
+}
+
+/// The test commands run the unit tests of the default members.
+#[test]
+fn every_crate_is_a_default_member() {
+    let manifest = fs::read_to_string(repository("Cargo.toml")).expect("the manifest");
+    let (_, rest) = manifest.split_once("default-members = [").expect("a list");
+    let (members, _) = rest.split_once(']').expect("its end");
+    let mut missing = Vec::new();
+    for parent in ["src", "tests"] {
+        for folder in fs::read_dir(repository(parent))
+            .expect("a folder")
+            .flatten()
+        {
+            let name = format!("\"{parent}/{}\"", folder.file_name().display());
+            if folder.path().join("Cargo.toml").exists() && !members.contains(&name) {
+                missing.push(name);
+            }
+        }
+    }
+    assert_none("plain `cargo test` runs all unit tests", missing);
+}
+
 /// If a repository has several packages with programs, `cargo install --git URL` asks which one to install.
 #[test]
 fn the_repository_has_one_package() {

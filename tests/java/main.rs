@@ -1,6 +1,6 @@
 //! Tests of kraftd with real Kafka. Most of them start Java's own code as a peer, a client or an oracle.
 //!
-//! `cargo test --test java` needs a JDK (17 or newer) and Maven, and downloads everything else.
+//! `cargo test-optimised --test java` needs a JDK (17 or newer) and Maven, and downloads everything else.
 
 mod admin_load;
 mod adoption;

@@ -49,7 +49,6 @@ fn settings(kind: Kind, brokers: [&'static str; 2], metadata_version: &str) -> S
 
 /// One cluster has brokers of the oldest release, of the last one with ZooKeeper, and of the newest, under load.
 #[test]
-#[ignore = "scripts/test-long.sh runs it"]
 fn brokers_of_3_3_and_3_9_are_upgraded_as_with_java() {
     let _turn = turn();
     compare_upgrades(&["3.3.2", "3.9.2", RELEASE]);

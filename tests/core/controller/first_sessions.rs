@@ -177,6 +177,7 @@ fn epochs_in_which_no_broker_arrives_do_not_add_up() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_long_epoch_clears_what_the_other_controllers_have_missed() {
     let (mut quorum, [quick, slow]) = after_an_election(9_000);
     for _ in 0..10 {

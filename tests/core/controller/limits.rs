@@ -45,6 +45,7 @@ fn each_election_may_be_in_another_topic() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn mirror_maker_may_send_all_settings_of_all_topics() {
     let Request::IncrementalAlterConfigs(mut request) =
         alter((TOPIC, "t"), &[("", DELETE, None); 35], false)

@@ -63,6 +63,7 @@ fn commit(quorum: &mut Quorum) -> Offset {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn observers_share_responses_only_under_load() {
     let (mut quorum, mut fleet) = (Quorum::of(3), Fleet(vec![(None, Offset(0)); OBSERVERS]));
     commit(&mut quorum);

@@ -472,7 +472,9 @@ pub fn play((setup, events): History) {
 
 fn wanted() -> u32 {
     let wanted = env::var("HISTORIES").ok();
-    wanted.and_then(|count| count.parse().ok()).unwrap_or(300)
+    wanted
+        .and_then(|count| count.parse().ok())
+        .unwrap_or(crate::runs(300) as u32)
 }
 
 proptest! {
@@ -482,7 +484,7 @@ proptest! {
         ..Default::default()
     })]
 
-    /// `HISTORIES=100000 cargo test --test core no_leader_lacks` plays more of them.
+    /// `HISTORIES=100000 cargo test-optimised --test core no_leader_lacks` plays more of them.
     #[test]
     fn no_leader_lacks_an_acknowledged_message(history in history()) {
         play(history);

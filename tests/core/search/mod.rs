@@ -28,6 +28,7 @@ const FOR_A_BUG: Budget = Budget {
 };
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn no_order_of_events_breaks_a_quorum() {
     let seconds = env::var(SECONDS).map(|text| text.parse().expect("a number of seconds"));
     let end = Instant::now() + Duration::from_secs(seconds.unwrap_or(USUAL_SECONDS));
@@ -54,6 +55,7 @@ fn no_order_of_events_breaks_a_quorum() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn no_stranger_and_no_change_of_voters_breaks_a_quorum() {
     let budget = Budget {
         time: Duration::ZERO,

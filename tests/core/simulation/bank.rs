@@ -80,6 +80,7 @@ pub fn rotten(seed: u64) -> Plan {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_vote_that_is_not_saved() {
     finds(PlantedBug::VoteNotSaved, "voted twice in epoch", |seed| {
         Plan {
@@ -92,6 +93,7 @@ fn finds_a_vote_that_is_not_saved() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_records_that_count_before_their_sync() {
     finds(PlantedBug::EndCountedBeforeSync, "disks have it", |seed| {
         Plan {
@@ -102,6 +104,7 @@ fn finds_records_that_count_before_their_sync() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_records_of_old_epochs_committed_by_counting() {
     finds(
         PlantedBug::OldEpochCommittedByCounting,
@@ -122,6 +125,7 @@ fn finds_records_of_old_epochs_committed_by_counting() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_an_ignored_sync_failure() {
     finds(PlantedBug::FailedSyncIgnored, "disks have it", |seed| {
         Plan {
@@ -134,6 +138,7 @@ fn finds_an_ignored_sync_failure() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_unsynced_data_that_counts_as_durable() {
     finds(PlantedBug::PageCacheTrusted, "disks have it", |seed| Plan {
         nodes: 3,
@@ -147,11 +152,13 @@ fn finds_unsynced_data_that_counts_as_durable() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_corrupt_log_that_counts_as_complete() {
     finds(PlantedBug::DamageCutSilently, "is committed", rotten);
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_voter_that_votes_with_a_blank_disk() {
     finds(PlantedBug::BlankDiskVotes, "is committed", |seed| Plan {
         nodes: 3,
@@ -163,6 +170,7 @@ fn finds_a_voter_that_votes_with_a_blank_disk() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_start_on_the_disk_of_another_node() {
     finds(
         PlantedBug::WrongDiskAccepted,
@@ -177,6 +185,7 @@ fn finds_a_start_on_the_disk_of_another_node() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_an_unknown_epoch_accepted_as_consistent() {
     finds(
         PlantedBug::UnknownEpochTakenForAgreement,
@@ -196,6 +205,7 @@ fn finds_an_unknown_epoch_accepted_as_consistent() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_vote_for_a_shorter_log() {
     finds(PlantedBug::VoteForShorterLog, "is committed", |seed| Plan {
         nodes: 5,
@@ -204,6 +214,7 @@ fn finds_a_vote_for_a_shorter_log() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_snapshot_offset_that_is_off_by_one() {
     finds(PlantedBug::SnapshotOffByOne, "raft knows the log", |seed| {
         plain(seed).with(Fault::Snapshot, 500)
@@ -211,6 +222,7 @@ fn finds_a_snapshot_offset_that_is_off_by_one() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_an_old_log_kept_after_a_snapshot_install() {
     finds(
         PlantedBug::LogKeptUnderSnapshot,
@@ -225,6 +237,7 @@ fn finds_an_old_log_kept_after_a_snapshot_install() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_truncation_that_goes_too_far() {
     finds(PlantedBug::TruncationTooFar, "which is committed", |seed| {
         Plan {
@@ -238,6 +251,7 @@ fn finds_a_truncation_that_goes_too_far() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_high_watermark_that_is_too_high() {
     finds(
         PlantedBug::HighWatermarkTooHigh,
@@ -250,6 +264,7 @@ fn finds_a_high_watermark_that_is_too_high() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_response_sent_before_the_commit() {
     finds(
         PlantedBug::AnsweredBeforeCommit,
@@ -265,6 +280,7 @@ fn finds_a_response_sent_before_the_commit() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_progress_that_counts_for_two_followers() {
     finds(PlantedBug::ProgressOfAnother, "disks have it", |seed| {
         Plan {
@@ -275,6 +291,7 @@ fn finds_progress_that_counts_for_two_followers() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_old_fetches_that_count_as_signs_of_life() {
     finds(
         PlantedBug::OldFetchesCount,
@@ -290,6 +307,7 @@ fn finds_old_fetches_that_count_as_signs_of_life() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_log_dropped_beyond_its_snapshot() {
     finds(
         PlantedBug::PrefixDroppedTooFar,
@@ -302,6 +320,7 @@ fn finds_a_log_dropped_beyond_its_snapshot() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_failed_registration_that_is_not_repeated() {
     finds(
         PlantedBug::RegistrationNotRepeated,
@@ -320,11 +339,13 @@ fn finds_a_failed_registration_that_is_not_repeated() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_timer_that_is_not_reset() {
     finds(PlantedBug::TimerNotReset, "wakes up all the time", plain);
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_silent_brokers_that_are_never_fenced() {
     finds(
         PlantedBug::SilentBrokersForgotten,
@@ -337,6 +358,7 @@ fn finds_silent_brokers_that_are_never_fenced() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_brokers_fenced_by_a_new_active_controller() {
     finds(PlantedBug::SessionsBeginEmpty, "fences broker", |seed| {
         Plan::with_controllers(seed).with(Fault::Resign, 5_000)
@@ -344,6 +366,7 @@ fn finds_brokers_fenced_by_a_new_active_controller() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_crash_that_counts_as_a_clean_shutdown() {
     finds(
         PlantedBug::CrashTakenForCleanEnd,
@@ -356,6 +379,7 @@ fn finds_a_crash_that_counts_as_a_clean_shutdown() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_node_without_snapshots_after_it_resigned() {
     finds(
         PlantedBug::NoSnapshotAfterResigning,
@@ -370,6 +394,7 @@ fn finds_a_node_without_snapshots_after_it_resigned() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_records_read_after_the_fetch_response_was_built() {
     finds(
         PlantedBug::RecordsReadLate,
@@ -387,6 +412,7 @@ fn finds_records_read_after_the_fetch_response_was_built() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_heartbeats_that_count_only_when_handled() {
     finds(PlantedBug::HeartbeatsWaitInLine, "fences broker", |seed| {
         Plan {
@@ -397,6 +423,7 @@ fn finds_heartbeats_that_count_only_when_handled() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn finds_a_broker_fenced_while_its_heartbeat_waits() {
     // A heartbeat that changes something waits for the disk. Only a single voter goes on fencing meanwhile, because it
     // never misses its majority.

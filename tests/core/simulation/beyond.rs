@@ -91,6 +91,7 @@ fn run(seed: u64) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn data_loss_after_damage_to_a_majority_is_never_silent() {
     let survived = for_each_seed(0..SEEDS, run);
     let survivors = survived.iter().filter(|survived| **survived).count();

@@ -36,6 +36,7 @@ const HICCUPS: [Hiccup; 5] = [
 ];
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn hiccups_cause_no_election_and_no_fencing() {
     for_each_seed(seeds(SEEDS), run);
 }
@@ -43,6 +44,7 @@ fn hiccups_cause_no_election_and_no_fencing() {
 /// All controllers lose all packets for nearly a session. TCP backs off, so it lets the brokers through later than the
 /// voters.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn an_outage_of_all_controllers_causes_no_fencing() {
     for_each_seed(seeds(SEEDS / 4), |seed| {
         let mut world = World::new(Plan {

@@ -80,7 +80,7 @@ fn seeds(usual: u64) -> Range<u64> {
             .with_ansi(false)
             .init();
     }
-    seeds::to_run(usual)
+    seeds::to_run(crate::runs(usual))
 }
 
 /// Runs a plan. If an invariant is violated, returns the panic message.
@@ -136,7 +136,7 @@ fn run_seeds(test: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -
         match result {
             Ok(outcome) => total.add(&outcome.coverage),
             Err(why) => failures.push(format!(
-                "KRAFTD_SEED={seed} cargo test --test core {test}\n    {why}"
+                "KRAFTD_SEED={seed} cargo test-optimised --test core {test}\n    {why}"
             )),
         }
     }
@@ -214,6 +214,7 @@ fn controllers_survive_every_seed() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn no_live_broker_is_taken_for_dead() {
     let seeds = seeds(PROCESS_SEEDS);
     let coverage = run_seeds("no_live_broker_is_taken_for_dead", seeds.clone(), |seed| {
@@ -228,6 +229,7 @@ fn no_live_broker_is_taken_for_dead() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn moves_survive_every_seed() {
     let seeds = seeds(MOVE_SEEDS);
     let coverage = run_seeds("moves_survive_every_seed", seeds.clone(), |seed| {
@@ -257,6 +259,7 @@ fn run_case(plan: Plan, case: Mark) {
 /// session. These seeds have met that by chance. In a long run with short sessions and lost messages, they meet it
 /// several times, also after the timing has changed.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_session_lasts_from_the_answer_to_a_heartbeat() {
     for plan in [
         Plan::with_moves(2_227_122_420),
@@ -282,6 +285,7 @@ fn a_session_lasts_from_the_answer_to_a_heartbeat() {
 /// A broker has records of a first leader that has never committed any. These seeds have met that by chance. If that
 /// leader is isolated, each of them meets it.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_broker_of_a_failed_first_leader_is_served() {
     for seed in [702_870, 703_215, 703_879, 705_135, 709_233] {
         run(Plan::of_seed(seed));
@@ -309,6 +313,7 @@ fn a_blank_candidate_keeps_its_vote() {
 /// A heartbeat from before a controlled shutdown arrives after it. This seed has met that by chance. With many
 /// shutdowns and delays, it meets that several times, also after the timing of the controller has changed.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
     run(Plan::with_moves(5_754));
     let likely = Plan {
@@ -329,6 +334,7 @@ fn a_late_heartbeat_does_not_unfence_a_stopped_broker() {
 /// A request for a throttle is in the same batch as the end of the last moves. These seeds have met that by chance. A
 /// long, calm run with many such requests meets it several times, also after the timing of the controller has changed.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_late_request_for_a_throttle_is_removed() {
     for seed in [2_119, 2_556, 3_021, 3_341] {
         run(Plan::with_moves(seed));
@@ -353,6 +359,7 @@ fn a_late_request_for_a_throttle_is_removed() {
 /// In these seeds, followers take longer to sync and fetch than their fetch timeout, so they rightly replace a healthy
 /// leader. With a quick disk and network, they must not.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn only_a_slow_quorum_replaces_a_healthy_leader() {
     for slow in [
         Plan::with_processes(19_705),
@@ -373,6 +380,7 @@ fn only_a_slow_quorum_replaces_a_healthy_leader() {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn the_same_seed_gives_the_same_run() {
     for seed in seeds(TWICE_SEEDS) {
         for plan in [Plan::of_seed(seed), Plan::with_controllers(seed).mixed()] {

@@ -57,6 +57,7 @@ fn run(seed: u64) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn no_live_broker_is_fenced_under_overload() {
     let seeds = seeds(SEEDS);
     let partitions = for_each_seed(seeds.clone(), run);
@@ -72,6 +73,7 @@ fn no_live_broker_is_fenced_under_overload() {
 /// The followers copy more slowly than the leader writes. A leader that took every request would get 70,000 records
 /// ahead, and answer only after ten seconds.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn the_leader_waits_for_slow_followers() {
     let mut world = overloaded(3_909_376_064);
     let mut uncommitted = 0;

@@ -32,6 +32,7 @@ fn plan(seed: u64) -> Plan {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn an_interrupted_bootstrap_is_aborted_and_repeated() {
     let has_aborted = |seed: u64| {
         let marks = run(plan(seed)).coverage.marks;

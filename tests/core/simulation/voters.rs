@@ -34,6 +34,7 @@ const TOKEN: Token = Token(u64::MAX - 1);
 const FIRST_BOOTSTRAP_SERVER: i32 = -2;
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn voters_in_the_log_survive_every_seed() {
     let seeds = seeds(SEEDS);
     let test = "voters::voters_in_the_log_survive_every_seed";

@@ -82,6 +82,7 @@ fn run(seed: u64) {
 }
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_worn_disk_stops_only_its_own_node() {
     for_each_seed(0..SEEDS, run);
 }

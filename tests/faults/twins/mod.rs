@@ -26,7 +26,7 @@ use kraftd::{
     status::text::columns,
     words::listed,
 };
-use testing::{class_archive, cluster::turn, kafka, limit::RunInTime};
+use testing::{class_archive, cluster::turn, kafka, limit::RunInTime, needs};
 
 use self::{
     compare::Twins,
@@ -47,8 +47,8 @@ struct Outcome {
 }
 
 #[test]
-#[ignore = "scripts/test-long.sh runs it"]
 fn kraftd_is_never_worse_than_java() {
+    needs!(Namespaces);
     let seeds = env::var("KRAFTD_TWINS").unwrap_or(USUAL_SEEDS.to_owned());
     let (theme, seeds) = match seeds.strip_prefix("--brokers") {
         Some(rest) => (Theme::Brokers, rest),

@@ -17,6 +17,7 @@ use super::{
 use crate::metadata::support::Cluster;
 
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_rebalance_is_as_even_as_possible_with_almost_the_fewest_moves() {
     let (mut moves, mut least) = (0, 0);
     for seed in CORPUS {
@@ -53,6 +54,7 @@ fn a_rebalance_is_as_even_as_possible_with_almost_the_fewest_moves() {
 
 /// A large cluster gets no exact search. Here, many fenced brokers without replicas make a small one look large.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn the_quick_rules_alone_come_within_five_percent() {
     let (mut moves, mut least, mut uneven) = (0, 0, 0);
     for seed in CORPUS {
@@ -85,6 +87,7 @@ fn the_quick_rules_alone_come_within_five_percent() {
 
 /// The replicas that a drain moves go where they are missing.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_drain_leaves_a_cluster_without_racks_as_even_as_its_moves_can() {
     for seed in CORPUS {
         let mut before = Layout::random(&mut ChaCha8Rng::seed_from_u64(seed));

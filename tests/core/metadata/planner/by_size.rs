@@ -32,6 +32,7 @@ fn cluster(rng: &mut ChaCha8Rng) -> Layout {
 /// No replica can leave its rack, so each rack has its own mean. The lower bound is what the brokers above the mean
 /// must give to reach it.
 #[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn disks_end_within_a_tenth_of_the_mean_for_little_more_than_the_fewest_bytes() {
     let (mut ratios, mut sums, mut worst) = (Vec::new(), (0.0, 0.0), 0.0);
     for seed in CORPUS {

@@ -97,7 +97,7 @@ impl Drop for History {
         if thread::panicking() {
             println!(
                 "{}\n\nThis repeats it, and shows what the nodes do:\n\
-                 KRAFTD_SEED={} cargo test --test core {}",
+                 KRAFTD_SEED={} cargo test-optimised --test core {}",
                 self.script.join("\n"),
                 self.seed,
                 self.test
