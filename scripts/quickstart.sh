@@ -10,4 +10,5 @@ esac
 if [ ! -e "${CARGO_TARGET_DIR:-target}/debug/kraftd" ]; then
     echo "The first build takes about 5 minutes on two cores. The tests reuse it." >&2
 fi
+. scripts/first-build.sh
 exec cargo run --locked -- quickstart "$@"

@@ -8,7 +8,8 @@ if [ $# != 0 ]; then
     exit 2
 fi
 scripts/setup.sh --tests
-echo "This takes about 11 minutes on two cores, and 3 once everything is built." >&2
+echo "This takes about 10 minutes on two cores, and 3 once everything is built." >&2
+. scripts/first-build.sh
 . scripts/proptest-seed.sh
 
 # Maven downloads Kafka while Cargo compiles.
