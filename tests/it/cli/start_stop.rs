@@ -510,8 +510,8 @@ fn a_node_that_is_still_starting_can_be_stopped() {
         let mut command = new_command(env!("CARGO_BIN_EXE_kraftd"));
         let mut running = command.arg("server").arg(&file).spawn().expect("starts");
         let pid = Pid::from_child(&running);
-        home::wait_until("it handles signals", || {
-            signals::handles(pid, SignalKind::terminate())
+        home::wait_until("it handles this signal", || {
+            signals::handles(pid, SignalKind::from_raw(signal.as_raw()))
         });
         send(&running, Signal::QUIT);
         send(&running, signal);
