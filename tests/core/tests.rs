@@ -53,7 +53,7 @@ mod stopping_scripts;
 use testing::{broker, metadata_world, quorum, script};
 
 /// Returns how many seeds or cases a random test runs. Without optimisation, each takes about ten times as long.
-fn runs(usual: u64) -> u64 {
+fn case_count(usual: u64) -> u64 {
     if cfg!(optimised) {
         usual
     } else {

@@ -20,7 +20,8 @@ use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings, turn},
-    process::{Process, new_command, wait_for},
+    needs,
+    process::{Process, wait_for},
     stopwatch,
 };
 
@@ -173,6 +174,7 @@ fn with_client<T>(finder: &Finder, beside: impl FnOnce(&Mutex<Vec<Instant>>) -> 
 #[test]
 #[ignore = "scripts/test-long.sh runs it"]
 fn load_slow_disks_and_short_pauses_cause_no_election() {
+    needs!(Strace);
     let _turn = turn();
     let duration = Duration::from_secs(variable("KRAFTD_CHAOS_SECONDS", 120));
     let mut rng = ChaCha8Rng::seed_from_u64(variable("KRAFTD_SEED", 1));
@@ -213,7 +215,7 @@ fn slow_down_disk(node: &mut Node) {
         fs::read(thread.path().join("comm")).is_ok_and(|name| name == b"disk\n")
     };
     let disk = threads.find(is_disk).expect("a disk thread");
-    let mut command = new_command("strace");
+    let mut command = needs::strace();
     let delay = format!("inject=fdatasync:delay_enter={}", SLOW_SYNC.as_micros());
     command.args(["-e", "trace=fdatasync", "-e", &delay, "-p"]);
     command.arg(disk.file_name());

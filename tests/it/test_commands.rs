@@ -6,25 +6,22 @@ use kraftd::procfs;
 use rustix::process::Pid;
 use testing::{
     daemons::Daemons,
-    limit::{LIMIT, RunInTime},
+    limit::LIMIT,
     namespaces,
     process::{new_command, run_to_end},
     programs::write_program,
     repository, rerun,
 };
 
-use crate::cli::home::{text, wait_until};
+use crate::{cli::home::wait_until, mistakes::site::exit_code_and_output};
 
 const NEEDS_JQ: &str = "cli::status_jq::documented_jq_expressions_work_on_real_output";
 const NEEDS_NOTHING: &str = "tidy::nested_imports_are_expanded";
 
 /// Returns whether a command has succeeded, and its output.
-fn outcome(command: &mut Command) -> (bool, String) {
-    let output = command.output_in_time().expect("runs");
-    (
-        output.status.success(),
-        text(&output.stdout) + &text(&output.stderr),
-    )
+fn outcome(command: Command) -> (bool, String) {
+    let (code, said) = exit_code_and_output(command);
+    (code == Some(0), said)
 }
 
 /// Counts two tests of this program, on a machine without jq.
@@ -32,7 +29,8 @@ fn count_with(variable: &str) -> (bool, String) {
     let mut command = new_command(repository("scripts/count-tests.sh"));
     command.args(["env", "-u", "NO_SKIPS", "PATH=/nowhere", variable]);
     command.arg(env::current_exe().expect("this program"));
-    outcome(command.args([NEEDS_JQ, NEEDS_NOTHING]))
+    command.args([NEEDS_JQ, NEEDS_NOTHING]);
+    outcome(command)
 }
 
 #[test]
@@ -65,8 +63,10 @@ fn a_run_fails_if_any_step_fails_or_no_test_runs() {
         (["true", "true"], false),
     ] {
         let mut command = new_command(repository("scripts/count-tests.sh"));
-        command.arg(repository("scripts/side-by-side.sh"));
-        let (has_passed, said) = outcome(command.args(steps));
+        command
+            .arg(repository("scripts/side-by-side.sh"))
+            .args(steps);
+        let (has_passed, said) = outcome(command);
         assert_eq!(
             (has_passed, said.contains("FAILED")),
             (must_pass, !must_pass),
@@ -124,7 +124,8 @@ fn setup(option: &str, system: &str, java: &str, programs: &str) -> (bool, Strin
         symlink(found.expect(tool), bin.path().join(tool)).expect("links");
     }
     let mut command = new_command(repository("scripts/setup.sh"));
-    outcome(command.arg(option).env("PATH", bin.path()))
+    command.arg(option).env("PATH", bin.path());
+    outcome(command)
 }
 
 #[test]

@@ -474,7 +474,7 @@ fn wanted() -> u32 {
     let wanted = env::var("HISTORIES").ok();
     wanted
         .and_then(|count| count.parse().ok())
-        .unwrap_or(crate::runs(300) as u32)
+        .unwrap_or(crate::case_count(300) as u32)
 }
 
 proptest! {

@@ -99,7 +99,7 @@ fn version() -> impl Strategy<Value = &'static str> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: crate::runs(100) as u32, ..Default::default() })]
+    #![proptest_config(ProptestConfig { cases: crate::case_count(100) as u32, ..Default::default() })]
 
     #[test]
     fn random_commands_keep_the_metadata_consistent(

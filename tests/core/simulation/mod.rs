@@ -80,7 +80,7 @@ fn seeds(usual: u64) -> Range<u64> {
             .with_ansi(false)
             .init();
     }
-    seeds::to_run(crate::runs(usual))
+    seeds::to_run(crate::case_count(usual))
 }
 
 /// Runs a plan. If an invariant is violated, returns the panic message.

@@ -512,7 +512,7 @@ fn stop_finds_a_node_with_both_roles_whose_file_has_changed() {
 fn sigquit_logs_the_status_of_controller_and_broker() {
     let combined = CombinedNode::formatted(49);
     let mut running = combined.foreground();
-    let mut command = combined.stop_command(&[]);
+    let mut command = combined.stop_command(&[&format!("--node-id={}", combined.id)]);
     command
         .env("SIGNAL", "QUIT")
         .output_in_time()

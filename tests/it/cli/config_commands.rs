@@ -58,7 +58,6 @@ impl ConfigFile {
     fn run(&self, words: &[&str]) -> Output {
         self.folder
             .command(words)
-            .env_remove("KAFKA_HOME")
             .env("KRAFTD_LOG", "off")
             .output_in_time()
             .expect("runs")

@@ -277,16 +277,16 @@ fn stop_waits_for_java_brokers() {
     let installation = KafkaInstallation::new();
     installation.install(&[]);
     let stop = "kafka-server-stop.sh --of-file=FILE:broker --wait";
-    let (code, said) = installation.type_in(stop);
-    assert_eq!(
-        (code, said.as_str()),
-        (Some(1), "No kafka server to stop\n")
-    );
     let id = 60;
     let text = fs::read_to_string(installation.file("broker")).expect("reads");
     let text = text.replace("node.id=2", &format!("node.id={id}"));
     fs::write(installation.file("broker"), text).expect("writes");
     let mut broker = JavaServer::start(installation.dir.path(), "broker.properties");
+    let (code, said) = installation.type_in(&format!("{stop} --node-id={}", id + 1));
+    assert_eq!(
+        (code, said.as_str()),
+        (Some(1), "No kafka server to stop\n")
+    );
     let (code, said) = installation.type_in(&format!("{stop} --node-id={id}"));
     assert_eq!((code, said.as_str()), (Some(0), ""));
     assert_eq!(broker.exit_code(), Some(143));

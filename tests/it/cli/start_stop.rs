@@ -528,7 +528,7 @@ fn sigquit_logs_the_status_of_a_running_node() {
     site.wait_until("leads", || site.log().contains("to Leader"));
     for times in 1..=2 {
         let asked = site
-            .stop_command(&[])
+            .stop_command(&[&format!("--node-id={}", site.id)])
             .env("SIGNAL", "QUIT")
             .output_in_time();
         assert_eq!(asked.expect("runs").status.code(), Some(0));

@@ -156,7 +156,6 @@ fn a_log_of_another_user_is_rejected_and_unchanged() {
     };
     allow(site.folder(), 0o755);
     allow(&site.file(), 0o644);
-    allow(&site.meta_properties(), 0o644);
     allow(&site.data(), 0o777);
     let log = site.metadata().join("00000000000000000000.log");
     let first = log.join("0000000000000001.raftlog");

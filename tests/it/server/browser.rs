@@ -8,6 +8,7 @@ use tempfile::TempDir;
 use testing::{
     limit::RunInTime,
     process::{Process, free_port, new_command, wait_for},
+    users::is_root,
 };
 use ureq::Agent;
 
@@ -68,11 +69,7 @@ impl Browser {
         });
         let mut arguments = ARGUMENTS.to_vec();
         // Chromium refuses to run as root otherwise.
-        arguments.extend(
-            rustix::process::geteuid()
-                .is_root()
-                .then_some("--no-sandbox"),
-        );
+        arguments.extend(is_root().then_some("--no-sandbox"));
         let wanted = json!({
             "goog:chromeOptions": {"args": arguments},
             "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"},

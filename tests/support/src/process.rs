@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kraftd::server::signals::is_ignored;
+use kraftd::{config::Environment, server::signals::is_ignored};
 use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit};
 use tokio::{
     runtime,
@@ -59,18 +59,11 @@ pub fn new_command(program: impl AsRef<OsStr>) -> Command {
 /// a command to the user's cluster.
 fn configures_users_nodes(name: &str) -> bool {
     const NAMES: [&str; 4] = ["JMX_PORT", "KRAFTD", "LOG_DIR", "SIGNAL"];
-    const PREFIXES: [&str; 9] = [
-        "KAFKA_",
-        "KRAFTD_BOOTSTRAP_",
-        "KRAFTD_COMMAND_",
-        "KRAFTD_CONTAINER",
-        "KRAFTD_HTTP_",
-        "KRAFTD_JAVA_",
-        "KRAFTD_LOG",
-        "KRAFTD_METRICS_",
-        "KRAFTD_RELEASE_",
-    ];
-    NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    let is_read_by_kraftd = || {
+        let alone = Environment([(name.to_owned(), String::new())].into());
+        name.starts_with("KRAFTD_") && alone.unknown_variables().is_empty()
+    };
+    NAMES.contains(&name) || name.starts_with("KAFKA_") || is_read_by_kraftd()
 }
 
 /// Lets this process open as many files as it may.

@@ -15,7 +15,7 @@ use super::{
 };
 
 fn clusters() -> impl Iterator<Item = (u64, Layout, ChaCha8Rng)> {
-    seeds::to_run(crate::runs(CORPUS.end)).map(|seed| {
+    seeds::to_run(crate::case_count(CORPUS.end)).map(|seed| {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         (seed, Layout::random(&mut rng), rng)
     })

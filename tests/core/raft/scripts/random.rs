@@ -44,7 +44,7 @@ const QUORUMS: [&str; 12] = [
 
 #[test]
 fn random_faults_and_changes_of_voters_lose_nothing() {
-    for seed in seeds::to_run(crate::runs(HISTORIES)) {
+    for seed in seeds::to_run(crate::case_count(HISTORIES)) {
         play_history(seed);
     }
 }

@@ -14,7 +14,7 @@ const HISTORIES: u64 = 200;
 
 #[test]
 fn bad_days_lose_nothing() {
-    for seed in seeds::to_run(crate::runs(HISTORIES)) {
+    for seed in seeds::to_run(crate::case_count(HISTORIES)) {
         let mut history = History::new("bad_days_lose_nothing", seed);
         history.play_bad_day();
     }

@@ -31,7 +31,7 @@ const QUORUMS: [&str; 7] = [
 
 #[test]
 fn partitions_during_changes_of_voters_lose_nothing() {
-    for seed in seeds::to_run(crate::runs(HISTORIES)) {
+    for seed in seeds::to_run(crate::case_count(HISTORIES)) {
         play_history(seed);
     }
 }
