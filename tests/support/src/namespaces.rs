@@ -5,7 +5,13 @@
 
 use std::{env, process::Command};
 
-use crate::{limit::LIMIT, needs::Need, process::new_command, rerun, users::is_root};
+use crate::{
+    limit::LIMIT,
+    needs::Need,
+    process::{new_command, removed_variables},
+    rerun,
+    users::is_root,
+};
 
 /// This environment variable is set in an isolated test.
 const INSIDE: &str = "TEST_IS_ISOLATED";
@@ -30,6 +36,7 @@ pub fn isolate_this_test() {
     let mut command = isolated();
     command.env(INSIDE, "1");
     command.arg(env::current_exe().expect("this program"));
+    command.envs(removed_variables());
     rerun::assert_passes(command, &rerun::test_name(), LIMIT);
 }
 

@@ -2,7 +2,7 @@
 
 use std::{
     env,
-    ffi::OsStr,
+    ffi::{OsStr, OsString},
     fs::{self, File},
     net::TcpListener,
     path::{Path, PathBuf},
@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kraftd::{config::Environment, server::signals::is_ignored};
+use kraftd::server::signals::is_ignored;
 use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit};
 use tokio::{
     runtime,
@@ -47,23 +47,23 @@ pub fn new_command(program: impl AsRef<OsStr>) -> Command {
         }
     });
     let mut command = Command::new(program);
-    for (name, _) in env::vars_os() {
-        if configures_users_nodes(&name.to_string_lossy()) {
-            command.env_remove(name);
-        }
+    for (name, _) in removed_variables() {
+        command.env_remove(name);
     }
     command
 }
 
-/// Whether the user may have exported a variable for their own nodes. It would change what a test starts, or even lead
-/// a command to the user's cluster.
-fn configures_users_nodes(name: &str) -> bool {
+/// Whether an exported variable would change what a test starts, or even lead a command to the user's cluster. kraftd
+/// also warns of each `KRAFTD_` variable that it does not know.
+fn affects_nodes(name: &str) -> bool {
     const NAMES: [&str; 4] = ["JMX_PORT", "KRAFTD", "LOG_DIR", "SIGNAL"];
-    let is_read_by_kraftd = || {
-        let alone = Environment([(name.to_owned(), String::new())].into());
-        name.starts_with("KRAFTD_") && alone.unknown_variables().is_empty()
-    };
-    NAMES.contains(&name) || name.starts_with("KAFKA_") || is_read_by_kraftd()
+    NAMES.contains(&name) || name.starts_with("KAFKA_") || name.starts_with("KRAFTD_")
+}
+
+/// Returns the variables that [`new_command`] removes. If this program starts itself again, it needs those among them
+/// that control tests, such as `KRAFTD_SEED`.
+pub fn removed_variables() -> impl Iterator<Item = (OsString, OsString)> {
+    env::vars_os().filter(|(name, _)| affects_nodes(&name.to_string_lossy()))
 }
 
 /// Lets this process open as many files as it may.

@@ -12,7 +12,7 @@ use kraftd::{
 
 use crate::{
     cluster::Place,
-    process::{new_command, run_to_end},
+    process::{new_command, removed_variables, run_to_end},
 };
 
 /// This environment variable is set inside the sandbox.
@@ -33,7 +33,7 @@ pub fn enclose(program: impl AsRef<OsStr>) -> Command {
 /// Returns a command that runs this program again in the sandbox, where it can call [`enter`].
 pub fn this_program() -> Command {
     let mut command = enclose(env::current_exe().expect("this program"));
-    command.env(INSIDE, "1");
+    command.envs(removed_variables()).env(INSIDE, "1");
     command
 }
 
