@@ -137,15 +137,20 @@ pub fn unregister_controller(
         let message = "Controller cannot unregister itself while it is active.";
         return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     }
+    // A feature could then be raised beyond what that voter supports (KAFKA-20865).
+    if cx.options.voter_ids.contains(&controller_id) {
+        let message = format!(
+            "Cannot unregister controller {controller_id} because it is part of the voter set."
+        );
+        return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
+    }
     let response = UnregisterControllerResponse {
         error_message: None,
         ..Default::default()
     };
     let version = state.metadata_version();
     if !version.is_some_and(|version| version.is_controller_unregistration_supported()) {
-        if state.controllers.contains(controller_id)
-            && !cx.options.voter_ids.contains(&controller_id)
-        {
+        if state.controllers.contains(controller_id) {
             return Ok(Outcome::atomic(
                 vec![retired(controller_id).into()],
                 response,

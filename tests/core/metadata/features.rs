@@ -6,12 +6,16 @@ use kraftd::{
     metadata::{
         Options, State,
         activation::{self, ActivationError, default_bootstrap},
+        controllers::unregister_controller,
         features::{supported, update_features},
     },
     protocol::{
         ErrorCode, NodeId, Offset,
         features::{METADATA_VERSION, MetadataVersion},
-        messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
+        messages::{
+            unregister_controller::UnregisterControllerRequest,
+            update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
+        },
         records::{
             AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord,
             FeatureLevelRecord, MetadataRecord, NoOpRecord,
@@ -428,4 +432,26 @@ fn level_0_removes_a_feature() {
         state.snapshot_records().collect::<Vec<_>>(),
         [record.into()]
     );
+}
+
+/// Otherwise a feature could be raised beyond what that voter supports.
+#[test]
+fn a_voter_cannot_be_unregistered() {
+    for version in [30, 33] {
+        let mut cluster = Cluster::at(version);
+        cluster.options.voter_ids.insert(NodeId(1));
+        let request = UnregisterControllerRequest {
+            controller_id: NodeId(1),
+            ..Default::default()
+        };
+        let Err(error) = cluster.call(0, |state, cx| unregister_controller(state, cx, &request))
+        else {
+            panic!("it was unregistered");
+        };
+        let message = "Cannot unregister controller 1 because it is part of the voter set.";
+        assert_eq!(
+            (error.code, &*error.message),
+            (ErrorCode::INVALID_REQUEST, message)
+        );
+    }
 }
