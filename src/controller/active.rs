@@ -23,7 +23,7 @@ use kraftd_raft::VoterSet;
 use kraftd_security::Sender;
 
 use super::{
-    Controller, Effect,
+    Controller, Effect, Lane,
     accumulator::{Accumulator, Draft},
     apis::{self, Write, error_response},
     caller::{Caller, ReplyTo},
@@ -74,8 +74,9 @@ impl Active {
         deadlines.into_iter().flatten().min()
     }
 
-    fn is_overloaded(&self) -> bool {
-        self.deferred.is_full() || self.held.is_full()
+    fn is_overloaded(&self, request: &Request) -> bool {
+        let lane = Lane::of_write(request);
+        self.deferred.is_full(lane) || self.held.is_full(lane)
     }
 
     /// Begins an operation after all earlier ones. `log_end` is the current end of the log.
@@ -205,7 +206,7 @@ impl Controller {
         }
         let refusal = match &self.active {
             None => Some((ErrorCode::NOT_CONTROLLER, wrong_controller(self.leader))),
-            Some(active) if active.is_overloaded() => {
+            Some(active) if active.is_overloaded(&request) => {
                 let message = "The controller is overloaded; try again.";
                 Some((ErrorCode::REQUEST_TIMED_OUT, message.to_owned()))
             }

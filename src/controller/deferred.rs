@@ -11,7 +11,8 @@ use kraftd_raft::Raft;
 
 use super::{Lane, caller::ReplyTo, effect::Effect, read_your_writes::HeldResponses};
 
-/// Maximum number of responses that wait. Further requests are told to try again.
+/// Maximum number of responses that wait. Further requests are told to try again. Brokers and administrators each
+/// have this many, so that abandoned writes of administrators cannot crowd out those of brokers.
 pub(super) const MAX_DEFERRED_REPLIES: usize = 10_000;
 /// Administrators are ahead of the quorum if one of their responses has waited longer than this for its commit.
 const MAX_ADMIN_WAIT_MS: u64 = 1_000;
@@ -35,8 +36,13 @@ struct Reply {
 }
 
 impl Deferred {
-    pub(super) fn is_full(&self) -> bool {
-        self.replies.len() >= MAX_DEFERRED_REPLIES
+    pub(super) fn is_full(&self, lane: Lane) -> bool {
+        let of_admins = self.admin_waits.len();
+        let waiting = match lane == Lane::Admin {
+            true => of_admins,
+            false => self.replies.len() - of_admins,
+        };
+        waiting >= MAX_DEFERRED_REPLIES
     }
 
     /// Returns whether administrators write faster than the quorum commits. Only a commit ends that. The requests of

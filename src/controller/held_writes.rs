@@ -25,8 +25,8 @@ pub(super) struct HeldWrites {
 }
 
 impl HeldWrites {
-    pub(super) fn is_full(&self) -> bool {
-        self.writes.len() >= MAX_DEFERRED_REPLIES
+    pub(super) fn is_full(&self, lane: Lane) -> bool {
+        self.writes.len_of(lane) >= MAX_DEFERRED_REPLIES
     }
 
     pub(super) fn hold(&mut self, now: Now, caller: Caller, reply_to: ReplyTo, request: Request) {

@@ -111,6 +111,10 @@ impl<T> Lanes<T> {
         !self.queues[lane as usize].is_empty()
     }
 
+    pub(super) fn len_of(&self, lane: Lane) -> usize {
+        self.queues[lane as usize].len()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.queues.iter().all(VecDeque::is_empty)
     }

@@ -37,7 +37,7 @@ fn an_overloaded_controller_rejects_requests() {
     // Only the controller answers a broker that has not read its own registration.
     let mut heartbeat = broker.heartbeat(&mut quorum);
     heartbeat.current_metadata_offset = Offset(0);
-    for _ in 1..10_000 {
+    for _ in 0..10_000 {
         quorum.send(active, 2, heartbeat.clone());
     }
     let token = quorum.send(active, 2, heartbeat.clone());
@@ -53,23 +53,51 @@ fn an_overloaded_controller_rejects_requests() {
     assert_eq!(answer.error_code, ErrorCode::NONE);
 }
 
+/// Without a pause, the writes are appended. After one, they are held.
+#[test]
+fn administrators_do_not_crowd_out_brokers() {
+    for pause_ms in [0, 1_100] {
+        let mut quorum = Quorum::of(1);
+        let active = quorum.active();
+        let broker = Broker::start(1, &mut quorum);
+        quorum.node_mut(active).disk_stalls = true;
+        quorum.send(active, 7, topic("again", 1, 1));
+        quorum.run_for(pause_ms);
+        let tokens =
+            Vec::from_iter((0..=10_000).map(|_| quorum.send(active, 7, topic("again", 1, 1))));
+        let refusal = quorum.answered(tokens[10_000]).expect("one too many");
+        assert_eq!(topic_errors(&refusal), [ErrorCode::REQUEST_TIMED_OUT]);
+
+        let token = quorum.send(active, 0, producer_ids(&broker));
+        quorum.node_mut(active).disk_stalls = false;
+        let answer = quorum.answer(token);
+        assert!(
+            matches!(&answer, Response::AllocateProducerIds(it) if it.error_code.is_ok()),
+            "{answer:?}"
+        );
+    }
+}
+
+fn producer_ids(broker: &Broker) -> AllocateProducerIdsRequest {
+    AllocateProducerIdsRequest {
+        broker_id: broker.id,
+        broker_epoch: broker.epoch,
+        ..Default::default()
+    }
+}
+
 /// Sends these requests to a controller whose disk stalls, each followed by a pause. A request creates a topic with
 /// that name, or asks for producer ids if it has none. Returns the order in which the log gets them.
 fn order_on_a_stalled_disk(requests: &[(Option<&str>, u64)]) -> Vec<String> {
     let mut quorum = Quorum::of(1);
     let active = quorum.active();
     let broker = Broker::start(1, &mut quorum);
-    let producer_ids = AllocateProducerIdsRequest {
-        broker_id: broker.id,
-        broker_epoch: broker.epoch,
-        ..Default::default()
-    };
     quorum.node_mut(active).disk_stalls = true;
     let mut tokens = Vec::new();
     for (name, pause_ms) in requests {
         tokens.push(match name {
             Some(name) => quorum.send(active, 7, topic(name, 1, 1)),
-            None => quorum.send(active, 0, producer_ids.clone()),
+            None => quorum.send(active, 0, producer_ids(&broker)),
         });
         quorum.run_for(*pause_ms);
     }
