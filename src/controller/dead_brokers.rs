@@ -57,6 +57,7 @@ impl Controller {
     /// given to a DescribeQuorum request.
     pub(super) fn describe_brokers(&mut self, now: Now, asked: Token) {
         let (detections, mut remarks) = (self.crash_detections(now), self.raft.remarks());
+        remarks.commit_wait_ms = Some(self.commit_wait_ms(now));
         if let Some(active) = &self.active {
             remarks.refused_brokers = active.leader.refusals.recent(now.time);
         }

@@ -239,9 +239,15 @@ impl Controller {
         self.on_disconnect(now, peer);
     }
 
-    /// See [`Raft::on_partial_response`].
+    /// Like [`Controller::on_slow_response`], but the leader does not learn how much has arrived.
+    #[deprecated(note = "use `on_slow_response`")]
     pub fn on_partial_response(&mut self, now: Now, peer: NodeId) {
-        self.raft.on_partial_response(now, peer);
+        self.on_slow_response(now, peer, 0);
+    }
+
+    /// See [`Raft::on_slow_response`].
+    pub fn on_slow_response(&mut self, now: Now, peer: NodeId, bytes: u64) {
+        self.raft.on_slow_response(now, peer, bytes);
         self.settle(now);
     }
 

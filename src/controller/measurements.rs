@@ -36,6 +36,8 @@ pub struct Measurements {
     pub caught_up_ms_ago: Option<u64>,
     /// How long ago a majority last fetched from this leader. `None` for other roles, and for the only voter.
     pub majority_ms_ago: Option<u64>,
+    /// For how long this node has seen no commit, although records wait for one.
+    pub commit_wait_ms: u64,
     /// How long the disk has had records to write without finishing them. `None` if it has none.
     pub disk_busy_ms: Option<u64>,
     pub metadata: MetadataNumbers,
@@ -160,6 +162,8 @@ pub(super) struct Recorder {
     /// When the request arrived that is being handled.
     arrived: Option<Time>,
     uncommitted: VecDeque<Appended>,
+    /// While records wait for a commit: the high watermark, and since when they have waited at it.
+    commit_wait: Option<(Option<Offset>, Time)>,
     /// The ends of batches that are not on disk yet, and when they were appended.
     unwritten: VecDeque<(Offset, Time)>,
     commits: CommitTimes,
@@ -194,6 +198,7 @@ impl Recorder {
         Recorder {
             arrived: None,
             uncommitted: VecDeque::new(),
+            commit_wait: None,
             unwritten: VecDeque::new(),
             commits: CommitTimes::default(),
             recent_commits: recent.clone(),
@@ -324,6 +329,11 @@ impl Recorder {
         if !raft.is_leader() {
             self.uncommitted.clear();
         }
+        let unchanged = self
+            .commit_wait
+            .filter(|(end, _)| *end == raft.high_watermark());
+        let wait = unchanged.unwrap_or((raft.high_watermark(), now.time));
+        self.commit_wait = raft.awaits_commit().then_some(wait);
         if raft.is_caught_up() {
             self.caught_up = Some(now.time);
         } else if !raft.hears_leader() {
@@ -387,6 +397,12 @@ impl Controller {
         oldest.map(|(_, at)| now.time.ms_since(*at))
     }
 
+    pub(super) fn commit_wait_ms(&self, now: Now) -> u64 {
+        self.recorder
+            .commit_wait
+            .map_or(0, |(_, since)| now.time.ms_since(since))
+    }
+
     /// Returns everything that is measured. Takes microseconds, however many partitions there are.
     pub fn measurements(&self, now: Now) -> Measurements {
         let recorder = &self.recorder;
@@ -402,6 +418,7 @@ impl Controller {
                 false => recorder.caught_up.map(ms_since),
             },
             majority_ms_ago: self.raft.last_majority_contact().map(ms_since),
+            commit_wait_ms: self.commit_wait_ms(now),
             disk_busy_ms: self.disk_busy_ms(now),
             metadata: self.metadata_numbers(now),
             last_applied: self.replayed.stable_end().plus(-1),

@@ -18,9 +18,13 @@ pub struct NodeRemarks {
     pub has_voters_in_log: bool,
     /// The directory id of each of those voters, if they are in the log.
     pub directory_ids: BTreeMap<NodeId, String>,
+    /// The address that this voter advertises, if its log has another one.
+    pub unrecorded_address: Option<String>,
     pub download: Option<SnapshotDownload>,
     /// The brokers that it has recently refused for their version, each with the reason and the remedy.
     pub refused_brokers: BTreeMap<NodeId, String>,
+    /// For how long it has seen no commit, although records wait for one.
+    pub commit_wait_ms: Option<u64>,
 }
 
 /// How far a follower has copied the snapshot of its leader.

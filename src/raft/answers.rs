@@ -11,7 +11,7 @@ use kraftd_protocol::{
 use super::{
     Endpoint, Peer, Purpose, Raft, RequestId, SendError,
     identity::{Doubt, Message, Refusal, Verdict, report::Problem},
-    role::LeaderLoss,
+    role::{LeaderLoss, Role},
 };
 
 /// The first and the longest pause between two checks of the leader. A dying process may accept one connection before
@@ -33,6 +33,9 @@ impl Raft {
         {
             ballots.on_request_ended(voter);
         }
+        if let (Purpose::Replicate, Role::Follower(follower)) = (purpose, &mut self.role) {
+            follower.received_bytes = 0;
+        }
         let response = outcome.as_ref().ok();
         let verdict = match outcome {
             Ok(_) | Err(SendError::UnsupportedVersion) => {
@@ -48,10 +51,17 @@ impl Raft {
         let result = result.filter(|_| verdict == Verdict::Accept);
         match (purpose, outcome) {
             (Purpose::FindOriginal, _) => self.on_original_answer(result),
-            (Purpose::FindVoter(_) | Purpose::AskVersions | Purpose::Membership, _)
+            (
+                Purpose::FindVoter(_)
+                | Purpose::TryAddress(_)
+                | Purpose::AskVersions
+                | Purpose::Membership,
+                _,
+            )
             | (_, Err(_))
                 if !awaited => {}
             (Purpose::FindVoter(voter), _) => self.on_moved_voter_answer(now, from, voter, result),
+            (Purpose::TryAddress(voter), outcome) => self.on_new_address_tried(now, voter, outcome),
             _ if verdict != Verdict::Accept => {
                 self.on_uncounted_answer(now, from, awaited, verdict)
             }
@@ -136,12 +146,12 @@ impl Raft {
             {
                 self.on_not_leading(now, from);
             }
-            (Purpose::Announce(asked), _) => {
+            (Purpose::Announce(asked), Response::BeginQuorumEpoch(it)) => {
                 if is_good || is_denied {
                     self.on_directory_answer(from, asked, is_good);
                 }
                 match is_good {
-                    true => self.on_begin_quorum_epoch_response(now, from),
+                    true => self.on_begin_quorum_epoch_response(now, from, &it),
                     false => self.on_joining_voter_refuses(from),
                 }
             }
@@ -155,6 +165,7 @@ impl Raft {
             (Purpose::Ballot | Purpose::CheckLeader, Response::Vote(it)) => {
                 self.on_vote_response(now, from, &it)
             }
+            (Purpose::TestSpeed, Response::Vote(it)) => self.on_speed_test_response(now, from, &it),
             (Purpose::AskEpoch, _) => self.note_epoch(from),
             (Purpose::Resign, _) => self.on_end_quorum_epoch_response(from),
             (Purpose::Membership, response) => self.on_membership_response(from, &response),

@@ -76,6 +76,7 @@ impl Raft {
         };
         NodeRemarks {
             voters: voters.collect(),
+            unrecorded_address: self.unrecorded_address(),
             has_voters_in_log: !self.has_static_voters(),
             directory_ids: self
                 .voters_in_log()

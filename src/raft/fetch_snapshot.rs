@@ -68,7 +68,7 @@ impl Raft {
                 if inbound.verdict == Verdict::Accept
                     && let Role::Leader(leader) = &mut self.role
                 {
-                    leader.progress.on_fetch_snapshot(now, replica);
+                    leader.progress.on_fetch_snapshot(now, replica, position);
                 }
                 if let Role::Leader(leader) = &mut self.role {
                     leader.progress.begin_catch_up(now, replica, id.offset);
@@ -240,6 +240,7 @@ impl Raft {
     pub fn on_snapshot_chunk_written(&mut self, now: Now) {
         assert!(self.writing_chunk, "a piece of a snapshot is being written");
         self.writing_chunk = false;
+        self.on_response_stored(now);
         self.after_input(now);
     }
 
@@ -276,6 +277,7 @@ impl Raft {
         self.installing = None;
         self.history.install(id, voters);
         self.advance_high_watermark(id.offset);
+        self.on_response_stored(now);
         self.after_input(now);
     }
 

@@ -39,6 +39,7 @@ impl Raft {
             leader_heard_at: _,
             next_early_election,
             early_elections: _,
+            goes_last_until: _,
             failures,
             moved,
             may_have_topics,
@@ -109,7 +110,12 @@ impl Raft {
                 (follower.lost, follower.told_high_watermark).hash(hasher);
                 (follower.leader_end, follower.download).hash(hasher);
             }
-            Role::Resigned(resigned) => (&resigned.unacked, &resigned.successors).hash(hasher),
+            Role::Resigned(resigned) => (
+                &resigned.unacked,
+                &resigned.successors,
+                resigned.has_restarted,
+            )
+                .hash(hasher),
         }
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! - The leader has resigned, or the node at its address says that it does not lead.
 //! - Its port refuses a new connection. Its process has ended, unless a firewall rejects this voter.
-//! - Nothing has arrived from it for `controller.quorum.fetch.timeout.ms`.
+//! - No response to a Fetch has arrived for `controller.quorum.fetch.timeout.ms`. Its answers to other requests do not
+//!   count. Nor does the time in which the follower has waited for its own disk.
 //!
 //! A broken connection is no reason, because firewalls and proxies reset the connections of healthy leaders. The
 //! follower then *checks* the leader: it asks for its pre-vote on a new connection. It asks the other voters at the
@@ -32,13 +33,42 @@ impl Raft {
         self.on_disconnect(now, peer);
     }
 
-    /// Takes note that a further part of a response has arrived from `peer`. On a slow link, the whole response may
-    /// take longer than the fetch timeout, although the leader is not silent.
+    /// Like [`Raft::on_slow_response`], but the leader does not learn how much has arrived.
+    #[deprecated(note = "use `on_slow_response`")]
     pub fn on_partial_response(&mut self, now: Now, peer: NodeId) {
-        if self.state.leader == Some(peer) {
-            self.on_leader_heard(now);
+        self.on_slow_response(now, peer, 0);
+    }
+
+    /// Takes note that `bytes` of a response have arrived from `peer`, and more will follow. On a slow link, the whole
+    /// response may take longer than the fetch timeout, although the leader is not silent.
+    pub fn on_slow_response(&mut self, now: Now, peer: NodeId, bytes: u64) {
+        let gets_announcements = self.is_voter();
+        if let Role::Follower(follower) = &mut self.role
+            && self.state.leader == Some(peer)
+        {
+            follower.received_bytes = bytes;
+            // A host goes on sending a response after its leader has resigned or died.
+            let unconfirmed_ms = now.time.ms_since(follower.leader_confirmed_at);
+            if unconfirmed_ms <= self.options.fetch_timeout_ms || !gets_announcements {
+                follower.leader_times_out_at = now.time.plus_ms(self.options.fetch_timeout_ms);
+                // A slow Java leader stays as long as any Fetch arrives, so this voter must not protect it.
+                if follower.leader_reads_reports {
+                    self.leader_heard_at = now.time;
+                }
+            }
         }
         self.after_input(now);
+    }
+
+    /// Restarts the fetch timeout when the disk has finished. Until then, the leader had no Fetch to answer.
+    pub(super) fn on_response_stored(&mut self, now: Now) {
+        self.on_leader_heard(now);
+    }
+
+    /// Returns whether this is a follower that has a reason to doubt its leader.
+    pub(super) fn misses_leader(&self, now: Now) -> bool {
+        let is_silent = self.is_leader_silent(now);
+        matches!(&self.role, Role::Follower(it) if it.lost.is_some() || is_silent)
     }
 
     /// Restarts the fetch timeout.
@@ -52,6 +82,10 @@ impl Raft {
     /// Returns from when on the leader's silence justifies an election. A failed round of pre-votes does not change it.
     pub(super) fn leader_silent_at(&self) -> Time {
         self.leader_heard_at.plus_ms(self.options.fetch_timeout_ms)
+    }
+
+    pub(super) fn is_leader_silent(&self, now: Now) -> bool {
+        now.time >= self.leader_silent_at() && !self.waits_for_disk()
     }
 
     /// Handles a request to the leader that has got no response.

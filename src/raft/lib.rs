@@ -19,7 +19,7 @@
 //!               Prospective  the election times out
 //!               Follower     another voter is elected
 //!  Follower     Prospective  the leader resigns, times out, or closes the connection
-//!  Leader       Resigned     a majority of the voters or its own disk times out, or it is asked to resign
+//!  Leader       Resigned     a majority or its own disk makes no progress, or it is asked to resign
 //!  Resigned     Unattached   no other leader is elected in time; it opens a new epoch without a leader
 //!               Prospective  it is the only voter
 //! ```
@@ -36,6 +36,7 @@
 //! - [`empty_brokers`]: why some fetches wait for a new snapshot
 //! - [`answers`]: checks that all responses have in common
 //! - [`progress`]: the leader's view of its replicas, and the high watermark
+//! - [`slow_leader`]: whether another voter would replicate faster
 //! - [`identity`]: whether a peer is the expected replica, and shares this node's history
 //! - [`voters`]: the voters, and the requests that change them
 //! - [`seek`]: how a node that is not a voter finds the leader
@@ -76,6 +77,7 @@ mod replicate;
 mod requests;
 mod role;
 mod seek;
+mod slow_leader;
 mod status;
 pub mod stored;
 mod timers;
@@ -208,6 +210,8 @@ pub struct Raft {
     next_early_election: Time,
     /// The number of such elections since a leader last answered.
     early_elections: u32,
+    /// Until then, this voter lets the others stand for election first, because it has stalled as a leader.
+    goes_last_until: Time,
     failures: Failures,
     moved: Moved,
     /// False only if the caller has said that the metadata has none.
@@ -315,6 +319,7 @@ impl Raft {
             leader_heard_at: now.time,
             next_early_election: now.time,
             early_elections: 0,
+            goes_last_until: Time(0),
             failures: Failures::default(),
             moved: Moved::default(),
             may_have_topics: true,
@@ -376,6 +381,7 @@ impl Raft {
         assert!(end <= self.log.end, "{end} was never appended");
         let served_end = self.served_end();
         self.durable_end = self.durable_end.max(end);
+        self.on_response_stored(now);
         match &mut self.role {
             Role::Leader(leader) => {
                 leader.last_disk_progress = now.time;
@@ -615,7 +621,8 @@ impl Raft {
 
     /// Returns the endpoints that this node announces, one for each controller listener.
     fn own_endpoints(&self) -> impl Iterator<Item = &Endpoint> {
-        iter::once(&self.options.advertised).chain(&self.options.further_endpoints)
+        let first = self.kept_endpoint().unwrap_or(&self.options.advertised);
+        iter::once(first).chain(&self.options.further_endpoints)
     }
 
     /// Returns the leader and epoch for the response to a request in `epoch`. A Java voter would adopt them from any

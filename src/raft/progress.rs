@@ -1,12 +1,15 @@
 //! The leader's view of its replicas (`org.apache.kafka.raft.LeaderState`). It determines the high watermark,
-//! whether a majority is still reachable, the order of successors, and the response to DescribeQuorum.
+//! whether a majority makes progress, the order of successors, and the response to DescribeQuorum.
+//!
+//! Only progress keeps a leader in office. A voter makes *progress* if its request shows that it has all records, or
+//! more of the log or of a snapshot than before. A repeated Fetch shows the opposite: the response was lost.
 
 use std::{collections::BTreeMap, mem};
 
 use kraftd_base::time::{Now, Time};
 use kraftd_protocol::{NodeId, Offset, ReplicaKey, Uuid};
 
-use super::voters::VoterSet;
+use super::{MAX_FETCH_SILENCE_MS, voters::VoterSet};
 
 /// An observer that has not fetched for this long is forgotten.
 const OBSERVER_SESSION_MS: u64 = 5 * 60 * 1000;
@@ -53,6 +56,11 @@ pub(super) struct Replica {
     pub told_high_watermark: Offset,
     /// The end of the records that the replica had at its last Fetch, and knew to be committed.
     pub confirmed_commit: Offset,
+    last_progress: Option<Time>,
+    /// The position in its last FetchSnapshot request.
+    snapshot_position: Option<u64>,
+    /// The most bytes of a response that it has reported since its last progress, and when ([`super::slow_leader`]).
+    receiving: Option<(u64, Time)>,
 }
 
 impl Replica {
@@ -76,6 +84,9 @@ impl Replica {
             self.last_caught_up_ms = self.last_caught_up_ms.max(self.last_fetch_ms);
             self.last_caught_up = self.last_caught_up.max(self.last_fetch);
         }
+        if end >= leader_end || end > self.end {
+            self.progressed(now);
+        }
         self.directory_id = directory_id;
         self.end = end;
         self.confirmed_commit = end.min(self.told_high_watermark);
@@ -87,6 +98,10 @@ impl Replica {
     pub fn has_kept_up(&self, now: Now, ms: u64) -> bool {
         let caught_up = self.last_caught_up;
         caught_up.is_some_and(|at| now.time.ms_since(at) < ms)
+    }
+
+    fn progressed(&mut self, now: Now) {
+        (self.last_progress, self.receiving) = (Some(now.time), None);
     }
 
     fn seen(&mut self, now: Now) {
@@ -217,11 +232,49 @@ impl Progress {
         }
     }
 
-    /// Records a FetchSnapshot request of a voter. It shows that the voter is alive.
-    pub fn on_fetch_snapshot(&mut self, now: Now, voter: ReplicaKey) {
+    /// Records a FetchSnapshot request of a voter.
+    pub fn on_fetch_snapshot(&mut self, now: Now, voter: ReplicaKey, position: u64) {
         if let Some(replica) = self.voter_mut(voter) {
             replica.seen(now);
+            if replica.snapshot_position.replace(position) < Some(position) {
+                replica.progressed(now);
+            }
         }
+    }
+
+    /// Records that a voter has got this much of a response. Bytes that it had before do not count again.
+    pub fn on_receiving(&mut self, now: Now, voter: NodeId, bytes: u64) {
+        if let Some(replica) = self.voters.get_mut(&voter)
+            && bytes > replica.receiving.map_or(0, |(before, _)| before)
+        {
+            replica.receiving = Some((bytes, now.time));
+        }
+    }
+
+    /// Returns the best speed at which a voter receives an incomplete response, if any has reported one since a
+    /// majority last made progress.
+    pub fn slow_bytes_per_s(&self) -> Option<u64> {
+        let speed = |replica: &Replica| {
+            let (bytes, at) = replica.receiving?;
+            // A voter may have died during an earlier response.
+            self.majority_progress_at().filter(|since| *since <= at)?;
+            let ms = at.ms_since(replica.last_progress.unwrap_or(self.since));
+            Some(bytes.saturating_mul(1000) / ms.max(1))
+        };
+        self.voters.values().filter_map(speed).max()
+    }
+
+    /// Returns how many replicas share the leader's link: they lack records, and were alive when the progress ended.
+    pub fn waiting_replicas(&self, leader_end: Offset) -> usize {
+        let stalled_since = self.majority_progress_at();
+        let waits = |replica: &&Replica| {
+            let silent_at = replica
+                .last_fetch
+                .map(|at| at.plus_ms(MAX_FETCH_SILENCE_MS));
+            replica.receiving.is_some() || replica.end < leader_end && silent_at >= stalled_since
+        };
+        let replicas = self.voters.values().chain(self.observers.values());
+        replicas.filter(waits).count()
     }
 
     /// Returns the progress of a replica if it is a voter. A node that has another disk than the voter is not.
@@ -294,19 +347,31 @@ impl Progress {
         risen
     }
 
-    /// Returns when the leader will have had no contact with a majority for `timeout_ms` (KAFKA-15489). Returns
-    /// `None` for the only voter, which needs no other.
+    /// Returns when a majority will have got nothing new for `timeout_ms`. Java counts any Fetch (KAFKA-15489).
     pub fn quorum_lost_at(&self, timeout_ms: u64) -> Option<Time> {
-        let mut seen: Vec<Time> = self
+        let last = self.of_majority(|it| it.last_progress.max(it.receiving.map(|(_, at)| at)))?;
+        Some(last.plus_ms(timeout_ms))
+    }
+
+    pub fn majority_progress_at(&self) -> Option<Time> {
+        self.of_majority(|replica| replica.last_progress)
+    }
+
+    pub fn majority_fetched_at(&self) -> Option<Time> {
+        self.of_majority(|replica| replica.last_fetch)
+    }
+
+    /// Returns the latest time that a majority has reached. Returns `None` for the only voter, which needs no other.
+    fn of_majority(&self, time: impl Fn(&Replica) -> Option<Time>) -> Option<Time> {
+        let times = self
             .voters
             .values()
-            .map(|replica| replica.last_fetch.unwrap_or(self.since))
-            .collect();
-        seen.sort_unstable_by(|a, b| b.cmp(a));
+            .map(|it| time(it).unwrap_or(self.since));
+        let mut times: Vec<Time> = times.collect();
+        times.sort_unstable_by(|a, b| b.cmp(a));
         // The number of other voters that form a majority, together with the leader if it is a voter.
         let needed = self.voter_set.majority() - usize::from(self.counts_leader());
-        let decisive = seen.get(needed.checked_sub(1)?)?;
-        Some(decisive.plus_ms(timeout_ms))
+        times.get(needed.checked_sub(1)?).copied()
     }
 
     /// Returns the other voters, the most complete log first.

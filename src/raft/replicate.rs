@@ -65,10 +65,12 @@ impl Raft {
     }
 
     pub(super) fn next_fetch_at(&self) -> Option<Time> {
-        let is_durable = self.durable_end == self.log.end;
-        let at_rest = is_durable && self.installing.is_none() && !self.writing_chunk;
-        let leader = self.state.leader.filter(|_| at_rest)?;
+        let leader = self.state.leader.filter(|_| !self.waits_for_disk())?;
         self.requests.ready_at(leader)
+    }
+
+    pub(super) fn waits_for_disk(&self) -> bool {
+        self.durable_end < self.log.end || self.installing.is_some() || self.writing_chunk
     }
 
     /// Builds a Fetch request for the records after `end`.
@@ -191,6 +193,7 @@ impl Raft {
             follower.early_election_at = None;
             follower.leader_has_answered = true;
             follower.lost = None;
+            follower.leader_confirmed_at = now.time;
             self.on_leader_heard(now);
             self.early_elections = 0;
             self.failures = Default::default();

@@ -15,13 +15,15 @@ pub enum Peer {
     Bootstrap(usize),
     /// The address that the log has for this node, which has started at another one.
     OldAddress,
+    /// The address that a voter advertises, before the log has it.
+    NewAddress(NodeId),
 }
 
 impl Peer {
     pub fn node(self) -> Option<NodeId> {
         match self {
             Peer::Node(id) => Some(id),
-            Peer::Bootstrap(_) | Peer::OldAddress => None,
+            Peer::Bootstrap(_) | Peer::OldAddress | Peer::NewAddress(_) => None,
         }
     }
 }
@@ -62,6 +64,10 @@ pub enum Purpose {
     Membership,
     /// To get the pre-vote of the leader after its connection has broken. The request needs a new connection.
     CheckLeader,
+    /// To learn whether this follower reaches the other voters faster than its leader does.
+    TestSpeed,
+    /// To learn whether this voter answers at its new address.
+    TryAddress(NodeId),
 }
 
 impl Purpose {
@@ -69,7 +75,8 @@ impl Purpose {
     pub(super) fn names_receiver(self) -> bool {
         use Purpose::*;
         match self {
-            Ballot | CheckLeader | AskEpoch | FindVoter(_) | FindOriginal | Announce(_) => true,
+            Ballot | CheckLeader | AskEpoch | FindVoter(_) | FindOriginal | Announce(_)
+            | TestSpeed | TryAddress(_) => true,
             FindLeader | Replicate | Resign | AskVersions | Membership => false,
         }
     }

@@ -9,7 +9,8 @@ use kraftd_protocol::{NodeId, Offset, OffsetAndEpoch, features::VersionRange};
 use super::{
     identity::Fetchers,
     progress::Progress,
-    voters::{Change, majority},
+    slow_leader::SpeedTest,
+    voters::{Change, NewAddress, majority},
 };
 
 /// The role of a voter in the current epoch (`org.apache.kafka.raft.EpochState`).
@@ -63,6 +64,13 @@ pub struct Candidate {
 pub struct Follower {
     /// When the leader times out. Every valid response postpones this.
     pub(super) leader_times_out_at: Time,
+    /// When the leader has last shown that it leads, by a complete response or by BeginQuorumEpoch.
+    pub(super) leader_confirmed_at: Time,
+    /// Whether the leader is a kraftd, which resigns by itself if it is too slow.
+    pub(super) leader_reads_reports: bool,
+    /// How much of the leader's next response has arrived, if it is slow.
+    pub(super) received_bytes: u64,
+    pub(super) speed_test: Option<SpeedTest>,
     /// An earlier time for the election, because the leader resigned or seems to be gone.
     pub(super) early_election_at: Option<Time>,
     /// Whether the leader has answered in this epoch. If it has, this voter refuses pre-votes to protect it.
@@ -141,6 +149,7 @@ pub struct Leader {
     pub(super) last_begin_ack: BTreeMap<NodeId, Time>,
     /// The change of the voters for which this leader waits.
     pub(super) change: Option<Change>,
+    pub(super) new_addresses: BTreeMap<NodeId, NewAddress>,
     /// For each broker with partitions and an empty log: the offset that its first snapshot must reach.
     pub(super) snapshot_floors: BTreeMap<NodeId, Offset>,
 }
@@ -153,6 +162,8 @@ pub struct Resigned {
     pub(super) unacked: BTreeSet<NodeId>,
     /// The voters that should stand for election, the most complete log first.
     pub(super) successors: Vec<NodeId>,
+    /// Whether only a restart has ended its leadership.
+    pub(super) has_restarted: bool,
 }
 
 impl Role {

@@ -141,7 +141,7 @@ impl Raft {
 
     /// Returns when a majority last fetched from this leader. `None` for other roles, and for the only voter.
     pub fn last_majority_contact(&self) -> Option<Time> {
-        self.role.as_leader()?.progress.quorum_lost_at(0)
+        self.role.as_leader()?.progress.majority_fetched_at()
     }
 
     /// Returns whether a replica has fetched within [`MAX_FETCH_SILENCE_MS`]. `None` if this leader knows no Fetch of
@@ -180,6 +180,12 @@ impl Raft {
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => false,
             Role::Resigned(_) => false,
         }
+    }
+
+    /// Returns whether this node knows of records that it has not seen committed. They may still be on their way to it.
+    pub fn awaits_commit(&self) -> bool {
+        self.committed_end() < self.log.end
+            || matches!(&self.role, Role::Follower(it) if it.received_bytes > 0)
     }
 
     pub fn status(&self) -> Status {

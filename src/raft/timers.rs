@@ -7,12 +7,16 @@ use rand::Rng;
 
 use super::{
     Raft,
-    role::{Candidate, Leader, Prospective, Role},
+    role::{Candidate, Follower, Leader, LeaderLoss, Prospective, Role},
 };
 
-/// A leader resigns if it has had no contact with a majority for this multiple of the fetch timeout (1.5, as in
+/// A leader resigns if a majority has made no progress for this multiple of the fetch timeout (1.5, as in
 /// `LeaderState`).
 const CHECK_QUORUM_FACTOR: (u64, u64) = (3, 2);
+
+/// For this many fetch timeouts, a voter that has stalled as a leader stands for election after the others. Otherwise
+/// two broken voters of five could take turns for ever.
+const GOES_LAST_FOR: u64 = 30;
 
 /// The due time of steps that wait for nothing.
 const AT_ONCE: Time = Time(0);
@@ -46,8 +50,8 @@ impl Failures {
 }
 
 impl Raft {
-    /// Takes note that the disk needed `took_ms` to save the quorum state. A timeout that began before is extended by
-    /// that time, and by as much again for the disk of the voter that acts next.
+    /// Takes note that the disk needed `took_ms` to save the quorum state, or to truncate the log. A timeout that began
+    /// before is extended by that time, and by as much again for the disk of the voter that acts next.
     pub fn on_state_saved(&mut self, took_ms: u64) {
         let extra_ms = took_ms + took_ms.min(self.options.election_timeout_ms);
         let until = match &mut self.role {
@@ -57,6 +61,7 @@ impl Raft {
             Role::Prospective(_) | Role::Leader(_) | Role::Resigned(_) => return,
         };
         *until = until.plus_ms(extra_ms);
+        self.leader_heard_at = self.leader_heard_at.plus_ms(took_ms);
     }
 
     /// Returns how much longer than the election timeout a candidate waits. It grows with each failed election, until
@@ -78,6 +83,22 @@ impl Raft {
     fn check_quorum_ms(&self) -> u64 {
         let (times, by) = CHECK_QUORUM_FACTOR;
         self.options.fetch_timeout_ms * times / by
+    }
+
+    /// Returns from when on a leader counts as stalled, unless a majority makes progress before.
+    pub(super) fn stalls_at(&self) -> Option<Time> {
+        let progress_at = self.role.as_leader()?.progress.majority_progress_at()?;
+        Some(progress_at.plus_ms(self.options.fetch_timeout_ms / 2))
+    }
+
+    /// Must be called when a voter answers this leader. If it is stalled all the same, it may be half broken: able to
+    /// win elections, but not to replicate.
+    pub(super) fn go_last_if_stalled(&mut self, now: Now) {
+        if self.stalls_at().is_some_and(|at| at <= now.time) {
+            self.goes_last_until = now
+                .time
+                .plus_ms(GOES_LAST_FOR * self.options.fetch_timeout_ms);
+        }
     }
 
     /// Returns when a leader resigns because its disk has stalled. The other voters can commit records without
@@ -119,10 +140,14 @@ impl Raft {
         self.ask_for_epochs(now);
         match &self.role {
             Role::Prospective(_) | Role::Candidate(_) => self.ask_for_votes(now),
-            Role::Leader(_) => self.announce_epoch(now),
+            Role::Leader(_) => {
+                self.announce_epoch(now);
+                self.try_own_new_address(now);
+            }
             Role::Follower(_) => {
                 self.ask_for_membership(now);
                 self.fetch_from_leader(now);
+                self.continue_speed_test(now);
             }
             Role::Resigned(_) => self.announce_end(now),
             Role::Unattached(_) => {}
@@ -197,18 +222,14 @@ impl Raft {
                 candidate.election_at,
                 elects(Step::AskForPreVotes("the election timed out")),
             ),
+            Role::Follower(follower)
+                if follower.early_election_at.is_none() && self.waits_for_disk() =>
+            {
+                (follower.leader_times_out_at, Step::WaitLonger)
+            }
             Role::Follower(follower) => {
-                let times_out_at = follower.leader_times_out_at;
-                let early_at = follower.early_election_at.unwrap_or(times_out_at);
-                let why = match follower.lost {
-                    None => "the leader is not responding",
-                    Some(_) if early_at > times_out_at => "the leader is not responding",
-                    Some(_) => "the leader disconnected or resigned",
-                };
-                (
-                    early_at.min(times_out_at),
-                    elects(Step::AskForPreVotes(why)),
-                )
+                let (at, why) = self.end_of_following(follower);
+                (at, elects(Step::AskForPreVotes(why)))
             }
             Role::Leader(leader) => return self.end_of_leadership(leader),
             Role::Resigned(_) if self.is_only_voter() && self.may_elect() => {
@@ -217,6 +238,22 @@ impl Raft {
             // An epoch has no second leader, so open a new one (`pollResigned`).
             Role::Resigned(resigned) => (resigned.election_at, elects(Step::OpenEpoch)),
         })
+    }
+
+    /// Returns when a follower asks for pre-votes, and why.
+    fn end_of_following(&self, follower: &Follower) -> (Time, &'static str) {
+        let times_out_at = follower.leader_times_out_at;
+        let early_at = follower.early_election_at.unwrap_or(times_out_at);
+        let why = match follower.lost {
+            Some(_) if early_at <= times_out_at => "the leader disconnected or resigned",
+            Some(_) | None => "the leader is not responding",
+        };
+        let at = early_at.min(times_out_at);
+        // Nothing may delay the replacement of a leader that has crashed.
+        match at < self.goes_last_until && follower.lost != Some(LeaderLoss::Disconnected) {
+            true => (at.plus_ms(self.options.election_timeout_ms / 2), why),
+            false => (at, why),
+        }
     }
 
     fn end_of_pre_vote(&self, prospective: &Prospective) -> (Time, Step) {
@@ -228,6 +265,9 @@ impl Raft {
         } = prospective;
         if ballots.lost() {
             return (AT_ONCE, Step::GiveUpPreVote);
+        }
+        if prospective.checks_leader && self.waits_for_disk() {
+            return (*over_at, Step::GiveUpPreVote);
         }
         if prospective.checks_leader {
             // The voters that have granted their pre-votes may have reached the leader again since.
@@ -256,7 +296,7 @@ impl Raft {
             (removed_at, "it was removed from the voters"),
             (
                 quorum_lost_at,
-                "it timed out waiting for fetches from a majority of the voters",
+                "it timed out waiting for a majority of the voters to fetch its records",
             ),
             (self.disk_lost_at(), "no disk write has completed in time"),
         ];

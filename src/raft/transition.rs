@@ -54,6 +54,7 @@ impl Raft {
                     election_at: self.election_deadline(now),
                     unacked,
                     successors: Progress::new(self.voters(), self.own_key(), now).successors(),
+                    has_restarted: true,
                 });
             }
             Some(leader) => {
@@ -163,7 +164,7 @@ impl Raft {
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => None,
             Role::Leader(_) | Role::Resigned(_) => None,
         };
-        let is_silent = now.time >= self.leader_silent_at();
+        let is_silent = self.is_leader_silent(now);
         let role = Role::Prospective(Prospective {
             ballots: self.new_ballots(),
             election_at: self.election_deadline(now),
@@ -219,6 +220,10 @@ impl Raft {
         };
         let role = Role::Follower(Follower {
             leader_times_out_at: now.time.plus_ms(self.options.fetch_timeout_ms),
+            leader_confirmed_at: now.time,
+            leader_reads_reports: false,
+            received_bytes: 0,
+            speed_test: None,
             early_election_at: None,
             leader_has_answered: false,
             lost,
@@ -249,6 +254,7 @@ impl Raft {
             last_disk_progress: now.time,
             last_begin_ack: Default::default(),
             change: None,
+            new_addresses: Default::default(),
             snapshot_floors: Default::default(),
             fetchers: Default::default(),
         }));
@@ -279,10 +285,11 @@ impl Raft {
     fn first_voter_records(&self) -> Vec<ControlRecord> {
         let own = self.options.node_id;
         let is_first = self.history.newest_offset().known().is_none();
-        if self.kraft_version() == 0 || !(is_first || self.is_outdated_voter()) {
+        let updates = self.is_outdated_voter() && self.kept_endpoint().is_none();
+        if self.kraft_version() == 0 || !(is_first || updates) {
             return Vec::new();
         }
-        let voters = match self.is_voter() {
+        let voters = match updates {
             true => self.voters().with(own, self.own_voter()),
             false => self.voters().clone(),
         };
@@ -299,6 +306,7 @@ impl Raft {
             election_at: self.election_deadline(now),
             unacked: self.others().into_iter().collect(),
             successors,
+            has_restarted: false,
         });
         self.transition(self.state.clone(), role, why);
     }

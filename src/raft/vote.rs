@@ -25,9 +25,10 @@ use kraftd_protocol::{
 };
 
 use super::{
-    Effect, Inbound, Purpose, Raft, TOPIC, Token,
+    Effect, Inbound, LeaderLossCause, Purpose, Raft, TOPIC, Token,
     identity::{Doubt, Verdict, report::Problem},
-    role::{Ballots, LeaderLoss, Role},
+    role::{Ballots, Role},
+    slow_leader::is_padded,
 };
 
 /// Of two prospective voters with equal logs, the one with the higher id waits for the election timeout divided
@@ -111,7 +112,11 @@ impl Raft {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
         if candidate == self.own_key() && voter == candidate.id && request.pre_vote {
-            return self.answer_copy();
+            // A leader tries its own new address with a padded one.
+            return match is_padded(&request.unknown_tagged_fields) {
+                true => Ok(false),
+                false => self.answer_copy(),
+            };
         }
         // This voter remembers only its vote in the current epoch. In an earlier one, it could vote a second time.
         if request.replica_epoch < self.state.epoch {
@@ -165,6 +170,7 @@ impl Raft {
             }
         }
         let granted = match request.pre_vote {
+            true if is_padded(&request.unknown_tagged_fields) => self.may_vote(),
             true => self.grants_pre_vote(now, candidate, end),
             false => self.grants_vote(candidate, end),
         };
@@ -175,6 +181,7 @@ impl Raft {
     }
 
     fn grants_pre_vote(&mut self, now: Now, candidate: ReplicaKey, end: OffsetAndEpoch) -> bool {
+        let misses_leader = self.misses_leader(now);
         if end < self.min_candidate_end() {
             let has_all = self.durable_end == self.log.end;
             // The sender has no leader any more, so any earlier refusal by it is stale. This log is more
@@ -184,10 +191,13 @@ impl Raft {
                     prospective.ballots.ask_again(candidate.id);
                     self.requests.forget_one(candidate.id);
                 }
-                Role::Follower(follower) if follower.lost.is_some() => {
+                Role::Follower(follower) if misses_leader => {
                     follower.early_election_at.get_or_insert(now.time);
                 }
-                Role::Resigned(resigned) if has_all => resigned.election_at = now.time,
+                // A leader that has lost its majority would win by the very records that it could not replicate.
+                Role::Resigned(resigned) if resigned.has_restarted && has_all => {
+                    resigned.election_at = now.time
+                }
                 Role::Unattached(_) | Role::Follower(_) | Role::Candidate(_) => {}
                 Role::Leader(_) | Role::Resigned(_) => {}
             }
@@ -209,7 +219,7 @@ impl Raft {
                 true
             }
             // A follower that its leader answers refuses, so that the leader is not deposed.
-            Role::Follower(follower) => !follower.leader_has_answered || follower.lost.is_some(),
+            Role::Follower(follower) => !follower.leader_has_answered || misses_leader,
             Role::Leader(_) => false,
         }
     }
@@ -366,16 +376,15 @@ impl Raft {
         };
         let (leader, epoch) = (partition.leader_id, partition.leader_epoch);
         let is_blank = self.is_blank();
+        let is_silent = self.is_leader_silent(now);
+        let leader_refuses = !partition.vote_granted
+            && leader == from
+            && self.state.leader == Some(from)
+            && self.leader_loss() != Some(LeaderLossCause::Resigned);
         match &mut self.role {
-            Role::Prospective(prospective)
-                if !partition.vote_granted
-                    && leader == from
-                    && self.state.leader == Some(from)
-                    && !matches!(prospective.lost, Some(LeaderLoss::Resigned { .. })) =>
-            {
-                // The leader itself has answered, so it is alive.
+            Role::Prospective(_) if leader_refuses && !is_silent => {
+                // The leader is alive, although a connection has failed. After the fetch timeout, that is not enough.
                 self.become_follower(now, epoch, from, "the leader refused a pre-vote");
-                self.on_leader_heard(now);
             }
             // An existing quorum has left epoch 0, and its voters refuse a blank one. So this voter has lost its disk,
             // and must recover first. In epoch 0, only a voter refuses whose configuration lacks this one by mistake.
@@ -388,6 +397,12 @@ impl Raft {
                     prospective.checks_leader = false;
                 }
                 prospective.ballots.record(from, partition.vote_granted);
+                if leader_refuses {
+                    // The leader may need this voter's fetches, so the round must not wait long for one that is down.
+                    let wait_ms = self.options.election_timeout_ms / YIELD_DIVISOR;
+                    prospective.election_at =
+                        prospective.election_at.min(now.time.plus_ms(wait_ms));
+                }
             }
             Role::Candidate(candidate) => candidate.ballots.record(from, partition.vote_granted),
             Role::Unattached(_) | Role::Follower(_) | Role::Resigned(_) => {

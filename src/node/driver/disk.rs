@@ -139,7 +139,6 @@ impl<L: Log> Disk<L> {
             self.sync_began = Some(now);
             return Some(Task::Sync);
         }
-        // This takes a sync of its own, which must not delay batches that are already appended.
         if self.unsynced_bytes == 0 && self.rests_until() <= now {
             return Some(Task::SaveAcknowledged);
         }
@@ -167,11 +166,7 @@ impl<L: Log> Disk<L> {
                 Ok(Some(Done::Event(LogEvent::Durable { end })))
             }
             Task::SaveAcknowledged => {
-                if let Some(state) = self.noted.take() {
-                    // This includes the acknowledged end, so the next call needs no further sync.
-                    self.log.save_quorum_state(&state)?;
-                }
-                self.log.save_acknowledged()?;
+                self.log.save_acknowledged_soon(&mut self.noted)?;
                 Ok(None)
             }
         }

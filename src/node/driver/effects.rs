@@ -58,11 +58,13 @@ pub(super) fn answered(effect: &Effect) -> Option<Token> {
     }
 }
 
-pub(super) fn saves_state(effect: &Effect) -> bool {
-    matches!(
-        effect,
-        Effect::Raft(raft::Effect::Disk(DiskJob::SaveQuorumState(_)))
-    )
+/// Returns whether the node stands still until the disk has done this effect.
+pub(super) fn blocks(effect: &Effect) -> bool {
+    matches!(effect, Effect::Raft(raft::Effect::Disk(job)) if must_wait(job))
+}
+
+fn must_wait(job: &DiskJob) -> bool {
+    matches!(job, DiskJob::SaveQuorumState(_) | DiskJob::Truncate { .. })
 }
 
 /// Performs an effect of a [`Controller`](kraftd_controller::Controller) or of [`Raft`](raft::Raft). Each effect must
@@ -71,8 +73,7 @@ pub fn perform(effect: impl Into<Effect>, io: &mut impl Io) {
     match effect.into() {
         Effect::Raft(effect) => match effect {
             raft::Effect::Disk(job) => {
-                let must_wait =
-                    matches!(job, DiskJob::SaveQuorumState(_) | DiskJob::Truncate { .. });
+                let must_wait = must_wait(&job);
                 io.disk(job);
                 if must_wait {
                     io.wait_for_disk();

@@ -47,7 +47,7 @@ pub struct Driver {
     has_new_input: bool,
     /// The end of the committed metadata at that time.
     published_end: Option<Offset>,
-    /// When the disk began to save the quorum state. The next effect is taken when it is done.
+    /// When the disk began to save the quorum state, or to truncate. The next effect is taken when it is done.
     saves_since: Option<Time>,
     /// Set once the node has been told to stop.
     stop: Option<ControllerStop>,
@@ -119,7 +119,7 @@ impl Driver {
                     let (broker, epoch) = session;
                     self.controller.on_contact(broker, epoch, now.time, None);
                 }
-                self.saves_since = effects::saves_state(&effect).then_some(now.time);
+                self.saves_since = effects::blocks(&effect).then_some(now.time);
                 return Some(effect);
             }
             let stop = self.stop.as_mut()?;

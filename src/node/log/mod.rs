@@ -43,6 +43,7 @@ use kraftd_raft::stored::QuorumState;
 pub use kraftd_raft::stored::Recovered;
 use rustix::io::Errno;
 use thiserror::Error;
+pub(crate) use voter_state::BackgroundSync;
 
 /// An error of the log. Every error except [`LogError::SnapshotNotFound`] ends the process.
 #[derive(Debug, Error)]
@@ -145,6 +146,15 @@ pub trait Log {
     /// Saves durably how much of the log this voter has acknowledged, so that a later start can detect lost
     /// records. This costs a sync of its own, so it is not called for each append, but when there is time.
     fn save_acknowledged(&mut self) -> Result<(), LogError>;
+
+    /// Like [`Log::save_acknowledged`], but it need not wait for the disk, and does nothing while an earlier save runs.
+    /// Otherwise it also takes and saves `noted`, a quorum state in which only the leader has changed.
+    fn save_acknowledged_soon(&mut self, noted: &mut Option<QuorumState>) -> Result<(), LogError> {
+        if let Some(state) = noted.take() {
+            self.save_quorum_state(&state)?;
+        }
+        self.save_acknowledged()
+    }
 
     /// Returns whole batches, beginning with the one that holds `from`: at most `max_bytes`,
     /// but at least one batch if there is one.

@@ -1,6 +1,7 @@
 //! The disk thread. It owns the log, and runs the tasks of its [`Disk`].
 
 use std::{
+    mem,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -21,12 +22,12 @@ use super::{
 };
 use crate::{
     driver::{Disk, Done, Task, restore},
-    log::{Log, LogError, Recovered, engine::EngineLog, snapshot_file},
+    log::{BackgroundSync, Log, LogError, Recovered, engine::EngineLog, snapshot_file},
 };
 
 /// A message to the disk thread.
 enum Message {
-    Job(DiskJob),
+    Jobs(Vec<DiskJob>),
     /// Ends the thread after all earlier jobs. The thread drops the sender once it has finished.
     Stop(Sender<()>),
 }
@@ -34,6 +35,7 @@ enum Message {
 /// The handle of the disk thread.
 pub struct DiskThread {
     queue: Sender<Message>,
+    jobs: Vec<DiskJob>,
     /// Receives a message when a job is durable for which the controller thread waits.
     saved: Receiver<()>,
     /// Everything before this offset is committed. The log notes it when it saves what was acknowledged.
@@ -60,9 +62,12 @@ impl DiskThread {
         let log_directory = directory.clone();
         let committed_end = Arc::new(AtomicI64::new(0));
         let committed = committed_end.clone();
+        let (background, sync) = BackgroundSync::new();
+        spawn_thread("voter-state", sync)?;
         let run = move || match open_and_restore(open, &log_directory) {
             Err(error) => drop(found.send(Err(error))),
-            Ok((log, restored)) => {
+            Ok((mut log, restored)) => {
+                log.sync_in_background(background);
                 let _waiting = found.send(Ok(restored));
                 let worker = Worker {
                     disk: Disk::new(log, load_fetched, clock.time()),
@@ -82,6 +87,7 @@ impl DiskThread {
             .map_err(|_| StartError::DiskThreadExited)??;
         let disk = DiskThread {
             queue,
+            jobs: Vec::new(),
             saved,
             committed_end,
             snapshots,
@@ -90,8 +96,16 @@ impl DiskThread {
         Ok((disk, recovered))
     }
 
-    pub fn send(&self, job: DiskJob) {
-        self.send_message(Message::Job(job));
+    /// Adds a job. The thread gets it with the next [`DiskThread::flush`].
+    pub fn push(&mut self, job: DiskJob) {
+        self.jobs.push(job);
+    }
+
+    pub fn flush(&mut self) {
+        if !self.jobs.is_empty() {
+            let jobs = mem::take(&mut self.jobs);
+            self.send_message(Message::Jobs(jobs));
+        }
     }
 
     fn send_message(&self, message: Message) {
@@ -147,6 +161,8 @@ struct Worker {
 impl Worker {
     fn run(mut self) {
         let working = self.work();
+        let synced = self.disk.log.end_background_syncs();
+        synced.unwrap_or_else(|error| die(&error.to_string()));
         self.run_task(Task::SaveAcknowledged);
         // This closes the log, and the engine releases the disk space that it has preallocated.
         drop(self);
@@ -179,7 +195,7 @@ impl Worker {
 
     fn receive(&mut self, message: Message, stop: &mut Option<Sender<()>>) {
         match message {
-            Message::Job(job) => self.disk.push(job),
+            Message::Jobs(jobs) => jobs.into_iter().for_each(|job| self.disk.push(job)),
             Message::Stop(working) => *stop = Some(working),
         }
     }
@@ -257,7 +273,7 @@ mod tests {
         let path = directory.path().to_owned();
         let open = move || EngineLog::open(directory, NodeId(1), Uuid::ONE);
         let started = DiskThread::start(path, open, Clock::start(), inbox.clone(), replies.clone());
-        let (disk, _) = started.expect("starts");
+        let (mut disk, _) = started.expect("starts");
         let id = OffsetAndEpoch {
             offset: Offset(7),
             epoch: Epoch(1),
@@ -275,7 +291,8 @@ mod tests {
         });
         let record = MetadataRecord::from(NoOpRecord::default());
         let batch = RecordBatch::of_records(Offset(0), Epoch(1), 0, [(&record, 0)]);
-        disk.send(DiskJob::Append(batch.expect("a batch")));
+        disk.push(DiskJob::Append(batch.expect("a batch")));
+        disk.flush();
         let end = match inbox.next_within(Duration::from_secs(10)) {
             Some(Input::Log(LogEvent::Durable { end })) => Some(end),
             _ => None,

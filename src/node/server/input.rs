@@ -35,9 +35,10 @@ pub enum Input {
     Disconnected {
         peer: NodeId,
     },
-    /// A response of a peer is arriving slowly.
+    /// A response of a peer is arriving slowly. This much of it is there.
     PartialResponse {
         peer: NodeId,
+        bytes: u64,
     },
     /// A connection of a broker has begun or ended.
     BrokerConnection(Session, ConnectionEvent),

@@ -109,6 +109,7 @@ pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
     let peer_responses = Arc::new(PeerResponses::new());
     let traffic = Arc::new(Traffic::default());
     let context = LinkContext {
+        silent_since: Default::default(),
         own_id: identity.node_id,
         request_timeout: Duration::from_millis(config.request_timeout_ms),
         clock,

@@ -121,6 +121,7 @@ impl Node {
         {
             perform(effect, self);
         }
+        self.disk.flush();
     }
 
     /// Performs all effects, and blocks while the disk works. Publishes the status first, because the disk may stall.
@@ -159,7 +160,7 @@ impl Node {
         self.peers.retain(|peer| match peer {
             Peer::Node(id) => voters.contains(id),
             Peer::Bootstrap(_) => true,
-            Peer::OldAddress => false,
+            Peer::OldAddress | Peer::NewAddress(_) => false,
         });
         let others = voters.ids().filter(|id| *id != own);
         others.for_each(|id| self.link(id.into()));
@@ -190,7 +191,7 @@ impl Node {
                 controller.on_response(now, from, id, outcome);
             }
             Input::Disconnected { peer } => controller.on_disconnect(now, peer),
-            Input::PartialResponse { peer } => controller.on_partial_response(now, peer),
+            Input::PartialResponse { peer, bytes } => controller.on_slow_response(now, peer, bytes),
             Input::BrokerConnection(session, event) => {
                 controller.on_broker_connection(now, session, event)
             }
@@ -230,7 +231,11 @@ impl Io for Node {
         }
         match self.tail.answer(&job) {
             Some((token, response)) => self.replies.send(token, response),
-            None => self.disk.send(job),
+            None => self.disk.push(job),
+        }
+        // A follower hands over all batches of a response together, so that they share one sync.
+        if self.driver.controller.raft().is_leader() {
+            self.disk.flush();
         }
     }
 

@@ -38,6 +38,8 @@ impl PeerResponses {
             // The JSON numbers them as `KafkaRaftClient` does.
             Peer::Bootstrap(at) => NodeId(-2 - at as i32),
             Peer::OldAddress => own,
+            // The status has one entry for each voter.
+            Peer::NewAddress(_) => return,
         };
         let status = PeerStatus {
             id,
@@ -54,12 +56,14 @@ impl PeerResponses {
     }
 
     pub fn answered(&self, peer: Peer, at_ms: i64, request: &Request, response: &Response) {
+        // A node rejects its own question if its old address still leads to it.
+        let may_be_own = peer == Peer::OldAddress;
         if let Some(peer) = self.peers().get_mut(&peer) {
             let api = request.api_key().name();
             let (error, answer) = summarize(at_ms, request, response);
             let before = peer.last_answers.insert(api.to_owned(), answer);
             peer.last_failure = None;
-            if before.is_none_or(|before| before.error != error.name()) {
+            if !may_be_own && before.is_none_or(|before| before.error != error.name()) {
                 log_rejection(peer, api, error);
             }
         }
@@ -103,6 +107,8 @@ fn log_rejection(peer: &PeerStatus, api: &str, error: ErrorCode) {
         ErrorCode::INCONSISTENT_CLUSTER_ID => return,
         // Before Kafka 4.1, a leader of static voters does not need their data.
         ErrorCode::UNSUPPORTED_VERSION if api == ApiKey::UPDATE_RAFT_VOTER.name() => return,
+        // The leader first tries a new address. The core logs this one, too.
+        ErrorCode::REQUEST_TIMED_OUT if api == ApiKey::UPDATE_RAFT_VOTER.name() => return,
         ErrorCode::INVALID_VOTER_KEY => {
             " A different voter listens at this address, or the voter has a new disk. Correct controller.quorum.voters, or \
              remove the voter"

@@ -27,6 +27,8 @@ pub(crate) struct Moved {
     asked: BTreeMap<Peer, NodeId>,
     found: BTreeMap<NodeId, Found>,
     original: Option<Original>,
+    /// The address that the log had for this node at its start, if it is outdated but still leads here.
+    kept: Option<Endpoint>,
 }
 
 /// Where a voter has answered. It counts while the log has the same address for it.
@@ -54,6 +56,14 @@ impl Raft {
     pub(crate) fn found_endpoint(&self, voter: NodeId) -> Option<&Endpoint> {
         let found = self.moved.found.get(&voter)?;
         (found.in_log.as_ref() == self.endpoint_in_log(voter)).then_some(&found.at)
+    }
+
+    /// Returns the old address of this voter if it works. The voter announces it until the log has the new one
+    /// (`voters/new_address.rs`). The only voter needs no address to be elected, so it can always correct a mistake.
+    pub(crate) fn kept_endpoint(&self) -> Option<&Endpoint> {
+        let kept = self.moved.kept.as_ref()?;
+        (self.endpoint_in_log(self.options.node_id) == Some(kept) && !self.is_only_voter())
+            .then_some(kept)
     }
 
     pub(crate) fn forget_found_endpoint(&mut self, voter: NodeId) {
@@ -160,6 +170,7 @@ impl Raft {
     pub(crate) fn answer_copy(&mut self) -> Result<bool, ErrorCode> {
         if self.moved.original.is_some() {
             // The old address is another name of this node.
+            self.moved.kept = self.endpoint_in_log(self.options.node_id).cloned();
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
         tracing::warn!(
@@ -194,6 +205,12 @@ impl Raft {
 
 impl Moved {
     pub fn fingerprint(&self, hasher: &mut impl Hasher) {
-        (&self.asked, &self.found, self.original.map(|it| it.epoch)).hash(hasher);
+        (
+            &self.asked,
+            &self.found,
+            &self.kept,
+            self.original.map(|it| it.epoch),
+        )
+            .hash(hasher);
     }
 }

@@ -16,12 +16,13 @@
 //!   needed to elect any leader at all (Ongaro's dissertation, section 4.2.2).
 //!
 //! The leader handles requests in [`add_voter`], [`remove_voter`] and [`update_voter`], and followers send them in
-//! [`join`]. [`upgrade`] moves static voters into the log.
+//! [`join`]. [`new_address`] checks addresses, and [`upgrade`] moves static voters into the log.
 
 mod add_voter;
 mod change;
 mod history;
 mod join;
+mod new_address;
 mod remove_voter;
 mod set;
 mod update_voter;
@@ -33,6 +34,7 @@ use kraftd_base::time::Now;
 use kraftd_protocol::{
     NodeId, Offset, Uuid, control_records::ControlRecord, features::VersionRange,
 };
+pub(super) use new_address::NewAddress;
 pub use set::{Endpoint, Voter, VoterSet, majority, needed_logs};
 
 use super::{Peer, Raft, role::Role};
@@ -91,7 +93,8 @@ impl Raft {
 
     /// Returns what the voters should contain for this node.
     pub(super) fn own_voter(&self) -> Voter {
-        let mut endpoints: Vec<Endpoint> = self.own_endpoints().cloned().collect();
+        let mut endpoints = self.options.further_endpoints.clone();
+        endpoints.push(self.options.advertised.clone());
         endpoints.sort();
         Voter {
             directory_id: self.options.directory_id,
@@ -115,6 +118,7 @@ impl Raft {
         let peer = match peer {
             Peer::Node(id) => id,
             Peer::Bootstrap(at) => return self.options.bootstrap_servers.get(at),
+            Peer::NewAddress(id) => return self.new_endpoint(id),
             Peer::OldAddress => return self.endpoint_in_log(self.options.node_id),
         };
         let listener_name = &self.options.advertised.listener_name;

@@ -189,9 +189,20 @@ impl VoterSet {
         let Some(problem) = self.local_address(id, endpoints, listener_name) else {
             return Ok(());
         };
-        let is_refused = self.spread(listener_name) == Spread::SeveralMachines;
+        let is_refused = self.refuses_address(id, endpoints, listener_name);
         tracing::warn!(is_refused, "{problem}");
         if is_refused { Err(problem) } else { Ok(()) }
+    }
+
+    /// Returns whether an address is local, although the voters are on several machines.
+    pub(crate) fn refuses_address(
+        &self,
+        id: NodeId,
+        endpoints: &[Endpoint],
+        listener_name: &str,
+    ) -> bool {
+        self.local_address(id, endpoints, listener_name).is_some()
+            && self.spread(listener_name) == Spread::SeveralMachines
     }
 
     fn spread(&self, listener_name: &str) -> Spread {

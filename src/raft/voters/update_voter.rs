@@ -108,6 +108,12 @@ impl Raft {
             )
             // A Java voter stops if the answer is INVALID_REQUEST.
             .map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?;
+        let in_log = self.endpoint_in_log(key.id);
+        if in_log.is_none_or(|it| !voter.endpoints.contains(it)) {
+            // The voter cannot fetch while it waits for this answer, so it gets the error after which it asks again.
+            self.try_new_address(now, key.id, voter);
+            return Err(ErrorCode::REQUEST_TIMED_OUT);
+        }
         self.append_voters(now, &voters.with(key.id, voter));
         Ok(())
     }

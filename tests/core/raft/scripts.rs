@@ -144,6 +144,11 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
             let id = node(command)?;
             world.change_host(id, command.word()?);
         }
+        // names 2 host2 other: these host names lead to node 2, whichever one it announces.
+        "names" => {
+            let id = node(command)?;
+            world.node(id).names = command.words()?;
+        }
         // The leader of a static quorum moves the voters into the log, or says why it does not.
         "upgrade" => {
             let id = node(command)?;
@@ -238,10 +243,11 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
             let (peer, id) = (node(command)?, node(command)?);
             world.reject(peer, id);
         }
-        // trickle 1 2: a part of a response of node 1 arrives at node 2.
+        // trickle 1 2 1000: so many bytes of a response of node 1 have arrived at node 2.
         "trickle" => {
             let (peer, id) = (node(command)?, node(command)?);
-            world.with(id, |raft, now| raft.on_partial_response(now, peer));
+            let bytes = command.word()?;
+            world.with(id, |raft, now| raft.on_slow_response(now, peer, bytes));
         }
 
         // The process dies, and its connections break.

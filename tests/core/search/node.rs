@@ -370,7 +370,7 @@ impl Quorum {
         let to = match peer {
             Peer::Node(id) => id,
             Peer::Bootstrap(at) => *self.nodes.keys().nth(at).expect("a voter"),
-            Peer::OldAddress => unreachable!("no node moves here"),
+            Peer::OldAddress | Peer::NewAddress(_) => unreachable!("no node moves here"),
         };
         if !self.has_claims {
             Claim::put(None, &mut content);

@@ -96,6 +96,7 @@ const HARMS: &[Harm] = &[
     harm(29, "voters kept in the log change: the administrator removes one, or a new disk makes it another replica", &[], In("voters.rs", "fn remove_voter"), &[Mark::VoterRemoved, Mark::VoterReplaced]),
     harm(30, "brokers are killed, also with the active controller or their host; their connections close; proxies restart", &[], In("processes.rs", "fn disturb_broker"), &[Mark::DeathProven, Mark::FencedEarly, Mark::ReplacedEarly, Mark::DiedWithController, Mark::LiveBrokerRefused]),
     harm(31, "a node restarts with another file: with or without the list of voters, and with or without bootstrap servers", &[], In("files.rs", "fn draw_file"), &[Mark::LostDataAndVoterList]),
+    harm(32, "faults that never end: slow, lossy and long links, a wrong MTU, firewalls and slow disks", &[], In("liveness.rs", "enum Defect"), Mark::OF_LASTING_FAULTS),
 ];
 
 #[rustfmt::skip]
@@ -133,6 +134,8 @@ const RULES: &[Rule] = &[
     rule(31, "a broker that has stopped is not unfenced in the same epoch", &[In("images.rs", "unfenced after its controlled shutdown"), Elsewhere("tests/core/messages/brokers/fencing.rs")]),
     rule(32, "a dead follower is fenced when the controller takes it out of an ISR, so that no high watermark waits for it", &[Elsewhere("tests/core/messages/brokers/replicas.rs")]),
     rule(33, "faults below the timeouts cause no election and no fencing", &[In("hiccups.rs", "fn hiccups_cause_no_election_and_no_fencing"), In("watch.rs", "fn watch_candidate")]),
+    rule(34, "a healthy majority commits and keeps its leader, whatever ails the other voters", &[In("liveness.rs", "fn step_and_check")]),
+    rule(35, "a follower needs one sync for a response", &[In("watch.rs", "fn watch_disk_task")]),
 ];
 
 const INTRODUCTION: &str = "# Faults and invariants
@@ -215,6 +218,7 @@ fn every_place_on_the_page_of_faults_exists() {
         Mark::OF_CONTROLLERS,
         Mark::OF_VOTERS_IN_LOG,
         Mark::OF_PROCESSES,
+        Mark::OF_LASTING_FAULTS,
     ]
     .concat();
     for mark in HARMS.iter().flat_map(|harm| harm.reached) {

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kraftd::{
-    protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, record_batch::RecordBatch},
+    protocol::{
+        Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, record_batch::RecordBatch,
+    },
     raft::Raft,
 };
 use testing::memory_log::MemoryLog;
@@ -49,6 +51,13 @@ impl Checker {
         self.committed.last()
     }
 
+    /// Whether a batch of at least this size was committed from `start` on.
+    pub fn has_committed_large_batch(&self, start: Offset, bytes: u64) -> bool {
+        let newest = self.committed.iter().rev();
+        let mut since = newest.take_while(|batch| batch.base_offset() >= start);
+        since.any(|batch| batch.bytes().len() as u64 >= bytes)
+    }
+
     /// `node` has become the leader of `epoch`, perhaps a while ago. Checks that no other node leads this epoch, and
     /// that the leader has everything that was committed before.
     pub fn on_leader(&mut self, node: &Node, epoch: Epoch) {
@@ -68,6 +77,10 @@ impl Checker {
 
     /// Checks that a voter votes for only one candidate in an epoch, also across restarts.
     pub fn on_vote(&mut self, voter: NodeId, epoch: Epoch, candidate: ReplicaKey) {
+        // A node that restarts without its leader among the voters notes that leader as its vote. It elects nobody so.
+        if candidate.directory_id == Uuid::ZERO && self.leaders.get(&epoch) == Some(&candidate.id) {
+            return;
+        }
         let first = *self.votes.entry((epoch, voter)).or_insert(candidate);
         assert_eq!(
             first.id, candidate.id,

@@ -100,7 +100,10 @@ impl Core {
         id: RequestId,
         outcome: Result<Response, SendError>,
     ) {
-        let from = peer_of(self.raft().id(), from);
+        let from = match id {
+            RequestId::Raft(id) => peer_of(self.raft().id(), from, id),
+            RequestId::Registration(_) => from.into(),
+        };
         match (self, id) {
             (Core::Raft(raft), RequestId::Raft(id)) => raft.on_response(now, from, id, outcome),
             (Core::Raft(_), RequestId::Registration(_)) => panic!("raft registers nowhere"),
@@ -112,6 +115,13 @@ impl Core {
         match self {
             Core::Raft(raft) => raft.on_disconnect(now, peer),
             Core::Controller(driver) => driver.controller.on_disconnect(now, peer),
+        }
+    }
+
+    pub fn on_slow_response(&mut self, now: Now, peer: NodeId, bytes: u64) {
+        match self {
+            Core::Raft(raft) => raft.on_slow_response(now, peer, bytes),
+            Core::Controller(driver) => driver.controller.on_slow_response(now, peer, bytes),
         }
     }
 

@@ -7,6 +7,7 @@ use std::{env, thread};
 use crate::simulation::{
     attempt,
     bank::{finds_with, plain, rotten},
+    liveness,
     nemesis::Fault,
     plan::Plan,
     processes::Reach,
@@ -332,4 +333,33 @@ fn finds_a_plan_that_ends_early() {
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_move_to_another_target() {
     finds("TargetSubstituted", "made, but not planned", with_plans);
+}
+
+/// The usual seeds must find these bugs.
+fn lasting(seed: u64) -> Plan {
+    Plan::with_lasting_faults(seed % liveness::SEEDS)
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_resigned_leader_that_wins_again() {
+    finds("ResignedLeaderHurries", "committed within", lasting);
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_sign_of_life_that_counts_as_progress() {
+    finds("LifeIsProgress", "committed within", lasting);
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_follower_that_blames_the_leader_for_its_disk() {
+    finds("OwnDiskBlamed", "was replaced", lasting);
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_slow_leader_that_has_no_faster_successor() {
+    finds("SpeedNotTested", "was replaced", lasting);
 }

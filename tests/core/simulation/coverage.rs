@@ -139,8 +139,12 @@ pub enum Mark {
     ThrottleAfterMoves,
     /// A heartbeat from before a controlled shutdown arrived when the broker was fenced.
     HeartbeatAfterShutdown,
-    /// A follower stood for election while its leader still led.
-    LiveLeaderChallenged,
+    /// A healthy voter took over from a leader with a lasting fault.
+    BrokenLeaderReplaced,
+    /// A voter of the healthy majority needed a snapshot when the lasting faults began.
+    SnapshotNeededBesideBrokenVoter,
+    AllLinksSlow,
+    AllFollowersSlow,
     /// A static voter stood in the first election, and restarted without the list of voters.
     BlankCandidateWithoutVoterList,
     /// A session has passed a check only because it counts from the answer to its last heartbeat.
@@ -239,6 +243,14 @@ impl Mark {
         Mark::ElectedFromElr,
         Mark::ReassignmentEnded,
         Mark::StateLoadedFromSnapshot,
+    ];
+
+    /// What the runs with lasting faults must reach.
+    pub const OF_LASTING_FAULTS: &[Mark] = &[
+        Mark::BrokenLeaderReplaced,
+        Mark::SnapshotNeededBesideBrokenVoter,
+        Mark::AllLinksSlow,
+        Mark::AllFollowersSlow,
     ];
 
     /// What the runs with the processes of brokers must reach.

@@ -1,10 +1,6 @@
 //! Faults that stay below the timeouts. Each election and each fencing is needless then, and fails the run.
 
-use kraftd::{
-    protocol::{Epoch, NodeId},
-    raft::Raft,
-    time::Time,
-};
+use kraftd::{protocol::NodeId, time::Time};
 use rand::{Rng, seq::IndexedRandom};
 
 use crate::simulation::{
@@ -124,21 +120,6 @@ fn run(seed: u64) {
 }
 
 impl World {
-    fn run_until(&mut self, time: Time) {
-        while self.now < time {
-            assert!(self.step(), "the run has ended early");
-        }
-    }
-
-    /// Returns the leader of the newest epoch that any node knows.
-    fn newest_leader(&self) -> Option<(NodeId, Epoch)> {
-        let rafts = self.nodes.values().filter_map(|node| node.raft());
-        let newest = rafts.max_by_key(|raft| (raft.epoch(), raft.is_leader()));
-        newest
-            .filter(|raft| raft.is_leader())
-            .and_then(Raft::leader)
-    }
-
     fn lose_packets(
         &mut self,
         victim: NodeId,

@@ -18,7 +18,7 @@ impl World {
     fn handler(&self, event: &Event) -> Option<NodeId> {
         match event {
             Event::Request { to, .. } => Some(*to),
-            Event::Answer { to, .. } => Some(to.node),
+            Event::Answer { to, .. } | Event::SlowResponse { to, .. } => Some(to.node),
             Event::Disconnect { node, .. }
             | Event::BrokerConnection { node, .. }
             | Event::Probed { node, .. }
@@ -35,7 +35,7 @@ impl World {
             Event::Start(_) | Event::Client(_) | Event::Propose | Event::SpaceFreed(_) => None,
             Event::Link { .. } | Event::Clog { .. } | Event::RemoveVoter => None,
             Event::DiskRepaired(_) | Event::DisksBack | Event::NameRight(_) => None,
-            Event::LoseDisk { .. } | Event::Restart { .. } => None,
+            Event::LoseDisk { .. } | Event::Restart { .. } | Event::Part(_) => None,
             Event::Fault(_) | Event::Heal | Event::Rest => None,
         }
     }

@@ -19,6 +19,8 @@ mod history;
 mod images;
 mod lanes;
 mod leaving;
+mod links;
+mod liveness;
 mod messages;
 mod moves;
 mod nemesis;
@@ -356,26 +358,23 @@ fn a_late_request_for_a_throttle_is_removed() {
     run_case(likely, Mark::ThrottleAfterMoves);
 }
 
-/// In these seeds, followers take longer to sync and fetch than their fetch timeout, so they rightly replace a healthy
-/// leader. With a quick disk and network, they must not.
+/// In these seeds, followers took longer to sync and fetch than their fetch timeout, and replaced a healthy leader.
+/// Their own disks must not count, also if a single sync outlasts that timeout.
 #[test]
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
-fn only_a_slow_quorum_replaces_a_healthy_leader() {
+fn slow_followers_do_not_replace_a_healthy_leader() {
     for slow in [
         Plan::with_processes(19_705),
         core_bank::resets_with_an_old_voter(43),
     ] {
-        let quick = Plan {
-            max_sync_us: 100,
+        let likely = Plan {
+            max_sync_us: 1_100 * slow.fetch_timeout_ms,
             max_delay_us: 500,
             ..slow.clone()
         };
-        assert!(
-            slow.outlasts_fetch_timeout(2 * slow.max_sync_us) && quick.only_resets(),
-            "{slow:?}"
-        );
-        run_case(slow, Mark::LiveLeaderChallenged);
-        run(quick);
+        assert!(likely.only_resets(), "{likely:?}");
+        run(slow);
+        run(likely);
     }
 }
 

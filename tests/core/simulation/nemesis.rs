@@ -343,7 +343,7 @@ impl World {
         self.schedule_inbox(id);
     }
 
-    fn links(&self) -> Vec<(NodeId, NodeId)> {
+    pub fn links(&self) -> Vec<(NodeId, NodeId)> {
         let ids = self.node_ids();
         let pairs = ids
             .iter()

@@ -57,6 +57,8 @@ pub struct Node {
     /// Syncs are slow until then. Until `hung_until`, the disk does nothing at all.
     pub slow_until: Option<Time>,
     pub hung_until: Option<Time>,
+    /// Every sync takes this long, for ever.
+    pub sync_us: Option<u64>,
     /// Until that time, every input takes this many microseconds.
     pub slow_cpu: Option<(u64, Time)>,
     pub busy_until: Time,
@@ -135,6 +137,7 @@ impl Node {
             paused_until: None,
             slow_until: None,
             hung_until: None,
+            sync_us: None,
             slow_cpu: None,
             busy_until: Time(0),
             inbox: Lanes::default(),

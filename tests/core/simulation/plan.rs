@@ -10,7 +10,9 @@ use kraftd::{
 use rand::{Rng, SeedableRng, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
-use crate::simulation::{bugs::PlantedBug, clients::Heartbeats, nemesis::Fault, processes::Reach};
+use crate::simulation::{
+    bugs::PlantedBug, clients::Heartbeats, liveness::Lasting, nemesis::Fault, processes::Reach,
+};
 
 /// The probability that a seed includes a certain fault.
 const FAULT_PROBABILITY: f64 = 0.35;
@@ -112,6 +114,8 @@ pub struct Plan {
     pub planned_moves: bool,
     /// Most of its requests ask for a throttle.
     pub many_throttles: bool,
+    /// The faults that begin when the others have healed, and never end.
+    pub lasting: Option<Lasting>,
     pub bug: Option<PlantedBug>,
 }
 
@@ -197,6 +201,7 @@ impl Plan {
             many_throttles: false,
             many_shutdowns: false,
             isolates_first_leader: false,
+            lasting: None,
             bug: None,
         }
         .limit_clock_skew()
@@ -310,15 +315,14 @@ impl Plan {
     pub fn only_resets(&self) -> bool {
         let is_calm = self.lose_one_in.is_none() && self.crash_one_in.is_none();
         let resets = self.faults.keys().all(|fault| *fault == Fault::Reset);
-        let is_quick = self.delay_one_in.is_none()
-            && self.cpu_us == 0
-            && !self.outlasts_fetch_timeout(self.max_sync_us);
+        let is_quick = self.delay_one_in.is_none() && self.cpu_us == 0 && !self.has_slow_network();
         resets && is_calm && is_quick
     }
 
-    /// Whether this wait for the disk and a follower's next Fetch can together take longer than the fetch timeout.
-    pub fn outlasts_fetch_timeout(&self, disk_us: u64) -> bool {
-        disk_us + 2 * self.max_delay_us > 1_000 * self.fetch_timeout_ms
+    /// Whether a Fetch can take longer than the fetch timeout, a quarter of which the leader may hold it. Java's
+    /// followers then give up their leader, too.
+    fn has_slow_network(&self) -> bool {
+        2 * self.max_delay_us > 750 * self.fetch_timeout_ms
     }
 
     /// Whether this bug is built in.

@@ -186,6 +186,9 @@ impl World {
         }
         self.observe(id);
         self.schedule_wake(id);
+        if self.nodes[&id].is_appending() {
+            self.work(id);
+        }
     }
 
     fn crashes_here(&mut self) -> bool {
@@ -287,7 +290,7 @@ impl World {
             };
             let us = self.duration_us(id, &task);
             if us > 0 {
-                self.watch_disk_task(id, us);
+                self.watch_disk_task(id, &task);
                 self.node(id).task = Some(task);
                 return self.after(us, Event::DiskDone { node: id, life });
             }
@@ -295,7 +298,8 @@ impl World {
         }
     }
 
-    /// Returns how long a task takes. Small changes are quick, unless the disk is stalled.
+    /// Returns how long a task takes. Small changes are quick, unless the disk is stalled. The server syncs the
+    /// acknowledged end in the background.
     fn duration_us(&mut self, id: NodeId, task: &Task) -> u64 {
         let max_us = if self.healed {
             200
@@ -310,6 +314,12 @@ impl World {
             .map_or(0, |until| until.0.saturating_sub(now.0));
         let us = match task {
             Task::Job(DiskJob::Append(_) | DiskJob::NoteLeader(_)) => return 0,
+            Task::Sync
+            | Task::Job(
+                DiskJob::SaveQuorumState(_)
+                | DiskJob::Truncate { .. }
+                | DiskJob::InstallSnapshot { .. },
+            ) if let Some(us) = node.sync_us => us,
             Task::Job(DiskJob::SaveQuorumState(_)) if is_slow => {
                 self.rng.random_range(SLOW_SYNC_US)
             }
@@ -543,8 +553,13 @@ impl Io for NodeIo<'_> {
         if let Some((token, response)) = world.node(id).tail.answer(&job) {
             return world.reply(id, token, response);
         }
+        // A follower hands over all batches of a response together.
+        let is_fetched = matches!(job, DiskJob::Append(_))
+            && !world.nodes[&id].raft().is_some_and(Raft::is_leader);
         world.node(id).disk.push(job);
-        world.work(id);
+        if !is_fetched {
+            world.work(id);
+        }
         if let Some(end) = counted {
             let event = LogEvent::Durable { end };
             world.with(id, life, |core, now| core.on_log(now, event));

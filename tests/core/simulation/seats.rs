@@ -140,26 +140,31 @@ impl World {
                 continue;
             }
             self.proposed += 1;
-            let record = MetadataRecord::from(FeatureLevelRecord {
-                name: format!("value-{}", self.proposed),
-                ..Default::default()
-            });
             let records = self.rng.random_range(1..=3);
-            let life = self.node(id).life;
-            self.with(id, life, |core, now| {
-                let Core::Raft(raft) = core else {
-                    panic!("controllers write their own records")
-                };
-                // A timer may have fired just before this input.
-                if !raft.is_leader() {
-                    return;
-                }
-                let records = std::iter::repeat_n((&record, 0), records);
-                let (end, epoch) = (raft.end_offset(), raft.epoch());
-                let batch = RecordBatch::of_records(end, epoch, now.wall_clock_ms, records);
-                raft.append(now, batch.expect("a small batch"));
-            });
+            self.append_value(id, format!("value-{}", self.proposed), records);
         }
+    }
+
+    /// Lets a leader of raft alone append a batch that has this many records with the value.
+    pub fn append_value(&mut self, id: NodeId, value: String, records: usize) {
+        let record = MetadataRecord::from(FeatureLevelRecord {
+            name: value,
+            ..Default::default()
+        });
+        let life = self.node(id).life;
+        self.with(id, life, |core, now| {
+            let Core::Raft(raft) = core else {
+                panic!("controllers write their own records")
+            };
+            // A timer may have fired just before this input.
+            if !raft.is_leader() {
+                return;
+            }
+            let records = std::iter::repeat_n((&record, 0), records);
+            let (end, epoch) = (raft.end_offset(), raft.epoch());
+            let batch = RecordBatch::of_records(end, epoch, now.wall_clock_ms, records);
+            raft.append(now, batch.expect("a batch within the limit"));
+        });
     }
 
     pub fn on_client(&mut self, id: NodeId) {

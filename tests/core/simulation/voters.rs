@@ -180,6 +180,19 @@ impl World {
         };
         let voters = newest_voters(&self.nodes[&leader]).into_iter();
         let voter = voters.choose(&mut self.rng).expect("a leader has voters");
+        // The others would draw a second id. "The identity of peers" in docs/ARCHITECTURE.md states this limit.
+        let has_history_id = |id| {
+            self.nodes[&id]
+                .disk
+                .log
+                .saved_quorum_state()
+                .origin
+                .id()
+                .is_some()
+        };
+        if has_history_id(voter.id) && !has_history_id(leader) {
+            return;
+        }
         let request = RemoveRaftVoterRequest {
             cluster_id: None,
             voter_id: voter.id,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd::{
     controller::Controller,
+    driver::Task,
     metadata::brokers::Session,
     protocol::{
         BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
@@ -24,15 +25,15 @@ use crate::simulation::{
 const MAX_WAKES: u32 = 2_000;
 /// A node that sends the same Fetch to a voter more often than this in a second neither waits nor is made to wait.
 const MAX_VAIN_FETCHES: u32 = 100;
-/// A silent broker is fenced within two session timeouts and this many milliseconds, if the controller never stood
-/// still meanwhile.
+/// A silent broker is fenced within 9/8 of a session timeout, as by Java, and this many milliseconds, if the controller
+/// never stood still meanwhile.
 const SLACK_MS: u64 = 1_000;
 
 /// Every request is answered within this many milliseconds, if the node never stood still meanwhile.
 const MAX_ANSWER_MS: u64 = 10_000;
 
-/// A leader that has had something to commit for this long, and has committed nothing, is cut off in a way that it
-/// cannot notice.
+/// A leader that has had something to commit for this long, and has committed nothing, is stalled.
+/// `liveness.rs` limits how long that may last.
 const MAX_COMMIT_MS: u64 = 2_000;
 
 /// The length of a log is checked only if a snapshot is due after at most this many bytes.
@@ -48,6 +49,10 @@ const FIRST_BATCH_END: Offset = Offset(3);
 pub struct Watch {
     /// When a Fetch of each other voter last arrived.
     fetched: BTreeMap<NodeId, Time>,
+    /// The voters that have got a part of the response to that Fetch.
+    receiving: BTreeSet<NodeId>,
+    /// When each of them has last answered BeginQuorumEpoch.
+    reported: BTreeMap<NodeId, Time>,
     leads_since: Option<(Epoch, Time)>,
     /// Unless this is set, the node never goes from leading one epoch to leading another within one input: the only
     /// voter of a quorum simply stays leader (KAFKA-16144).
@@ -60,10 +65,8 @@ pub struct Watch {
     pub probe_answers: BTreeMap<Session, Time>,
     /// When it has last answered a heartbeat of each broker, and how many milliseconds that had waited.
     pub answered: BTreeMap<Session, (Time, u64)>,
-    /// How long its last disk task took.
-    disk_task_us: u64,
-    /// The last epoch in which its disk may have delayed a Fetch beyond the fetch timeout.
-    late_in: Option<Epoch>,
+    /// The epoch of its last Fetch as a voter, and how many syncs it has begun since.
+    syncs: Option<(Epoch, u32)>,
     /// Since when it has had inputs without a long pause.
     awake_since: Time,
     last_input: Time,
@@ -106,6 +109,7 @@ impl World {
             let node = self.node(id);
             let now = node.now(time).time;
             node.watch.fetched.insert(from, now);
+            node.watch.receiving.remove(&from);
         }
         let node = &self.nodes[&id];
         if let Request::Fetch(fetch) = request
@@ -118,6 +122,21 @@ impl World {
             && end.fetch_offset > FIRST_BATCH_END
         {
             self.coverage.reach(Mark::BrokerHadFailedFirstEpoch);
+        }
+    }
+
+    /// Notes that a part of the leader's response has reached a follower.
+    pub fn watch_slow_response(&mut self, leader: NodeId, follower: NodeId) {
+        self.node(leader).watch.receiving.insert(follower);
+    }
+
+    /// Notes a voter's answer to BeginQuorumEpoch. It may keep the leader in office if records have reached that
+    /// voter since its last Fetch.
+    pub fn watch_report(&mut self, leader: NodeId, follower: NodeId) {
+        let time = self.now;
+        let node = self.node(leader);
+        if node.watch.receiving.contains(&follower) {
+            node.watch.reported.insert(follower, node.now(time).time);
         }
     }
 
@@ -149,6 +168,7 @@ impl World {
             },
             high_watermark: partition.high_watermark,
         };
+        node.watch.syncs = fetch.replica().known().map(|_| (asks.epoch, 0));
         let (asked, times) = node.watch.asked.entry(to).or_insert((asks, 0));
         *times = if *asked == asks { *times + 1 } else { 1 };
         *asked = asks;
@@ -183,12 +203,15 @@ impl World {
         }
     }
 
-    /// Must be called when a disk task begins. Fetched records may wait for the task before theirs, too.
-    pub fn watch_disk_task(&mut self, id: NodeId, us: u64) {
-        let earlier_us = std::mem::replace(&mut self.node(id).watch.disk_task_us, us);
-        if self.plan.outlasts_fetch_timeout(earlier_us + us) {
-            let watch = &mut self.node(id).watch;
-            watch.late_in = watch.followed.map(|(epoch, _)| epoch);
+    /// Checks that a follower needs one sync for a response. Must be called when a disk task begins.
+    pub fn watch_disk_task(&mut self, id: NodeId, task: &Task) {
+        let node = self.node(id);
+        let present = node.raft().map(Raft::epoch);
+        if let (Task::Sync, Some((epoch, syncs))) = (task, &mut node.watch.syncs)
+            && present == Some(*epoch)
+        {
+            *syncs += 1;
+            assert_eq!(*syncs, 1, "node {id} needs two syncs for one response");
         }
     }
 
@@ -208,9 +231,8 @@ impl World {
             && leader != OLD_NODE
             && self.nodes[&leader].raft().is_some_and(Raft::is_leader)
         {
-            self.coverage.reach(Mark::LiveLeaderChallenged);
             assert!(
-                !self.plan.only_resets() || node.watch.late_in == Some(before),
+                !self.plan.only_resets(),
                 "{id} stands for election, and leader {leader} is well"
             );
         }
@@ -245,7 +267,7 @@ impl World {
             watch.committed_at = now;
         }
         watch.committed = node.committed;
-        // If a leader hears its followers but they do not hear it, its clients must wait as long as that lasts.
+        // A write is answered at its commit, as in Java. That may need a hung disk, or a voter that is far behind.
         if now.ms_since(watch.committed_at) > MAX_COMMIT_MS {
             watch.able_since = now;
         }
@@ -307,7 +329,14 @@ impl World {
     /// Checks that a leader resigns when it has not heard from a majority for one and a half fetch timeouts
     /// (KAFKA-15489).
     fn check_quorum(&self, id: NodeId, now: Time) {
-        let alone_ms = self.majority_silence_ms(id, now);
+        let watch = &self.nodes[&id].watch;
+        let alone_ms = self.silence_ms(id, now, |other| {
+            watch
+                .fetched
+                .get(other)
+                .max(watch.reported.get(other))
+                .copied()
+        });
         let limit_ms = self.plan.fetch_timeout_ms * 3 / 2;
         assert!(
             alone_ms <= limit_ms,
@@ -315,12 +344,18 @@ impl World {
         );
     }
 
-    /// Returns for how long a leader has not heard from a majority.
+    /// Returns for how long a leader has had no Fetch from a majority.
     pub fn majority_silence_ms(&self, id: NodeId, now: Time) -> u64 {
+        self.silence_ms(id, now, |other| {
+            self.nodes[&id].watch.fetched.get(other).copied()
+        })
+    }
+
+    fn silence_ms(&self, id: NodeId, now: Time, heard: impl Fn(&NodeId) -> Option<Time>) -> u64 {
         let watch = &self.nodes[&id].watch;
         let since = watch.leads_since.map_or(now, |(_, since)| since);
         let others = self.nodes.keys().filter(|other| **other != id);
-        let seen = others.map(|other| watch.fetched.get(other).map_or(since, |at| since.max(*at)));
+        let seen = others.map(|other| heard(other).map_or(since, |at| since.max(at)));
         let mut seen: Vec<Time> = seen.collect();
         seen.sort_unstable_by(|a, b| b.cmp(a));
         let needed = seen.len().div_ceil(2).checked_sub(1);
@@ -343,7 +378,7 @@ impl World {
             let heard = node.heard.get(&(broker, known.epoch)).copied();
             let silent_ms = now.ms_since(heard.unwrap_or_default().max(begun));
             let limit_ms = match heard > Some(active_since) {
-                true => 2 * session_ms + SLACK_MS,
+                true => session_ms + session_ms / 8 + SLACK_MS,
                 false => {
                     let answered = node.watch.probe_answers.get(&(broker, known.epoch));
                     let alive_ms = answered.map_or(0, |at| at.ms_since(begun));

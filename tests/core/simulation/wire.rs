@@ -11,9 +11,11 @@ use kraftd::{
     stored::QuorumState,
     time::Time,
 };
+use testing::voters::api_versions;
 
 use crate::simulation::{
     bugs::PlantedBug,
+    core::Core,
     coverage::Mark,
     network::Kind,
     node::{Asker, Node},
@@ -40,6 +42,7 @@ impl World {
             version,
         };
         self.node(from).pending.insert(id, to);
+        self.links.on_sent(asker, to);
         let timeout_ms = self.plan.request_timeout_ms + wait_ms;
         if reached != Some(to) && to.known().is_some() {
             self.coverage.reach(Mark::SentToWrongName);
@@ -104,7 +107,7 @@ impl World {
                     request,
                     arrived,
                 };
-                self.after(us, event);
+                self.carry(link, bytes.len(), us, event);
             }
         }
     }
@@ -125,9 +128,12 @@ impl World {
             // The host is up but the process is not, so the connection is refused.
             if !node.dark {
                 let outcome = Err(SendError::Refused);
-                self.deliver_answer(to, from, outcome);
+                self.deliver_answer(to, from, 0, outcome);
             }
             return;
+        }
+        if let (Some(Core::Raft(_)), Request::ApiVersions(_)) = (&node.core, &request) {
+            return self.answer_to(to, from, api_versions());
         }
         let (token, life) = (Token(node.next_token), node.life);
         let asks_again = |asker: &Node| asker.life != from.life && asker.core.is_some();
@@ -222,10 +228,16 @@ impl World {
         let mut reader = Reader::new(&bytes);
         let response = Response::decode(response.api_key(), asker.version, &mut reader);
         let response = response.expect("what we encode decodes");
-        self.deliver_answer(from, asker, Ok(response));
+        self.deliver_answer(from, asker, bytes.len(), Ok(response));
     }
 
-    fn deliver_answer(&mut self, from: NodeId, to: Asker, outcome: Result<Response, SendError>) {
+    fn deliver_answer(
+        &mut self,
+        from: NodeId,
+        to: Asker,
+        bytes: usize,
+        outcome: Result<Response, SendError>,
+    ) {
         let delay = self.network.delay_us(
             self.now,
             (from, to.node),
@@ -234,11 +246,23 @@ impl World {
             &mut self.rng,
         );
         if let Some(us) = delay {
-            self.after(us, Event::Answer { to, from, outcome });
+            self.carry(
+                (from, to.node),
+                bytes,
+                us,
+                Event::Answer { to, from, outcome },
+            );
         }
     }
 
-    pub fn on_answer(&mut self, to: Asker, outcome: Result<Response, SendError>) {
+    pub fn on_answer(&mut self, to: Asker, from: NodeId, outcome: Result<Response, SendError>) {
+        // A request does not time out while parts of its response arrive.
+        if let (Err(SendError::TimedOut), Some(at)) = (&outcome, self.links.last_part(to, from)) {
+            let silent_at = at.plus_ms(self.plan.request_timeout_ms);
+            if silent_at > self.now {
+                return self.at(silent_at, Event::Answer { to, from, outcome });
+            }
+        }
         let gives_up = self.plan.has(PlantedBug::RegistrationNotRepeated);
         let node = self.node(to.node);
         if node.life != to.life {
@@ -250,6 +274,9 @@ impl World {
             let done = matches!(&outcome, Ok(Response::ControllerRegistration(answer)) if answer.error_code.is_ok());
             if gives_up && registers && !done {
                 return;
+            }
+            if let Ok(Response::BeginQuorumEpoch(_)) = outcome {
+                self.watch_report(to.node, from);
             }
             self.with(to.node, to.life, |core, now| {
                 core.on_response(now, from, to.id, outcome);

@@ -14,11 +14,11 @@ use kraftd::{
         moves::mover::PlanJob,
     },
     protocol::{
-        NodeId, Offset, OffsetAndEpoch,
+        Epoch, NodeId, Offset, OffsetAndEpoch,
         api::{Request, Response},
         messages::fetch::FetchResponse,
     },
-    raft::{SendError, Token},
+    raft::{Raft, SendError, Token},
     time::{Now, Time},
 };
 use rand::{Rng, SeedableRng};
@@ -29,6 +29,7 @@ use crate::simulation::{
     clients::Client,
     core::{Core, load_fetched, load_nothing},
     coverage::{Coverage, Mark},
+    links::{Links, Transfer},
     nemesis::Fault,
     network::Network,
     node::{Asker, Node},
@@ -55,6 +56,14 @@ pub enum Event {
         to: Asker,
         from: NodeId,
         outcome: Result<Response, SendError>,
+    },
+    /// A part of a message has crossed its link.
+    Part(Box<Transfer>),
+    /// This many bytes of a response have arrived, and more will follow.
+    SlowResponse {
+        to: Asker,
+        from: NodeId,
+        bytes: u64,
     },
     Disconnect {
         node: NodeId,
@@ -176,6 +185,7 @@ pub struct World {
     pub on_pre_vote: bool,
     pub on_fetch: Option<OffsetAndEpoch>,
     pub network: Network,
+    pub links: Links,
     pub processes: Processes,
     pub checker: Checker,
     pub healed: bool,
@@ -206,6 +216,10 @@ pub struct Outcome {
 /// Runs the plan to its end. Panics if an invariant is violated.
 pub fn run(plan: Plan) -> Outcome {
     let mut world = World::new(plan);
+    if let Some(lasting) = world.plan.lasting {
+        world.run_with_lasting_faults(lasting);
+        return world.outcome();
+    }
     let mut steps = Steps::wanted();
     while world.step() {
         if let Some(steps) = &mut steps {
@@ -257,6 +271,7 @@ impl World {
             on_pre_vote: false,
             on_fetch: None,
             network: Network::default(),
+            links: Links::default(),
             processes: Processes::default(),
             checker: Checker::default(),
             healed: false,
@@ -331,6 +346,21 @@ impl World {
         true
     }
 
+    pub fn run_until(&mut self, time: Time) {
+        while self.now < time {
+            assert!(self.step(), "the run has ended early");
+        }
+    }
+
+    /// Returns the leader of the newest epoch that any node knows.
+    pub fn newest_leader(&self) -> Option<(NodeId, Epoch)> {
+        let rafts = self.nodes.values().filter_map(|node| node.raft());
+        let newest = rafts.max_by_key(|raft| (raft.epoch(), raft.is_leader()));
+        newest
+            .filter(|raft| raft.is_leader())
+            .and_then(Raft::leader)
+    }
+
     pub fn note(&mut self, what: u64) {
         self.trace = (self.trace ^ what)
             .wrapping_mul(0x9e37_79b9_7f4a_7c15)
@@ -367,9 +397,16 @@ impl World {
                 arrived,
             } => self.on_request(to, from, request, arrived.unwrap_or_default()),
             Event::Answer { to, from, outcome } => match self.nodes.contains_key(&to.node) {
-                true => self.on_answer(to, outcome),
+                true => self.on_answer(to, from, outcome),
                 false => self.on_client_answer(to, from, outcome),
             },
+            Event::Part(transfer) => self.on_part(transfer),
+            Event::SlowResponse { to, from, bytes } => {
+                self.watch_slow_response(from, to.node);
+                self.with(to.node, to.life, |core, now| {
+                    core.on_slow_response(now, from, bytes)
+                });
+            }
             Event::Disconnect { node, life, peer } => {
                 self.with(node, life, |core, now| core.on_disconnect(now, peer));
             }

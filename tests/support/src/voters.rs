@@ -49,15 +49,16 @@ pub fn api_versions() -> Response {
 /// Returns the name of a peer of node `own` in a simulated network. Bootstrap servers have the names from -2 downwards.
 pub fn name_of(own: NodeId, peer: Peer) -> NodeId {
     match peer {
-        Peer::Node(id) => id,
+        Peer::Node(id) | Peer::NewAddress(id) => id,
         Peer::Bootstrap(at) => NodeId(-2 - at as i32),
         Peer::OldAddress => own,
     }
 }
 
 /// The reverse of [`name_of`].
-pub fn peer_of(own: NodeId, name: NodeId) -> Peer {
+pub fn peer_of(own: NodeId, name: NodeId, request: RequestId) -> Peer {
     match usize::try_from(-2 - name.0) {
+        _ if request.purpose == Purpose::TryAddress(name) => Peer::NewAddress(name),
         Ok(at) => Peer::Bootstrap(at),
         Err(_) if name == own => Peer::OldAddress,
         Err(_) => Peer::Node(name),

@@ -56,7 +56,7 @@ use raft_engine::{Command, LogBatch};
 use tracing::info;
 
 use super::{
-    Log, LogError, REPLACE_DIRECTORY,
+    BackgroundSync, Log, LogError, REPLACE_DIRECTORY,
     directory::{ENGINE_NAME, MetadataDirectory, NAME},
     snapshot_file,
     voter_state::VoterState,
@@ -134,6 +134,18 @@ struct Position {
 }
 
 impl EngineLog {
+    /// Lets another thread do the syncs of [`Log::save_acknowledged_soon`].
+    pub(crate) fn sync_in_background(&mut self, background: BackgroundSync) {
+        self.voter_state.background = Some(background);
+    }
+
+    /// Waits for that thread, and does without it from now on.
+    pub(crate) fn end_background_syncs(&mut self) -> Result<(), LogError> {
+        self.voter_state.await_sync()?;
+        self.voter_state.background = None;
+        Ok(())
+    }
+
     /// Opens a completely fetched snapshot, before [`Log::install_snapshot`] makes it the start of the log.
     pub fn fetched_snapshot(&self, id: OffsetAndEpoch) -> Result<snapshot_file::Batches, LogError> {
         snapshot_file::fetched_batches(self.directory.path(), id)
@@ -359,6 +371,22 @@ impl Log for EngineLog {
                 .save_acknowledged(self.id_of_end(self.synced_end)),
             false => Ok(()),
         }
+    }
+
+    fn save_acknowledged_soon(&mut self, noted: &mut Option<QuorumState>) -> Result<(), LogError> {
+        self.check_in_place()?;
+        let has_news =
+            noted.is_some() || self.voter_state.acknowledged_end().offset < self.synced_end;
+        if self.voter_state.is_syncing()? || !has_news {
+            return Ok(());
+        }
+        let (state, end) = (noted.take(), self.id_of_end(self.synced_end));
+        self.voter_state.save_soon(state.as_ref(), end)?;
+        if state.is_some() {
+            self.voter_state
+                .write_kafka_quorum_state(self.directory.path());
+        }
+        Ok(())
     }
 
     fn read(&mut self, from: Offset, max_bytes: usize) -> Result<Vec<RecordBatch>, LogError> {

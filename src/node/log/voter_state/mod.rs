@@ -4,6 +4,7 @@
 //! When a loss in the log is detected, it is saved here before anything else is done. Otherwise the next start
 //! would take a truncated log for an intact one. Only raft ends this state, by saving [`Standing::Sound`].
 
+mod background;
 mod slot;
 
 use std::{
@@ -11,12 +12,14 @@ use std::{
     io::{self, Write},
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use kraftd_protocol::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
 use kraftd_raft::stored::{Origin, Parent, QuorumState, Standing};
 use tracing::debug;
 
+pub(crate) use self::background::BackgroundSync;
 use self::slot::{NewerLog, ParentHistory, Replica, SLOT_BYTES, SLOTS, Slot, encode, read_newest};
 use super::{
     LogError,
@@ -113,9 +116,10 @@ pub(super) fn is_irreplaceable(dir: &Path, own: ReplicaKey) -> Result<bool, LogE
 
 /// The open file, and its newest content.
 pub(super) struct VoterState {
-    file: File,
+    file: Arc<File>,
     path: PathBuf,
     slot: Slot,
+    pub(super) background: Option<BackgroundSync>,
 }
 
 /// Returns whether the file exists, which means that a node has run in this directory.
@@ -124,6 +128,15 @@ pub(super) fn exists(dir: &Path) -> bool {
 }
 
 impl VoterState {
+    fn new(file: File, path: PathBuf, slot: Slot) -> VoterState {
+        VoterState {
+            file: Arc::new(file),
+            path,
+            slot,
+            background: None,
+        }
+    }
+
     /// Reads the file, which may belong to any node. Returns `None` if it is missing, or if nothing in it can be read.
     pub(super) fn read(dir: &Path) -> Result<Option<VoterState>, LogError> {
         let path = dir.join(NAME);
@@ -132,7 +145,7 @@ impl VoterState {
             opened => opened.map_err(LogError::io("cannot open", &path))?,
         };
         let newest = read_newest(&file).map_err(LogError::io("cannot read", &path))?;
-        Ok(newest.map(|slot| VoterState { file, path, slot }))
+        Ok(newest.map(|slot| VoterState::new(file, path, slot)))
     }
 
     /// Opens the file, or creates it if it is missing. If it is missing although the log
@@ -167,7 +180,7 @@ impl VoterState {
             return create(path, fresh("the file voter-state is corrupt"));
         };
         slot.check_usable(&path, node_id, Some(directory_id))?;
-        let mut state = VoterState { file, path, slot };
+        let mut state = VoterState::new(file, path, slot);
         if state.slot.directory_id != directory_id.0 {
             // A crash came after the new id was written to `meta.properties`.
             state.take_directory_id(directory_id, OffsetAndEpoch::default())?;
@@ -294,6 +307,46 @@ impl VoterState {
         state: &QuorumState,
         end: OffsetAndEpoch,
     ) -> Result<(), LogError> {
+        self.set_quorum_state(state, end);
+        self.save_acknowledged(end)
+    }
+
+    /// Like [`VoterState::save`], but leaves the sync to the background, if there is one.
+    pub(super) fn save_soon(
+        &mut self,
+        state: Option<&QuorumState>,
+        end: OffsetAndEpoch,
+    ) -> Result<(), LogError> {
+        if let Some(state) = state {
+            self.set_quorum_state(state, end);
+        }
+        self.raise_acknowledged_end(end);
+        self.write_next_slot()?;
+        let begun = match &mut self.background {
+            Some(background) => background.begin(self.file.clone()),
+            None => self.file.sync_data(),
+        };
+        begun.map_err(LogError::io("cannot write", &self.path))
+    }
+
+    /// Returns whether a sync runs in the background. Fails if it has failed.
+    pub(super) fn is_syncing(&mut self) -> Result<bool, LogError> {
+        let runs = self
+            .background
+            .as_mut()
+            .map_or(Ok(false), BackgroundSync::runs);
+        runs.map_err(LogError::io("cannot write", &self.path))
+    }
+
+    pub(super) fn await_sync(&mut self) -> Result<(), LogError> {
+        let synced = self
+            .background
+            .as_mut()
+            .map_or(Ok(()), BackgroundSync::wait);
+        synced.map_err(LogError::io("cannot write", &self.path))
+    }
+
+    fn set_quorum_state(&mut self, state: &QuorumState, end: OffsetAndEpoch) {
         self.slot.epoch = state.epoch.0;
         self.slot.voted = state.voted.as_ref().map(Replica::of);
         let voters = state.voters.iter().take(MAX_VOTERS);
@@ -334,16 +387,19 @@ impl VoterState {
         }
         self.slot.loss = shorten(state.standing.loss().unwrap_or_default());
         self.slot.is_founded_again = state.standing == Standing::FoundedAgain;
-        self.save_acknowledged(end)
     }
 
     /// Saves that the log reaches `end`. This never lowers the acknowledged end, even while the
     /// log of a voter that has lost records is shorter.
     pub(super) fn save_acknowledged(&mut self, end: OffsetAndEpoch) -> Result<(), LogError> {
+        self.raise_acknowledged_end(end);
+        self.write()
+    }
+
+    fn raise_acknowledged_end(&mut self, end: OffsetAndEpoch) {
         if end.offset >= self.acknowledged_end().offset {
             self.set_acknowledged_end(end);
         }
-        self.write()
     }
 
     /// Lowers the acknowledged end to `end`, because a leader has overruled the records after it, so they were
@@ -375,11 +431,19 @@ impl VoterState {
     }
 
     fn write(&mut self) -> Result<(), LogError> {
+        self.write_next_slot()?;
+        self.file
+            .sync_data()
+            .map_err(LogError::io("cannot write", &self.path))
+    }
+
+    fn write_next_slot(&mut self) -> Result<(), LogError> {
+        // The other slot must be durable, or a power cut could tear both.
+        self.await_sync()?;
         self.slot.sequence += 1;
         let at = self.slot.sequence % SLOTS * SLOT_BYTES;
         self.file
             .write_all_at(&encode(&self.slot), at)
-            .and_then(|()| self.file.sync_data())
             .map_err(LogError::io("cannot write", &self.path))
     }
 }
@@ -392,7 +456,7 @@ fn create(path: PathBuf, slot: Slot) -> Result<VoterState, LogError> {
     })?;
     let file = OpenOptions::new().read(true).write(true).open(&path);
     let file = file.map_err(LogError::io("cannot open", &path))?;
-    Ok(VoterState { file, path, slot })
+    Ok(VoterState::new(file, path, slot))
 }
 
 fn shorten(reason: &str) -> String {

@@ -17,12 +17,11 @@ use kraftd_raft::Claim;
 use kraftd_security::sasl::{LogIn, Login};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    sync::Notify,
     task::spawn_blocking,
     time::Instant,
 };
 
-use super::{LinkContext, failure::Failure};
+use super::{LinkContext, failure::Failure, slow_response::Parts};
 use crate::{
     server::{metrics::Traffic, security::Stream},
     transport::random_text,
@@ -40,8 +39,7 @@ const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 pub struct Connection {
     stream: Stream,
     received: BytesMut,
-    /// Notified when a part of a response has arrived, and more must follow.
-    parts: Arc<Notify>,
+    parts: Arc<Parts>,
     next_correlation_id: i32,
     served: Vec<ApiVersion>,
     traffic: Arc<Traffic>,
@@ -59,7 +57,7 @@ impl Connection {
     /// Finds out what the peer serves, and authenticates if the controllers use SASL.
     pub async fn open(
         stream: Stream,
-        parts: Arc<Notify>,
+        parts: Arc<Parts>,
         context: &LinkContext,
         client_id: &str,
     ) -> Result<Connection, Failure> {
@@ -195,9 +193,7 @@ impl Connection {
             if let Some(frame) = frame::split(&mut self.received, MAX_RESPONSE_BYTES)? {
                 return Ok(frame);
             }
-            if !self.received.is_empty() {
-                self.parts.notify_one();
-            }
+            self.parts.set_bytes(self.received.len());
             frame::make_room(&mut self.received);
             if self.stream.read_buf(&mut self.received).await? == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());

@@ -2,6 +2,7 @@
 
 use std::{
     collections::VecDeque,
+    future::pending,
     io, mem,
     net::SocketAddr,
     sync::{
@@ -20,15 +21,17 @@ use kraftd_protocol::{
 use kraftd_raft::{self as raft, Peer, SendError};
 use tokio::{
     net::{TcpStream, lookup_host},
-    sync::{Notify, mpsc},
+    sync::mpsc,
     task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
 use tracing::info;
 
 use super::{
-    LinkContext, PeerAddress, connection::Connection, failure::Failure,
-    slow_response::unless_silent,
+    LinkContext, PeerAddress,
+    connection::Connection,
+    failure::Failure,
+    slow_response::{Parts, unless_silent},
 };
 use crate::server::{input::Input, listener, security::Stream};
 
@@ -124,8 +127,9 @@ pub struct Link {
     answered_at: Option<SocketAddr>,
     /// When the last connection was opened.
     connected_at: Instant,
-    /// Notified when a part of a response has arrived.
-    parts: Arc<Notify>,
+    /// When that connection has last proven to work.
+    worked_at: Instant,
+    parts: Arc<Parts>,
     /// The running lookup of the name, which saves its result in `known`. It may take longer than a request.
     lookup: Option<JoinHandle<io::Result<()>>>,
 }
@@ -178,6 +182,7 @@ impl Link {
             connected_to: None,
             answered_at: None,
             connected_at: Instant::now(),
+            worked_at: Instant::now(),
             parts: Arc::default(),
             lookup: None,
         }
@@ -206,6 +211,10 @@ impl Link {
                         self.disconnected();
                         continue;
                     }
+                    () = self.doubted() => {
+                        connection = None;
+                        continue;
+                    }
                 },
             };
             // The peer is no longer needed, or has moved.
@@ -216,13 +225,57 @@ impl Link {
             let outcome = if next.is_outdated(&queue, self.context.request_timeout) {
                 Err(SendError::TimedOut)
             } else {
-                self.exchange(&mut connection, &next).await
+                let newer = async {
+                    match outgoing.recv().await {
+                        Some(newer) => queue.push_back(newer),
+                        None => pending().await,
+                    }
+                };
+                self.exchange_unless_abandoned(&mut connection, &next, newer)
+                    .await
             };
             self.context.inbox.push(Input::Response {
                 from: self.address.id,
                 id: next.id,
                 outcome,
             });
+        }
+    }
+
+    /// Gives up a request, and closes its connection, if that connection is doubted, or if a `newer` request replaces a
+    /// Fetch. The response to that Fetch could occupy a slow link for long.
+    async fn exchange_unless_abandoned(
+        &mut self,
+        connection: &mut Option<Connection>,
+        outgoing: &Outgoing,
+        newer: impl Future<Output = ()>,
+    ) -> Result<Response, SendError> {
+        let (doubted, was_connected) = (self.doubted(), connection.is_some());
+        let (replicates, parts) = (self.purpose == Purpose::Replication, self.parts.clone());
+        let is_replaced = async {
+            newer.await;
+            // If each new Fetch ended the attempt to connect, a slow one would never succeed.
+            was_connected || parts.bytes() > 0
+        };
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.exchange(connection, outgoing) => Some(outcome),
+            true = is_replaced, if replicates => None,
+            () = doubted, if was_connected => None,
+        };
+        parts.set_bytes(0);
+        connection.take_if(|_| outcome.is_none());
+        outcome.unwrap_or(Err(SendError::TimedOut))
+    }
+
+    /// Ends when another connection has timed out, and nothing has arrived on this one meanwhile.
+    fn doubted(&self) -> impl Future<Output = ()> + use<> {
+        let mut silent_since = self.context.silent_since.subscribe();
+        let (worked_at, parts) = (self.worked_at, self.parts.clone());
+        async move {
+            let is_doubted =
+                |since: &Option<Instant>| *since > Some(worked_at) && parts.bytes() == 0;
+            let _sender_lives = silent_since.wait_for(is_doubted).await;
         }
     }
 
@@ -264,10 +317,14 @@ impl Link {
             ..
         } = &*context;
         let limit = context.request_timeout + held(request);
-        let (peer, parts) = (self.address.id, self.parts.clone());
+        let (peer, purpose, parts) = (self.address.id, self.purpose, self.parts.clone());
+        let begun = Instant::now();
         let report = || {
-            if let Some(peer) = peer.node() {
-                context.inbox.push(Input::PartialResponse { peer });
+            if let (Some(peer), Purpose::Replication) = (peer.node(), purpose) {
+                context.inbox.push(Input::PartialResponse {
+                    peer,
+                    bytes: parts.bytes(),
+                });
             }
         };
         let attempt = self.attempt(connection, outgoing, limit);
@@ -275,7 +332,7 @@ impl Link {
         let now_ms = clock.now().wall_clock_ms;
         let failure = match attempt.unwrap_or(Err(Failure::TimedOut(limit))) {
             Ok(response) => {
-                self.answered_at = self.connected_to;
+                (self.answered_at, self.worked_at) = (self.connected_to, Instant::now());
                 peer_responses.answered(peer, now_ms, request, &response);
                 self.reached();
                 let has_not_helped = matches!(peer, Peer::Bootstrap(_))
@@ -300,6 +357,8 @@ impl Link {
             self.try_next_address();
         } else if let Failure::Io(_) = &failure {
             self.disconnected();
+        } else if let Failure::TimedOut(_) = &failure {
+            context.silent_since.send_replace(Some(begun));
         }
         let refuses = matches!(
             failure,
@@ -391,7 +450,8 @@ impl Link {
         };
         let connection =
             Connection::open(stream, self.parts.clone(), &self.context, &self.client_id).await?;
-        self.connected_at = Instant::now();
+        (self.connected_at, self.worked_at) = (Instant::now(), Instant::now());
+        self.parts.set_bytes(0);
         // Without SASL, a new connection does not show that the peer serves this node.
         if self.context.login.is_some() || !self.known.refuses_requests.load(Ordering::Relaxed) {
             self.reached();

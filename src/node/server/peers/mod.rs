@@ -5,6 +5,9 @@
 //! advance: when a leader fails, all its clients connect to the other voters, and voters must not have to queue
 //! behind them to reach each other.
 //!
+//! A firewall may forget connections without a reset. So if one times out, all that were silent for as long are closed,
+//! too. Otherwise each would cost a timeout of its own.
+//!
 //! The name of a peer may resolve to another node, either for a moment or as one of several addresses. If an
 //! answer shows that it may come from another node, the connection is closed. The name is then resolved again,
 //! and the next address is tried first. The addresses of a bootstrap server are asked in turn until the node has a
@@ -24,7 +27,11 @@ use kraftd_protocol::{
 };
 use kraftd_raft::{Peer, SendError};
 use kraftd_security::sasl::Login;
-use tokio::{runtime::Handle, sync::mpsc, time::Instant};
+use tokio::{
+    runtime::Handle,
+    sync::{mpsc, watch},
+    time::Instant,
+};
 
 use self::link::{KnownPeer, Link, Outgoing, Purpose};
 use super::{
@@ -62,6 +69,8 @@ pub struct LinkContext {
     pub tls: Option<Arc<Tls>>,
     /// `None` if the controllers do not authenticate to each other with SASL.
     pub login: Option<Arc<Login>>,
+    /// When the last request was sent that has timed out on an open connection.
+    pub silent_since: watch::Sender<Option<Instant>>,
 }
 
 /// The links to all peers.

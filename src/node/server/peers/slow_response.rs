@@ -1,7 +1,11 @@
 //! Waits for a response as long as parts of it keep arriving. On a slow link, a megabyte of the log takes longer than
 //! the request timeout.
 
-use std::{pin::pin, time::Duration};
+use std::{
+    pin::pin,
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
 
 use tokio::{
     sync::Notify,
@@ -11,11 +15,31 @@ use tokio::{
 /// How often a slow response is reported at most. It is far below any usable fetch timeout.
 const REPORT_EVERY: Duration = Duration::from_millis(50);
 
+/// How much of an incomplete response has arrived.
+#[derive(Default)]
+pub struct Parts {
+    bytes: AtomicU64,
+    arrived: Notify,
+}
+
+impl Parts {
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    pub fn set_bytes(&self, bytes: usize) {
+        self.bytes.store(bytes as u64, Ordering::Relaxed);
+        if bytes > 0 {
+            self.arrived.notify_one();
+        }
+    }
+}
+
 /// Returns the response, or `None` if no part of it has arrived for `limit`. Calls `report` from time to time while
 /// parts arrive.
 pub async fn unless_silent<T>(
     response: impl Future<Output = T>,
-    parts: &Notify,
+    parts: &Parts,
     limit: Duration,
     mut report: impl FnMut(),
 ) -> Option<T> {
@@ -24,7 +48,7 @@ pub async fn unless_silent<T>(
         tokio::select! {
             biased;
             response = &mut response => return Some(response),
-            () = parts.notified() => {}
+            () = parts.arrived.notified() => {}
             () = sleep(limit) => return None,
         }
         let last_report = last_report.get_or_insert_with(Instant::now);
@@ -43,11 +67,11 @@ mod tests {
 
     /// Returns whether a response in five parts arrives, and whether it was reported as slow.
     async fn receive(pause: Duration) -> (bool, bool) {
-        let (parts, mut is_reported) = (Notify::new(), false);
+        let (parts, mut is_reported) = (Parts::default(), false);
         let response = async {
-            for _ in 0..5 {
+            for bytes in 1..=5 {
                 sleep(pause).await;
-                parts.notify_one();
+                parts.set_bytes(bytes);
             }
         };
         let outcome = unless_silent(response, &parts, 2 * REPORT_EVERY, || is_reported = true);

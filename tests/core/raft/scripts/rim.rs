@@ -162,7 +162,7 @@ impl World {
         };
         let ends = self.time.plus_ms(REQUEST_TIMEOUT_MS + wait_ms);
         self.node(from).pending.insert(id, (to, ends));
-        if self.is_old_address(from, to) {
+        if self.is_old_address(from, to, id) {
             return self.fail(from, id, to, SendError::Disconnected);
         }
         let version = self.version(from, to, &request);
@@ -195,12 +195,18 @@ impl World {
     }
 
     /// Returns whether `from` has an address for `to` at which that node no longer runs.
-    fn is_old_address(&self, from: NodeId, to: NodeId) -> bool {
+    fn is_old_address(&self, from: NodeId, to: NodeId, id: RequestId) -> bool {
         let used = self
             .raft(from)
-            .and_then(|raft| raft.peer_endpoint(peer_of(from, to)));
+            .and_then(|raft| raft.peer_endpoint(peer_of(from, to, id)));
         let both = used.zip(self.nodes.get(&to));
-        both.is_some_and(|(used, node)| used.host != node.host)
+        both.is_some_and(|(used, node)| {
+            if node.names.is_empty() {
+                used.host != node.host
+            } else {
+                !node.names.contains(&used.host)
+            }
+        })
     }
 
     fn reply(&mut self, from: NodeId, token: Token, response: Response) {
@@ -328,7 +334,7 @@ impl World {
             Content::Answer(outcome) if !is_late && self.nodes.contains_key(&to) => {
                 self.node(to).pending.remove(&id);
                 self.with(to, |raft, now| {
-                    raft.on_response(now, peer_of(to, from), id, outcome)
+                    raft.on_response(now, peer_of(to, from, id), id, outcome)
                 });
             }
             Content::Answer(_) => {}

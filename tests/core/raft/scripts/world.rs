@@ -108,6 +108,8 @@ pub(super) struct Node {
     pub(super) new_host: Option<String>,
     /// The host name of its newest process.
     pub(super) host: String,
+    /// If there are any, only these host names lead to it.
+    pub(super) names: Vec<String>,
     pub(super) starts: u64,
     /// How long its disk needs to save the quorum state.
     pub(super) save_ms: u64,
@@ -208,6 +210,7 @@ impl World {
             auto_join: false,
             joins: self.is_dynamic,
             new_host: None,
+            names: Vec::new(),
             host: endpoint(id).host,
             starts: 0,
             save_ms: 0,

@@ -1,0 +1,400 @@
+//! Faults that never end. The other runs heal everything before they ask for a commit, so they cannot see a leader
+//! that is only half broken. These runs check the promises in "When writes commit" of docs/QUORUM.md. The idea is that
+//! of TigerBeetle's liveness mode.
+//!
+//! A run begins with some seconds of the usual faults. When the quorum has recovered, the lasting ones begin.
+
+use kraftd::{
+    metadata::configs::ResourceType,
+    protocol::{Epoch, NodeId, Offset},
+    raft::{Raft, Token},
+    time::Time,
+};
+use rand::{
+    Rng, SeedableRng,
+    seq::{IndexedRandom, SliceRandom},
+};
+use rand_chacha::ChaCha8Rng;
+use testing::requests::alter;
+
+use crate::simulation::{
+    coverage::Mark,
+    disks::is_sound,
+    must_reach_rare_cases,
+    nemesis::Fault,
+    plan::Plan,
+    run_seeds, seeds,
+    world::{World, run},
+};
+
+pub const SEEDS: u64 = 200;
+/// A large write has some values of this size. No other write is as large as one of them.
+const VALUE_BYTES: usize = 30_000;
+const VALUES: usize = 8;
+const LARGE_BYTES: u64 = (VALUES * VALUE_BYTES) as u64;
+const LARGE_WRITES: usize = 3;
+/// The quorum has recovered from the usual faults by then.
+const RECOVERED_AT_LATEST: Time = Time(60_000_000);
+/// No other request has this token. The log shows whether the write was committed.
+const TOKEN: Token = Token(u64::MAX - 2);
+
+/// Which faults last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lasting {
+    /// A minority of the voters has any [`Defect`]s.
+    BrokenMinority,
+    /// All voters send equally slowly.
+    SlowLinks,
+    /// All followers need most of the fetch timeout for a sync. A minority may be down.
+    SlowFollowers,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Defect {
+    SlowLinks,
+    LossyLinks,
+    WrongMtu,
+    LongLinks,
+    CutLinks,
+    Firewall,
+    SlowDisk,
+    Down,
+}
+
+const DEFECTS: [Defect; 10] = [
+    Defect::SlowLinks,
+    Defect::SlowLinks,
+    Defect::LossyLinks,
+    Defect::WrongMtu,
+    Defect::WrongMtu,
+    Defect::LongLinks,
+    Defect::CutLinks,
+    Defect::Firewall,
+    Defect::SlowDisk,
+    Defect::Down,
+];
+
+#[test]
+fn writes_commit_despite_lasting_faults() {
+    let seeds = seeds(SEEDS);
+    let test = "writes_commit_despite_lasting_faults";
+    let coverage = run_seeds(test, seeds.clone(), Plan::with_lasting_faults);
+    let gaps = coverage.gaps(Mark::OF_LASTING_FAULTS, &[]);
+    assert!(
+        gaps.is_empty() || !must_reach_rare_cases(&seeds, SEEDS),
+        "never reached: {}",
+        gaps.join(", ")
+    );
+}
+
+/// In these seeds, a slow leader is also far away (650), a node restarts without its vote and its voters (1,203), a
+/// write is held behind others (1,499 and 3,931), and only a voter that is down has the history id (3,407).
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn seeds_at_the_limits_of_the_promise_pass() {
+    for seed in [650, 1_203, 1_499, 3_407, 3_931] {
+        run(Plan::with_lasting_faults(seed));
+    }
+}
+
+impl Plan {
+    /// The plan of a seed with lasting faults. Its timeouts are Kafka's defaults, or a fraction of them.
+    pub fn with_lasting_faults(seed: u64) -> Plan {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        // The first stream chooses the usual faults.
+        rng.set_stream(2);
+        let mut drawn = match rng.random_ratio(1, 6) {
+            true => Plan::with_controllers(seed),
+            false => Plan::of_seed(seed),
+        };
+        if rng.random() {
+            // The snapshots of raft alone have no voters.
+            drawn = drawn.with_voters_in_log().with(Fault::Snapshot, None);
+        }
+        let election_timeout_ms = rng.random_range(400..=1_000);
+        Plan {
+            lasting: Some(match rng.random_range(0..10) {
+                0 => Lasting::SlowLinks,
+                1 => Lasting::SlowFollowers,
+                _ => Lasting::BrokenMinority,
+            }),
+            nodes: if rng.random() { 3 } else { 5 },
+            election_timeout_ms,
+            fetch_timeout_ms: 2 * election_timeout_ms,
+            request_timeout_ms: 2 * election_timeout_ms,
+            session_timeout_ms: 9_000,
+            fetch_max_bytes: 1 << 20,
+            snapshot_chunk_bytes: 1 << 20,
+            snapshot_bytes: LARGE_BYTES,
+            skew_percent: drawn.skew_percent.min(4),
+            propose_every_ms: 250,
+            more_observers: 0,
+            observer_pause_ms: 2_000,
+            old_node: false,
+            faults_until_ms: 4_000,
+            ends_at_ms: 1_000_000,
+            ..drawn.with(Fault::Rush, None)
+        }
+    }
+}
+
+/// What must hold while the faults last.
+struct Promise {
+    faults: String,
+    /// None of these voters loses its office.
+    healthy: Vec<NodeId>,
+    /// The healthy voter that leads, once there is one.
+    leader: Option<(NodeId, Epoch)>,
+    /// The longest time without a commit, and the longest that a large write takes.
+    limit_ms: u64,
+    /// The end of the committed log, and since when it has been there.
+    committed: (Offset, Time),
+}
+
+impl World {
+    pub fn run_with_lasting_faults(&mut self, lasting: Lasting) {
+        self.spread_voters();
+        let leader = self.await_recovery();
+        let timeout_ms = self.plan.fetch_timeout_ms;
+        let mut promise = Promise {
+            faults: format!("{lasting:?}"),
+            healthy: self.node_ids(),
+            leader: None,
+            limit_ms: timeout_ms,
+            committed: (Offset(0), self.now),
+        };
+        match lasting {
+            Lasting::BrokenMinority => self.break_minority(leader, &mut promise),
+            Lasting::SlowLinks => self.slow_down_links(&mut promise),
+            Lasting::SlowFollowers => self.slow_down_followers(leader, &mut promise),
+        }
+        tracing::info!(
+            ms = self.now.0 / 1000,
+            promise.faults,
+            "the lasting faults begin"
+        );
+        for _ in 0..LARGE_WRITES {
+            self.commit_large_write(&mut promise);
+            let until = self.now.plus_ms(self.rng.random_range(0..4 * timeout_ms));
+            while self.now < until {
+                self.step_and_check(&mut promise);
+            }
+        }
+        if promise.leader.is_some_and(|(id, _)| id != leader) {
+            self.coverage.reach(Mark::BrokenLeaderReplaced);
+        }
+    }
+
+    /// Gives each pair of voters a distance of its own.
+    fn spread_voters(&mut self) {
+        let max_us = self.plan.election_timeout_ms * self.rng.random_range(1..=20);
+        for (a, b) in self.links().into_iter().filter(|(a, b)| a < b) {
+            let us = self.rng.random_range(0..max_us);
+            self.links.between(a, b).distance_us = us;
+            self.links.between(b, a).distance_us = us;
+        }
+    }
+
+    /// Waits until all nodes are sound voters, and the last delayed message has arrived. Returns their leader.
+    fn await_recovery(&mut self) -> NodeId {
+        self.run_until(Time(0).plus_ms(self.plan.faults_until_ms + 5_000));
+        loop {
+            self.run_until(self.now.plus_ms(self.plan.election_timeout_ms));
+            let mut nodes = self.nodes.values();
+            if nodes.all(|it| is_sound(it) && it.raft().is_some_and(Raft::is_caught_up))
+                && (!self.plan.voters_in_log || self.all_are_voters())
+                && let Some((leader, _)) = self.newest_leader()
+            {
+                return leader;
+            }
+            assert!(
+                self.now < RECOVERED_AT_LATEST,
+                "no recovery:{}",
+                self.roles()
+            );
+        }
+    }
+
+    fn break_minority(&mut self, leader: NodeId, promise: &mut Promise) {
+        let mut broken = self.node_ids();
+        broken.shuffle(&mut self.rng);
+        if self.rng.random_ratio(4, 5) {
+            broken.sort_by_key(|id| *id != leader);
+        }
+        let healthy = broken.split_off(self.rng.random_range(1..=broken.len() / 2));
+        if healthy[0] != leader && self.rng.random_ratio(1, 3) {
+            self.leave_behind(healthy[0], leader, promise);
+        }
+        for id in &broken {
+            for _ in 0..self.rng.random_range(1..=2) {
+                let defect = *DEFECTS.choose(&mut self.rng).expect("some defects");
+                promise.faults += &format!(", {id} has {}", self.inflict(defect, *id));
+            }
+        }
+        // A slow leader needs a report, a speed test and its result before it can tell the others that it resigns.
+        let per_voter_ms = |id: &NodeId| {
+            let round_trip_ms = self.links.longest_round_trip_us(*id) / 1000;
+            4 * (self.plan.fetch_timeout_ms + round_trip_ms.min(self.plan.request_timeout_ms))
+        };
+        if broken.contains(&leader) {
+            promise.limit_ms = broken.iter().map(per_voter_ms).sum();
+        }
+        (promise.healthy, promise.leader) = (healthy, None);
+    }
+
+    /// Keeps a follower down until it lacks large batches, or needs a snapshot.
+    fn leave_behind(&mut self, follower: NodeId, leader: NodeId, promise: &mut Promise) {
+        self.kill(follower);
+        (0..LARGE_WRITES).for_each(|_| self.commit_large_write(promise));
+        if !self.plan.voters_in_log {
+            self.snapshot(leader);
+        }
+        self.run_until(self.now.plus_ms(self.plan.fetch_timeout_ms));
+        if self.nodes[&leader].disk.log.start().offset > self.nodes[&follower].end() {
+            self.coverage.reach(Mark::SnapshotNeededBesideBrokenVoter);
+        }
+        self.start(follower);
+        promise.faults += &format!(", {follower} is behind");
+    }
+
+    /// Gives a voter a defect, and describes it. A defect of links hits those in one direction, in both, or any.
+    fn inflict(&mut self, defect: Defect, id: NodeId) -> String {
+        let shape = self.rng.random_range(0..5);
+        let mut links = self.links();
+        links.retain(|(from, to)| match shape {
+            0 | 1 => *from == id,
+            2 => *to == id,
+            _ => (*from == id || *to == id) && (shape == 3 || self.rng.random()),
+        });
+        let severity: u64 = self.rng.random_range(1..=10);
+        let timeout_ms = self.plan.fetch_timeout_ms;
+        let bytes_per_s = 2 * LARGE_BYTES * 1000 / (severity * timeout_ms);
+        let queue = self.links.add_queue(bytes_per_s, self.rng.random());
+        match defect {
+            Defect::SlowDisk => self.node(id).sync_us = Some(severity * timeout_ms * 300),
+            Defect::Down if self.rng.random() => self.kill(id),
+            Defect::Down => self.cut_power(id),
+            _ => {}
+        }
+        for (from, to) in &links {
+            let link = self.links.between(*from, *to);
+            match defect {
+                Defect::SlowLinks => link.queue = Some(queue),
+                Defect::LossyLinks => link.loss_percent = 4 * severity as u32,
+                Defect::WrongMtu => link.loses_large_packets = true,
+                Defect::LongLinks => link.distance_us = severity * timeout_ms * 100,
+                Defect::CutLinks => link.loss_percent = 100,
+                Defect::Firewall => link.loses_requests = true,
+                Defect::SlowDisk | Defect::Down => return format!("{defect:?} {severity}"),
+            }
+        }
+        let links = links.iter().map(|(from, to)| format!(" {from}>{to}"));
+        format!("{defect:?} {severity} on{}", String::from_iter(links))
+    }
+
+    fn slow_down_links(&mut self, promise: &mut Promise) {
+        // The leader needs this long to send a large write to all followers.
+        let ms = self.plan.fetch_timeout_ms * self.rng.random_range(1..=8);
+        let bytes_per_s = (self.plan.nodes as u64 - 1) * LARGE_BYTES * 1000 / ms;
+        let is_fair = self.rng.random();
+        for id in self.node_ids() {
+            let queue = Some(self.links.add_queue(bytes_per_s, is_fair));
+            for peer in self.node_ids() {
+                self.links.between(id, peer).queue = queue;
+            }
+        }
+        promise.limit_ms += ms * 5 / 4;
+        self.coverage.reach(Mark::AllLinksSlow);
+    }
+
+    fn slow_down_followers(&mut self, leader: NodeId, promise: &mut Promise) {
+        let sync_ms = self.plan.fetch_timeout_ms * self.rng.random_range(50..=120) / 100;
+        let down = self.rng.random_range(0..=self.nodes.len() / 2);
+        let followers = self.node_ids().into_iter().filter(|id| *id != leader);
+        for (at, id) in followers.enumerate() {
+            self.node(id).sync_us = Some(sync_ms * 1000);
+            if at < down {
+                self.kill(id);
+            }
+        }
+        // A write may arrive just after the followers have begun to sync earlier ones.
+        promise.limit_ms += 2 * sync_ms;
+        self.coverage.reach(Mark::AllFollowersSlow);
+    }
+
+    /// Sends a large write to each new leader, as a client does, until it is committed. Its time runs from its first
+    /// append: before that, a controller may hold it for the commits of other administrators.
+    fn commit_large_write(&mut self, promise: &mut Promise) {
+        let start = self.checker.committed_end();
+        let (mut asked, mut began) = (None, None);
+        while !self.checker.has_committed_large_batch(start, LARGE_BYTES) {
+            let leader = self.serving_leader();
+            if let Some((id, _)) = leader.filter(|_| leader != asked) {
+                self.write_large(id);
+                asked = leader;
+            }
+            self.step_and_check(promise);
+            let mut batches = leader
+                .iter()
+                .flat_map(|(id, _)| self.nodes[id].batches_from(start));
+            if began.is_some() || batches.any(|it| it.bytes().len() as u64 >= LARGE_BYTES) {
+                let since = *began.get_or_insert(self.now);
+                self.check_time("a large write is not committed", since, promise);
+            }
+        }
+    }
+
+    fn serving_leader(&self) -> Option<(NodeId, Epoch)> {
+        self.newest_leader().filter(|(id, _)| {
+            let node = &self.nodes[id];
+            node.watch.active_since.is_some() && !node.is_stalled(self.now)
+        })
+    }
+
+    fn write_large(&mut self, leader: NodeId) {
+        let value = format!("{:VALUE_BYTES$}", self.now.0).replace(' ', "x");
+        if !self.plan.controllers {
+            return self.append_value(leader, value, VALUES);
+        }
+        let keys = Vec::from_iter((0..VALUES).map(|number| format!("large.{number}")));
+        let changes = Vec::from_iter(keys.iter().map(|key| (&**key, 0, Some(&*value))));
+        let request = alter((ResourceType::BROKER.0, ""), &changes, false);
+        let life = self.node(leader).life;
+        self.with(leader, life, |core, now| {
+            core.on_request(now, now.time, TOKEN, 1, request);
+        });
+    }
+
+    fn step_and_check(&mut self, promise: &mut Promise) {
+        assert!(self.step(), "the run has ended early");
+        if self.checker.committed_end() > promise.committed.0 {
+            promise.committed = (self.checker.committed_end(), self.now);
+        }
+        self.check_time("nothing is committed", promise.committed.1, promise);
+        match promise.leader {
+            None => {
+                promise.leader = self
+                    .serving_leader()
+                    .filter(|it| promise.healthy.contains(&it.0))
+            }
+            Some((id, _)) => assert!(
+                self.nodes[&id].raft().and_then(Raft::leader) == promise.leader,
+                "healthy leader {id} was replaced at {} ms ({}):{}",
+                self.now.0 / 1000,
+                promise.faults,
+                self.roles()
+            ),
+        }
+    }
+
+    fn check_time(&self, what: &str, since: Time, promise: &Promise) {
+        assert!(
+            self.now.ms_since(since) <= promise.limit_ms,
+            "{what} within {} ms from {} ms ({}):{}",
+            promise.limit_ms,
+            since.0 / 1000,
+            promise.faults,
+            self.roles()
+        );
+    }
+}
