@@ -1,4 +1,4 @@
-//! Lets Clojure's own reader parse the `history.edn` of a run.
+//! Lets Clojure's own reader parse `history.edn` and `messages.edn` of a run.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -11,17 +11,30 @@ use testing::{
 
 /// Checks that each line is one operation, and that the history has the whole workload and this fault.
 pub fn assert_is_readable(dir: &Path, fault: &str) {
-    let file = dir.join("history.edn");
+    let [all, of_messages] = ["history.edn", "messages.edn"].map(|it| functions_in(&dir.join(it)));
+    for function in ["send", "poll", "txn", fault] {
+        assert!(
+            all.contains(function) && of_messages.contains(function),
+            "{function}"
+        );
+    }
+    for function in ["commit", "write", "read"] {
+        assert!(
+            all.contains(function) && !of_messages.contains(function),
+            "{function}"
+        );
+    }
+}
+
+fn functions_in(file: &Path) -> BTreeSet<String> {
     let mut command = new_command("java");
     command.args(QUIET_JVM).args(SMALL_JVM);
     command.args(["-cp", &kafka::clojure_classpath(), "clojure.main"]);
     command
         .arg(repository("tests/faults/read_history.clj"))
-        .arg(&file);
+        .arg(file);
     let functions = run_to_end("Clojure's reader", command);
     let lines = fs::read_to_string(file).expect("a history").lines().count();
     assert_eq!(functions.lines().count(), lines);
-    let found = BTreeSet::from_iter(functions.lines());
-    let expected = ["send", "poll", "txn", "commit", "write", "read", fault];
-    assert!(found.is_superset(&expected.into()), "{found:?}");
+    functions.lines().map(str::to_owned).collect()
 }

@@ -41,6 +41,8 @@ pub enum Action {
     DelayPackets,
     Vanish,
     LateClients,
+    Throttle,
+    WrongMtu,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -203,7 +205,7 @@ const FLAKY: [&str; 9] = [
 
 /// If one name begins with another, the longer one comes first.
 #[rustfmt::skip]
-const ACTIONS: [Row; 29] = [
+const ACTIONS: [Row; 31] = [
     Row { action: Action::Kill, means: Means::Process, name: "kill", help: "kill -9, and a start later",
           targets: ANY_PROCESS, planned: &[ActiveController, Controller, Controllers, Leader, Coordinator, Broker, Service], lasts_ms: &[(0, 2_500), (100, 4_000)] },
     Row { action: Action::Stop, means: Means::Process, name: "stop", help: "SIGTERM, and a start later",
@@ -238,6 +240,10 @@ const ACTIONS: [Row; 29] = [
           targets: ONE_NODE, planned: &[], lasts_ms: &[(15_000, 18_000)] },
     Row { action: Action::LateClients, means: Means::Network, name: "late-clients", help: "a restart, after which nodes reach it before clients do",
           targets: &[Leader, Coordinator, Broker], planned: &[], lasts_ms: &[(25_000, 30_000)] },
+    Row { action: Action::Throttle, means: Means::Network, name: "throttle", help: "the host sends 1 Mbit/s; the quorum gets a large write",
+          targets: ANY, planned: &[], lasts_ms: &[(10_000, 13_000)] },
+    Row { action: Action::WrongMtu, means: Means::Network, name: "wrong-mtu", help: "large packets to other nodes are lost; the quorum gets a large write",
+          targets: ONE_NODE, planned: &[], lasts_ms: &[(10_000, 13_000)] },
     Row { action: Action::FillDisk, means: Means::Disk, name: "fill-disk", help: "the disk is full until the node exits",
           targets: ONE_CONTROLLER, planned: &[Controller], lasts_ms: &[(100, 1_000)] },
     Row { action: Action::CorruptDisk, means: Means::Disk, name: "corrupt-disk", help: "a restart with one bit flipped",

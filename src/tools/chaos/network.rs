@@ -15,7 +15,7 @@ use kraftd_protocol::NodeId;
 
 use super::{
     error::{ChaosError, Result, cannot},
-    sandbox::{RANDOMLY, REJECT, SLOW_QUEUES, tool},
+    sandbox::{RANDOMLY, REJECT, SLOW_QUEUES, THROTTLE, tool},
     slow_router::SlowRouter,
 };
 
@@ -48,6 +48,10 @@ pub enum Trouble {
     Rejecting(Vec<NodeId>),
     /// Packets to other nodes take this much longer.
     Delayed(Duration),
+    /// The host sends 1 Mbit/s.
+    Throttled,
+    /// Packets to other nodes are lost if they have more than 1,400 bytes.
+    WrongMtu,
 }
 
 pub struct Network {
@@ -124,6 +128,13 @@ impl Network {
                 return self.run(id, &format!("ss -Ktn state established dst {NODES}"));
             }
             Trouble::Delayed(delay) => return self.delay(id, *delay),
+            Trouble::WrongMtu => (
+                String::new(),
+                format!("ip daddr {NODES} ip length > 1400 drop;"),
+            ),
+            Trouble::Throttled => {
+                return self.run(id, &format!("tc qdisc add dev eth0 root {THROTTLE}"));
+            }
             Trouble::Slow => {
                 let add = |queue| self.run(id, &format!("tc qdisc add dev eth0 root {queue}"));
                 return add(SLOW_QUEUES[0]).or_else(|_| add(SLOW_QUEUES[1]));
@@ -138,7 +149,7 @@ impl Network {
 
     pub fn end(&self, id: NodeId, trouble: &Trouble) -> Result<()> {
         match trouble {
-            Trouble::Slow => self.run(id, "tc qdisc del dev eth0 root"),
+            Trouble::Slow | Trouble::Throttled => self.run(id, "tc qdisc del dev eth0 root"),
             Trouble::Reset => Ok(()),
             Trouble::Delayed(_) => self.run(id, &format!("ip route del {NODES}")),
             _ => self.run(id, "nft delete table ip faults"),

@@ -98,18 +98,19 @@ pub fn run(mut options: Options) -> Result<Verdict> {
         let changes = scope.spawn(move || workload.run(is_workload_over));
         let played = run.play(&mut verdict);
         shared.history.tell("checking");
-        let finished = played
+        let healed = played
             .and(link.ask(Order::End))
             .and(run.nemesis.end_all())
-            .and_then(|()| run.heal())
-            .and_then(|()| run.clients.finish());
-        let has_read_all = finished
-            .map_err(|error| note(shared, run.cause(error), &mut verdict))
-            .is_ok();
+            .and_then(|()| run.heal());
+        // Jepsen's checker needs a history that ends with the final polls.
         is_workload_over.store(true, Ordering::Relaxed);
         changes
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let has_read_all = healed
+            .and_then(|()| run.clients.finish())
+            .map_err(|error| note(shared, run.cause(error), &mut verdict))
+            .is_ok();
         Ok((run.nemesis.cluster, has_read_all))
     })?;
     check(&mut cluster, has_read_all, &mut verdict);

@@ -17,6 +17,7 @@ pub(super) const SLOW_QUEUES: [&str; 2] = [
     "netem delay 40ms 20ms",
     "tbf rate 400kbit burst 4kb latency 400ms",
 ];
+pub(super) const THROTTLE: &str = "tbf rate 1mbit burst 4kb latency 200ms";
 pub(super) const RANDOMLY: &str = "numgen random mod 100 lt";
 pub(super) const REJECT: &str = "meta l4proto tcp reject with tcp reset";
 
@@ -26,6 +27,7 @@ pub struct Sandbox {
     no_namespaces: Option<String>,
     no_filter: Option<String>,
     no_queue: Option<String>,
+    no_throttle: Option<String>,
     no_reject: Option<String>,
     no_reset: Option<String>,
     pub has_netem: bool,
@@ -60,6 +62,8 @@ impl Sandbox {
         let queues = SLOW_QUEUES.map(|queue| format!("tc qdisc add dev one root {queue}"));
         sandbox.no_queue = failure(&format!("{link}; {}", queues.join(" || ")))
             .map(|why| format!("they need tc and the kernel's netem or tbf ({why})"));
+        sandbox.no_throttle = failure(&format!("{link}; tc qdisc add dev one root {THROTTLE}"))
+            .map(|why| format!("they need tc and the kernel's tbf ({why})"));
         sandbox.has_netem = failure(&format!("{link}; {}", queues[0])).is_none();
         sandbox
     }
@@ -70,6 +74,7 @@ impl Sandbox {
             no_namespaces: Some(reason.to_owned()),
             no_filter: None,
             no_queue: None,
+            no_throttle: None,
             no_reject: None,
             no_reset: None,
             has_netem: false,
@@ -86,6 +91,7 @@ impl Sandbox {
             Action::FillDisk | Action::DelayPackets => &None,
             Action::Reject => &self.no_reject,
             Action::Reset => &self.no_reset,
+            Action::Throttle => &self.no_throttle,
             Action::Slow => &self.no_queue,
             _ if kind.means() == Means::Network => &self.no_filter,
             _ => return None,

@@ -46,7 +46,7 @@ const BROKER_HICCUPS: [Timed; 4] = [
 ];
 /// Outages last well beyond the timeouts. Those of the active controller also outlast an election and a
 /// session of 9 s, so a broker that does not find the successor can be fenced.
-const OUTAGES: [Timed; 7] = [
+const OUTAGES: [Timed; 9] = [
     Timed("vanish-active-controller", 18_000),
     Timed("pause-active-controller", 18_000),
     Timed("isolate-active-controller", 18_000),
@@ -54,6 +54,8 @@ const OUTAGES: [Timed; 7] = [
     Timed("vanish-standby", 8_000),
     Timed("vanish-broker", 15_000),
     Timed("late-clients-broker", 28_000),
+    Timed("throttle-active-controller", 18_000),
+    Timed("wrong-mtu-active-controller", 18_000),
 ];
 /// The probability that an outage follows the hiccups, and not an episode of brokers.
 const OUTAGE: f64 = 0.7;

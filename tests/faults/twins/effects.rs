@@ -17,7 +17,7 @@ const BROKERS: [NodeId; 2] = [NodeId(101), NodeId(102)];
 /// Much longer than a restart.
 const LATE_MS: u64 = 40_000;
 /// Each fault, its victim, and the elections and the fencings of live brokers that it causes.
-const PARTS: [(Timed, NodeId, (u64, u64)); 6] = [
+const PARTS: [(Timed, NodeId, (u64, u64)); 8] = [
     (Timed("reject-broker", 15_000), BROKERS[0], (0, 1)),
     (Timed("late-clients-broker", LATE_MS), BROKERS[1], (0, 0)),
     (Timed("vanish-broker", 15_000), BROKERS[0], (0, 1)),
@@ -25,6 +25,16 @@ const PARTS: [(Timed, NodeId, (u64, u64)); 6] = [
     (Timed("kill-broker", 12_000), BROKERS[1], (0, 0)),
     (
         Timed("vanish-active-controller", 6_000),
+        NodeId::NONE,
+        (1, 0),
+    ),
+    (
+        Timed("throttle-active-controller", 6_000),
+        NodeId::NONE,
+        (1, 0),
+    ),
+    (
+        Timed("wrong-mtu-active-controller", 6_000),
         NodeId::NONE,
         (1, 0),
     ),

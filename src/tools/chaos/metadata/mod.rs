@@ -1,5 +1,5 @@
 //! The workload that changes metadata, and its checker.
 
 pub mod checker;
-mod requests;
+pub(super) mod requests;
 pub mod workload;

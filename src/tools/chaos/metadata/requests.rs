@@ -32,25 +32,32 @@ const TIMEOUT_MS: i32 = 30_000;
 pub type Versioned = (Request, i16);
 
 pub fn write(register: &str, value: String) -> Versioned {
+    write_all([register.to_owned()], value)
+}
+
+/// Writes half a megabyte, about as much as a new topic with 5,000 partitions. No checker reads these settings.
+pub fn large_write(number: u64) -> Versioned {
+    let names = (0..16).map(|at| format!("large-write-of-kraftd-chaos-{at}"));
+    write_all(names, format!("{number:030000}"))
+}
+
+fn write_all(names: impl IntoIterator<Item = String>, value: String) -> Versioned {
     let config = AlterableConfig {
         name: KEY.to_owned(),
         value: Some(value),
         ..Default::default()
     };
-    let resource = AlterConfigsResource {
+    let resource = |resource_name| AlterConfigsResource {
         resource_type: ResourceType::CLIENT_METRICS.0,
-        resource_name: register.to_owned(),
-        configs: vec![config],
+        resource_name,
+        configs: vec![config.clone()],
         ..Default::default()
     };
-    (
-        IncrementalAlterConfigsRequest {
-            resources: vec![resource],
-            ..Default::default()
-        }
-        .into(),
-        1,
-    )
+    let request = IncrementalAlterConfigsRequest {
+        resources: names.into_iter().map(resource).collect(),
+        ..Default::default()
+    };
+    (request.into(), 1)
 }
 
 pub fn read(register: &str) -> Versioned {

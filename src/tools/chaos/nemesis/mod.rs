@@ -207,6 +207,9 @@ impl<'a> Nemesis<'a> {
         match (fault.kind.means(), fault.kind.action) {
             (Means::Process, action) => self.hit_processes(nodes, action),
             (Means::Network, Action::LateClients) => self.restart_with_trouble(nodes[0], fault),
+            (Means::Network, Action::Throttle | Action::WrongMtu) => {
+                self.trouble_large_write(nodes, fault)
+            }
             (Means::Network, _) => nodes
                 .iter()
                 .try_for_each(|id| self.set_trouble(*id, fault, true)),

@@ -10,6 +10,7 @@ use crate::chaos::{
     aim,
     error::Result,
     fault::{Action, Fault},
+    metadata::requests,
     network::{CLIENTS, Trouble},
 };
 
@@ -37,6 +38,8 @@ impl Nemesis<'_> {
             Action::Mute => Some(Trouble::Mute(some)),
             Action::LosePackets => Some(Trouble::Lossy(5 + fault.dice % 30)),
             Action::Slow => Some(Trouble::Slow),
+            Action::Throttle => Some(Trouble::Throttled),
+            Action::WrongMtu => Some(Trouble::WrongMtu),
             Action::BlockListener => Some(Trouble::ListenerBlocked),
             Action::CutClients | Action::LateClients => Some(Trouble::CutOff(vec![CLIENTS])),
             Action::Reset => Some(Trouble::Reset),
@@ -56,6 +59,20 @@ impl Nemesis<'_> {
             Some((network, trouble)) => network.end(id, &trouble),
             None => Ok(()),
         }
+    }
+
+    /// Begins a fault that only large messages feel, and sends the quorum one. The workload's own writes are small.
+    pub(super) fn trouble_large_write(&self, nodes: &[NodeId], fault: &Fault) -> Result<()> {
+        let shared = self.cluster.shared;
+        let active = shared.finder.find();
+        for id in nodes {
+            self.set_trouble(*id, fault, true)?;
+        }
+        if let Some(mut active) = active {
+            let (request, version) = requests::large_write(shared.history.now_us());
+            let _may_time_out = active.client.exchange(&request, version);
+        }
+        Ok(())
     }
 
     /// Restarts a broker gracefully. Only its new process has the fault.

@@ -28,8 +28,23 @@ enum Client {
 }
 
 pub fn write(events: &[Event], out: &mut impl Write) -> io::Result<()> {
-    let mut entries = Vec::from_iter(polls(events).chain(offsets(events)));
-    entries.extend(events.iter().filter_map(entry));
+    write_entries(&Vec::from_iter(entries(events)), out)
+}
+
+/// Writes only the operations that `jepsen.tests.kafka` knows, and the faults.
+pub fn write_messages(events: &[Event], out: &mut impl Write) -> io::Result<()> {
+    let is_known =
+        |it: &Entry| it.client.is_none() || ["send", "poll", "txn"].contains(&&*it.function);
+    write_entries(&Vec::from_iter(entries(events).filter(is_known)), out)
+}
+
+fn entries(events: &[Event]) -> impl Iterator<Item = Entry<'_>> {
+    polls(events)
+        .chain(offsets(events))
+        .chain(events.iter().filter_map(entry))
+}
+
+fn write_entries(entries: &[Entry], out: &mut impl Write) -> io::Result<()> {
     let ends = |(index, entry): (usize, &Entry)| [0, 1].map(|end| (entry.ends[end].0, index, end));
     let mut moments: Vec<(u64, usize, usize)> = entries.iter().enumerate().flat_map(ends).collect();
     moments.sort_unstable();
@@ -67,7 +82,9 @@ pub fn write(events: &[Event], out: &mut impl Write) -> io::Result<()> {
             .and_then(|it| it.error.as_ref())
             .filter(|_| end == 1);
         let error = error.map_or(String::new(), |it| format!(", :error {}", quoted(it)));
-        let (time, function, value) = (time_us * 1000, &entry.function, &entry.ends[end].1);
+        // Knossos demands that a failure repeats the value of its invocation.
+        let value = &entry.ends[if kind == "fail" { 0 } else { end }].1;
+        let (time, function) = (time_us * 1000, &entry.function);
         writeln!(
             out,
             "{{:index {line}, :time {time}, :type :{kind}, :process {process}, :f :{function}, :value {value}{error}}}"

@@ -1,4 +1,4 @@
-//! Writes the results of a run: a few lines for the terminal, the history in two forms, and a web page.
+//! Writes the results of a run: a few lines for the terminal, the history in three forms, and a web page.
 
 mod edn;
 mod outages;
@@ -59,6 +59,9 @@ pub fn write(dir: &Path, events: &[Event], verdict: &mut Verdict) -> Result<()> 
             .try_for_each(|event| writeln!(file, "{}", serde_json::to_string(event)?))
     })?;
     create(&dir.join("history.edn"), |file| edn::write(events, file))?;
+    create(&dir.join("messages.edn"), |file| {
+        edn::write_messages(events, file)
+    })?;
     let outages = outages::of_faults(events);
     let page = page::render(
         events,
