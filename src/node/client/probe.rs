@@ -1,7 +1,11 @@
 //! Asks all voters at once, with a short timeout, which leader they follow, to which cluster they belong, and, if
 //! they lead, how far each replica has caught up. Java's controllers answer as well.
 
-use std::{sync::mpsc, thread, time::Instant};
+use std::{
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
+};
 
 use kraftd_metadata::brokers::colocated;
 use kraftd_protocol::{
@@ -32,6 +36,9 @@ pub const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 const BROKER_RESOURCE: i8 = 4;
 /// The `EndpointType` of controllers.
 const CONTROLLERS: i8 = 2;
+
+/// With its defaults, the C library gives up a name lookup after this long.
+const MAX_LOOKUP: Duration = Duration::from_secs(30);
 
 /// A voter's view of the quorum.
 #[derive(Clone, Debug, Default)]
@@ -67,11 +74,35 @@ pub type Probed = Result<Probe, RequestError>;
 
 /// Asks all voters. Takes no longer than the timeout of the connector.
 pub fn all(voters: &[Voter], cluster_id: Option<&str>, connector: &Connector) -> Vec<Probed> {
+    all_within(connector.timeout, voters, cluster_id, connector)
+}
+
+/// Asks all voters, for a decision that must not take a slow voter for a stopped one. The timeout of the connector
+/// applies to each round trip, and not to name lookups.
+pub fn all_patiently(
+    voters: &[Voter],
+    cluster_id: Option<&str>,
+    connector: &Connector,
+) -> Vec<Probed> {
+    all_within(
+        MAX_LOOKUP + connector.timeout,
+        voters,
+        cluster_id,
+        connector,
+    )
+}
+
+fn all_within(
+    timeout: Duration,
+    voters: &[Voter],
+    cluster_id: Option<&str>,
+    connector: &Connector,
+) -> Vec<Probed> {
     enum Step {
         Resolved,
         Done(Box<Probed>),
     }
-    let (started, timeout) = (Instant::now(), connector.timeout);
+    let started = Instant::now();
     let (sender, steps) = mpsc::channel();
     for (index, voter) in voters.iter().cloned().enumerate() {
         let (sender, cluster_id) = (sender.clone(), cluster_id.map(str::to_owned));

@@ -401,7 +401,7 @@ impl<'a> StoppedNode<'a> {
         }
         let (voters, renamed) = self.static_voters();
         let connector = Connector::of(self.identity(), PROBE_TIMEOUT);
-        let probes = probe::all(&voters, Some(&self.properties.cluster_id), &connector);
+        let probes = probe::all_patiently(&voters, Some(&self.properties.cluster_id), &connector);
         let is_led_by =
             |probe: &Probe, voters: &[Voter]| voters.iter().any(|it| Some(it.id) == probe.leader);
         // Once the renamed voters have a leader, an old one has merely been left behind.

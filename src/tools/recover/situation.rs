@@ -220,7 +220,7 @@ impl<'a> Situation<'a> {
             .cloned()
             .collect();
         let connector = Connector::of(self.identity, TIMEOUT);
-        let answers = probe::all(&others, self.cluster_id(), &connector);
+        let answers = probe::all_patiently(&others, self.cluster_id(), &connector);
         let answers = others.iter().zip(answers);
         let running = answers.filter(|(_, answer)| answer.as_ref().is_ok_and(|it| !it.is_foreign));
         let running: Vec<NodeId> = running.map(|(voter, _)| voter.id).collect();

@@ -25,6 +25,7 @@ use crate::inspect::{Replica, Start};
 
 /// In a dynamic quorum, the id of a node's own broker is this much above that of the node.
 const ID_DISTANCE: i32 = 100;
+/// How long the first try waits for the others, name lookups included.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Hosts that start together may be this far apart.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -45,25 +46,30 @@ pub enum Others {
 
 impl Others {
     pub fn ask(node: &Identity) -> Others {
-        Others::of(node, &ask(node))
+        Others::of(node, &ask(node, Duration::ZERO))
     }
 
-    /// Like [`Others::ask`], but waits for a leader if the node cannot help to elect one.
+    /// Like [`Others::ask`], but waits for slow names, and for a leader if the node cannot help to elect one.
     pub fn await_answer(node: &Identity) -> Others {
         let is_formatted = meta_properties::path(&node.metadata_log_dir).exists();
-        let mut answers = ask(node);
+        let (began, probes) = (Instant::now(), probe_others(node, Duration::ZERO));
+        let mut errors = probes.iter().filter_map(|(_, it)| it.as_ref().err());
+        let mut answers = match errors.any(|it| it.slow_lookup) {
+            true => ask(node, START_TIMEOUT),
+            false => answers_in(probes),
+        };
         if is_formatted && only_joins(node) && !has_leader(&answers) {
             let mut next_report = Instant::now();
             while !has_leader(&answers) {
                 if Instant::now() >= next_report {
                     info!(
                         "this node has an empty disk, so it waits until one of {BOOTSTRAP_SERVERS} knows a leader: {}",
-                        describe(node)
+                        describe(node, began.elapsed())
                     );
                     next_report += START_TIMEOUT;
                 }
                 thread::sleep(ASK_EVERY);
-                answers = ask(node);
+                answers = ask(node, began.elapsed());
             }
         }
         Others::of(node, &answers)
@@ -146,13 +152,13 @@ pub fn refuse_founding(
     if has_others && !waits {
         return Ok(());
     }
-    let (began, mut can_fill) = (Instant::now(), can_fill_log(controller));
+    let (began, mut can_fill) = (Instant::now(), can_fill_log(controller, Duration::ZERO));
     if has_others && !can_fill {
         info!("{dir} has no metadata log, so this node waits for the other voters");
     }
     while has_others && !can_fill && began.elapsed() < START_TIMEOUT {
         thread::sleep(ASK_EVERY);
-        can_fill = can_fill_log(controller);
+        can_fill = can_fill_log(controller, began.elapsed());
     }
     let cause = match broker {
         _ if !can_fill => {
@@ -190,8 +196,8 @@ fn only_joins(node: &Identity) -> bool {
 }
 
 /// Whether the voters without a log cannot be a majority.
-fn can_fill_log(controller: &Identity) -> bool {
-    let (answers, voters) = (ask(controller), controller.voters.len());
+fn can_fill_log(controller: &Identity, waited: Duration) -> bool {
+    let (answers, voters) = (ask(controller, waited), controller.voters.len());
     let have_run = answers.iter().filter(|(_, it)| it.epoch > Some(Epoch(0)));
     has_leader(&answers) || voters > 0 && 2 * have_run.count() >= voters
 }
@@ -201,16 +207,20 @@ fn has_leader(answers: &[(NodeId, Probe)]) -> bool {
 }
 
 /// Returns the answers of the other controllers of this cluster, each with the id that the file lists for it.
-fn ask(node: &Identity) -> Vec<(NodeId, Probe)> {
-    let answers = probe_others(node)
+fn ask(node: &Identity, waited: Duration) -> Vec<(NodeId, Probe)> {
+    answers_in(probe_others(node, waited))
+}
+
+fn answers_in(probes: Vec<(Voter, Probed)>) -> Vec<(NodeId, Probe)> {
+    let answers = probes
         .into_iter()
         .filter_map(|(it, probed)| Some((it.id, probed.ok()?)));
     answers.filter(|(_, it)| !it.is_foreign).collect()
 }
 
 /// Says why each other controller names no leader.
-fn describe(node: &Identity) -> String {
-    let each = probe_others(node).into_iter().map(|(it, probed)| {
+fn describe(node: &Identity, waited: Duration) -> String {
+    let each = probe_others(node, waited).into_iter().map(|(it, probed)| {
         let reason = match probed {
             Ok(probe) if probe.is_foreign => "it has another cluster id".to_owned(),
             Ok(_) => "it knows none".to_owned(),
@@ -221,7 +231,8 @@ fn describe(node: &Identity) -> String {
     Vec::from_iter(each).join("; ")
 }
 
-fn probe_others(node: &Identity) -> Vec<(Voter, Probed)> {
+/// A try gets as much time as the node has `waited` so far, so that slow names and slow answers succeed in the end.
+fn probe_others(node: &Identity, waited: Duration) -> Vec<(Voter, Probed)> {
     let servers = node
         .bootstrap_servers
         .iter()
@@ -240,7 +251,7 @@ fn probe_others(node: &Identity) -> Vec<(Voter, Probed)> {
     let Some(formatted) = formatted.filter(|_| !others.is_empty()) else {
         return Vec::new();
     };
-    let connector = Connector::of(node, ANSWER_TIMEOUT);
+    let connector = Connector::of(node, waited.clamp(ANSWER_TIMEOUT, START_TIMEOUT));
     let probes = probe::all(&others, Some(&formatted.cluster_id), &connector);
     others.into_iter().zip(probes).collect()
 }

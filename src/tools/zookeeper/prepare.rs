@@ -332,7 +332,7 @@ impl<'a> StoppedNode<'a> {
     /// A voter with an empty disk may have voted before, so it must not count as one that has lost nothing.
     fn refuse_running_quorum(&self, cluster_id: &str) -> Outcome {
         let connector = Connector::of(self.identity, PROBE_TIMEOUT);
-        let probes = probe::all(&self.identity.voters, Some(cluster_id), &connector);
+        let probes = probe::all_patiently(&self.identity.voters, Some(cluster_id), &connector);
         if probes
             .iter()
             .flatten()
