@@ -30,6 +30,10 @@ use super::{
 
 /// How long a voter may take to respond, unless `--timeout` says so.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout of a second try. A name server that is down costs each lookup five seconds.
+const SECOND_TIMEOUT: Duration = Duration::from_secs(8);
+/// `--wait` doubles the timeout up to this, while voters are too slow for it.
+const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(32);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
@@ -63,6 +67,10 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         true => wait(&cluster, arguments.timeout)?,
         false => (ask(&cluster, timeout)?, None),
     };
+    // Without the leader's answer, the report would call a healthy quorum leaderless.
+    if arguments.timeout.is_none() && report.leader.is_none() && report.needs_more_time() {
+        report = ask(&cluster, SECOND_TIMEOUT)?;
+    }
     if !report.has_current_metadata() {
         report = report.with_metadata(|leader| copy_health(cluster.clone(), leader));
     }
@@ -92,7 +100,11 @@ pub fn run(mut arguments: Arguments) -> Outcome {
 fn ask(cluster: &Cluster, timeout: Duration) -> Result<Report, ReadError> {
     match &cluster.node {
         Some((file, node)) => Ok(of_node(file, node, timeout)),
-        None => Ok(Report::remote(&cluster.target, || None)?),
+        None => {
+            let mut target = cluster.target.clone();
+            target.connector.timeout = target.connector.timeout.max(timeout);
+            Ok(Report::remote(&target, || None)?)
+        }
     }
 }
 
@@ -100,9 +112,14 @@ fn ask(cluster: &Cluster, timeout: Duration) -> Result<Report, ReadError> {
 fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<(Report, Option<String>)> {
     let (began, bar) = (Instant::now(), Bar::spinner("Waiting for the voters"));
     let mut brokers = ColocatedBrokers::default();
+    let mut timeout = RESPONSE_TIMEOUT;
     loop {
         let has_time = limit.is_none_or(|it| began.elapsed() < it);
-        let asked = ask(cluster, RESPONSE_TIMEOUT).and_then(|report| {
+        let left = limit.map_or(timeout, |it| it.saturating_sub(began.elapsed()));
+        let asked = ask(cluster, left.clamp(RESPONSE_TIMEOUT, timeout)).and_then(|report| {
+            if report.needs_more_time() {
+                timeout = MAX_RESPONSE_TIMEOUT.min(2 * timeout);
+            }
             let missing = match report.is_caught_up() {
                 true => brokers
                     .first_behind(cluster, &report)?
@@ -126,7 +143,7 @@ fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<(Report, Option<S
             }
             // The report is older than the look at the brokers.
             Ok((_, None)) if brokers.metadata.is_some() => {
-                return Ok((ask(cluster, RESPONSE_TIMEOUT)?, None));
+                return Ok((ask(cluster, timeout)?, None));
             }
             Ok(result) => return Ok(result),
             // A node that stops closes its connections, but so does one with other security settings.

@@ -5,6 +5,7 @@
 
 mod chaos;
 mod edn;
+mod half_broken;
 mod hand_over;
 mod network;
 mod porcupine;

@@ -18,7 +18,7 @@ use testing::{
 
 use super::sandbox;
 
-const IDS: [i32; 3] = [1, 2, 3];
+pub const IDS: [i32; 3] = [1, 2, 3];
 const HTTP_PORT: u16 = 9404;
 const AT_MOST: Duration = Duration::from_secs(3);
 
@@ -27,13 +27,18 @@ fn a_voter_is_not_ready_while_it_is_cut_off() {
     sandbox::run(&IDS, cut_voters_off);
 }
 
-fn cut_voters_off(network: Network) {
+/// Starts three voters that serve health checks, each on its host.
+pub fn start_voters() -> Cluster {
     let listener = format!("kraftd.http.listener=:{HTTP_PORT}");
     let mut settings = Settings::new(Kind::Kraftd, 3, 0).with(&listener);
     settings.place = sandbox::place;
     // In memory, a slow disk cannot make a voter unready.
     settings.parent = "/dev/shm".into();
-    let cluster = Cluster::start(&settings);
+    Cluster::start(&settings)
+}
+
+fn cut_voters_off(network: Network) {
+    let cluster = start_voters();
     for (role, step) in [("follower", 1), ("leader", 0)] {
         for node in &cluster.controllers {
             wait_for_status(node, "/readyz", 200);
@@ -86,7 +91,7 @@ fn cut_off(network: &Network, cluster: &Cluster, node: &Node, role: &str) {
 }
 
 /// Waits until a path has this status, and returns the body.
-fn wait_for_status(node: &Node, path: &str, wanted: u16) -> String {
+pub fn wait_for_status(node: &Node, path: &str, wanted: u16) -> String {
     let what = format!("{wanted} from {path} of node {}", node.id);
     wait_for(&what, ELECTION_TIMEOUT, || match get(node, path) {
         Ok((status, body)) if status == wanted => Ok(body),

@@ -15,7 +15,9 @@ use kraftd_raft::{self as raft, ReplicaProgress};
 
 use super::{
     node::{NodeStatus, PeerStatus},
-    report::{Leader, OtherLeader, ReplicaReport, Report, VoterReport, VoterState},
+    report::{
+        Leader, OtherLeader, ReplicaReport, Report, STALLED_COMMIT_MS, VoterReport, VoterState,
+    },
 };
 use crate::{
     client::probe::{Probe, Probed},
@@ -211,7 +213,15 @@ fn remote_leader(voters: &[Voter], probes: &[Probed]) -> Option<LeaderView> {
     };
     let mut keys: Vec<_> = quorum.current_voters.iter().map(key).collect();
     keys.sort_unstable();
+    let caught_up_ms = quorum
+        .current_voters
+        .iter()
+        .map(|it| it.last_caught_up_timestamp);
+    let waits = own.is_some_and(|own| own.log_end_offset > quorum.high_watermark);
+    let estimate_ms = majority_lag_ms(caught_up_ms).filter(|_| waits);
+    let wait_ms = probe.remarks.commit_wait_ms.or(estimate_ms);
     let leader = Leader {
+        stalled_ms: wait_ms.filter(|ms| *ms >= STALLED_COMMIT_MS),
         voters: keys,
         refused_logs: probe.refused.clone(),
         refused_brokers: probe.remarks.refused_brokers.clone(),
@@ -239,7 +249,13 @@ fn remote_leader(voters: &[Voter], probes: &[Probed]) -> Option<LeaderView> {
 /// Returns the view of the local node if it is the leader. This is used if it did not respond over the network.
 fn local_leader(node: &NodeStatus) -> Option<LeaderView> {
     let quorum = &node.quorum;
+    let others_ms = quorum
+        .voters
+        .iter()
+        .map(|it| it.last_caught_up_ms.unwrap_or(-1));
+    let wait_ms = majority_lag_ms(others_ms.chain([node.now_ms]));
     let leader = Leader {
+        stalled_ms: wait_ms.filter(|ms| *ms >= STALLED_COMMIT_MS),
         id: quorum.leader_id.filter(|leader| *leader == node.node_id)?,
         epoch: quorum.epoch,
         high_watermark: quorum.high_watermark,
@@ -251,6 +267,15 @@ fn local_leader(node: &NodeStatus) -> Option<LeaderView> {
     };
     let (voters, observers) = (quorum.voters.iter(), quorum.observers.iter());
     Some(LeaderView::new(leader, voters.cloned(), observers.cloned()))
+}
+
+/// Returns how long ago a majority last had all records of a leader that does not tell how long its records wait. The
+/// times are those of all voters. The leader's own is the present, and -1 means never.
+fn majority_lag_ms(caught_up_ms: impl Iterator<Item = i64>) -> Option<u64> {
+    let mut times = Vec::from_iter(caught_up_ms);
+    times.sort_unstable_by_key(|ms| Reverse(*ms));
+    let of_majority = *times.get(raft::majority(times.len()) - 1)?;
+    (of_majority >= 0).then(|| times[0].abs_diff(of_majority))
 }
 
 impl ReplicaReport {
@@ -310,6 +335,7 @@ impl VoterReport {
             is_foreign,
             has_new_directory: false,
             has_lost_records: false,
+            unrecorded_address: probe.remarks.unrecorded_address,
             snapshot_download: probe.remarks.download,
             colocated_broker: probe.colocated_broker,
             claim: probe.claim,
@@ -492,6 +518,14 @@ mod tests {
 No leader can be elected"
         ));
         assert!(found[1].what.contains("is unavailable: timed out"));
+    }
+
+    #[test]
+    fn only_the_lag_of_a_majority_counts() {
+        let lag = |times: &[i64]| majority_lag_ms(times.iter().copied());
+        assert_eq!(lag(&[100, 9_000, 8_900]), Some(100));
+        assert_eq!(lag(&[100, 9_000, -1, 8_900, 200]), Some(8_800));
+        assert_eq!([lag(&[-1, 9_000, -1]), lag(&[])], [None, None]);
     }
 
     #[test]

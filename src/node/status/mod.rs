@@ -15,6 +15,7 @@ pub mod text;
 pub use findings::{Code, Finding, Step, findings_in_metadata, lines_for_adopted_voters};
 pub use gather::Reporter;
 pub use node::{NodeStatus, PeerAnswer, PeerFailure, PeerStatus, SLOW_DISK_MS};
+pub(crate) use report::STALLED_COMMIT_MS;
 pub use report::{Leader, NodeError, ReplicaReport, Report, VoterReport, VoterState};
 pub use socket::{SOCKET_NAME, ask, socket_path};
 

@@ -13,6 +13,9 @@ use super::{
 };
 use crate::{config::listeners::host_port, transport::PeerError};
 
+/// A quorum is stalled if records wait, and it has committed none for this long.
+pub(crate) const STALLED_COMMIT_MS: u64 = 2_000;
+
 /// The state of a quorum and its problems. Times are milliseconds since 1970.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -85,6 +88,8 @@ pub struct Leader {
     /// `None` if it has been elected, but has not committed anything in its epoch yet.
     pub high_watermark: Option<Offset>,
     pub log_end_offset: Offset,
+    /// For how long records have waited in vain for a commit, if the quorum is stalled.
+    pub stalled_ms: Option<u64>,
     /// Whether it would fence each broker at once after a crash. Empty if it has not said so.
     pub crash_detection: Detections,
     /// The nodes that it refuses for their logs.
@@ -135,6 +140,8 @@ pub struct VoterReport {
     pub has_lost_records: bool,
     /// How far it has copied the snapshot of the leader, while it does.
     pub snapshot_download: Option<SnapshotDownload>,
+    /// The address that it advertises, if its log has another one. Only a kraftd says that.
+    pub unrecorded_address: Option<String>,
     /// The broker that runs beside it, if its node has both roles. Only a kraftd says that.
     pub colocated_broker: Option<NodeId>,
     #[serde(skip)]
@@ -223,6 +230,12 @@ impl Report {
 
     /// Whether the quorum can commit new records.
     pub fn is_committing(&self) -> bool {
+        let stalled_ms = self.leader.as_ref().and_then(|it| it.stalled_ms);
+        self.has_leader_and_majority() && stalled_ms.is_none()
+    }
+
+    /// Whether a leader has committed in its epoch, and a majority is available. The quorum may still be stalled.
+    pub(crate) fn has_leader_and_majority(&self) -> bool {
         if let Some(node) = self.node.as_ref().filter(|_| self.is_local_only) {
             return node.quorum.hears_leader;
         }
@@ -248,12 +261,18 @@ impl Report {
             let is_recent = |at_ms| self.leader_now_ms() - at_ms <= MAX_FETCH_SILENCE_MS as i64;
             (voter.epoch, voter.leader_id) == (Some(leader.epoch), Some(leader.id))
                 && !voter.is_late
+                && voter.unrecorded_address.is_none()
                 && (voter.replica.lag == Some(0)
                     || voter.replica.last_caught_up_ms.is_some_and(is_recent))
         };
         self.usable == self.voters.len()
             && self.voters.iter().all(is_caught_up)
             && !self.node.as_ref().is_some_and(|it| it.is_stopping)
+    }
+
+    /// Whether a longer timeout may tell more, because a name lookup or a running voter was too slow for this report.
+    pub fn needs_more_time(&self) -> bool {
+        self.voters.iter().any(|it| it.slow_lookup || it.is_late)
     }
 
     pub(super) fn leading_voter(&self) -> Option<&VoterReport> {

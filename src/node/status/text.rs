@@ -83,6 +83,9 @@ fn headline(report: &Report) -> String {
     let leader = match &report.leader {
         Some(leader) => {
             let committed = match leader.high_watermark {
+                _ if let Some(ms) = leader.stalled_ms => {
+                    format!("nothing committed for {}", span(ms as i64))
+                }
                 Some(high_watermark) => format!("high watermark {high_watermark}"),
                 None => "nothing committed in this epoch yet".to_owned(),
             };

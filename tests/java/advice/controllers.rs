@@ -245,6 +245,38 @@ pub fn a_remote_disk_stalls() -> Stage {
     stage
 }
 
+pub fn the_disks_of_both_followers_stall() -> Stage {
+    // With the default, the leader would resign after three seconds.
+    let settings = Stage::settings(Static, 3, 0).with("controller.quorum.fetch.timeout.ms=60000");
+    let mut stage = Stage::running(&settings);
+    let leader = stage.leader();
+    let followers = stage
+        .controller_ids()
+        .into_iter()
+        .filter(|id| *id != leader);
+    let stalls = Vec::from_iter(followers.map(|id| stage.stall_disk(id)));
+    stage.at_step("Check the disks", |_| drop(stalls));
+    stage.at_step("Check the network", |_| ());
+    stage.ask_on(leader);
+    stage
+}
+
+pub fn a_dynamic_voter_advertises_a_closed_port() -> Stage {
+    let mut stage = Stage::controllers(Dynamic);
+    let id = stage.follower();
+    let wrong = format!(
+        "advertised.listeners=CONTROLLER://127.0.0.1:{}",
+        free_port()
+    );
+    stage.node(id).add_property(&wrong);
+    stage.restart(&[id]);
+    stage.at_step("correct its advertised.listeners", move |stage| {
+        stage.edit(id, &wrong, "");
+        stage.restart(&[id]);
+    });
+    stage
+}
+
 pub fn a_voter_copies_slowly() -> Stage {
     let mut stage = Stage::controllers(Static);
     let id = stage.follower();

@@ -59,6 +59,8 @@ stories! {
     NoLeader: controllers::the_voters_do_not_reach_each_other;
     NoVoters: controllers::a_file_has_lost_its_voters
         [controllers::no_controller_was_formatted_as_a_voter, controllers::a_new_controller_has_the_wrong_servers];
+    CommitsStalled: controllers::the_disks_of_both_followers_stall;
+    UnrecordedAddress: controllers::a_dynamic_voter_advertises_a_closed_port;
     VoterCopying: controllers::a_voter_copies_slowly;
     VoterBehind: controllers::a_remote_disk_stalls;
     NewDirectory: controllers::a_dynamic_voter_was_formatted [controllers::a_variable_names_the_cluster];

@@ -1,7 +1,7 @@
 //! Decides whether a node is healthy and whether it is ready, and if not, why.
 //!
 //! A node is healthy while its controller thread and its disk work. A supervisor may restart it otherwise. It is ready
-//! while it takes part in the quorum, and is caught up. A rolling restart can then continue with the next node.
+//! while it takes part in a quorum that commits, and is caught up. A rolling restart can then go on.
 
 use std::time::{Duration, Instant};
 
@@ -10,9 +10,12 @@ use kraftd_protocol::{Epoch, NodeId, Offset};
 use kraftd_raft::StandingStatus;
 use thiserror::Error;
 
-use crate::server::{
-    load::LoadNumbers,
-    metrics::{Source, longest_write},
+use crate::{
+    server::{
+        load::LoadNumbers,
+        metrics::{Source, longest_write},
+    },
+    status::{SLOW_DISK_MS, STALLED_COMMIT_MS},
 };
 
 /// The longest disk write of a healthy node. A write usually takes milliseconds.
@@ -58,6 +61,8 @@ pub enum Failure {
         seconds(MAX_TIME_WITHOUT_MAJORITY)
     )]
     NoMajority,
+    #[error("this voter has seen no commit for {}, although records wait for one", seconds(*.0))]
+    Stalled(Duration),
     #[error("this voter was last caught up {} ago. Its log ends at offset {end}", seconds(*.since))]
     Lagging { since: Duration, end: Offset },
     #[error("this leader has not committed any record in epoch {0} yet")]
@@ -130,6 +135,9 @@ pub fn readiness(measured: &Measurements) -> Result<(), Failure> {
     if !quorum.hears_leader {
         let role = quorum.role.clone();
         return Err(match quorum.leader_id {
+            _ if let Some(ms @ SLOW_DISK_MS..) = measured.disk_busy_ms => {
+                Failure::DiskStalled(Duration::from_millis(ms))
+            }
             Some(leader) => Failure::LeaderSilent {
                 leader,
                 epoch,
@@ -143,7 +151,10 @@ pub fn readiness(measured: &Measurements) -> Result<(), Failure> {
         Some(Duration::ZERO) if without_majority > Some(MAX_TIME_WITHOUT_MAJORITY) => {
             Err(Failure::NoMajority)
         }
-        Some(since) if since <= MAX_LAG => Ok(()),
+        Some(since) if since <= MAX_LAG => match measured.commit_wait_ms {
+            ms @ STALLED_COMMIT_MS.. => Err(Failure::Stalled(Duration::from_millis(ms))),
+            _ => Ok(()),
+        },
         Some(since) => Err(Failure::Lagging { since, end }),
         None if quorum.leader_id.is_some() && quorum.role == "leader" => {
             Err(Failure::NothingCommitted(epoch))

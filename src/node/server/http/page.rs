@@ -20,8 +20,10 @@ pub const HTML: &str = include_str!("page.html");
 
 /// How long a report is cached. The other controllers get one query in this time, however many pages are open.
 const MAX_AGE: Duration = Duration::from_secs(1);
-/// How long to wait for the voters. The page refreshes every two seconds, so it can wait longer than `kraftd status`.
+/// How long to wait for the voters. The page refreshes every two seconds.
 const TIMEOUT: Duration = Duration::from_millis(300);
+/// While voters or their names are slow, the timeout doubles up to this. The page gives up after eight seconds.
+const MAX_TIMEOUT: Duration = Duration::from_secs(6);
 
 pub struct ReportCache {
     reporter: Arc<Reporter>,
@@ -31,6 +33,7 @@ pub struct ReportCache {
 struct Cached {
     created: Instant,
     report: Arc<Report>,
+    next_timeout: Duration,
 }
 
 impl ReportCache {
@@ -68,8 +71,23 @@ impl ReportCache {
         let reporter = self.reporter.clone();
         // The task holds the lock until it ends. If a disk is stalled, that may be long after the caller has timed out.
         let task = spawn_blocking(move || {
-            let report = Arc::new(reporter.report(TIMEOUT));
+            let (began, timeout) = (
+                Instant::now(),
+                last.as_ref().map_or(TIMEOUT, |it| it.next_timeout),
+            );
+            let report = Arc::new(reporter.report(timeout));
+            let hears_leader = report
+                .node
+                .as_ref()
+                .is_some_and(|it| it.quorum.hears_leader);
+            let next_timeout = match (report.needs_more_time() || hears_leader)
+                && !report.has_leader_and_majority()
+            {
+                true => MAX_TIMEOUT.min(2 * timeout),
+                false => (2 * began.elapsed()).clamp(TIMEOUT, timeout),
+            };
             *last = Some(Cached {
+                next_timeout,
                 created: Instant::now(),
                 report: report.clone(),
             });

@@ -1,4 +1,4 @@
-//! Findings about a quorum without a leader, and what missing voters mean for the quorum.
+//! Findings about a quorum that does not commit, and what missing voters mean for the quorum.
 
 use kraftd_base::words::{listed, shell_word};
 use kraftd_protocol::Offset;
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::status::{
     Report, VoterReport,
-    text::{ago, availability, response_text},
+    text::{ago, availability, response_text, span},
 };
 
 const VOTE: &str = "Vote";
@@ -39,6 +39,26 @@ pub(super) fn effects(report: &Report) -> Vec<String> {
         .into_iter()
         .chain(voteless.into_iter().map(|(_, what)| what))
         .collect()
+}
+
+/// Reports a leader that does not commit, although a majority responds.
+pub(super) fn stalled(report: &Report) -> Option<Finding> {
+    let has_majority = report.usable >= report.majority || report.is_local_only;
+    let leader = report.leader.as_ref().filter(|_| has_majority)?;
+    let what = format!(
+        "Leader {} has committed nothing for {}: its records do not reach the disks of a majority. Meanwhile no dead \
+         broker is fenced, and no partition gets a new leader.",
+        leader.id,
+        span(leader.stalled_ms? as i64)
+    );
+    let disks = Step::new("Check the disks of the controllers (dmesg, iostat).");
+    let network = Step::new(format!(
+        "Check the network from controller {} to the other voters: its MTU, lost packets and bandwidth. Small messages \
+         may pass where large ones do not.",
+        leader.id
+    ));
+    let network = (report.voters.len() > 1).then_some(network);
+    Some(Finding::new(Code::CommitsStalled, what).first([disks].into_iter().chain(network)))
 }
 
 /// Reports a quorum that does not commit, although all its voters respond.

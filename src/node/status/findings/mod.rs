@@ -37,6 +37,7 @@ pub(super) fn findings(report: &Report) -> Vec<Finding> {
     let mut found = histories::findings(report);
     found.extend(files::other_voters(report));
     add_missing_voters(&mut found, report, commands);
+    found.extend(voters::unrecorded_addresses(report));
     found.extend(voters::behind(report, commands));
     found.extend(local_node::silent(report));
     add_brokers(&mut found, report, commands);
@@ -70,6 +71,7 @@ fn add_missing_voters(found: &mut Vec<Finding>, report: &Report, commands: &Comm
     found.extend(local_node::starting(report));
     found.extend(voters::new_directories(report, commands));
     found.extend(voters::copying(report, commands));
+    found.extend(election::stalled(report));
     if found.is_empty() {
         found.extend(election::no_leader(report, commands));
     }

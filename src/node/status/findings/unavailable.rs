@@ -62,7 +62,7 @@ pub(super) fn findings(report: &Report, commands: &Commands) -> Vec<Finding> {
     let may_be_lost = causes.keys().any(|it| *it >= Cause::Down);
     let mut found = Vec::from_iter(causes.into_iter().map(finding));
     // A recovery comes last, because any of these controllers may bring back the majority.
-    if let Some(last) = found.pop_if(|_| may_be_lost && !report.is_committing()) {
+    if let Some(last) = found.pop_if(|_| may_be_lost && !report.has_leader_and_majority()) {
         let condition = match missing[..] {
             [id] => {
                 format!("Only if controller {id} has lost its disk, and there is still no leader")
@@ -173,7 +173,7 @@ pub(super) fn is_wrong_node(voter: &VoterReport) -> bool {
 
 fn down(what: String, ids: &[NodeId], report: &Report) -> Finding {
     let has_only_copy =
-        !report.is_committing() || report.voters.iter().any(|it| it.has_lost_records);
+        !report.has_leader_and_majority() || report.voters.iter().any(|it| it.has_lost_records);
     let warning = match has_only_copy {
         true => {
             " Format nothing: a stopped controller may have the only copy of acknowledged records."
@@ -211,7 +211,7 @@ fn unreachable(what: String, ids: &[NodeId], report: &Report, commands: &Command
 
 /// Adds the way for controllers whose `part`, a disk or a host, is lost. It needs a leader.
 fn if_lost(finding: Finding, part: &str, ids: &[NodeId], report: &Report) -> Finding {
-    if !report.is_committing() {
+    if !report.has_leader_and_majority() {
         return finding;
     }
     let condition = format!("If {} {part} is lost", plural(ids, "its", "a"));
@@ -265,7 +265,7 @@ fn other_cluster(what: String, ids: &[NodeId], report: &Report) -> Finding {
     let finding = Finding::new(Code::WrongCluster, what)
         .when("If the address is wrong", [correct_address(ids, report)]);
     // Without a leader on this side, nothing shows which side has the metadata.
-    if !report.is_committing() {
+    if !report.has_leader_and_majority() {
         let compare = "Compare with cluster.id in the meta.properties of a broker that has your topics. Run `kraftd status` on \
                        a controller with that id, and follow its steps. Format nothing before that.";
         return finding.when(

@@ -201,6 +201,26 @@ fn progress(voter: &VoterReport, report: &Report) -> Option<String> {
     )
 }
 
+/// Reports the voters whose new address the leader has not written into the log.
+pub(super) fn unrecorded_addresses(report: &Report) -> Vec<Finding> {
+    let finding = |voter: &VoterReport| {
+        let (id, new, old) = (
+            voter.id,
+            voter.unrecorded_address.as_ref()?,
+            voter.address(),
+        );
+        let what = format!(
+            "Controller {id} advertises {new}, but the leader has not reached it there. The quorum still needs {old}."
+        );
+        let correct = Step::new(format!(
+            "Unless it has just started, make {new} reachable, or correct its advertised.listeners and restart it."
+        ));
+        Some(Finding::new(Code::UnrecordedAddress, what).first([correct.on(&[id])]))
+    };
+    let voters = report.usable_voters().filter(|_| report.is_committing());
+    voters.filter_map(finding).collect()
+}
+
 /// Reports the voters that are available, but do not keep up with the leader.
 pub(super) fn behind(report: &Report, commands: &Commands) -> Vec<Finding> {
     let finding = |voter: &VoterReport| {
@@ -217,8 +237,13 @@ pub(super) fn behind(report: &Report, commands: &Commands) -> Vec<Finding> {
         let finding = Finding::new(Code::VoterBehind, what).first([commands.wait_for_voters()]);
         Some(finding.when("If it does not catch up", [look]))
     };
+    // In a stalled quorum, waiting for the voters does not help.
+    let has_progress = report
+        .leader
+        .as_ref()
+        .is_some_and(|it| it.stalled_ms.is_none());
     let voters = report.usable_voters().filter(|it| it.error.is_none());
-    let voters = voters.filter(|_| report.leader.is_some() && !report.is_local_only);
+    let voters = voters.filter(|_| has_progress && !report.is_local_only);
     voters.filter_map(finding).collect()
 }
 
