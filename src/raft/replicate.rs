@@ -159,7 +159,11 @@ impl Raft {
         } else if is_set(diverging) {
             self.cut_log(diverging)
         } else if is_set(snapshot) {
-            self.begin_download(snapshot, claim)
+            if self.begin_download(snapshot, claim) {
+                // The offer is no progress yet: it is small, and the chunks may never arrive.
+                return;
+            }
+            false
         } else {
             self.save_leaders_claim(claim);
             if let Role::Follower(follower) = &mut self.role {

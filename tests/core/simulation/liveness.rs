@@ -97,6 +97,14 @@ fn seeds_at_the_limits_of_the_promise_pass() {
     }
 }
 
+/// Two leaders with a wrong MTU took turns, because a voter counted their offers of a snapshot as progress. The script
+/// `snapshot_only_offered.txt` keeps that case, whatever becomes of this seed.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn the_offer_of_a_snapshot_protects_no_leader() {
+    run(Plan::with_lasting_faults(104_856));
+}
+
 impl Plan {
     /// The plan of a seed with lasting faults. Its timeouts are Kafka's defaults, or a fraction of them.
     pub fn with_lasting_faults(seed: u64) -> Plan {
