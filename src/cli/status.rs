@@ -124,6 +124,14 @@ fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<(Report, Option<S
                 true => brokers
                     .first_behind(cluster, &report)?
                     .map(|id| format!("broker {id} is not running, or is not in sync")),
+                false
+                    if report
+                        .voters
+                        .iter()
+                        .any(|it| it.unrecorded_address.is_some()) =>
+                {
+                    Some("the log lacks the new address of a voter".to_owned())
+                }
                 false => Some("not every voter runs and has caught up".to_owned()),
             };
             Ok((report, missing))

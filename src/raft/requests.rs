@@ -188,7 +188,8 @@ impl Requests {
 
     /// Forgets all requests and backoffs, because the role has changed.
     pub fn forget(&mut self) {
-        self.peers.clear();
+        // That question belongs to no role. If it were sent twice, this node could take the second for that of a copy.
+        self.peers.retain(|peer, _| *peer == Peer::OldAddress);
     }
 }
 

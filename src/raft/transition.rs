@@ -285,7 +285,15 @@ impl Raft {
     fn first_voter_records(&self) -> Vec<ControlRecord> {
         let own = self.options.node_id;
         let is_first = self.history.newest_offset().known().is_none();
-        let updates = self.is_outdated_voter() && self.kept_endpoint().is_none();
+        let (endpoints, listener_name) = (
+            self.own_voter().endpoints,
+            &self.options.advertised.listener_name,
+        );
+        let is_refused = self
+            .voters()
+            .refuses_address(own, &endpoints, listener_name)
+            && !self.is_only_voter();
+        let updates = self.is_outdated_voter() && self.kept_endpoint().is_none() && !is_refused;
         if self.kraft_version() == 0 || !(is_first || updates) {
             return Vec::new();
         }
