@@ -42,19 +42,17 @@ impl Raft {
     /// Takes note that `bytes` of a response have arrived from `peer`, and more will follow. On a slow link, the whole
     /// response may take longer than the fetch timeout, although the leader is not silent.
     pub fn on_slow_response(&mut self, now: Now, peer: NodeId, bytes: u64) {
-        let gets_announcements = self.is_voter();
+        let is_voter = self.is_voter();
         if let Role::Follower(follower) = &mut self.role
             && self.state.leader == Some(peer)
         {
             follower.received_bytes = bytes;
             // A host goes on sending a response after its leader has resigned or died.
             let unconfirmed_ms = now.time.ms_since(follower.leader_confirmed_at);
-            if unconfirmed_ms <= self.options.fetch_timeout_ms || !gets_announcements {
-                follower.leader_times_out_at = now.time.plus_ms(self.options.fetch_timeout_ms);
-                // A slow Java leader stays as long as any Fetch arrives, so this voter must not protect it.
-                if follower.leader_reads_reports {
-                    self.leader_heard_at = now.time;
-                }
+            let is_confirmed = unconfirmed_ms <= self.options.fetch_timeout_ms;
+            // A slow Java leader stays as long as any Fetch arrives, so its voters must time out as Java's do.
+            if is_confirmed && follower.leader_reads_reports || !is_voter {
+                self.on_leader_heard(now);
             }
         }
         self.after_input(now);

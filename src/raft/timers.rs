@@ -15,7 +15,7 @@ use super::{
 const CHECK_QUORUM_FACTOR: (u64, u64) = (3, 2);
 
 /// For this many fetch timeouts, a voter that has stalled as a leader stands for election after the others. Otherwise
-/// two broken voters of five could take turns for ever.
+/// two broken voters of five could take turns for ever. Smaller quorums need no such delay.
 const GOES_LAST_FOR: u64 = 30;
 
 /// The due time of steps that wait for nothing.
@@ -94,7 +94,8 @@ impl Raft {
     /// Must be called when a voter answers this leader. If it is stalled all the same, it may be half broken: able to
     /// win elections, but not to replicate.
     pub(super) fn go_last_if_stalled(&mut self, now: Now) {
-        if self.stalls_at().is_some_and(|at| at <= now.time) {
+        let may_fail = self.voters().size() - self.voters().majority();
+        if may_fail > 1 && self.stalls_at().is_some_and(|at| at <= now.time) {
             self.goes_last_until = now
                 .time
                 .plus_ms(GOES_LAST_FOR * self.options.fetch_timeout_ms);
