@@ -88,11 +88,12 @@ fn writes_commit_despite_lasting_faults() {
 }
 
 /// In these seeds, a slow leader is also far away (650), a node restarts without its vote and its voters (1,203), a
-/// write is held behind others (1,499 and 3,931), and only a voter that is down has the history id (3,407).
+/// write is held behind others (1,499 and 3,931), only a voter that is down has the history id (3,407), and slow syncs
+/// leave gaps of a second between all fetches (111,518).
 #[test]
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn seeds_at_the_limits_of_the_promise_pass() {
-    for seed in [650, 1_203, 1_499, 3_407, 3_931] {
+    for seed in [650, 1_203, 1_499, 3_407, 3_931, 111_518] {
         run(Plan::with_lasting_faults(seed));
     }
 }

@@ -108,6 +108,13 @@ impl World {
             let time = self.now;
             let node = self.node(id);
             let now = node.now(time).time;
+            // docs/BROKERS.md: a gap in all fetches counts against no session. No other input need fall into it.
+            let last = node.watch.fetched.values().max();
+            if last.is_some_and(|at| now.ms_since(*at) >= MAX_FETCH_SILENCE_MS)
+                && node.raft().is_some_and(|raft| !raft.is_only_voter())
+            {
+                node.watch.cut_off_at = now;
+            }
             node.watch.fetched.insert(from, now);
             node.watch.receiving.remove(&from);
         }
