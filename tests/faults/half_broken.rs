@@ -13,7 +13,7 @@ use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, kraftd},
     limit::RunInTime,
     needs,
-    process::{Process, run_to_end},
+    process::run_to_end,
     requests, stopwatch,
 };
 
@@ -90,12 +90,7 @@ fn the_only_follower_may_have_a_slow_disk() {
         let leader = cluster.wait_for_leader(ELECTION_TIMEOUT);
         cluster.controllers[(leader.index + 1) % 3].kill();
         let follower = &mut cluster.controllers[(leader.index + 2) % 3];
-        let mut strace = needs::strace();
-        strace.args(["-f", "--trace=fdatasync"]).args([
-            format!("--inject=fdatasync:delay_enter={}", SLOW_SYNC.as_micros()),
-            format!("--attach={}", follower.process().child().id()),
-        ]);
-        let _strace = Process::start("strace", strace, &follower.folder.join("strace.log"));
+        let _slow_disk = follower.delay_syncs(SLOW_SYNC);
         let (mut slow_writes, began) = (0, Instant::now());
         while slow_writes < 3 {
             let asked = began.elapsed();
@@ -156,13 +151,7 @@ fn settled_leader(cluster: &Cluster) -> (NodeId, Epoch) {
 
 /// Commits half a megabyte. At 1 Mbit/s, two followers need eight seconds for it.
 fn write_large(cluster: &Cluster, name: &str) {
-    let keys = Vec::from_iter((0..16).map(|number| format!("{name}.{number}")));
-    let value = "x".repeat(32_000);
-    let changes = Vec::from_iter(
-        keys.iter()
-            .map(|key| (&**key, requests::SET, Some(&*value))),
-    );
-    let request = requests::alter((requests::BROKER, ""), &changes, false);
+    let request = requests::set_many(name, 16, &"x".repeat(32_000));
     cluster.ask_leader(1, &request, |answer| {
         matches!(answer, Response::IncrementalAlterConfigs(it) if it.responses[0].error_code.is_ok())
     });

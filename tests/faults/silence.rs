@@ -2,7 +2,7 @@
 //! that is back before it. These tests take minutes, and run only with `--ignored`.
 
 use std::{
-    fs::{self, DirEntry},
+    fs,
     sync::{Mutex, atomic::AtomicBool},
     thread,
     time::{Duration, Instant},
@@ -21,7 +21,7 @@ use rustix::process::Signal;
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, Settings, turn},
     needs,
-    process::{Process, wait_for},
+    process::wait_for,
     stopwatch,
 };
 
@@ -207,21 +207,11 @@ fn load_slow_disks_and_short_pauses_cause_no_election() {
     );
 }
 
-/// Delays every sync of a node's disk thread for a while.
+/// Delays every sync of a node for a while.
 fn slow_down_disk(node: &mut Node) {
-    let threads = fs::read_dir(format!("/proc/{}/task", node.process().child().id()));
-    let mut threads = threads.expect("it runs").flatten();
-    let is_disk = |thread: &DirEntry| {
-        fs::read(thread.path().join("comm")).is_ok_and(|name| name == b"disk\n")
-    };
-    let disk = threads.find(is_disk).expect("a disk thread");
-    let mut command = needs::strace();
-    let delay = format!("inject=fdatasync:delay_enter={}", SLOW_SYNC.as_micros());
-    command.args(["-e", "trace=fdatasync", "-e", &delay, "-p"]);
-    command.arg(disk.file_name());
     let log = node.folder.join("strace.log");
     let _none_at_first = fs::remove_file(&log);
-    let mut strace = Process::start("strace", command, &log);
+    let mut strace = node.delay_syncs(SLOW_SYNC);
     wait_for("a slow sync", ELECTION_TIMEOUT, || {
         let traced = fs::read_to_string(&log).unwrap_or_default();
         traced.contains("DELAYED").then_some(()).ok_or(traced)

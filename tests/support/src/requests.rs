@@ -194,6 +194,13 @@ pub fn plan(plan: &StoredPlan) -> Request {
     alter((BROKER, ""), &Vec::from_iter(changes), false)
 }
 
+/// Gives this value to `count` settings of all brokers. Their names begin with `prefix`.
+pub fn set_many(prefix: &str, count: usize, value: &str) -> Request {
+    let keys = Vec::from_iter((0..count).map(|number| format!("{prefix}.{number}")));
+    let changes = Vec::from_iter(keys.iter().map(|key| (&**key, SET, Some(value))));
+    alter((BROKER, ""), &changes, false)
+}
+
 /// Changes settings of one resource. Each change is a name, an operation and a value.
 pub fn alter(
     resource: (i8, &str),

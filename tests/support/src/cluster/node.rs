@@ -24,7 +24,7 @@ use super::{Kind, Place, START_TIMEOUT, Settings};
 use crate::{
     class_archive,
     client::{self, Client},
-    kafka,
+    kafka, needs,
     process::{Process, free_port, new_command, run_to_end, tail, wait_for},
 };
 
@@ -130,6 +130,17 @@ impl Node {
     /// The folder of the metadata log.
     pub fn metadata_folder(&self) -> PathBuf {
         self.folder.join("data/__cluster_metadata-0")
+    }
+
+    /// Delays each sync of the running node, until the result is dropped. `strace.log` in its folder lists the syncs.
+    #[track_caller]
+    pub fn delay_syncs(&mut self, delay: Duration) -> Process {
+        let mut strace = needs::strace();
+        strace.args(["-f", "--trace=fdatasync"]).args([
+            format!("--inject=fdatasync:delay_enter={}", delay.as_micros()),
+            format!("--attach={}", self.process().child().id()),
+        ]);
+        Process::start("strace", strace, &self.folder.join("strace.log"))
     }
 
     pub fn process(&mut self) -> &mut Process {
