@@ -397,7 +397,8 @@ impl Controller {
         oldest.map(|(_, at)| now.time.ms_since(*at))
     }
 
-    pub(super) fn commit_wait_ms(&self, now: Now) -> u64 {
+    /// Returns for how long this node has seen no commit, although records wait for one.
+    pub fn commit_wait_ms(&self, now: Now) -> u64 {
         self.recorder
             .commit_wait
             .map_or(0, |(_, since)| now.time.ms_since(since))

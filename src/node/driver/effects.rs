@@ -50,6 +50,12 @@ pub trait Io {
     fn fail(&mut self, reason: String);
 }
 
+/// Returns whether a job appends a batch that the leader has sent. [`Io::disk`] must hold such jobs back until the last
+/// effect of the input, so that all batches of a response share one sync.
+pub fn is_fetched_batch(job: &DiskJob, raft: &raft::Raft) -> bool {
+    matches!(job, DiskJob::Append(_)) && !raft.is_leader()
+}
+
 /// Returns the request that an effect answers.
 pub(super) fn answered(effect: &Effect) -> Option<Token> {
     match effect {

@@ -20,7 +20,7 @@ mod tail;
 use std::{collections::BTreeMap, mem, sync::Arc};
 
 pub use disk::{Disk, Done, Load, MAX_UNSYNCED_BYTES, Task};
-pub use effects::{Io, perform};
+pub use effects::{Io, is_fetched_batch, perform};
 use kraftd_base::{
     stopping::{Cluster, ControllerStop, Step},
     time::{Now, Time},

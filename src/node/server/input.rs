@@ -1,6 +1,7 @@
 //! What other threads send to the controller thread, and what they get back.
 
-use kraftd_controller::{Caller, LogEvent, Measurements, RequestId};
+use kraftd_base::time::Now;
+use kraftd_controller::{Caller, Controller, LogEvent, Measurements, RequestId};
 use kraftd_metadata::{
     brokers::{
         Session,
@@ -18,6 +19,7 @@ use kraftd_raft::{self as raft, Peer, SendError};
 use tokio::sync::oneshot;
 
 use super::connection::in_flight::Permit;
+use crate::status::{SLOW_DISK_MS, STALLED_COMMIT_MS};
 
 /// An input for the controller thread.
 pub enum Input {
@@ -47,15 +49,37 @@ pub enum Input {
     Planned(Box<Planned>),
     /// The controller may continue the large operation that it has paused.
     Resume,
-    /// A request for the state of the quorum, of its brokers and their partitions, and for how many milliseconds the
-    /// disk has been busy.
-    Status(oneshot::Sender<(raft::Status, Health, Option<u64>)>),
+    /// A request for what `kraftd status` shows.
+    Status(oneshot::Sender<ControllerStatus>),
     /// A request for everything that the controller measures.
     Measure(oneshot::Sender<Measurements>),
     /// The history thread is ready for the journal.
     Journal,
     /// Shut down gracefully: hand over leadership, then end.
     Shutdown,
+}
+
+/// The part of a node's status that the controller thread has.
+#[derive(Debug)]
+pub struct ControllerStatus {
+    pub quorum: raft::Status,
+    pub metadata: Option<Health>,
+    pub waits_for_disk_ms: Option<u64>,
+    pub stalled_ms: Option<u64>,
+}
+
+impl ControllerStatus {
+    pub fn of(controller: &Controller, now: Now) -> ControllerStatus {
+        let (raft, wait_ms) = (controller.raft(), controller.commit_wait_ms(now));
+        ControllerStatus {
+            quorum: raft.status(),
+            metadata: Some(controller.health(now)),
+            waits_for_disk_ms: controller
+                .disk_busy_ms(now)
+                .filter(|ms| *ms >= SLOW_DISK_MS),
+            stalled_ms: (raft.hears_leader() && wait_ms >= STALLED_COMMIT_MS).then_some(wait_ms),
+        }
+    }
 }
 
 /// The answer to a request.

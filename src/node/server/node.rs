@@ -24,14 +24,14 @@ use super::{
     disk::DiskThread,
     history::HistoryThread,
     inbox::{Idle, Inbox},
-    input::Input,
+    input::{ControllerStatus, Input},
     peers::{PeerAddress, Peers},
     prober::Prober,
     replies::Replies,
     runtime::{spawn_thread, yield_to_other_threads},
     status::DiskWait,
 };
-use crate::driver::{Driver, Io, Tail, perform};
+use crate::driver::{Driver, Io, Tail, is_fetched_batch, perform};
 
 /// A running node, except for its network thread.
 pub struct Node {
@@ -200,9 +200,7 @@ impl Node {
             Input::Planned(planned) => controller.on_planned(now, *planned),
             Input::Resume => controller.on_resume(now),
             Input::Status(reply) => {
-                let health = controller.health(now);
-                let disk_busy_ms = controller.disk_busy_ms(now);
-                let _gone = reply.send((controller.raft().status(), health, disk_busy_ms));
+                let _gone = reply.send(ControllerStatus::of(controller, now));
             }
             Input::Measure(reply) => {
                 let _gone = reply.send(controller.measurements(now));
@@ -231,11 +229,11 @@ impl Io for Node {
         }
         match self.tail.answer(&job) {
             Some((token, response)) => self.replies.send(token, response),
-            None => self.disk.push(job),
-        }
-        // A follower hands over all batches of a response together, so that they share one sync.
-        if self.driver.controller.raft().is_leader() {
-            self.disk.flush();
+            None if is_fetched_batch(&job, self.driver.controller.raft()) => self.disk.push(job),
+            None => {
+                self.disk.push(job);
+                self.disk.flush();
+            }
         }
     }
 

@@ -19,7 +19,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kraftd_metadata::health::Health;
 use kraftd_protocol::NodeId;
 use kraftd_raft as raft;
 use tokio::{
@@ -32,8 +31,13 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 
-use super::{clock::Clock, inbox::Inbox, input::Input, peer_responses::PeerResponses};
-use crate::status::{NodeStatus, SLOW_DISK_MS, SOCKET_NAME, socket_path};
+use super::{
+    clock::Clock,
+    inbox::Inbox,
+    input::{ControllerStatus, Input},
+    peer_responses::PeerResponses,
+};
+use crate::status::{NodeStatus, SOCKET_NAME, socket_path};
 
 /// If the controller thread does not respond within this time, check whether it is waiting for the disk.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -205,7 +209,7 @@ pub async fn log_when_asked(mut asked: Signal, source: Arc<Source>) {
 impl Source {
     /// Returns the status, or `None` if the node has ended.
     async fn status(&self) -> Option<NodeStatus> {
-        let (quorum, metadata, waits_for_disk_ms) = self.ask_controller().await?;
+        let controller = self.ask_controller().await?;
         Some(NodeStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: self.cluster_id.clone(),
@@ -213,25 +217,28 @@ impl Source {
             now_ms: self.clock.now().wall_clock_ms,
             started_ms: self.started_ms,
             is_stopping: self.is_stopping.load(Ordering::Relaxed),
-            waits_for_disk_ms,
-            quorum,
-            metadata,
+            waits_for_disk_ms: controller.waits_for_disk_ms,
+            stalled_ms: controller.stalled_ms,
+            quorum: controller.quorum,
+            metadata: controller.metadata,
             peers: self.peer_responses.all(),
         })
     }
 
-    async fn ask_controller(&self) -> Option<(raft::Status, Option<Health>, Option<u64>)> {
+    async fn ask_controller(&self) -> Option<ControllerStatus> {
         let (reply, mut answer) = oneshot::channel();
         self.inbox.push(Input::Status(reply));
         loop {
             if let Ok(answer) = timeout(STALL_CHECK_INTERVAL, &mut answer).await {
-                let (quorum, health, disk_busy_ms) = answer.ok()?;
-                let waits_ms = disk_busy_ms.filter(|ms| *ms >= SLOW_DISK_MS);
-                return Some((quorum, Some(health), waits_ms));
+                return answer.ok();
             }
             if let Some((status, since)) = &*self.disk_wait.lock() {
-                let waited_ms = since.elapsed().as_millis() as u64;
-                return Some((status.clone(), None, Some(waited_ms)));
+                return Some(ControllerStatus {
+                    quorum: status.clone(),
+                    metadata: None,
+                    waits_for_disk_ms: Some(since.elapsed().as_millis() as u64),
+                    stalled_ms: None,
+                });
             }
         }
     }

@@ -249,13 +249,8 @@ fn remote_leader(voters: &[Voter], probes: &[Probed]) -> Option<LeaderView> {
 /// Returns the view of the local node if it is the leader. This is used if it did not respond over the network.
 fn local_leader(node: &NodeStatus) -> Option<LeaderView> {
     let quorum = &node.quorum;
-    let others_ms = quorum
-        .voters
-        .iter()
-        .map(|it| it.last_caught_up_ms.unwrap_or(-1));
-    let wait_ms = majority_lag_ms(others_ms.chain([node.now_ms]));
     let leader = Leader {
-        stalled_ms: wait_ms.filter(|ms| *ms >= STALLED_COMMIT_MS),
+        stalled_ms: node.stalled_ms,
         id: quorum.leader_id.filter(|leader| *leader == node.node_id)?,
         epoch: quorum.epoch,
         high_watermark: quorum.high_watermark,
@@ -518,6 +513,42 @@ mod tests {
 No leader can be elected"
         ));
         assert!(found[1].what.contains("is unavailable: timed out"));
+    }
+
+    /// Returns the report of voter 1 of three, which has seen no commit for five seconds. All voters respond.
+    fn stalled(leader: i32, fetched_ms: Option<i64>) -> Report {
+        let voters = [1, 2, 3].map(|id| Voter {
+            id: NodeId(id),
+            host: format!("host-{id}"),
+            port: 9093,
+        });
+        let node = json!({
+            "version": "", "clusterId": "", "nodeId": 1, "nowMs": NOW_MS, "startedMs": 0, "peers": [],
+            "role": "", "epoch": 7, "leaderId": leader, "hearsLeader": true, "stalledMs": 5_000,
+            "logStartOffset": 0, "logEndOffset": 9, "logEndEpoch": 7, "durableEndOffset": 9,
+            "standing": {"state": "sound"}, "granted": [], "refused": [], "foreignNodes": [],
+            "voters": [{"id": 2, "lastFetchMs": fetched_ms}, {"id": 3}], "observers": [],
+        });
+        let node = serde_json::from_value(node).expect("a status");
+        let probes = vec![Ok(Probe::default()); 3];
+        Report::merge(&voters, &voters, probes, Some(node), None)
+    }
+
+    #[test]
+    fn a_leader_is_stalled_only_if_a_majority_has_fetched_from_it() {
+        let code = |fetched_ms| findings(&stalled(1, fetched_ms))[0].code;
+        assert_eq!(code(Some(NOW_MS)), Code::CommitsStalled);
+        assert_eq!(code(None), Code::NoLeader);
+    }
+
+    #[test]
+    fn a_follower_reports_a_stall_if_the_leader_cannot_be_asked() {
+        let report = Report {
+            is_local_only: true,
+            ..stalled(2, None)
+        };
+        assert!(!report.is_committing());
+        assert_eq!(findings(&report)[0].code, Code::CommitsStalled);
     }
 
     #[test]

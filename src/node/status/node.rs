@@ -29,6 +29,8 @@ pub struct NodeStatus {
     /// How long the node has been waiting for its disk, if that is long. While it waits to save its vote or to
     /// truncate the log, the fields below show its state before the wait.
     pub waits_for_disk_ms: Option<u64>,
+    /// For how long the node has seen no commit, although it has a leader and records wait, if that is long.
+    pub stalled_ms: Option<u64>,
     #[serde(flatten)]
     pub quorum: raft::Status,
     /// Missing if the node is waiting for its disk, or if its release is too old to report it.

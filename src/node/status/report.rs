@@ -230,8 +230,15 @@ impl Report {
 
     /// Whether the quorum can commit new records.
     pub fn is_committing(&self) -> bool {
-        let stalled_ms = self.leader.as_ref().and_then(|it| it.stalled_ms);
-        self.has_leader_and_majority() && stalled_ms.is_none()
+        self.has_leader_and_majority() && self.stalled_ms().is_none()
+    }
+
+    /// Returns for how long the quorum has been stalled. If only the local node could be asked, its view counts.
+    pub(super) fn stalled_ms(&self) -> Option<u64> {
+        match &self.node {
+            Some(node) if self.is_local_only => node.stalled_ms,
+            Some(_) | None => self.leader.as_ref()?.stalled_ms,
+        }
     }
 
     /// Whether a leader has committed in its epoch, and a majority is available. The quorum may still be stalled.

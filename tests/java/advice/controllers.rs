@@ -1,6 +1,6 @@
 //! Stories in which controllers are down, slow or set up wrongly.
 
-use std::{fs, sync::Arc};
+use std::{fs, sync::Arc, time::Duration};
 
 use kraftd::{
     security::sasl::{Login, Mechanism, Password},
@@ -8,7 +8,7 @@ use kraftd::{
 };
 use rustix::process::Signal;
 use testing::{
-    process::{Process, free_port, new_command},
+    process::{Process, free_port},
     requests,
 };
 
@@ -48,19 +48,40 @@ impl Stage {
         });
     }
 
+    /// Gives these stopped controllers wrong ports for all other voters. The operator corrects them when told to.
+    fn mistype_other_voters(&mut self, ids: [i32; 2]) {
+        let right = self.quorum_line(ids[0]);
+        for id in ids {
+            let port = |other| match other == id {
+                true => self.node(id).port,
+                false => free_port(),
+            };
+            let wrong = [1, 2, 3].map(|other| format!("{other}@127.0.0.1:{}", port(other)));
+            let wrong = format!("controller.quorum.voters={}", wrong.join(","));
+            self.edit(id, &right, &wrong);
+        }
+        self.knows(Code::ControllersDown, "at another address");
+        self.at_step("Correct the address", move |stage| {
+            for id in ids {
+                stage.edit(id, &stage.quorum_line(id), &right);
+            }
+            stage.restart(&ids);
+        });
+    }
+
+    /// Returns a quorum whose leader does not resign without a majority, and its followers. The operator is on the
+    /// leader's host.
+    fn with_patient_leader() -> (Stage, [i32; 2]) {
+        let timeout = "controller.quorum.fetch.timeout.ms=600000";
+        let mut stage = Stage::running(&Stage::settings(Static, 3, 0).with(timeout));
+        let leader = stage.leader();
+        stage.ask_on(leader);
+        (stage, [leader % 3 + 1, (leader + 1) % 3 + 1])
+    }
+
     /// Delays the syncs of a controller by a minute, until the result is dropped.
     fn stall_disk(&mut self, id: i32) -> Process {
-        let pid = self.node_mut(id).process().child().id();
-        let mut strace = new_command("strace");
-        strace.args([
-            "-f",
-            "-e",
-            "trace=fdatasync",
-            "-e",
-            "inject=fdatasync:delay_enter=60s",
-        ]);
-        strace.arg(format!("--attach={pid}"));
-        Process::start("strace", strace, &self.disk(id, "strace.log"))
+        self.node_mut(id).delay_syncs(Duration::from_secs(60))
     }
 }
 
@@ -156,37 +177,16 @@ pub fn a_file_swaps_two_addresses() -> Stage {
 
 pub fn the_voters_do_not_reach_each_other() -> Stage {
     let mut stage = Stage::controllers(Static);
-    let (right, addresses) = (stage.quorum_line(1), stage.node(1).endpoint());
     stage.kill(&[1, 2, 3]);
-    for id in [2, 3] {
-        let port = |other| {
-            if other == id {
-                stage.node(id).port
-            } else {
-                free_port()
-            }
-        };
-        let wrong = [1, 2, 3].map(|other| format!("{other}@127.0.0.1:{}", port(other)));
-        stage.edit(
-            id,
-            &right,
-            &format!("controller.quorum.voters={}", wrong.join(",")),
-        );
-    }
-    // Only controller 1 could win an election, and it begins none.
+    stage.mistype_other_voters([2, 3]);
+    // Only controller 1 can win an election. It begins one only if it was a follower, and then leads without followers.
     stage.node(1).add_property(
         "controller.quorum.election.timeout.ms=3600000\ncontroller.quorum.fetch.timeout.ms=3600000",
     );
     stage.start(&[2, 3, 1]);
-    stage.view.1 = format!("kraftd status --bootstrap-controller {addresses}");
+    let address = stage.node(1).endpoint();
+    stage.view.1 = format!("kraftd status --bootstrap-controller {address}");
     stage.knows(Code::NoLeader, "still no leader");
-    stage.knows(Code::ControllersDown, "at another address");
-    stage.at_step("Correct the address", move |stage| {
-        [2, 3]
-            .iter()
-            .for_each(|id| stage.edit(*id, &stage.quorum_line(*id), &right));
-        stage.restart(&[2, 3]);
-    });
     stage
 }
 
@@ -246,18 +246,18 @@ pub fn a_remote_disk_stalls() -> Stage {
 }
 
 pub fn the_disks_of_both_followers_stall() -> Stage {
-    // With the default, the leader would resign after three seconds.
-    let settings = Stage::settings(Static, 3, 0).with("controller.quorum.fetch.timeout.ms=60000");
-    let mut stage = Stage::running(&settings);
-    let leader = stage.leader();
-    let followers = stage
-        .controller_ids()
-        .into_iter()
-        .filter(|id| *id != leader);
-    let stalls = Vec::from_iter(followers.map(|id| stage.stall_disk(id)));
+    let (mut stage, followers) = Stage::with_patient_leader();
+    let stalls = followers.map(|id| stage.stall_disk(id));
     stage.at_step("Check the disks", |_| drop(stalls));
     stage.at_step("Check the network", |_| ());
-    stage.ask_on(leader);
+    stage
+}
+
+pub fn the_followers_no_longer_reach_their_leader() -> Stage {
+    let (mut stage, followers) = Stage::with_patient_leader();
+    stage.kill(&followers);
+    stage.mistype_other_voters(followers);
+    stage.start(&followers);
     stage
 }
 

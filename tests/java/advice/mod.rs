@@ -16,6 +16,7 @@ mod shell;
 mod stage;
 
 use kraftd::status::Code;
+use testing::needs;
 
 use self::stage::Stage;
 
@@ -26,11 +27,13 @@ macro_rules! stories {
         $(
             $(#[test]
             fn $story() {
+                needs!(Strace);
                 $module::$story().heal(&[Code::$code]);
             })*
             $($(#[test]
             #[ignore = "scripts/test-long.sh runs it"]
             fn $long() {
+                needs!(Strace);
                 $long_module::$long().heal(&[Code::$code]);
             })+)?
         )*
@@ -59,7 +62,7 @@ stories! {
     NoLeader: controllers::the_voters_do_not_reach_each_other;
     NoVoters: controllers::a_file_has_lost_its_voters
         [controllers::no_controller_was_formatted_as_a_voter, controllers::a_new_controller_has_the_wrong_servers];
-    CommitsStalled: controllers::the_disks_of_both_followers_stall;
+    CommitsStalled: controllers::the_disks_of_both_followers_stall, controllers::the_followers_no_longer_reach_their_leader;
     UnrecordedAddress: controllers::a_dynamic_voter_advertises_a_closed_port;
     VoterCopying: controllers::a_voter_copies_slowly;
     VoterBehind: controllers::a_remote_disk_stalls;

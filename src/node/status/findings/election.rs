@@ -1,7 +1,7 @@
 //! Findings about a quorum that does not commit, and what missing voters mean for the quorum.
 
 use kraftd_base::words::{listed, shell_word};
-use kraftd_protocol::Offset;
+use kraftd_protocol::{NodeId, Offset};
 
 use super::{
     Code, Commands, Finding, Step, files::edit, histories::recover, unavailable::is_wrong_node,
@@ -41,24 +41,53 @@ pub(super) fn effects(report: &Report) -> Vec<String> {
         .collect()
 }
 
-/// Reports a leader that does not commit, although a majority responds.
-pub(super) fn stalled(report: &Report) -> Option<Finding> {
-    let has_majority = report.usable >= report.majority || report.is_local_only;
-    let leader = report.leader.as_ref().filter(|_| has_majority)?;
-    let what = format!(
-        "Leader {} has committed nothing for {}: its records do not reach the disks of a majority. Meanwhile no dead \
-         broker is fenced, and no partition gets a new leader.",
-        leader.id,
-        span(leader.stalled_ms? as i64)
-    );
+/// Reports a leader that does not commit, although a majority responds and has fetched from it.
+pub(super) fn stalled(report: &Report, commands: &Commands) -> Option<Finding> {
+    let waited = span(report.stalled_ms()? as i64);
+    let (leader, what) = match &report.leader {
+        Some(leader) if report.is_local_only || has_followers(leader.id, report) => (
+            leader.id,
+            format!(
+                "Leader {} has committed nothing for {waited}: its records do not reach the disks of a majority. \
+                 Meanwhile no dead broker is fenced, and no partition gets a new leader.",
+                leader.id
+            ),
+        ),
+        Some(_) => return None,
+        None => (
+            report.node.as_ref()?.quorum.leader_id?,
+            format!("This node has seen no commit for {waited}, although records wait for one."),
+        ),
+    };
+
     let disks = Step::new("Check the disks of the controllers (dmesg, iostat).");
     let network = Step::new(format!(
-        "Check the network from controller {} to the other voters: its MTU, lost packets and bandwidth. Small messages \
-         may pass where large ones do not.",
-        leader.id
+        "Check the network from controller {leader} to the other voters: its MTU, lost packets and bandwidth. Small \
+         messages may pass where large ones do not."
     ));
     let network = (report.voters.len() > 1).then_some(network);
-    Some(Finding::new(Code::CommitsStalled, what).first([disks].into_iter().chain(network)))
+    let reason = "It shows a slow disk, and which voters a controller cannot reach.";
+    let steps = [
+        ask_followers(report, commands, reason),
+        Some(disks),
+        network,
+    ];
+    Some(Finding::new(Code::CommitsStalled, what).first(steps.into_iter().flatten()))
+}
+
+/// Whether a majority is available, and a majority has fetched from this leader at some time.
+fn has_followers(leader: NodeId, report: &Report) -> bool {
+    let follows = |it: &&VoterReport| it.id == leader || it.replica.last_fetch_ms.is_some();
+    let followers = report.voters.iter().filter(follows).count();
+    report.usable.min(followers) >= report.majority
+}
+
+/// Returns the step that gets the reports of the other hosts, except that of the leader.
+fn ask_followers(report: &Report, commands: &Commands, reason: &str) -> Option<Step> {
+    let leader = report.leader.as_ref().map(|it| it.id);
+    let ids = report.voters.iter().map(|it| it.id);
+    let others = Vec::from_iter(ids.filter(|id| ![report.node_id, leader].contains(&Some(*id))));
+    (!others.is_empty()).then(|| commands.status_on(&others, reason))
 }
 
 /// Reports a quorum that does not commit, although all its voters respond.
@@ -75,11 +104,8 @@ pub(super) fn no_leader(report: &Report, commands: &Commands) -> Option<Finding>
         (None, None) => "There is no leader, although the voters respond.".to_owned(),
     };
     let wait = "Wait a few seconds, and ask again. An election takes a second or two.";
-    let leader = report.leader.as_ref().map(|it| it.id);
-    let ids = report.voters.iter().map(|it| it.id);
-    let others = Vec::from_iter(ids.filter(|id| ![report.node_id, leader].contains(&Some(*id))));
-    let ask = (!others.is_empty())
-        .then(|| commands.status_on(&others, "It shows which voters a controller cannot reach."));
+    let reason = "It shows which voters a controller cannot reach.";
+    let ask = ask_followers(report, commands, reason);
     let mut finding = Finding::new(Code::NoLeader, what)
         .first([Step::new(wait)])
         .when("If there is still no leader", ask);

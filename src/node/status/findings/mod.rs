@@ -71,7 +71,7 @@ fn add_missing_voters(found: &mut Vec<Finding>, report: &Report, commands: &Comm
     found.extend(local_node::starting(report));
     found.extend(voters::new_directories(report, commands));
     found.extend(voters::copying(report, commands));
-    found.extend(election::stalled(report));
+    found.extend(election::stalled(report, commands));
     if found.is_empty() {
         found.extend(election::no_leader(report, commands));
     }
