@@ -46,7 +46,12 @@ pub enum Others {
 
 impl Others {
     pub fn ask(node: &Identity) -> Others {
-        Others::of(node, &ask(node, Duration::ZERO))
+        Others::ask_again(node, Duration::ZERO)
+    }
+
+    /// Like [`Others::ask`], but gives the others as much time as the node has `waited` for them so far.
+    pub(super) fn ask_again(node: &Identity, waited: Duration) -> Others {
+        Others::of(node, &ask(node, waited))
     }
 
     /// Like [`Others::ask`], but waits for slow names, and for a leader if the node cannot help to elect one.

@@ -4,6 +4,7 @@
 
 mod edits;
 mod one_life;
+mod slow_names;
 
 use std::{
     fs,

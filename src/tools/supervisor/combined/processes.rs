@@ -106,7 +106,7 @@ impl CombinedNode<'_> {
                 break;
             }
             if is_late && self.was_undecided && Instant::now() >= next_question {
-                self.refuse_adopted_others().await?;
+                self.refuse_adopted_others(nodes, started.elapsed()).await?;
                 next_question = Instant::now() + LEADER_TIMEOUT;
             }
             if is_late && !has_logged {
@@ -147,9 +147,21 @@ impl CombinedNode<'_> {
     }
 
     /// Fails if the static voters have other ids. They would never count this one.
-    async fn refuse_adopted_others(&self) -> Result<(), SupervisorError> {
+    async fn refuse_adopted_others(
+        &self,
+        nodes: &mut Nodes,
+        waited: Duration,
+    ) -> Result<(), SupervisorError> {
         let node = self.start.identity.clone();
-        match tokio::task::spawn_blocking(move || Others::ask(&node)).await {
+        let question = tokio::task::spawn_blocking(move || Others::ask_again(&node, waited));
+        while !question.is_finished() {
+            // The answer may take long, and must not delay the start of the broker.
+            nodes.check_after(ASK_EVERY).await?;
+            if nodes.quorum.has_leader_here().await == Some(true) {
+                return Ok(());
+            }
+        }
+        match question.await {
             Ok(Others::Adopted { id_offset: Some(_) }) => Err(SupervisorError::OthersAreAdopted),
             Ok(_) | Err(_) => Ok(()),
         }
