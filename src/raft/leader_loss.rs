@@ -3,7 +3,7 @@
 //! - The leader has resigned, or the node at its address says that it does not lead.
 //! - Its port refuses a new connection. Its process has ended, unless a firewall rejects this voter.
 //! - No response to a Fetch has arrived for `controller.quorum.fetch.timeout.ms`. Its answers to other requests do not
-//!   count. Nor does the time in which the follower has waited for its own disk.
+//!   count. The timeout does not run while the follower waits for its own disk.
 //!
 //! A broken connection is no reason, because firewalls and proxies reset the connections of healthy leaders. The
 //! follower then *checks* the leader: it asks for its pre-vote on a new connection. It asks the other voters at the

@@ -188,7 +188,8 @@ impl Requests {
 
     /// Forgets all requests and backoffs, because the role has changed.
     pub fn forget(&mut self) {
-        // That question belongs to no role. If it were sent twice, this node could take the second for that of a copy.
+        // The request to its old address stays in flight. That address may lead to this node, which would mistake a
+        // repeated request for one from a copy of its disk.
         self.peers.retain(|peer, _| *peer == Peer::OldAddress);
     }
 }

@@ -283,6 +283,9 @@ impl Raft {
     /// Returns the voters for the first batch of a new leader of a dynamic quorum, if the log does not have them yet,
     /// or if they have an old endpoint of this node (`LeaderState.appendStartOfEpochControlRecords`).
     fn first_voter_records(&self) -> Vec<ControlRecord> {
+        if self.kraft_version() == 0 {
+            return Vec::new();
+        }
         let own = self.options.node_id;
         let is_first = self.history.newest_offset().known().is_none();
         let (endpoints, listener_name) = (
@@ -294,7 +297,7 @@ impl Raft {
             .refuses_address(own, &endpoints, listener_name)
             && !self.is_only_voter();
         let updates = self.is_outdated_voter() && self.kept_endpoint().is_none() && !is_refused;
-        if self.kraft_version() == 0 || !(is_first || updates) {
+        if !is_first && !updates {
             return Vec::new();
         }
         let voters = match updates {

@@ -137,9 +137,7 @@ impl Raft {
 
     /// Begins to look for the original of this replica, if the log has another address for it.
     pub(crate) fn begin_to_look_for_original(&mut self, now: Now) {
-        let in_log = self.endpoint_in_log(self.options.node_id);
-        let has_moved = in_log.is_some_and(|it| *it != self.options.advertised);
-        if has_moved && self.kraft_version() > 0 && self.is_voter() && self.log.end > Offset(0) {
+        if self.unrecorded_address().is_some() && self.log.end > Offset(0) {
             self.moved.original = Some(Original {
                 epoch: Epoch(0),
                 until: now.time.plus_ms(self.options.election_timeout_ms),
