@@ -465,6 +465,8 @@ fn shorten(reason: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::{thread, time::Duration};
+
     use super::{slot::COPY_BYTES, *};
 
     fn open(dir: &Path) -> VoterState {
@@ -513,6 +515,23 @@ mod tests {
         rot(3).expect("rots");
         let standing = open(dir.path()).quorum_state().standing;
         assert!(matches!(standing, Standing::Amnesiac(_)), "{standing:?}");
+    }
+
+    #[test]
+    fn no_slot_is_written_while_the_other_is_not_synced() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let (mut file, (background, sync)) = (open(dir.path()), BackgroundSync::new());
+        file.background = Some(background);
+        file.save_soon(Some(&state(1)), end(1)).expect("saves");
+        assert!(file.is_syncing().expect("no error"));
+
+        let vote = thread::spawn(move || file.save(&state(2), end(2)));
+        thread::sleep(Duration::from_millis(100));
+        assert_eq!(open(dir.path()).quorum_state(), state(1));
+
+        sync();
+        vote.join().expect("no panic").expect("saves");
+        assert_eq!(open(dir.path()).quorum_state(), state(2));
     }
 
     #[test]
