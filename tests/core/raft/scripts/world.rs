@@ -1,6 +1,9 @@
 //! A quorum of raft alone, with disks in memory. Nothing happens except what the script does and what follows from
 //! it.
 
+mod faults;
+mod time;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
@@ -13,13 +16,13 @@ use kraftd::{
         record_batch::RecordBatch,
         records::{FeatureLevelRecord, MetadataRecord},
     },
-    raft::{DiskJob, Endpoint, Options, Raft, RequestId, SendError, Token, VoterSet},
+    raft::{DiskJob, Endpoint, Options, Raft, RequestId, Token, VoterSet},
     time::{Now, Time},
 };
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use testing::{
-    memory_log::{self, Damage, MemoryLog},
+    memory_log::{self, MemoryLog},
     voters::{endpoint, first_voters},
 };
 use tracing::Dispatch;
@@ -27,7 +30,7 @@ use tracing_subscriber::{layer::SubscriberExt, registry};
 
 use super::{
     cases::Case,
-    messages::{Content, Message, Step},
+    messages::{Message, Step},
     text::{self, Said},
 };
 
@@ -372,125 +375,6 @@ impl World {
             .retain(|(_, name), _| *name <= FIRST_BOOTSTRAP_SERVER);
     }
 
-    fn fail_requests(&mut self, peer: NodeId, id: NodeId, error: SendError) {
-        let pending = self.node(id).pending.iter();
-        let broken: Vec<RequestId> = pending
-            .filter(|(_, (to, _))| *to == peer)
-            .map(|(request, _)| *request)
-            .collect();
-        for request in broken {
-            self.node(id).pending.remove(&request);
-            let outcome = Err(error);
-            self.with(id, |raft, now| {
-                raft.on_response(now, peer.into(), request, outcome)
-            });
-        }
-    }
-
-    pub fn disconnect(&mut self, peer: NodeId, id: NodeId) {
-        self.fail_requests(peer, id, SendError::Disconnected);
-        self.with(id, |raft, now| raft.on_disconnect(now, peer));
-    }
-
-    /// Closes the connection of a node to a peer, and refuses its next one, as a firewall does.
-    pub fn reject(&mut self, peer: NodeId, id: NodeId) {
-        self.disconnect(peer, id);
-        self.fail_requests(peer, id, SendError::Refused);
-    }
-
-    fn stop(&mut self, id: NodeId) {
-        // Its connections are gone, and the answers with them. The next process uses the same request ids again.
-        let stays =
-            |message: &Message| message.to != id || matches!(message.content, Content::Request(_));
-        self.waiting.retain(stays);
-        self.late.retain(stays);
-        self.next.retain(|step| match step {
-            Step::Message(message) => stays(message),
-            Step::Sync(_) => true,
-        });
-        let node = self.node(id);
-        node.raft = None;
-        node.disk = Disk::new(std::mem::take(&mut node.disk.log), load, Time(0));
-        node.askers.clear();
-        node.pending.clear();
-        node.ahead_us = 0;
-        node.stalls = false;
-        node.saves_until = None;
-        node.inbox.clear();
-        node.installing = None;
-    }
-
-    pub fn kill(&mut self, id: NodeId) {
-        self.stop(id);
-        let others: Vec<NodeId> = self
-            .nodes
-            .keys()
-            .copied()
-            .filter(|other| *other != id)
-            .collect();
-        for other in others {
-            self.disconnect(id, other);
-        }
-    }
-
-    pub fn cut_power(&mut self, id: NodeId) {
-        self.stop(id);
-        let node = self.node(id);
-        node.dark = true;
-        node.disk.log = without_unsynced(&node.disk.log);
-    }
-
-    /// Gives a node that is down a blank disk. If it `joins`, its configuration no longer lists the voters.
-    pub fn replace_disk(&mut self, id: NodeId, joins: bool) {
-        let node = self.node(id);
-        assert!(node.raft.is_none(), "{id} is down");
-        node.joins |= joins;
-        if node.joins {
-            self.renew_directory_id(id);
-        }
-        let node = self.node(id);
-        let directory_id = node.directory_id;
-        node.disk.log = MemoryLog::formatted(ReplicaKey { id, directory_id }, Vec::new());
-    }
-
-    /// Gives a node that is down a disk that `format --standalone` has written.
-    pub fn format_standalone(&mut self, id: NodeId) {
-        self.replace_disk(id, true);
-        let own = self.replica_of(id);
-        self.node(id).disk.log = MemoryLog::formatted(own, first_voters([own]));
-    }
-
-    /// Gives a node the new directory id that `format` has chosen for its disk.
-    pub fn renew_directory_id(&mut self, id: NodeId) {
-        self.node(id).directory_id.0[0] += 0x10;
-    }
-
-    /// From its next start on, the node's configuration has `via` as bootstrap server, and does not list the voters.
-    pub fn reconfigure(&mut self, id: NodeId, via: NodeId) {
-        self.node(id).joins = true;
-        self.set_bootstrap_servers(id, vec![via]);
-    }
-
-    /// Damages the disk of a node that is down. Seeds differ in the place.
-    pub fn damage(&mut self, id: NodeId, damage: Damage, seed: u64) {
-        let log = &mut self.node(id).disk.log;
-        log.damage(damage, &mut ChaCha8Rng::seed_from_u64(seed));
-    }
-
-    /// Flips a bit of the last batch.
-    pub fn rot_last(&mut self, id: NodeId) {
-        let node = self.node(id);
-        let last = node.disk.log.batches().last().expect("a batch");
-        let end = last.base_offset();
-        let rotten = |seed| {
-            let mut log = node.disk.log.clone();
-            log.damage(Damage::Rot, &mut ChaCha8Rng::seed_from_u64(seed));
-            let found = log.clone().recover();
-            (found.end == end).then_some(log)
-        };
-        node.disk.log = (0..1000).find_map(rotten).expect("some seed");
-    }
-
     pub fn stall(&mut self, id: NodeId) {
         self.node(id).stalls = true;
     }
@@ -590,85 +474,6 @@ impl World {
             }
         }
         Err(format!("{id} stays {before}"))
-    }
-
-    pub fn suspend(&mut self, id: NodeId, ms: u64) {
-        self.node(id).ahead_us += ms * 1000;
-    }
-
-    pub fn advance(&mut self, ms: u64) {
-        let end = self.time.plus_ms(ms);
-        loop {
-            self.settle();
-            let due = self.nodes.values().filter_map(|node| {
-                let deadline = node.raft.as_ref().and_then(Raft::deadline);
-                let deadline = deadline.map(|at| Time(at.0.saturating_sub(node.ahead_us)));
-                let timeouts = node.pending.values().map(|(_, ends)| *ends);
-                let next = deadline.into_iter().chain(timeouts).min();
-                node.saves_until.or(next)
-            });
-            let Some(next) = due.min().filter(|next| *next <= end) else {
-                break;
-            };
-            self.time = self.time.max(next);
-            self.expire();
-            for id in self.nodes.keys().copied().collect::<Vec<_>>() {
-                if self.is_still_saving(id) {
-                    continue;
-                }
-                let now = self.now(id);
-                let deadline = self.node(id).raft.as_ref().and_then(Raft::deadline);
-                if deadline.is_some_and(|at| at <= now.time) {
-                    self.with(id, |raft, now| raft.on_timeout(now));
-                }
-            }
-        }
-        self.time = end;
-    }
-
-    /// Returns whether a node waits for its slow disk. If the wait has just ended, the node goes on.
-    fn is_still_saving(&mut self, id: NodeId) -> bool {
-        let time = self.time;
-        let node = self.node(id);
-        if node.saves_until.take_if(|until| *until <= time).is_some() {
-            let (took_ms, inbox) = (node.save_ms, std::mem::take(&mut node.inbox));
-            self.with(id, |raft, _| raft.on_state_saved(took_ms));
-            self.next.extend(inbox);
-        }
-        self.node(id).saves_until.is_some()
-    }
-
-    pub fn slow_saves(&mut self, id: NodeId, ms: u64) {
-        self.node(id).save_ms = ms;
-    }
-
-    /// Lets time pass until a node is elected, and holds its links before it sends anything as the leader.
-    pub fn await_leader(&mut self, most_ms: u64) {
-        const STEP_MS: u64 = 50;
-        let end = self.time.plus_ms(most_ms);
-        self.awaits_leader = true;
-        while self.awaits_leader && self.time < end {
-            self.advance(STEP_MS);
-        }
-        self.awaits_leader = false;
-    }
-
-    fn expire(&mut self) {
-        let time = self.time;
-        let mut expired = Vec::new();
-        for (id, node) in self
-            .nodes
-            .iter()
-            .filter(|(_, node)| node.saves_until.is_none())
-        {
-            let pending = node.pending.iter();
-            let over = pending.filter(|(_, (_, ends))| *ends <= time);
-            expired.extend(over.map(|(request, (to, _))| (*id, *request, *to)));
-        }
-        for (id, request, to) in expired {
-            self.fail(id, request, to, SendError::TimedOut);
-        }
-        self.settle();
     }
 
     pub fn logs(&self) -> String {
