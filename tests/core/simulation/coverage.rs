@@ -145,6 +145,18 @@ pub enum Mark {
     SnapshotNeededBesideBrokenVoter,
     AllLinksSlow,
     AllFollowersSlow,
+    /// The round trips of a broken leader delayed a commit beyond four fetch timeouts.
+    FarLeaderReplacedLate,
+    /// A large write met its time limit only because the limit counts from its append.
+    LargeWriteHeld,
+    /// A node saved the elected leader as its vote, after it had voted for another candidate.
+    LeaderNotedAfterOtherVote,
+    /// The administrator did not remove a voter, because the leader lacked the history id.
+    VoterKeptForHistoryId,
+    /// No Fetch reached the active controller for a second.
+    GapInAllFetches,
+    /// A node stood still when the faults ended, and went on without a restart.
+    StalledNodeWentOn,
     /// A static voter stood in the first election, and restarted without the list of voters.
     BlankCandidateWithoutVoterList,
     /// A session has passed a check only because it counts from the answer to its last heartbeat.
@@ -158,6 +170,7 @@ pub enum Mark {
 impl Mark {
     /// Reached by raft alone, and also by controllers.
     pub const OF_RAFT: &[Mark] = &[
+        Mark::StalledNodeWentOn,
         Mark::Elected,
         Mark::PreVoteGranted,
         Mark::PreVoteRefused,

@@ -5,10 +5,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
+    sync::Arc,
 };
 
 use kraftd::{
-    metadata::{State, partitions::Partition, topics::Mark, topics::TopicIdPartition},
+    metadata::{State, brokers::Broker, topics::Mark, topics::TopicIdPartition},
     protocol::{
         BrokerEpoch, Epoch, ErrorCode, NodeId, Offset, Uuid,
         messages::{
@@ -58,6 +59,8 @@ pub struct History {
     /// By the first id of each block.
     producer_ids: BTreeMap<i64, Offset>,
     registrations: BTreeMap<BrokerEpoch, (Offset, Registered)>,
+    /// Each version of each broker, with the offset of the record that made it.
+    brokers: BTreeMap<NodeId, Vec<(Offset, Arc<Broker>)>>,
     /// By partition and partition epoch.
     versions: BTreeMap<(TopicIdPartition, i32), Version>,
     /// The newest registration of each controller.
@@ -153,7 +156,9 @@ impl History {
                 let taken = block.next_producer_id - PRODUCER_ID_BLOCK;
                 once(&mut self.producer_ids, taken, at);
             }
+            BrokerRegistrationChange(record) => self.on_broker(state, at, record.broker_id),
             RegisterBroker(record) => {
+                self.on_broker(state, at, record.broker_id);
                 let registered = Registered {
                     broker: record.broker_id,
                     incarnation_id: record.incarnation_id,
@@ -172,6 +177,22 @@ impl History {
             }
             _ => {}
         }
+    }
+
+    fn on_broker(&mut self, state: &State, at: Offset, id: NodeId) {
+        let broker = state.brokers.get(id).expect("it was just written");
+        self.brokers
+            .entry(id)
+            .or_default()
+            .push((at, broker.clone()));
+    }
+
+    /// Whether a broker has lacked this directory at `since` or later.
+    fn has_lacked(&self, broker: NodeId, directory: Uuid, since: Offset) -> bool {
+        let versions = &self.brokers[&broker];
+        let first = versions.iter().rposition(|(at, _)| *at < since);
+        let mut later = versions.iter().skip(first.unwrap_or(0));
+        later.any(|(_, known)| !known.has_online(directory))
     }
 
     fn on_partition(&mut self, state: &State, at: Offset, id: TopicIdPartition) {
@@ -335,8 +356,8 @@ impl History {
 
     /// Checks that the broker's replicas were in this directory at some time. That may be long ago, because a
     /// controller that is no longer active may have answered. There are two exceptions: the same change may have
-    /// ended a reassignment and removed the replica, and a partition without a leader keeps its directories as they
-    /// were (`metadata/partitions/notes.rs`).
+    /// ended a reassignment and removed the replica, and a partition without a leader keeps a missing directory
+    /// on record (`metadata/partitions/notes.rs`).
     pub fn assigned(&mut self, broker: NodeId, told: &ResponseDirectoryData) {
         for topic in &told.topics {
             let topic_id = topic.topic_id;
@@ -346,13 +367,17 @@ impl History {
                     topic_id,
                     partition_id,
                 };
-                let mut versions = self.versions.range((id, 0)..=(id, i32::MAX));
-                let lies_there = |known: &Partition| {
-                    let directory = known.directory(broker);
-                    known.leader.is_none() || directory.is_none_or(|id| id == told.id)
-                };
+                let versions = self.versions.range((id, 0)..=(id, i32::MAX));
+                let mut since_added = versions
+                    .map(|(_, version)| (version.at, version.partition.get()))
+                    .skip_while(|(_, known)| !known.replicas.contains(&broker));
+                let was_there = since_added.any(|(at, known)| {
+                    known.directory(broker).is_none_or(|id| {
+                        id == told.id || known.leader.is_none() && self.has_lacked(broker, id, at)
+                    })
+                });
                 assert!(
-                    versions.any(|(_, version)| lies_there(&version.partition.get())),
+                    was_there,
                     "{id:?} on {broker} was told to be in {}, and never was",
                     told.id
                 );

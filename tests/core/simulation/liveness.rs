@@ -5,7 +5,6 @@
 //! A run begins with some seconds of the usual faults. When the quorum has recovered, the lasting ones begin.
 
 use kraftd::{
-    metadata::configs::ResourceType,
     protocol::{Epoch, NodeId, Offset},
     raft::{Raft, Token},
     time::Time,
@@ -15,15 +14,15 @@ use rand::{
     seq::{IndexedRandom, SliceRandom},
 };
 use rand_chacha::ChaCha8Rng;
-use testing::requests::alter;
+use testing::requests::set_many;
 
 use crate::simulation::{
+    assert_reached,
     coverage::Mark,
     disks::is_sound,
-    must_reach_rare_cases,
     nemesis::Fault,
     plan::Plan,
-    run_seeds, seeds,
+    run_case, run_seeds, seeds,
     world::{World, run},
 };
 
@@ -43,6 +42,8 @@ const TOKEN: Token = Token(u64::MAX - 2);
 pub enum Lasting {
     /// A minority of the voters has any [`Defect`]s.
     BrokenMinority,
+    /// The links of a minority are both slow and long. Seeds seldom draw that.
+    FarAndSlowMinority,
     /// All voters send equally slowly.
     SlowLinks,
     /// All followers need most of the fetch timeout for a sync. A minority may be down.
@@ -79,23 +80,43 @@ fn writes_commit_despite_lasting_faults() {
     let seeds = seeds(SEEDS);
     let test = "writes_commit_despite_lasting_faults";
     let coverage = run_seeds(test, seeds.clone(), Plan::with_lasting_faults);
-    let gaps = coverage.gaps(Mark::OF_LASTING_FAULTS, &[]);
-    assert!(
-        gaps.is_empty() || !must_reach_rare_cases(&seeds, SEEDS),
-        "never reached: {}",
-        gaps.join(", ")
-    );
+    let lacking = [Fault::Rush];
+    assert_reached(&coverage, seeds, SEEDS, Mark::OF_LASTING_FAULTS, &lacking);
 }
 
-/// In these seeds, a slow leader is also far away (650), a node restarts without its vote and its voters (1,203), a
-/// write is held behind others (1,499 and 3,931), only a voter that is down has the history id (3,407), and slow syncs
-/// leave gaps of a second between all fetches (111,518).
 #[test]
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn seeds_at_the_limits_of_the_promise_pass() {
-    for seed in [650, 1_203, 1_499, 3_407, 3_931, 111_518] {
-        run(Plan::with_lasting_faults(seed));
+    for (seed, case) in [
+        (1_203, Mark::LeaderNotedAfterOtherVote),
+        (3_407, Mark::VoterKeptForHistoryId),
+        (3_931, Mark::LargeWriteHeld),
+        (111_518, Mark::GapInAllFetches),
+    ] {
+        run_case(Plan::with_lasting_faults(seed), case);
     }
+    // This seed has met the case of 3,931 by chance.
+    run(Plan::with_lasting_faults(1_499));
+}
+
+/// Seed 650 has met such a leader by chance.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn a_far_and_slow_leader_is_replaced_in_time() {
+    run(Plan::with_lasting_faults(650));
+    let (test, seeds) = ("a_far_and_slow_leader_is_replaced_in_time", seeds(SEEDS));
+    let coverage = run_seeds(test, seeds.clone(), |seed| Plan {
+        lasting: Some(Lasting::FarAndSlowMinority),
+        nodes: 3,
+        ..Plan::with_lasting_faults(seed)
+    });
+    assert_reached(
+        &coverage,
+        seeds,
+        SEEDS,
+        &[Mark::FarLeaderReplacedLate],
+        &[Fault::Rush],
+    );
 }
 
 /// Two leaders with a wrong MTU took turns, because a voter counted their offers of a snapshot as progress. The script
@@ -156,6 +177,8 @@ struct Promise {
     leader: Option<(NodeId, Epoch)>,
     /// The longest time without a commit, and the longest that a large write takes.
     limit_ms: u64,
+    /// The part of that limit that is for the round trips of broken leaders.
+    round_trips_ms: u64,
     /// The end of the committed log, and since when it has been there.
     committed: (Offset, Time),
 }
@@ -170,10 +193,13 @@ impl World {
             healthy: self.node_ids(),
             leader: None,
             limit_ms: timeout_ms,
+            round_trips_ms: 0,
             committed: (Offset(0), self.now),
         };
         match lasting {
-            Lasting::BrokenMinority => self.break_minority(leader, &mut promise),
+            Lasting::BrokenMinority | Lasting::FarAndSlowMinority => {
+                self.break_minority(leader, &mut promise)
+            }
             Lasting::SlowLinks => self.slow_down_links(&mut promise),
             Lasting::SlowFollowers => self.slow_down_followers(leader, &mut promise),
         }
@@ -191,6 +217,10 @@ impl World {
         }
         if promise.leader.is_some_and(|(id, _)| id != leader) {
             self.coverage.reach(Mark::BrokenLeaderReplaced);
+        }
+        if self.plan.controllers {
+            let latest = self.checker.images.latest().stable();
+            self.checker.history.check(latest);
         }
     }
 
@@ -235,18 +265,25 @@ impl World {
             self.leave_behind(healthy[0], leader, promise);
         }
         for id in &broken {
+            if self.plan.lasting == Some(Lasting::FarAndSlowMinority) {
+                for defect in [Defect::SlowLinks, Defect::LongLinks] {
+                    promise.faults += &format!(", {id} has {}", self.inflict(defect, *id));
+                }
+                continue;
+            }
             for _ in 0..self.rng.random_range(1..=2) {
                 let defect = *DEFECTS.choose(&mut self.rng).expect("some defects");
                 promise.faults += &format!(", {id} has {}", self.inflict(defect, *id));
             }
         }
         // A slow leader needs a report, a speed test and its result before it can tell the others that it resigns.
-        let per_voter_ms = |id: &NodeId| {
-            let round_trip_ms = self.links.longest_round_trip_us(*id) / 1000;
-            4 * (self.plan.fetch_timeout_ms + round_trip_ms.min(self.plan.request_timeout_ms))
+        let round_trips_ms = |id: &NodeId| {
+            4 * (self.links.longest_round_trip_us(*id) / 1000).min(self.plan.request_timeout_ms)
         };
         if broken.contains(&leader) {
-            promise.limit_ms = broken.iter().map(per_voter_ms).sum();
+            promise.round_trips_ms = broken.iter().map(round_trips_ms).sum();
+            promise.limit_ms =
+                4 * self.plan.fetch_timeout_ms * broken.len() as u64 + promise.round_trips_ms;
         }
         (promise.healthy, promise.leader) = (healthy, None);
     }
@@ -334,7 +371,7 @@ impl World {
     /// Sends a large write to each new leader, as a client does, until it is committed. Its time runs from its first
     /// append: before that, a controller may hold it for the commits of other administrators.
     fn commit_large_write(&mut self, promise: &mut Promise) {
-        let start = self.checker.committed_end();
+        let (start, sent) = (self.checker.committed_end(), self.now);
         let (mut asked, mut began) = (None, None);
         while !self.checker.has_committed_large_batch(start, LARGE_BYTES) {
             let leader = self.serving_leader();
@@ -343,13 +380,17 @@ impl World {
                 asked = leader;
             }
             self.step_and_check(promise);
-            let mut batches = leader
-                .iter()
-                .flat_map(|(id, _)| self.nodes[id].batches_from(start));
-            if began.is_some() || batches.any(|it| it.bytes().len() as u64 >= LARGE_BYTES) {
+            let is_appended = |(id, _)| {
+                let mut batches = self.nodes[&id].batches_from(start);
+                batches.any(|it| it.bytes().len() as u64 >= LARGE_BYTES)
+            };
+            if began.is_some() || leader.is_some_and(is_appended) {
                 let since = *began.get_or_insert(self.now);
                 self.check_time("a large write is not committed", since, promise);
             }
+        }
+        if self.now.ms_since(sent) > promise.limit_ms {
+            self.coverage.reach(Mark::LargeWriteHeld);
         }
     }
 
@@ -365,9 +406,7 @@ impl World {
         if !self.plan.controllers {
             return self.append_value(leader, value, VALUES);
         }
-        let keys = Vec::from_iter((0..VALUES).map(|number| format!("large.{number}")));
-        let changes = Vec::from_iter(keys.iter().map(|key| (&**key, 0, Some(&*value))));
-        let request = alter((ResourceType::BROKER.0, ""), &changes, false);
+        let request = set_many("large", VALUES, &value);
         let life = self.node(leader).life;
         self.with(leader, life, |core, now| {
             core.on_request(now, now.time, TOKEN, 1, request);
@@ -396,7 +435,10 @@ impl World {
         }
     }
 
-    fn check_time(&self, what: &str, since: Time, promise: &Promise) {
+    fn check_time(&mut self, what: &str, since: Time, promise: &Promise) {
+        if self.now.ms_since(since) > promise.limit_ms - promise.round_trips_ms {
+            self.coverage.reach(Mark::FarLeaderReplacedLate);
+        }
         assert!(
             self.now.ms_since(since) <= promise.limit_ms,
             "{what} within {} ms from {} ms ({}):{}",

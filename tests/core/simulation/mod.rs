@@ -367,14 +367,15 @@ fn slow_followers_do_not_replace_a_healthy_leader() {
         Plan::with_processes(19_705),
         core_bank::resets_with_an_old_voter(43),
     ] {
-        let likely = Plan {
-            max_sync_us: 1_100 * slow.fetch_timeout_ms,
-            max_delay_us: 500,
-            ..slow.clone()
-        };
-        assert!(likely.only_resets(), "{likely:?}");
+        assert!(slow.only_resets(), "{slow:?}");
+        for max_sync_us in [100, 1_100 * slow.fetch_timeout_ms] {
+            run(Plan {
+                max_sync_us,
+                max_delay_us: 500,
+                ..slow.clone()
+            });
+        }
         run(slow);
-        run(likely);
     }
 }
 

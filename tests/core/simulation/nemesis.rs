@@ -413,33 +413,36 @@ impl World {
             .values()
             .map(|node| node.batches_from(shortest).count());
         let all_copied = self.now.0 + longer.max().unwrap_or_default() as u64 * HAND_OVER_US;
-        self.end_at(Time(all_copied.max(self.plan.ends_at_ms * 1000)));
         let able = self.nodes.values().filter(|node| is_sound(node)).count();
         let is_able = able > self.nodes.len() / 2;
         // Without pre-votes, a voter with a short log and a fast clock disturbs the others for longer.
         self.owes_commit = Some(Time(self.now.0 + us)).filter(|_| !self.old_release && is_able);
         self.network.heal_for_good();
         self.give_disks_back();
-        // In half of the runs, processes that are healthy are not restarted.
+        // In half of the runs, processes that can go on are not restarted.
         let gently = self.rng.random();
+        let mut stalled_us = 0;
         for id in self.node_ids() {
             self.mend_disk(id);
             let (now, node) = (self.now, self.node(id));
-            // A sync that has begun still takes the time that was chosen for it.
-            let syncs_slowly = node.slow_until.is_some() && node.task.is_some();
-            (node.slow_until, node.slow_cpu) = (None, None);
-            let stands_still = node
-                .paused_until
-                .max(node.hung_until)
-                .max(Some(node.busy_until));
-            node.hung_until = None;
-            let goes_on = stands_still <= Some(now) && !syncs_slowly && !node.waits_for_disk;
-            let is_well = node.core.is_some() && !node.stops && !node.lacks_voters && goes_on;
-            if !(gently && is_well) {
+            (node.slow_until, node.slow_cpu, node.hung_until) = (None, None, None);
+            if gently && node.core.is_some() && !node.stops && !node.lacks_voters {
+                // A pause or a sync that has begun still takes the time that was chosen for it.
+                let disk_until = node.task.as_ref().map(|_| node.task_ends_at);
+                let until = node.paused_until.max(disk_until).unwrap_or(now);
+                stalled_us = stalled_us.max(until.max(node.busy_until).0.saturating_sub(now.0));
+            } else {
                 self.kill(id);
                 self.node(id).begun_at_heal = true;
                 self.after(1_000, Event::Start(id));
             }
         }
+        if stalled_us > 1_000 * self.plan.fetch_timeout_ms {
+            self.coverage.reach(Mark::StalledNodeWentOn);
+        }
+        self.owes_commit = self.owes_commit.map(|at| Time(at.0 + stalled_us));
+        self.end_at(Time(
+            all_copied.max(self.plan.ends_at_ms * 1000) + stalled_us,
+        ));
     }
 }

@@ -41,6 +41,7 @@ pub struct Node {
     load: Load<MemoryLog>,
     /// The task that the disk is busy with.
     pub task: Option<Task>,
+    pub task_ends_at: Time,
     /// When the disk, which has nothing to do, looks for a task again.
     pub disk_rests_until: Option<Time>,
     /// Whether the process stands still until the disk has saved something, or the disk has saved it already.
@@ -127,6 +128,7 @@ impl Node {
             disk: Disk::new(MemoryLog::default(), load, Time(0)),
             load,
             task: None,
+            task_ends_at: Time(0),
             disk_rests_until: None,
             waits_for_disk: false,
             has_saved: false,

@@ -315,13 +315,12 @@ impl Plan {
     pub fn only_resets(&self) -> bool {
         let is_calm = self.lose_one_in.is_none() && self.crash_one_in.is_none();
         let resets = self.faults.keys().all(|fault| *fault == Fault::Reset);
-        let is_quick = self.delay_one_in.is_none() && self.cpu_us == 0 && !self.has_slow_network();
+        let is_quick = self.delay_one_in.is_none() && self.cpu_us == 0;
         resets && is_calm && is_quick
     }
 
-    /// Whether a Fetch can take longer than the fetch timeout, a quarter of which the leader may hold it. Java's
-    /// followers then give up their leader, too.
-    fn has_slow_network(&self) -> bool {
+    /// Whether a Fetch can take longer than the fetch timeout, a quarter of which the leader may hold it.
+    pub fn has_slow_network(&self) -> bool {
         2 * self.max_delay_us > 750 * self.fetch_timeout_ms
     }
 

@@ -291,7 +291,8 @@ impl World {
             let us = self.duration_us(id, &task);
             if us > 0 {
                 self.watch_disk_task(id, &task);
-                self.node(id).task = Some(task);
+                let node = self.node(id);
+                (node.task, node.task_ends_at) = (Some(task), Time(now.0 + us));
                 return self.after(us, Event::DiskDone { node: id, life });
             }
             self.finish(id, task);
@@ -553,9 +554,8 @@ impl Io for NodeIo<'_> {
         if let Some((token, response)) = world.node(id).tail.answer(&job) {
             return world.reply(id, token, response);
         }
-        // A follower hands over all batches of a response together.
-        let is_fetched = matches!(job, DiskJob::Append(_))
-            && !world.nodes[&id].raft().is_some_and(Raft::is_leader);
+        let raft = world.nodes[&id].raft();
+        let is_fetched = raft.is_some_and(|raft| driver::is_fetched_batch(&job, raft));
         world.node(id).disk.push(job);
         if !is_fetched {
             world.work(id);

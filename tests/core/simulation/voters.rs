@@ -191,7 +191,7 @@ impl World {
                 .is_some()
         };
         if has_history_id(voter.id) && !has_history_id(leader) {
-            return;
+            return self.coverage.reach(Mark::VoterKeptForHistoryId);
         }
         let request = RemoveRaftVoterRequest {
             cluster_id: None,

@@ -8,9 +8,12 @@ use kraftd::{
     driver::Task,
     metadata::brokers::Session,
     protocol::{
-        BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
+        BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch,
+        api::{Request, Response},
+        messages::begin_quorum_epoch::BeginQuorumEpochResponse,
+        records::MetadataRecord,
     },
-    raft::{LeaderLossCause, MAX_FETCH_SILENCE_MS, Raft, Role},
+    raft::{LeaderLossCause, MAX_FETCH_SILENCE_MS, Raft, Role, Token},
     time::Time,
 };
 
@@ -49,9 +52,9 @@ const FIRST_BATCH_END: Offset = Offset(3);
 pub struct Watch {
     /// When a Fetch of each other voter last arrived.
     fetched: BTreeMap<NodeId, Time>,
-    /// The voters that have got a part of the response to that Fetch.
-    receiving: BTreeSet<NodeId>,
-    /// When each of them has last answered BeginQuorumEpoch.
+    /// The voters that have got a part of the response to that Fetch, and how many bytes they have reported.
+    receiving: BTreeMap<NodeId, u64>,
+    /// When each of them has last reported more bytes.
     reported: BTreeMap<NodeId, Time>,
     leads_since: Option<(Epoch, Time)>,
     /// Unless this is set, the node never goes from leading one epoch to leading another within one input: the only
@@ -67,9 +70,15 @@ pub struct Watch {
     pub answered: BTreeMap<Session, (Time, u64)>,
     /// The epoch of its last Fetch as a voter, and how many syncs it has begun since.
     syncs: Option<(Epoch, u32)>,
+    /// When it sent its first Fetch after the last response that it got as a follower.
+    fetches_since: Option<Time>,
+    /// The open requests whose answers need no commit.
+    pub reads: BTreeSet<Token>,
     /// Since when it has had inputs without a long pause.
     awake_since: Time,
-    last_input: Time,
+    pub last_input: Time,
+    /// When it was last between the steps of a large operation.
+    last_step: Time,
     /// When it has last missed a majority as the leader. It fences no broker meanwhile.
     cut_off_at: Time,
     /// When it last committed something or had nothing to commit, how far it has committed, and since when it has
@@ -102,21 +111,28 @@ struct Asked {
 }
 
 impl World {
-    /// Notes when a Fetch or FetchSnapshot has arrived.
-    pub fn watch_request(&mut self, id: NodeId, from: NodeId, request: &Request) {
+    /// Notes a request, before the node handles it.
+    pub fn watch_request(&mut self, id: NodeId, from: NodeId, token: Token, request: &Request) {
+        if needs_no_commit(request) {
+            self.node(id).watch.reads.insert(token);
+        }
         if let Request::Fetch(_) | Request::FetchSnapshot(_) = request {
             let time = self.now;
             let node = self.node(id);
             let now = node.now(time).time;
-            // docs/BROKERS.md: a gap in all fetches counts against no session. No other input need fall into it.
+            // docs/BROKERS.md: a gap in all fetches counts against no session. `watch_input` misses a gap in which the
+            // node has no input.
             let last = node.watch.fetched.values().max();
-            if last.is_some_and(|at| now.ms_since(*at) >= MAX_FETCH_SILENCE_MS)
-                && node.raft().is_some_and(|raft| !raft.is_only_voter())
-            {
-                node.watch.cut_off_at = now;
-            }
+            let ends_gap = last.is_some_and(|at| now.ms_since(*at) >= MAX_FETCH_SILENCE_MS)
+                && node.raft().is_some_and(|raft| !raft.is_only_voter());
             node.watch.fetched.insert(from, now);
             node.watch.receiving.remove(&from);
+            if ends_gap {
+                node.watch.cut_off_at = now;
+                if node.watch.active_since.is_some() {
+                    self.coverage.reach(Mark::GapInAllFetches);
+                }
+            }
         }
         let node = &self.nodes[&id];
         if let Request::Fetch(fetch) = request
@@ -134,16 +150,29 @@ impl World {
 
     /// Notes that a part of the leader's response has reached a follower.
     pub fn watch_slow_response(&mut self, leader: NodeId, follower: NodeId) {
-        self.node(leader).watch.receiving.insert(follower);
+        self.node(leader)
+            .watch
+            .receiving
+            .entry(follower)
+            .or_default();
     }
 
-    /// Notes a voter's answer to BeginQuorumEpoch. It may keep the leader in office if records have reached that
-    /// voter since its last Fetch.
-    pub fn watch_report(&mut self, leader: NodeId, follower: NodeId) {
+    /// Notes the response of another node, before this one handles it.
+    pub fn watch_response(&mut self, id: NodeId, from: NodeId, response: &Response) {
         let time = self.now;
-        let node = self.node(leader);
-        if node.watch.receiving.contains(&follower) {
-            node.watch.reported.insert(follower, node.now(time).time);
+        let node = self.node(id);
+        let follows = matches!(node.raft().map(Raft::role), Some(Role::Follower(_)));
+        let (now, watch) = (node.now(time).time, &mut node.watch);
+        match response {
+            Response::Fetch(_) if follows => watch.fetches_since = None,
+            Response::BeginQuorumEpoch(answer)
+                if let Some(before) = watch.receiving.get_mut(&from)
+                    && let Some(bytes) = reported_bytes(answer).filter(|it| it > before) =>
+            {
+                *before = bytes;
+                watch.reported.insert(from, now);
+            }
+            _ => {}
         }
     }
 
@@ -175,6 +204,8 @@ impl World {
             },
             high_watermark: partition.high_watermark,
         };
+        let now = node.now(time).time;
+        node.watch.fetches_since.get_or_insert(now);
         node.watch.syncs = fetch.replica().known().map(|_| (asks.epoch, 0));
         let (asked, times) = node.watch.asked.entry(to).or_insert((asks, 0));
         *times = if *asked == asks { *times + 1 } else { 1 };
@@ -238,8 +269,15 @@ impl World {
             && leader != OLD_NODE
             && self.nodes[&leader].raft().is_some_and(Raft::is_leader)
         {
+            // Java's followers also give up a leader whose response takes longer than the fetch timeout.
+            let waited_ms = node
+                .watch
+                .fetches_since
+                .map(|at| node.now(self.now).time.ms_since(at));
+            let is_too_far =
+                self.plan.has_slow_network() && waited_ms >= Some(self.plan.fetch_timeout_ms);
             assert!(
-                !self.plan.only_resets(),
+                !self.plan.only_resets() || is_too_far,
                 "{id} stands for election, and leader {leader} is well"
             );
         }
@@ -256,9 +294,13 @@ impl World {
         let is_between_steps = controller.is_some_and(Controller::is_between_steps);
         let (now, watch) = (node.now(time).time, &mut node.watch);
         // The controller may attribute a pause of this length to its own process, and then gives every broker a new
-        // session. Between the steps of a large operation, writes and periodic tasks wait as they do in a pause.
-        if now.ms_since(watch.last_input) * 8 > session_ms * 3 || is_between_steps {
+        // session.
+        if now.ms_since(watch.last_input) * 8 > session_ms * 3 {
             watch.awake_since = now;
+        }
+        // Writes and periodic tasks wait for a large operation, as they do in the event queue of Java's controller.
+        if is_between_steps {
+            (watch.last_step, watch.able_since) = (now, now);
         }
         watch.last_input = now;
         let first_step = watch.first_step.take();
@@ -278,8 +320,11 @@ impl World {
         if now.ms_since(watch.committed_at) > MAX_COMMIT_MS {
             watch.able_since = now;
         }
-        if let Some((asker, at)) = node.askers.values().next() {
-            let waits_ms = now.ms_since(watch.awake_since.max(watch.able_since).max(*at));
+        let oldest = node.askers.values().next();
+        let oldest = oldest.map(|(asker, at)| (*asker, watch.able_since.max(*at)));
+        let oldest_read = watch.reads.first().map(|token| node.askers[token]);
+        for (asker, since) in oldest.into_iter().chain(oldest_read) {
+            let waits_ms = now.ms_since(watch.awake_since.max(since));
             assert!(
                 waits_ms <= MAX_ANSWER_MS,
                 "{id} has not answered {} for {waits_ms} ms",
@@ -380,6 +425,9 @@ impl World {
             .max(node.watch.awake_since)
             .max(node.watch.cut_off_at);
         let session_ms = self.plan.session_timeout_ms;
+        if now.ms_since(node.watch.last_step) <= session_ms / 8 + SLACK_MS {
+            return;
+        }
         let brokers = controller.stable_state().brokers.iter();
         for (broker, known) in brokers.filter(|(_, known)| !known.fenced) {
             let heard = node.heard.get(&(broker, known.epoch)).copied();
@@ -401,4 +449,26 @@ impl World {
             );
         }
     }
+}
+
+/// Returns how much of a response has reached a voter, by its own report (`src/raft/slow_leader.rs`).
+fn reported_bytes(answer: &BeginQuorumEpochResponse) -> Option<u64> {
+    const REPORT_TAG: u32 = 10_005;
+    let partition = answer.topics.first()?.partitions.first()?;
+    let report = partition.unknown_tagged_fields.get(REPORT_TAG)?;
+    Some(u64::from_be_bytes(*report.first_chunk()?))
+}
+
+fn needs_no_commit(request: &Request) -> bool {
+    use Request::*;
+    matches!(
+        request,
+        ApiVersions(_)
+            | BeginQuorumEpoch(_)
+            | DescribeQuorum(_)
+            | EndQuorumEpoch(_)
+            | Fetch(_)
+            | FetchSnapshot(_)
+            | Vote(_)
+    )
 }

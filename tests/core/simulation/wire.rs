@@ -161,7 +161,7 @@ impl World {
             _ => None,
         };
         let before = self.memory(to).filter(|_| self.on_pre_vote);
-        self.watch_request(to, from.node, &request);
+        self.watch_request(to, from.node, token, &request);
         self.apply_bug_to_request(to, from, &mut request);
         let heard = self.note_heartbeat(to, received, &request);
         let session = match &request {
@@ -203,6 +203,7 @@ impl World {
     pub fn answer(&mut self, from: NodeId, token: Token, response: Response) {
         let time = self.now;
         let node = self.node(from);
+        node.watch.reads.remove(&token);
         if let Some(session) = node.heartbeats.remove(&token) {
             let now = node.now(time).time;
             let waited_ms = node.heard.get(&session).map_or(0, |at| now.ms_since(*at));
@@ -275,8 +276,8 @@ impl World {
             if gives_up && registers && !done {
                 return;
             }
-            if let Ok(Response::BeginQuorumEpoch(_)) = outcome {
-                self.watch_report(to.node, from);
+            if let Ok(response) = &outcome {
+                self.watch_response(to.node, from, response);
             }
             self.with(to.node, to.life, |core, now| {
                 core.on_response(now, from, to.id, outcome);

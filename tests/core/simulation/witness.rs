@@ -4,6 +4,7 @@ use kraftd::{
     metadata::brokers::sessions::CHECKS_PER_SESSION,
     protocol::{NodeId, Offset, api::Request, record_batch::RecordBatch, records::MetadataRecord},
     raft::Raft,
+    time::Time,
 };
 
 use crate::simulation::{
@@ -74,7 +75,8 @@ impl World {
             self.compare_image(id);
         }
         if let Some(candidate) = voted {
-            self.checker.on_vote(id, epoch, candidate);
+            self.checker
+                .on_vote(id, epoch, candidate, &mut self.coverage);
         }
         if became_leader {
             self.checker.on_leader(&self.nodes[&id], epoch);
@@ -201,8 +203,7 @@ impl World {
         );
         if self.plan.controllers && !batch.is_control() && (leads || is_active) {
             let records = batch.metadata_records().expect("our own records");
-            // Lingering records were decided on earlier.
-            if leads && self.plan.append_linger_ms.is_none() {
+            if leads {
                 self.check_fencing(id, &records);
             }
             if is_active {
@@ -221,6 +222,11 @@ impl World {
             Some((time, heard)) => (*time, heard),
             None => (node.now(self.now).time, &node.heard),
         };
+        // A record that has lingered was decided at this time at the earliest, or the last input would have appended it.
+        let lingers_since = self
+            .plan
+            .append_linger_ms
+            .map(|ms| Time(node.watch.last_input.min(now).0.saturating_sub(ms * 1000)));
         for (_, record) in records {
             let state = node.core.as_ref().and_then(Core::stable_state);
             let (session, early) = match record {
@@ -243,6 +249,9 @@ impl World {
                 continue;
             }
             let heard = heard.get(&session);
+            if lingers_since.is_some_and(|since| heard >= Some(&since)) {
+                continue;
+            }
             // The controller knows nothing about the time before it was active, if it has never heard from the
             // broker.
             let since = heard.copied().max(node.watch.active_since);
@@ -256,7 +265,7 @@ impl World {
             if self.has_died(id, session) {
                 if silent_ms < timeout_ms {
                     self.coverage.reach(early);
-                    let alone_ms = self.majority_silence_ms(id, now);
+                    let alone_ms = self.majority_silence_ms(id, lingers_since.unwrap_or(now));
                     assert!(
                         early != Mark::FencedEarly || alone_ms <= MAX_MAJORITY_SILENCE_MS,
                         "{id} fences broker {broker} early, and a majority was silent for {alone_ms} ms"
@@ -286,6 +295,7 @@ impl World {
             };
             assert!(
                 first_step.is_some()
+                    || lingers_since.is_some()
                     || !node.inbox.iter().any(is_from) && !node.has_unanswered_heartbeat(session),
                 "{id} fences broker {broker}, whose heartbeat waits for it"
             );
