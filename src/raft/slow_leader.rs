@@ -152,6 +152,12 @@ impl Raft {
             let why =
                 format!("its records reach the voters slowly, and voter {from} has faster links");
             self.become_resigned(now, &why);
+            // The others must stand first, but they follow this node until its resignation has crossed the slow links.
+            if let Role::Resigned(resigned) = &mut self.role {
+                resigned.election_at = resigned
+                    .election_at
+                    .plus_ms(self.options.request_timeout_ms);
+            }
         }
     }
 

@@ -99,17 +99,20 @@ fn seeds_at_the_limits_of_the_promise_pass() {
     run(Plan::with_lasting_faults(1_499));
 }
 
-/// Seed 650 has met such a leader by chance.
+/// Seed 650 has met such a leader by chance. In seed 200,584, it was elected again before a follower knew of its
+/// resignation. The script `slow_resignation.txt` keeps that case.
 #[test]
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_far_and_slow_leader_is_replaced_in_time() {
     run(Plan::with_lasting_faults(650));
-    let (test, seeds) = ("a_far_and_slow_leader_is_replaced_in_time", seeds(SEEDS));
-    let coverage = run_seeds(test, seeds.clone(), |seed| Plan {
+    let plan = |seed| Plan {
         lasting: Some(Lasting::FarAndSlowMinority),
         nodes: 3,
         ..Plan::with_lasting_faults(seed)
-    });
+    };
+    run(plan(200_584));
+    let (test, seeds) = ("a_far_and_slow_leader_is_replaced_in_time", seeds(SEEDS));
+    let coverage = run_seeds(test, seeds.clone(), plan);
     assert_reached(
         &coverage,
         seeds,
