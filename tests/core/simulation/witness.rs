@@ -222,7 +222,7 @@ impl World {
             Some((time, heard)) => (*time, heard),
             None => (node.now(self.now).time, &node.heard),
         };
-        // A record that has lingered was decided at this time at the earliest, or the last input would have appended it.
+        // The earliest time at which a lingering record was decided. The last input has appended all older ones.
         let lingers_since = self
             .plan
             .append_linger_ms
