@@ -30,7 +30,7 @@ The steps, which docs/ZOOKEEPER.md explains:
        kraftd import-zookeeper --check FILE --voters VOTERS --new-files DIR
   2. Stop all brokers. Then, on one of them:
        kraftd import-zookeeper FILE --output BACKUP
-  3. Stop ZooKeeper. On each broker and each controller:
+  3. Stop ZooKeeper, or else disable the old brokers. On each broker and each controller:
        kraftd import-zookeeper NEW_FILE --prepare BACKUP
   4. Start the controllers, and then the brokers, with Kafka 3.9 or later.
 Until a broker starts, --undo brings the old cluster back.";
@@ -38,6 +38,9 @@ Until a broker starts, --undo brings the old cluster back.";
 const KAFKA_4: &str = "\
 Kafka 4 refuses clients before Kafka 2.1, and by default also messages whose timestamps are over an hour ahead.
 ZooKeeper does not know your clients, so check them yourself.";
+
+const AS_THE_BROKER: &str =
+    "Run this command on the broker's host, with each --override of its command line.";
 
 const POINT_OF_NO_RETURN: &str = "\
 Point of no return: the first start of a broker in KRaft mode. Until then, --undo on each broker brings the old
@@ -77,7 +80,7 @@ pub struct Arguments {
     /// Accept that this broker lacks folders of partitions for which it is not in sync. It will copy them.
     #[arg(long, conflicts_with_all = ["output", "undo"])]
     accept_missing: bool,
-    /// Accept that unknown znodes among Kafka's do not move.
+    /// Leave behind the znodes in Kafka's paths that kraftd does not know.
     #[arg(long, conflicts_with_all = ["prepare", "undo"])]
     accept_unknown: bool,
     /// Override a property of the first FILE, as the node's command line does. May be repeated.
@@ -146,6 +149,7 @@ impl Cluster {
         let bar = Bar::new("Reading ZooKeeper");
         let (tree, has_changed) = zookeeper::read(&settings, &|part| bar.set(part))?;
         let mut import = zookeeper::convert(tree, &options);
+        check_cluster_id(&values, &import.cluster_id)?;
         arguments.accept_in(&mut import.findings);
         let key = "authorizer.zookeeper.url";
         if values.text(key).is_some_and(|it| it != settings.connect) {
@@ -206,6 +210,10 @@ fn check(arguments: &Arguments) -> Outcome {
         say!(
             "Broker {broker_id} will keep {}.",
             counted(folders.kept.len(), "partition folder")
+        );
+    } else if state.brokers.get(broker_id).is_none() && !running_brokers.contains(&broker_id) {
+        return fail!(
+            "Broker {broker_id} is not running, has no replicas, and has no directory here. {AS_THE_BROKER}"
         );
     } else {
         say!(
@@ -290,6 +298,26 @@ fn example_voters(highest: NodeId) -> Vec<Voter> {
     (1..=3).map(voter).collect()
 }
 
+/// Fails if a directory of the broker belongs to another cluster than the one that was read.
+fn check_cluster_id(values: &Values, in_zookeeper: &str) -> Outcome {
+    for dir in values.log_dirs()? {
+        if let Ok(Format::ZooKeeper {
+            cluster_id: Some(id),
+            ..
+        }) = Note::first_format(&dir)
+            && ![&id, ""].contains(&in_zookeeper)
+        {
+            return fail!(
+                "{} belongs to cluster {}, but zookeeper.connect leads to cluster {in_zookeeper}. \
+                 {AS_THE_BROKER}",
+                dir.display(),
+                id.escape_debug()
+            );
+        }
+    }
+    Ok(())
+}
+
 /// Returns the id in the file, or the one that the broker has generated.
 fn broker_id(values: &Values, dirs: &[PathBuf]) -> Outcome<NodeId> {
     let in_file = values
@@ -303,8 +331,8 @@ fn broker_id(values: &Values, dirs: &[PathBuf]) -> Outcome<NodeId> {
     };
     if let Some((in_file, stored)) = in_file.zip(stored()).filter(|(one, other)| one != other) {
         return fail!(
-            "The file has broker.id={in_file}, but its meta.properties has broker.id={stored}. \
-             Run this command on the broker's host, with each --override of its command line."
+            "The file has broker.id={in_file}, but the meta.properties in its log.dirs has \
+             broker.id={stored}. {AS_THE_BROKER}"
         );
     }
     let id = in_file.or_else(stored);
@@ -318,16 +346,22 @@ fn write_files(dir: &Path, files: &[NewFile]) -> Outcome {
     say!("");
     for file @ NewFile { name, text, .. } in files {
         let path = dir.join(name);
+        let keys = file.differences_in(dir);
+        let with_keys = |words| match keys.is_empty() {
+            true => String::new(),
+            false => format!(" {words} {}.", listed(&keys)),
+        };
         if file.is_edited_in(dir) {
             say!(
-                "Kept {}, which has other content. Delete it to get the new one.",
-                path.display()
+                "Kept {}.{}",
+                path.display(),
+                with_keys("A new file would differ in")
             );
             continue;
         }
         let written = fs::create_dir_all(dir).and_then(|()| write_private(&path, text));
         written.map_err(|error| format!("Cannot write {}: {error}.", path.display()))?;
-        say!("Wrote {}.", path.display());
+        say!("Wrote {}.{}", path.display(), with_keys("That has changed"));
     }
     Ok(())
 }
@@ -360,7 +394,7 @@ fn write(arguments: &Arguments, output: &Path) -> Outcome {
     drop(bar);
     say!(
         "Wrote and verified import {} as {} ({}). It can hold passwords.\n\
-         Stop ZooKeeper now, unless it is shared: a broker that runs on it again would make this file out of date.\n\
+         Stop ZooKeeper now, or disable the old brokers: if one runs on it again, this file is out of date.\n\
          Then copy the file to each broker and controller, and run there:\n  kraftd import-zookeeper NEW_FILE --prepare {}",
         content.id.offset,
         output.display(),

@@ -1,5 +1,10 @@
 //! Keeps the addresses at which clients find a broker. Its registration in ZooKeeper shows which ones are in effect.
 
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, ToSocketAddrs},
+};
+
 use kraftd_base::words::{escaped, joined};
 use kraftd_node::config::{listeners::host_port, values::Values};
 
@@ -22,7 +27,7 @@ pub fn changes(
     if plain != of_kafka_2 && registered.is_empty() {
         findings.add(Kind::OldAddressKeys, escaped(told.as_ref().unwrap_or(own)));
     }
-    let obeys_old_keys = lacking(told.as_ref().unwrap_or(own), registered)
+    let obeys_old_keys = lacking(told.as_ref().unwrap_or(own), registered, |_| true)
         .next()
         .is_none();
     let (own, told) = if obeys_old_keys { of_kafka_2 } else { plain };
@@ -44,7 +49,7 @@ pub fn changes(
 /// Reports each registered address that a broker with these values would not advertise.
 pub fn compare(new: &Values, registered: &[String], findings: &mut Findings) {
     let list = new.text(ADVERTISED).or(new.text(LISTENERS));
-    for address in lacking(list.unwrap_or_default(), registered) {
+    for address in lacking(list.unwrap_or_default(), registered, is_own_name) {
         findings.add(Kind::OtherEndpoints, escaped(address));
     }
 }
@@ -72,15 +77,22 @@ fn lists(old: &Values, obeys_old_keys: bool) -> (String, Option<String>) {
     )
 }
 
-/// Returns the registered addresses that a list of listeners lacks. A broker fills in an empty host, and the port 0.
-fn lacking<'a>(list: &'a str, registered: &'a [String]) -> impl Iterator<Item = &'a String> {
+/// Returns the registered addresses that a list of listeners lacks. A broker fills in the port 0, and replaces an empty
+/// host by a name for which `is_filled_in` holds.
+fn lacking<'a>(
+    list: &'a str,
+    registered: &'a [String],
+    is_filled_in: fn(&str) -> bool,
+) -> impl Iterator<Item = &'a String> {
     fn parts(listener: &str) -> Option<[&str; 3]> {
         let (name, address) = listener.trim().split_once("://")?;
         let (host, port) = address.rsplit_once(':')?;
         Some([name, host, port])
     }
-    let fits = |(listed, actual): (&str, &str)| {
-        ["", "0"].contains(&listed) || listed.eq_ignore_ascii_case(actual)
+    let fits = move |(listed, actual): (&str, &str)| match listed {
+        "" => is_filled_in(actual),
+        "0" => true,
+        _ => listed.eq_ignore_ascii_case(actual),
     };
     registered.iter().filter(move |address| {
         let mut pairs = list
@@ -88,4 +100,16 @@ fn lacking<'a>(list: &'a str, registered: &'a [String]) -> impl Iterator<Item = 
             .filter_map(|it| parts(it).zip(parts(address)));
         !pairs.any(|(listed, actual)| listed.into_iter().zip(actual).all(fits))
     })
+}
+
+/// Returns whether Java may have found this name for the local host, by a reverse lookup of its address.
+fn is_own_name(host: &str) -> bool {
+    let own = rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .into_owned();
+    let addresses =
+        |name: &str| BTreeSet::from_iter((name, 0).to_socket_addrs().unwrap_or_default());
+    host.eq_ignore_ascii_case(&own)
+        || host.parse::<IpAddr>().is_err() && !addresses(host).is_disjoint(&addresses(&own))
 }

@@ -55,6 +55,10 @@ pub async fn connect(zookeeper: &ZooKeeper) -> Outcome<Client> {
             .into_iter()
             .flatten()
         {
+            let at = match address.ip().to_string() {
+                ip if ip == *host => String::new(),
+                ip => format!("at {ip}, "),
+            };
             match timeout(
                 CONNECT_TIMEOUT,
                 connect_to(host, address, tls.clone(), zookeeper),
@@ -62,8 +66,8 @@ pub async fn connect(zookeeper: &ZooKeeper) -> Outcome<Client> {
             .await
             {
                 Ok(Ok(client)) => return Ok(client),
-                Ok(Err(cause)) => note(&cause),
-                Err(_) => note("it does not answer"),
+                Ok(Err(cause)) => note(&format!("{at}{cause}")),
+                Err(_) => note(&format!("{at}it does not answer")),
             }
         }
     }
@@ -97,7 +101,9 @@ async fn connect_to(
         .connect(&address.map_err(cause)?.to_string())
         .await;
     connected.map_err(|_| match relay_failure.try_recv() {
-        Ok(error) if error.kind() == PermissionDenied => format!("it refuses the login. {LOGIN}"),
+        Ok(error) if error.kind() == PermissionDenied => {
+            format!("it refuses the login. Check the password. {LOGIN}")
+        }
         Ok(error) if !matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe) => {
             cause(error)
         }

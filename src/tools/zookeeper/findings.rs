@@ -39,6 +39,7 @@ pub enum Kind {
     Strays,
     StoppedBrokers,
     OldAddressKeys,
+    OtherDirectories,
     OtherApplications,
     OpenListener,
     UncleanElections,
@@ -132,13 +133,13 @@ impl Kind {
                 "Write the files with --new-files, and edit them. Then run the same command again.",
             ),
             Kind::OutdatedFiles => (
-                "You have edited these new files, but the old file or the options have changed since they were written",
-                "Move them away, run the command again, and repeat your edits.",
+                "The old file or the options have changed, but rewriting these files would lose an edit or an --override",
+                "If you have forgotten an --override, add it. Otherwise move the files away, check again, and repeat your edits.",
             ),
             Kind::OtherEndpoints => (
-                "The broker now advertises these addresses, but would not with its new file, so clients could lose it",
-                "Correct listeners or advertised.listeners. If the broker's command line has --override, add the same\n\
-                 options here. If you want other addresses, change them before or after the move.",
+                "The broker now advertises these addresses, but its new file lacks them, so clients may not reach it",
+                "If the broker's command line has --override, add the same options here. Otherwise write the addresses into\n\
+                 advertised.listeners of the new file. If you want other addresses, change them before or after the move.",
             ),
             Kind::SetAside => (
                 "An unprepared start has set these replicas aside, and they may be the only copies of their messages",
@@ -186,6 +187,10 @@ impl Kind {
             Kind::OldAddressKeys => (
                 "The new file takes its addresses from keys that Kafka 2 obeys, but that Kafka 3 ignores",
                 "Run this check while the broker is running, or check listeners and advertised.listeners yourself.",
+            ),
+            Kind::OtherDirectories => (
+                "The broker has these directories, but log.dirs of its new file lacks them",
+                "Put them back, unless you will mount their disks at the new paths.",
             ),
             Kind::OtherApplications => (
                 "These znodes are not Apache Kafka's, so they do not move",

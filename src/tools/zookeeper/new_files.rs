@@ -12,13 +12,13 @@ use kraftd_base::{
         config_defs::UNCLEAN_LEADER_ELECTION_ENABLE,
     },
     properties,
-    words::joined,
+    words::{joined, listed},
 };
 use kraftd_metadata::State;
 use kraftd_node::{
     config::{
         CheckedFile, Endpoints, Environment, Identity, PROVIDERS, Voter, is_removed,
-        listeners::{Protocols, own_key},
+        listeners::{Protocols, own_key, parse_list},
         values::Values,
     },
     files,
@@ -112,6 +112,15 @@ impl NewFile {
     /// Whether the operator has edited the file of this name in a directory.
     pub fn is_edited_in(&self, dir: &Path) -> bool {
         self.earlier(dir).is_some_and(|it| it != Earlier::Unedited)
+    }
+
+    /// Returns the keys in which the file of this name in a directory differs, if there is such a file.
+    pub fn differences_in(&self, dir: &Path) -> BTreeSet<String> {
+        let earlier = files::read(&dir.join(&self.name));
+        earlier.map_or_else(
+            |_| BTreeSet::new(),
+            |it| stamp::differing_keys(&it, &self.text),
+        )
     }
 
     fn earlier(&self, dir: &Path) -> Option<Earlier> {
@@ -221,17 +230,25 @@ impl NewFiles<'_> {
         let text = properties::latin_1(&files::read(self.file)?);
         let mut made = vec![NewFile {
             name: format!("broker-{}.properties", self.broker_id),
-            text: stamped(&rewrite(&text, "", &in_file, &changes)),
+            text: stamped(
+                &rewrite(&text, "", &in_file, &changes),
+                self.broker_id,
+                running.overrides,
+            ),
             summary,
         }];
         if let Some(broker) = self.check(&made[0], &values, findings) {
             addresses::compare(&broker.values, running.endpoints, findings);
+            let dirs = self.values.log_dirs()?;
+            for dir in dirs.iter().filter(|it| !broker.log_dirs.contains(it)) {
+                findings.add(Kind::OtherDirectories, dir.display().to_string());
+            }
         }
         if let Roles::Separate = roles {
             made.extend(
                 voters
                     .iter()
-                    .map(|it| self.controller(it, &listener, &values, findings)),
+                    .map(|it| self.controller(it, &listener, &values, running, findings)),
             );
         }
         Ok(made)
@@ -382,6 +399,7 @@ impl NewFiles<'_> {
         voter: &Voter,
         listener: &str,
         of_broker: &BTreeMap<String, String>,
+        running: &Running,
         findings: &mut Findings,
     ) -> NewFile {
         let refused = Vec::from_iter(self.values.only_for_kafka_3());
@@ -420,7 +438,11 @@ impl NewFiles<'_> {
         };
         let file = NewFile {
             name,
-            text: stamped(values.iter().map(line).collect::<String>().as_bytes()),
+            text: stamped(
+                values.iter().map(line).collect::<String>().as_bytes(),
+                self.broker_id,
+                running.overrides,
+            ),
             summary: values
                 .iter()
                 .map(|(key, value)| self.shown(key, value))
@@ -446,8 +468,11 @@ impl NewFiles<'_> {
         findings: &mut Findings,
     ) -> Option<Identity> {
         let (name, environment) = (&file.name, Environment::of_process());
-        if self.edited_dir.and_then(|dir| file.earlier(dir)) == Some(Earlier::Outdated) {
-            findings.add(Kind::OutdatedFiles, name);
+        if let Some(dir) = self.edited_dir
+            && file.earlier(dir) == Some(Earlier::Outdated)
+        {
+            let keys = listed(file.differences_in(dir));
+            findings.add(Kind::OutdatedFiles, format!("{name} differs in {keys}"));
         }
         let values = match self.edited(file) {
             Some(edited) => Values::load(&edited, &[], &environment),
@@ -470,12 +495,13 @@ impl NewFiles<'_> {
                 made[VOTERS]
             ));
         }
-        let is_secured =
-            |key: &String| key.contains("ssl.") || key.contains("sasl.") || key == AUTHORIZER;
-        if identity.is_controller
-            && is_open(&identity)
-            && self.values.all_set().keys().any(is_secured)
-        {
+        if identity.is_broker && identity.node_id != self.broker_id {
+            refuse(format!(
+                "a broker must keep its id. Set node.id={}",
+                self.broker_id
+            ));
+        }
+        if identity.is_controller && is_open(&identity) && is_secured(self.values) {
             findings.add(Kind::OpenListener, name);
         }
         Some(identity)
@@ -488,6 +514,15 @@ impl NewFiles<'_> {
         };
         format!("{}={}", properties::escape(key), properties::escape(&value))
     }
+}
+
+/// Returns whether a broker has an authorizer, or a listener with TLS or SASL.
+fn is_secured(broker: &Values) -> bool {
+    let listeners = Protocols::of(broker)
+        .ok()
+        .and_then(|it| parse_list(broker, "listeners", &it, true).ok());
+    let mut listeners = listeners.into_iter().flatten();
+    broker.text(AUTHORIZER).is_some() || listeners.any(|it| it.security_protocol != "PLAINTEXT")
 }
 
 /// Returns whether a controller serves clients that have neither a login nor a certificate.

@@ -101,7 +101,8 @@ impl<'a> StoppedNode<'a> {
         }
         fail!(
             "Node {id} is past the point of no return: a broker has run in KRaft mode. A return to ZooKeeper or to the \
-             import would lose messages. Start the node as it is: `kraftd status` explains its problems."
+             import would lose messages. Start the node as it is: `kraftd status` explains its problems. If no broker \
+             has started, check that all disks of this node are mounted."
         )
     }
 
@@ -173,6 +174,19 @@ impl<'a> StoppedNode<'a> {
     /// Returns whether the broker was prepared.
     pub fn undo(&self) -> Outcome<bool> {
         let mut dirs = self.identity.all_dirs();
+        // A finished preparation has formatted each directory.
+        if self.is_prepared()?
+            && let Format::Kraft(_) = Format::of(&self.identity.metadata_log_dir)?
+            && let Some(dir) = dirs
+                .iter()
+                .find(|it| matches!(Format::of(it), Ok(Format::None)))
+        {
+            return fail!(
+                "Nothing was changed, because {} has no meta.properties. Mount all disks of the \
+                 broker. If that disk is lost or new, take it out of log.dirs.",
+                dir.display()
+            );
+        }
         dirs.retain(|it| it.exists() || *it == self.identity.metadata_log_dir);
         Ok(Directories::lock(dirs)?.undo()?)
     }

@@ -41,6 +41,17 @@ fn each_remedy_removes_its_obstacle() {
     let address = format!("127.0.0.1:{}/kafka", cluster.zookeeper.port);
     cluster.zookeeper_shell(&format!("{address} delete /config/topics/bare"));
 
+    let stranger = format!("{CHECK} --override broker.id=9 --override log.dirs=other");
+    fs::create_dir(cluster.path("other")).expect("creates");
+    let ids = "version=0\nbroker.id=9\ncluster.id=second";
+    fs::write(cluster.path("other/meta.properties"), ids).expect("writes");
+    assert!(
+        cluster
+            .refusal(&stranger)
+            .contains("belongs to cluster second")
+    );
+    fs::remove_dir_all(cluster.path("other")).expect("removes");
+
     let report = cluster.refusal(CHECK);
     assert!(report.contains("Found 5 obstacles"), "{report}");
     cluster.tell(&["cancel orders", "set TOPIC orders segment.bytes=1048576"]);
@@ -66,6 +77,11 @@ fn each_remedy_removes_its_obstacle() {
     );
     cluster.kraftd(&format!("{import} old-3.properties"));
     cluster.kraftd(&format!("{CHECK} old-3.properties"));
+    assert!(
+        cluster
+            .refusal(&stranger)
+            .contains("Broker 9 is not running")
+    );
 }
 
 #[test]

@@ -128,9 +128,11 @@ impl Converter<'_> {
         }
         // Kafka's tool for the ACLs of znodes creates an empty one.
         let migration = self.tree.znodes.remove("/migration").unwrap_or_default();
-        match migration.data.trim_ascii() {
-            [] => {}
-            [b'{', ..] => self.find(Kind::Migration, "/migration"),
+        match String::from_utf8_lossy(&migration.data).trim() {
+            "" => {}
+            text if text.contains("\"kraft_controller_id\"") => {
+                self.find(Kind::Migration, "/migration")
+            }
             _ => self.find(Kind::OtherApplications, "/migration"),
         }
         for group in self.tree.children("/consumers") {

@@ -62,7 +62,11 @@ fn each_obstacle_is_found_once() {
         )
     };
     let cases = [
-        (Kind::Migration, "/migration", "{}".to_owned()),
+        (
+            Kind::Migration,
+            "/migration",
+            r#"{"version":0,"kraft_controller_id":-1}"#.to_owned(),
+        ),
         (Kind::Moves, "/admin/reassign_partitions", "{}".to_owned()),
         (
             Kind::Moves,
@@ -184,6 +188,7 @@ fn znodes_of_other_applications_are_no_obstacle() {
     for (path, data) in [
         ("/config/shop/server.port", "8081"),
         ("/migration", "v7"),
+        ("/migration", r#"{"schema":12}"#),
         ("/migration", ""),
     ] {
         let findings = import_with(&[(path, data)], &Options::default()).findings;

@@ -306,6 +306,7 @@ fn an_edited_file_is_an_obstacle_when_the_old_one_changes() {
     for (edit, lines, is_outdated) in [
         ("", "log.retention.hours=999", false),
         ("broker.rack=a", "# a comment", false),
+        ("broker.rack=a", "broker.rack=a", false),
         ("broker.rack=a", "log.retention.hours=999", true),
     ] {
         fs::write(
@@ -320,4 +321,58 @@ fn an_edited_file_is_an_obstacle_when_the_old_one_changes() {
             "{edit}, {lines}"
         );
     }
+}
+
+#[test]
+fn a_forgotten_override_is_an_obstacle() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let overrides = &["log.retention.hours=-1".to_owned()];
+    let first = make_for(
+        &Running {
+            overrides,
+            endpoints: &[],
+        },
+        "",
+        SEPARATE,
+        None,
+    )
+    .expect("files");
+    fs::write(dir.path().join("broker-1.properties"), first.text).expect("writes");
+    let made = make_beside("", SEPARATE, Some(dir.path())).expect("files");
+    assert!(
+        made.findings
+            .text("")
+            .contains("differs in log.retention.hours")
+    );
+
+    // The broker would advertise the name of its host instead.
+    let endpoints = &["PLAINTEXT://127.0.0.7:9092".to_owned()];
+    let made = make_for(
+        &Running {
+            overrides,
+            endpoints,
+        },
+        "",
+        SEPARATE,
+        None,
+    )
+    .expect("files");
+    assert!(made.findings.has(Kind::OtherEndpoints));
+}
+
+#[test]
+fn an_edit_of_the_id_or_the_directories_is_reported() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let edited = make("", SEPARATE).expect("files").text + "node.id=7\nlog.dirs=/other";
+    fs::write(dir.path().join("broker-1.properties"), edited).expect("writes");
+    let findings = make_beside("", SEPARATE, Some(dir.path()))
+        .expect("files")
+        .findings;
+    assert!(findings.text("").contains("Set node.id=1") && findings.has(Kind::OtherDirectories));
+}
+
+#[test]
+fn an_unused_key_of_tls_secures_nothing() {
+    let made = make("ssl.client.auth=none", SEPARATE).expect("files");
+    assert!(!made.findings.has(Kind::OpenListener));
 }

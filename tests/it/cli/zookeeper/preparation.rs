@@ -341,6 +341,16 @@ fn a_replica_outside_of_the_isr_may_be_missing_only_with_consent() {
 }
 
 #[test]
+fn nothing_is_undone_while_a_disk_is_missing() {
+    let host = Host::new(false);
+    host.succeeds(PREPARE);
+    fs::rename(host.path("b"), host.path("unmounted")).expect("moves");
+    host.refuses(UNDO, "Mount all disks");
+    fs::rename(host.path("unmounted"), host.path("b")).expect("moves");
+    host.succeeds(UNDO);
+}
+
+#[test]
 fn nothing_is_undone_after_a_broker_has_run() {
     for (has_both_roles, log) in [
         (false, "a/__cluster_metadata-0"),
