@@ -233,7 +233,9 @@ fn nearest(key: &str) -> Option<&'static str> {
         shorter as f64 >= ALIKE * longer as f64
     };
     let known = BROKER_KEYS.iter().map(|known| known.key.name);
-    let known = known.chain(OWN_KEYS.iter().copied()).filter(is_as_long);
+    let known = known
+        .chain(OWN_KEYS.iter().chain(OUTSIDE_THE_TABLE).copied())
+        .filter(is_as_long);
     let likeness = |name| strsim::normalized_damerau_levenshtein(&key, name);
     let (name, likeness) = known
         .map(|name| (name, likeness(name)))

@@ -125,11 +125,7 @@ fn distinct_voters(nodes: &[CheckedNode], names: &Names, findings: &mut Findings
 /// Reports an advertised host such as `localhost` in a quorum on several machines. Kafka's sample files have one.
 fn advertised_hosts(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     for node in nodes {
-        let hosts = node.hosts();
-        let of_quorum = hosts
-            .iter()
-            .filter(|(key, _)| [VOTERS, BOOTSTRAP_SERVERS].contains(key));
-        if Spread::of(of_quorum.map(|(_, host)| host.as_str())) != Spread::SeveralMachines {
+        if node.spread_of_quorum() != Spread::SeveralMachines {
             continue;
         }
         let own = node.controller_listener().map(|it| &it.name);

@@ -23,8 +23,10 @@ use rustls::ClientConfig;
 
 use super::{CheckedNode, Findings, names::Names, one_line};
 
-const OTHER_STORES: &str = "The names in the certificates of other hosts were not checked, because their keystores \
-                            have the same path as this one. Run this command on each host.";
+pub const OTHER_CERTIFICATES: &str =
+    "The certificates of other hosts were not checked. Run this command on each host.";
+const OTHER_USERS: &str =
+    "The SCRAM users of controllers on other hosts were not checked. Run this command there.";
 
 /// A node as a client of the controllers.
 struct Client<'a> {
@@ -101,7 +103,7 @@ pub fn check(
             // The certificate on this machine is not meant for another host.
             findings
                 .notes
-                .extend((!server.is_sure).then_some(OTHER_STORES));
+                .extend((!server.is_sure).then_some(OTHER_CERTIFICATES));
             let name = Some(host.as_str()).filter(|_| !is_guessed && server.is_sure);
             let outcome = server.try_client(client, name);
             if is_guessed
@@ -117,6 +119,9 @@ pub fn check(
             match outcome {
                 Ok(principal) if !is_itself => server.check_rights(client, principal, findings),
                 Ok(_) => {}
+                Err(Failure::Likely(_)) if !server.is_here => {
+                    _ = findings.notes.insert(OTHER_USERS)
+                }
                 Err(failure) if !(client.is_sure && server.is_sure) => {
                     findings.warning(
                         file,

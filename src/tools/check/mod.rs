@@ -25,7 +25,7 @@ use kraftd_node::{
     },
     log::LogError,
 };
-use kraftd_protocol::NodeId;
+use kraftd_protocol::{NodeId, hosts::Spread};
 
 use self::names::Names;
 use crate::supervisor::{
@@ -49,7 +49,7 @@ pub fn files_in(files: &[&Path], environment_of: impl Fn(&Path) -> Environment) 
     adopted_voters::check(&mut nodes, &mut findings);
     let names = Names::of(&nodes);
     cluster_rules::check(&nodes, &names, &mut findings);
-    broker_rules::check(&nodes, &mut findings);
+    broker_rules::check(&nodes, &names, &mut findings);
     machine::check(&nodes, &names, &mut findings);
     findings
 }
@@ -285,6 +285,13 @@ impl<'a> CheckedNode<'a> {
         let told = told.map(|listener| listener.host.as_str());
         let voter = self.own_voter().map(|voter| voter.host.as_str());
         voter.into_iter().chain(told).find(|host| !is_any(host))
+    }
+
+    /// Returns on how many machines the controllers run, according to this file.
+    fn spread_of_quorum(&self) -> Spread {
+        let servers = voters::bootstrap_servers(&self.values).unwrap_or_default();
+        let voters = self.voters.iter().map(|it| it.host.as_str());
+        Spread::of(voters.chain(servers.iter().map(|(host, _)| host.as_str())))
     }
 
     /// Returns every host that the file names, with the property that names it.

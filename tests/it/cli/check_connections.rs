@@ -231,3 +231,70 @@ fn the_nodes_must_know_each_others_passwords() {
     let (passes, said) = check(&issuer, &[scram("a"), scram("a")]);
     assert!(passes && !said.contains("cannot connect"), "{said}");
 }
+
+/// Returns what `check` says about the files of brokers, whose controllers are on other machines.
+fn check_brokers(issuer: &Issuer, settings: &[&str]) -> String {
+    let mut command = kraftd(&["check"]);
+    for (id, settings) in (101..).zip(settings) {
+        let file = format!(
+            "process.roles=broker\nnode.id={id}\ncontroller.listener.names=CONTROLLER\n\
+             controller.quorum.bootstrap.servers=192.0.2.1:9093,192.0.2.2:9093\n\
+             listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CLIENT:SSL\n\
+             log.dirs={}\n{}{}",
+            issuer.path(&format!("data {id}")).display(),
+            issuer.stores("node", &["ca"]),
+            settings.replace("HOST", &format!("192.0.2.{id}"))
+        );
+        command.arg(issuer.write(&format!("{id}.properties"), &file));
+    }
+    text(&command.output_in_time().expect("runs").stdout)
+}
+
+#[test]
+fn only_a_listener_for_local_tools_may_advertise_localhost() {
+    let issuer = Issuer::with_authority();
+    let for_tools = "listeners=PLAINTEXT://HOST:9092,CLIENT://localhost:9094";
+    let for_all = "listeners=PLAINTEXT://HOST:9092,CLIENT://:9094\n\
+                   advertised.listeners=PLAINTEXT://HOST:9092,CLIENT://localhost:9094";
+    for (lines, expected) in [
+        (for_tools, "No problems"),
+        (for_all, "has the same address"),
+        (
+            "listeners=PLAINTEXT://localhost:0",
+            "runs on several machines",
+        ),
+    ] {
+        let said = check_brokers(&issuer, &[lines; 2]);
+        assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[test]
+fn the_certificate_of_a_broker_is_checked_where_its_directory_is() {
+    let issuer = Issuer::with_authority();
+    let assert_says = |expected| {
+        let said = check_brokers(
+            &issuer,
+            &["listeners=PLAINTEXT://HOST:9092,CLIENT://HOST:9094"],
+        );
+        assert!(said.contains(expected), "{said}");
+    };
+    assert_says("The certificates of other hosts were not checked");
+    issuer.shell("mkdir 'data 101'");
+    issuer.write(
+        "data 101/meta.properties",
+        "version=1\nnode.id=101\ncluster.id=a",
+    );
+    assert_says("is not valid for 192.0.2.101");
+    let order = by("ca", "subjectAltName=IP:192.0.2.101");
+    issuer.issue("node", order);
+    assert_says("No problems");
+    issuer.issue(
+        "node",
+        Order {
+            sign: "-days -1",
+            ..order
+        },
+    );
+    assert_says("Renew it");
+}
