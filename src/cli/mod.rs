@@ -44,6 +44,7 @@ use kraftd::{
     failure::{Failure, Outcome},
     machine::ServerArguments,
     server::signals,
+    status::Verdict,
 };
 
 /// A controller for Apache Kafka clusters in KRaft mode.
@@ -164,6 +165,9 @@ fn explain(error: &clap::Error) -> Failure {
     let all = Arguments::command();
     match words.get(1).map(String::as_str) {
         Some("chaos") => return Failure::from(lines.concat()).with_code(chaos::COULD_NOT_RUN),
+        Some("status") if words.iter().any(|word| word == "--monitor") => {
+            return Failure::from(lines.concat()).with_code(Verdict::Unknown as u8);
+        }
         Some("storage") if usage::lacks_cluster_id(&words) => {
             lines.push(usage::NO_CLUSTER_ID.to_owned())
         }

@@ -271,9 +271,16 @@ impl ColocatedBrokers {
             return Ok(None);
         }
         let since_ms = *self.since_ms.get_or_insert(report.leader_now_ms());
+        // A new process fetches before it registers, while its killed predecessor may still count as active.
+        let is_awaited = |id| {
+            report
+                .leader
+                .iter()
+                .any(|it| it.awaited_brokers.contains(id))
+        };
         if let Some(id) = ids
             .iter()
-            .find(|id| report.last_fetch_ms(**id) <= Some(since_ms))
+            .find(|id| report.last_fetch_ms(**id) <= Some(since_ms) || is_awaited(id))
         {
             return Ok(Some(*id));
         }

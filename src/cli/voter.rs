@@ -45,7 +45,10 @@ pub fn run(command: &Command) -> Outcome {
             let cluster = target.cluster_with("voter remove", ANSWER_TIMEOUT)?;
             match voters::remove(cluster.target, NodeId(*id), *directory_id)? {
                 true => say!("Removed voter {id}."),
-                false => say!("There is no such voter, so nothing was changed."),
+                false if directory_id.is_some() => say!(
+                    "No voter has both the id {id} and that directory id, so nothing was changed."
+                ),
+                false => say!("Controller {id} is not a voter, so nothing was changed."),
             }
         }
     }

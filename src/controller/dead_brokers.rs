@@ -64,6 +64,14 @@ impl Controller {
                 .leader
                 .refused_topics
                 .lasting(self.stable_state(), now.time);
+            let brokers = &self.stable_state().brokers;
+            let awaited = brokers
+                .iter()
+                .filter(|(id, it)| active.leader.sessions.first.awaits((*id, it.epoch)));
+            remarks.awaited_brokers = awaited.map(|(id, _)| id).collect();
+            remarks.unreachable_listeners = self
+                .processes
+                .unreachable_listeners(brokers, self.options.metadata.colocated_broker);
         }
         for effect in &mut self.effects {
             if let Effect::Raft(raft::Effect::Reply { token, response }) = effect

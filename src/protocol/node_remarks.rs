@@ -26,6 +26,20 @@ pub struct NodeRemarks {
     /// For how long it has seen no commit, although records wait for one.
     pub commit_wait_ms: Option<u64>,
     pub refused_topics: Vec<RefusedTopic>,
+    pub unreachable_listeners: Vec<UnreachableListener>,
+    /// The unfenced brokers that have sent no heartbeat since it became active.
+    pub awaited_brokers: Vec<NodeId>,
+}
+
+/// A listener of a running broker that clients probably cannot reach.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UnreachableListener {
+    pub broker: NodeId,
+    /// As in `advertised.listeners`.
+    pub listener: String,
+    /// Whether it has a host such as `localhost`, in a cluster on several machines. Otherwise it does not answer.
+    pub is_local: bool,
 }
 
 /// A topic that the active controller keeps refusing, because it needs more brokers than there are.
@@ -37,6 +51,9 @@ pub struct RefusedTopic {
     pub replication_factor: i16,
     /// The registered brokers.
     pub brokers: Vec<NodeId>,
+    /// Those of them that are drained or cordoned.
+    #[serde(default)]
+    pub avoided: Vec<NodeId>,
 }
 
 /// How far a follower has copied the snapshot of its leader.

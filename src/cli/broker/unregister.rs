@@ -5,6 +5,7 @@ use kraftd::{
     failure::{Outcome, fail},
     inspect::Start,
     protocol::NodeId,
+    words::brokers,
 };
 
 use crate::cli::{broker_ids, target};
@@ -26,10 +27,17 @@ pub fn run(arguments: &Arguments) -> Outcome {
         .read::<()>(Start::Newest)?;
     let state = replica.state();
     match state.brokers.get(id) {
-        None => say!("Broker {id} is not registered, so nothing was changed."),
+        None => {
+            say!("Broker {id} is not registered, so nothing was changed.");
+            let ids = Vec::from_iter(state.brokers.iter().map(|(id, _)| id));
+            if !ids.is_empty() {
+                say!("The cluster has {}.", brokers(ids));
+            }
+        }
         Some(_) if state.topics.has_replica_on(id) => {
             return fail!(
-                "Broker {id} has replicas, which may be the only copies. Move them first with `kraftd broker drain {id}`."
+                "Broker {id} has replicas, which may be the only copies. Move them first with \
+                 `kraftd broker drain {id} --execute`. If partitions are offline, follow `kraftd status`."
             );
         }
         Some(broker) if !broker.fenced => {

@@ -64,7 +64,7 @@ pub fn convert(identity: &Identity) -> Outcome<Report> {
             manual_step = new_directory_id.map(|new| format!(
                     "This controller had lost records, so it is no longer a voter. After you start it, remove the \
                      voter with its old directory id, {directory_id}, and add this one, {new} \
-                     (kafka-metadata-quorum.sh remove-controller and add-controller)."
+                     (`kraftd voter remove` and `kraftd voter add`)."
             ));
             let next = match identity.is_broker {
                 true => {

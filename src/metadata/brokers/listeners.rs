@@ -5,7 +5,7 @@ use core::net::SocketAddr;
 use kraftd_base::time::Time;
 use kraftd_protocol::records::BrokerEndpoint;
 
-use super::Session;
+use super::{Session, unreachable::Reach};
 
 /// The first and the longest pause after a greeting has failed. A broker opens its listeners some time after it is
 /// unfenced.
@@ -16,6 +16,9 @@ const VISIT_EVERY_MS: u64 = 10_000;
 /// That is after about three seconds, which is longer than a failover, and after about twenty, which is longer than a
 /// session.
 const FORGET_AFTER_RETRY_MS: (u64, u64) = (1_500, 10_000);
+/// A listener counts as silent once the pause between retries exceeds this, after about eleven seconds. By then a
+/// starting broker has opened its ports, and a dead one is fenced.
+const SILENT_AFTER_RETRY_MS: u64 = 8_000;
 /// The longest pause between retries if the listener has answered before.
 const MAX_RETRY_OF_KNOWN_MS: u64 = 15_000;
 /// SSL and SASL_SSL (`SecurityProtocol`).
@@ -88,6 +91,14 @@ impl Listener {
     /// Returns the address whose refusal is evidence.
     pub fn address(&self) -> Option<SocketAddr> {
         self.last_address.filter(|_| self.is_current)
+    }
+
+    pub fn reach(&self) -> Reach {
+        match self.is_current {
+            _ if self.retry_ms > SILENT_AFTER_RETRY_MS => Reach::Silent,
+            true => Reach::Answers,
+            false => Reach::Unknown,
+        }
     }
 
     /// Whether it has answered, or has failed a probe that began at `since` or later.

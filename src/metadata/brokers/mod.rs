@@ -13,6 +13,7 @@ pub mod progress;
 pub(crate) mod refusals;
 pub mod registration;
 pub mod sessions;
+mod unreachable;
 
 use std::sync::Arc;
 

@@ -16,17 +16,19 @@
 use std::{
     cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
-    mem,
+    iter, mem,
     sync::Arc,
 };
 
 use core::net::SocketAddr;
 use kraftd_base::time::Time;
+use kraftd_protocol::{NodeId, node_remarks::UnreachableListener};
 
 use super::{
     Broker, Brokers, Session,
     detection::{Detection, Detections},
     listeners::{Listener, Probe, ProbeKind, ProbeResult},
+    unreachable::{self, Listeners, Reach},
 };
 
 /// Further listeners of a broker are not probed.
@@ -260,6 +262,22 @@ impl Processes {
         self.unfenced()
             .map(|(session, it)| (session.0, detection(session, it)))
             .collect()
+    }
+
+    /// Returns the listeners of these brokers that clients probably cannot reach. `colocated` is this node's broker.
+    pub fn unreachable_listeners(
+        &self,
+        brokers: &Brokers,
+        colocated: Option<NodeId>,
+    ) -> Vec<UnreachableListener> {
+        let mut all = Listeners::new();
+        for (id, broker) in brokers.iter().filter(|(id, _)| brokers.is_active(*id)) {
+            let probed = self.processes.get(&(id, broker.epoch)).into_iter();
+            let reaches = probed.flat_map(|it| &it.listeners).map(Listener::reach);
+            let reaches = reaches.chain(iter::repeat(Reach::Unknown));
+            all.insert(id, broker.endpoints.iter().zip(reaches).collect());
+        }
+        unreachable::find(&all, colocated)
     }
 
     fn unfenced(&self) -> impl Iterator<Item = (Session, &Process)> {

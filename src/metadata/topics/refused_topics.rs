@@ -75,9 +75,13 @@ impl RefusedTopics {
         logged.is_none()
     }
 
-    /// Returns the refusals that would be repeated now, because too few brokers are registered.
+    /// Returns the refusals that would be repeated now, because too few brokers take new replicas.
     pub fn lasting(&self, state: &State, now: Time) -> Vec<RefusedTopic> {
         let brokers = Vec::from_iter(state.brokers.iter().map(|(id, _)| id));
+        let avoided = state.brokers.iter().filter(|(id, broker)| {
+            state.operator_requests().avoids(*id) || !broker.has_uncordoned_directory()
+        });
+        let avoided = Vec::from_iter(avoided.map(|(id, _)| id));
         let mut lasting = Vec::new();
         for (name, refusal) in &self.0 {
             let is_wanted = now.ms_since(refusal.last) < REPORTED_MS
@@ -87,9 +91,10 @@ impl RefusedTopics {
                 internal_name: is_internal(name).then(|| name.clone()),
                 replication_factor: refusal.factor,
                 brokers: brokers.clone(),
+                avoided: avoided.clone(),
             };
             if is_wanted
-                && (1..refusal.factor as usize).contains(&brokers.len())
+                && (1..refusal.factor as usize).contains(&(brokers.len() - avoided.len()))
                 && !lasting.contains(&topic)
             {
                 lasting.push(topic);

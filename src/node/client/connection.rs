@@ -13,7 +13,10 @@ use kraftd_protocol::{
     api::{ApiKey, Call, Request, Response},
     frame,
     header::{COMMAND_CLIENT_ID, ResponseHeader},
-    messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse},
+    messages::{
+        api_versions::{ApiVersionsRequest, ApiVersionsResponse},
+        sasl_handshake::SaslHandshakeRequest,
+    },
     schema::Message,
     wire::{Malformed, Reader},
 };
@@ -36,6 +39,10 @@ const API_VERSIONS_VERSION: i16 = 3;
 /// Added to the timeout if the connection uses TLS or SASL. Both take several round trips, and
 /// SCRAM hashes the password thousands of times.
 const HANDSHAKE_ALLOWANCE: Duration = Duration::from_millis(250);
+
+/// The first bytes of an alert of TLS.
+const TLS_ALERT: [u8; 2] = [21, 3];
+const USES_TLS: &str = "the listener uses TLS, but this client does not";
 
 /// Why a request failed.
 #[derive(Clone, Debug, Error)]
@@ -186,6 +193,38 @@ impl Connector {
         Ok(client)
     }
 
+    /// Returns a better error if the listener has another security protocol. It then closes the connection, just like a
+    /// node that stops. A second connection tells these apart, and sends no secret.
+    pub(super) fn explain(
+        &self,
+        error: RequestError,
+        host: &str,
+        addresses: &[SocketAddr],
+    ) -> RequestError {
+        let needs_login = || {
+            let mut client = self.connect_any(host, addresses).ok()?;
+            let response = client.call(SaslHandshakeRequest::default(), 1).ok()?;
+            Some(response.error_code == ErrorCode::UNSUPPORTED_SASL_MECHANISM)
+        };
+        let lacks_tls = || {
+            let client = Connector::new(self.timeout).connect_any(host, addresses);
+            client.is_ok_and(|mut client| client.versions().is_ok())
+        };
+        let (kind, reason) = match error.kind {
+            PeerError::NotKafka if error.reason == USES_TLS => (PeerError::Tls, USES_TLS),
+            PeerError::Closed if self.login.is_none() && needs_login() == Some(true) => (
+                PeerError::Authentication,
+                "the listener uses SASL, but this client does not",
+            ),
+            PeerError::Closed if self.tls.is_some() && lacks_tls() => (
+                PeerError::Tls,
+                "this client uses TLS, but the listener does not",
+            ),
+            _ => return error,
+        };
+        RequestError::new(kind, reason)
+    }
+
     pub fn connect(&self, address: (&str, u16)) -> Result<Client, RequestError> {
         self.connect_any(address.0, &resolve(address)?)
     }
@@ -287,6 +326,9 @@ impl Client {
     /// Waits for the response to the oldest request that has none yet.
     pub fn receive(&mut self, key: ApiKey, version: i16) -> Result<Response, RequestError> {
         loop {
+            if self.received.starts_with(&TLS_ALERT) {
+                return Err(RequestError::new(PeerError::NotKafka, USES_TLS));
+            }
             if let Some(response) = frame::split(&mut self.received, MAX_RESPONSE_BYTES)? {
                 let mut reader = Reader::new(&response);
                 ResponseHeader::decode(&mut reader, key.response_header_version(version))?;

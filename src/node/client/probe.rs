@@ -118,9 +118,12 @@ fn all_within(
         let ask = move || {
             let addresses = connection::resolve((&voter.host, voter.port));
             let _ignored = sender.send((index, Step::Resolved));
-            let probed = addresses
-                .and_then(|addresses| connector.connect_any(&voter.host, &addresses))
-                .and_then(|mut client| probe(&mut client, voter.id, cluster_id));
+            let probed = addresses.and_then(|addresses| {
+                connector
+                    .connect_any(&voter.host, &addresses)
+                    .and_then(|mut client| probe(&mut client, voter.id, cluster_id))
+                    .map_err(|error| connector.explain(error, &voter.host, &addresses))
+            });
             let _ignored = sender.send((index, Step::Done(Box::new(probed))));
         };
         if let Err(error) = thread::Builder::new().spawn(ask) {

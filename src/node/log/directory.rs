@@ -166,6 +166,18 @@ pub fn refuse_leftovers(metadata_log_dir: &Path) -> Result<(), LogError> {
     )))
 }
 
+/// Returns whether a log directory has only the files of a format. So no node has run in it.
+pub(crate) fn is_blank(dir: &Path) -> bool {
+    const HARMLESS: [&str; 4] = [
+        "meta.properties",
+        "bootstrap.checkpoint",
+        "lost+found",
+        LOCK_NAME,
+    ];
+    let is_harmless = |entry: fs::DirEntry| HARMLESS.iter().any(|name| entry.file_name() == *name);
+    fs::read_dir(dir).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_harmless)))
+}
+
 /// Returns whether a node, kraftd or Java, is running on a directory.
 pub fn is_in_use(dir: &Path) -> Result<bool, LogError> {
     lock_holder(dir).map(|held| held.is_some())

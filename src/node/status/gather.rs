@@ -162,13 +162,22 @@ impl Reporter {
                 node: probe.and_then(Probe::kraftd_id),
             }
         };
+        let is_secured = Connector::of(identity, timeout).is_secured();
+        let file = shell_word(self.file.display());
         Report {
             bootstrap_servers: identity.bootstrap_servers.iter().map(server).collect(),
             dir: dir.clone(),
+            has_never_run: node_error == Some(NodeError::NotRunning)
+                && self.cluster_id.is_some()
+                && directory::is_blank(dir),
             listed_voters: identity.voters.iter().map(|it| it.id).collect(),
             file_node_id: Some(identity.node_id),
-            options: format!(" -c {}", shell_word(self.file.display())),
-            is_secured: Connector::of(identity, timeout).is_secured(),
+            options: format!(" -c {file}"),
+            login_option: match is_secured {
+                true => format!(" --command-config {file}"),
+                false => String::new(),
+            },
+            is_secured,
             is_local_only: lacks_secrets && node.is_some() && probes.iter().all(Result::is_err),
             file: self.file.display().to_string(),
             has_voters_in_log,
@@ -232,8 +241,11 @@ impl Report {
     /// Fits the commands of remedies to the shell of this process. They need `options` to reach the cluster.
     pub fn for_this_shell(mut self, options: &[String]) -> Report {
         self.has_address_variable = env::var_os(ADDRESS_VARIABLE).is_some();
-        self.options
-            .extend(options.iter().map(|it| format!(" {}", shell_word(it))));
+        let options = String::from_iter(options.iter().map(|it| format!(" {}", shell_word(it))));
+        self.options += &options;
+        if self.file_node_id.is_none() {
+            self.login_option = options;
+        }
         self.findings = findings(&self);
         self
     }
@@ -270,6 +282,11 @@ fn stored_voters(dir: &Path) -> Option<Vec<Voter>> {
 /// user the answer.
 fn judge_by_leader(asked: &[Voter], probes: &mut [Probed]) {
     let quorum = probes.iter().flatten().find_map(|it| it.quorum.clone());
+    // A voter that denies what its leader allows has other settings.
+    let leader_allows = probes
+        .iter()
+        .flatten()
+        .any(|it| it.quorum.is_some() && !it.is_denied);
     let fetched_ms = |id| {
         let mut replicas = quorum.iter().flat_map(|it| &it.current_voters);
         replicas
@@ -281,8 +298,9 @@ fn judge_by_leader(asked: &[Voter], probes: &mut [Probed]) {
         *probed = match &quorum {
             _ if !is_denied && !voter.host.is_empty() => continue,
             Some(it)
-                if fetched_ms(it.leader_id).saturating_sub(fetched_ms(voter.id))
-                    <= MAX_SILENCE_MS =>
+                if !(is_denied && leader_allows)
+                    && fetched_ms(it.leader_id).saturating_sub(fetched_ms(voter.id))
+                        <= MAX_SILENCE_MS =>
             {
                 Ok(Probe {
                     leader: Some(it.leader_id),

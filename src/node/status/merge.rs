@@ -90,6 +90,8 @@ impl Report {
             file_node_id: None,
             options: String::new(),
             is_secured: false,
+            has_never_run: false,
+            login_option: String::new(),
             has_address_variable: false,
             bootstrap_servers: Vec::new(),
             metadata_error: None,
@@ -228,6 +230,8 @@ fn remote_leader(voters: &[Voter], probes: &[Probed]) -> Option<LeaderView> {
         refused_logs: probe.refused.clone(),
         refused_brokers: probe.remarks.refused_brokers.clone(),
         refused_topics: probe.remarks.refused_topics.clone(),
+        unreachable_listeners: probe.remarks.unreachable_listeners.clone(),
+        awaited_brokers: probe.remarks.awaited_brokers.clone(),
         crash_detection: detection::read(quorum),
         id: quorum.leader_id,
         epoch: quorum.leader_epoch,
@@ -271,6 +275,8 @@ fn local_leader(node: &NodeStatus, voters: &[Voter], probes: &[Probed]) -> Optio
         refused_logs: BTreeMap::new(),
         refused_brokers: BTreeMap::new(),
         refused_topics: Vec::new(),
+        awaited_brokers: Vec::new(),
+        unreachable_listeners: Vec::new(),
     };
     let (voters, observers) = (quorum.voters.iter(), quorum.observers.iter());
     Some(LeaderView::new(leader, voters.cloned(), observers.cloned()))
@@ -498,6 +504,8 @@ mod tests {
             file_node_id: None,
             options: String::new(),
             is_secured: false,
+            has_never_run: false,
+            login_option: String::new(),
             has_address_variable: false,
             bootstrap_servers: Vec::new(),
             metadata_error: None,

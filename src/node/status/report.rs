@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, path::PathBuf};
 use kraftd_metadata::{brokers::detection::Detections, health::Health};
 use kraftd_protocol::{
     Epoch, NodeId, Offset,
-    node_remarks::{RefusedTopic, SnapshotDownload},
+    node_remarks::{RefusedTopic, SnapshotDownload, UnreachableListener},
     program::Program,
 };
 use kraftd_raft::{Claim, MAX_FETCH_SILENCE_MS, RefusedLogs};
@@ -57,6 +57,9 @@ pub struct Report {
     /// The metadata directory of the local node.
     #[serde(skip)]
     pub(super) dir: PathBuf,
+    /// Whether that directory is formatted, but no controller has ever run in it.
+    #[serde(skip)]
+    pub(super) has_never_run: bool,
     /// The ids in the file's `controller.quorum.voters`.
     #[serde(skip)]
     pub(super) listed_voters: Vec<NodeId>,
@@ -66,6 +69,9 @@ pub struct Report {
     /// The options with which the commands of remedies name the cluster, each after a space.
     #[serde(skip)]
     pub(super) options: String,
+    /// The option with which those commands log in at an address, after a space.
+    #[serde(skip)]
+    pub(super) login_option: String,
     /// Whether the controllers use TLS or SASL.
     #[serde(skip)]
     pub(super) is_secured: bool,
@@ -108,6 +114,10 @@ pub struct Leader {
     pub refused_brokers: BTreeMap<NodeId, String>,
     /// The topics that it keeps refusing, because they need more brokers than there are.
     pub(super) refused_topics: Vec<RefusedTopic>,
+    pub(super) unreachable_listeners: Vec<UnreachableListener>,
+    /// The unfenced brokers that have not sent it a heartbeat yet.
+    #[serde(skip)]
+    pub awaited_brokers: Vec<NodeId>,
     /// The voters that it counts, in order, with their directory ids if these are in the log. Empty for the local node.
     #[serde(skip)]
     pub voters: Vec<(NodeId, Option<String>)>,
@@ -285,7 +295,16 @@ impl Report {
             .leader
             .as_ref()
             .is_some_and(|it| it.high_watermark.is_some());
-        has_committed && self.usable >= self.majority
+        has_committed && self.usable + self.refusing_followers() >= self.majority
+    }
+
+    /// Counts the other voters that refuse this command, but fetch from the leader.
+    fn refusing_followers(&self) -> usize {
+        let is_recent = |at_ms| self.leader_now_ms() - at_ms <= MAX_FETCH_SILENCE_MS as i64;
+        let others = self.voters.iter().filter(|it| !self.runs_here(it.id));
+        others
+            .filter(|it| it.refuses_command() && it.replica.last_fetch_ms.is_some_and(is_recent))
+            .count()
     }
 
     /// Whether the quorum commits, and nothing shows that another log may be the right one.

@@ -33,6 +33,7 @@ impl Verdict {
             () if is_unchecked => Verdict::Unknown,
             () if !report.findings.is_empty() => Verdict::Degraded,
             () if report.is_local_only => Verdict::Unknown,
+            () if has_no_brokers(report) => Verdict::Degraded,
             () => Verdict::Well,
         }
     }
@@ -45,11 +46,24 @@ impl Verdict {
             None if report.is_local_only => {
                 "This command could ask only the local node.".to_owned()
             }
+            None if has_no_brokers(report) => {
+                "No broker is registered. If one has tried, its log says why it failed.".to_owned()
+            }
             None => format!("{}.", availability(report)),
         };
+        let sentences = text
+            .lines()
+            .map(|line| format!(" {}.", line.trim().trim_end_matches('.')));
         // Monitors take what follows a bar for measurements.
-        format!("{label}: {}", text.replace(['\n', '|'], " "))
+        format!("{label}:{}", String::from_iter(sentences).replace('|', " "))
     }
+}
+
+fn has_no_brokers(report: &Report) -> bool {
+    report
+        .metadata
+        .as_ref()
+        .is_some_and(|it| it.overview.brokers.is_empty())
 }
 
 fn has_unserved_partitions(health: &Health) -> bool {

@@ -11,11 +11,11 @@ use kraftd_node::{
     },
 };
 
-use crate::voters::quorum::{ANSWER_TIMEOUT, Quorum};
 use crate::{
     failure::{Outcome, fail},
     machine::running_servers,
     supervisor::layout::BROKER_DIR,
+    voters::quorum::{ANSWER_TIMEOUT, Quorum},
 };
 
 /// Fails unless the leader says that the node's controller is no voter any more. Its log will be deleted.
@@ -28,8 +28,8 @@ pub fn check(node: &Identity, adoption: Adoption) -> Outcome {
     match quorum.view() {
         Ok(view) if view.voters().all(|it| it.id != id) => Ok(()),
         Ok(_) => fail!(
-            "Controller {id} of this node is still a voter. Nothing was changed. Remove it with kafka-metadata-quorum.sh \
-             remove-controller, or give the node both roles again."
+            "Controller {id} of this node is still a voter. Nothing was changed. Remove it with \
+             `kraftd voter remove {id}`, or give the node both roles again."
         ),
         Err(reason) => fail!("Cannot tell whether controller {id} is still a voter: {reason}."),
     }

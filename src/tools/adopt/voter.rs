@@ -157,7 +157,7 @@ pub fn refuse_observer(node: &StoppedNode) -> Outcome {
         return Ok(());
     }
     fail!(
-        "Node {} is not a voter. Add it with kafka-metadata-quorum.sh add-controller first, or run it with process.roles=broker.",
+        "Node {} is not a voter. Add it with `kraftd voter add` first, or run it with process.roles=broker.",
         node.id()
     )
 }

@@ -8,7 +8,7 @@ use kraftd_base::words::{counted, listed};
 use kraftd_node::{
     client::target::Target,
     config::{Config, Identity},
-    log::meta_properties,
+    log::{directory, meta_properties},
 };
 use kraftd_protocol::{
     NodeId, ReplicaKey, Uuid,
@@ -39,13 +39,30 @@ pub fn add(target: Target, node: &Identity) -> Outcome<NodeId> {
     quorum.change(|view| {
         // A controller that starts with an empty log takes a new directory id.
         let stored = meta_properties::read(dir)?.filter(|it| it.node_id == id);
-        let Some((directory_id, cluster_id)) = stored.and_then(|it| Some((it.directory_id?, it.cluster_id))) else {
-            return fail!("{} is not formatted for node {id}. Run this command on the host of that controller.", dir.display());
+        let Some((directory_id, cluster_id)) =
+            stored.and_then(|it| Some((it.directory_id?, it.cluster_id)))
+        else {
+            return fail!(
+                "{} is not formatted for node {id}. Run this command on its host.",
+                dir.display()
+            );
         };
         match find(view, id)? {
             Some(old) if old.directory_id == directory_id => return Ok(Step::Done),
-            Some(_) => return fail!("Voter {id} has another directory id. Remove it first with `kraftd voter remove {id}`."),
+            Some(_) => {
+                return fail!(
+                    "Voter {id} has another directory id. Remove it first with \
+                     `kraftd voter remove {id}`."
+                );
+            }
             None => {}
+        }
+
+        // A script may have just started it.
+        if !directory::is_in_use(dir)? {
+            return Ok(Step::Wait(format!(
+                "controller {id} is not running. Start it"
+            )));
         }
 
         // The leader itself waits until the new voter has caught up.
@@ -123,8 +140,8 @@ fn check_majority(quorum: &Quorum, view: &View, kept: &[NodeId], size: usize) ->
     let down = Vec::from_iter(kept.iter().filter(|id| !works(**id)));
     if size - down.len() < majority(size) {
         return fail!(
-            "The quorum would have {}, and no majority, because these are down or behind: {}. Start \
-             them, or remove them first.",
+            "The quorum would have {}, and no majority, because the controllers with these ids are \
+             down or behind: {}. Start them, or remove them first.",
             counted(size, "voter"),
             listed(down)
         );

@@ -211,9 +211,24 @@ fn the_exit_code_for_a_monitor_says_whether_clients_are_served() {
         "CRITICAL: [controllers-unreachable]",
     );
     says(
+        &run(&["status", "--monitor", "--timeout=x"], &[]),
+        3,
+        "--timeout",
+    );
+    says(
         &run(&["status", "--monitor", "missing"], &[]),
         3,
         "UNKNOWN: [not-checked]",
+    );
+}
+
+#[test]
+fn a_monitor_warns_of_a_cluster_without_brokers() {
+    let cluster = Cluster::start(&Settings::new(Kind::Kraftd, 1, 0));
+    says(
+        &remote(&cluster, "status --monitor"),
+        1,
+        "WARNING: No broker",
     );
 }
 
@@ -234,6 +249,19 @@ fn wait_includes_the_broker_of_a_node_with_both_roles() {
         &requests::heartbeat((101, epochs[0]), i64::MAX, false, false).into(),
     );
     says(&wait(1), 1, "or is not in sync");
+}
+
+#[test]
+fn wait_does_not_take_a_new_broker_process_for_its_killed_predecessor() {
+    let (mut cluster, epochs) = start(1, &["kraftd.colocated.broker.id=101"]);
+    cluster.controllers[0].kill();
+    cluster.controllers[0].start();
+    let wait = |seconds: u32| remote(&cluster, &format!("status --wait --timeout {seconds}s"));
+    let _fetching = cluster.keep_fetching(&[101]);
+    says(&wait(2), 1, "broker 101 is not running");
+    let heartbeat = requests::heartbeat((101, epochs[0]), i64::MAX, false, false);
+    send(&cluster, 1, &heartbeat.into());
+    says(&wait(60), 0, "1 of 1 voter available");
 }
 
 /// Without a file, root's command runs as the user of the node.

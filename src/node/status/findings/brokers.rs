@@ -4,7 +4,6 @@ use std::{collections::BTreeSet, mem};
 
 use kraftd_base::words::{brokers, counted, escaped, joined, listed};
 use kraftd_metadata::{
-    brokers::detection::{Detection, Detections},
     health::Health,
     moves::progress::Hindrance,
     overview::{BrokerView, Condition, PartitionView, Totals},
@@ -101,25 +100,6 @@ pub(super) fn refused(id: NodeId, reason: &str) -> Finding {
     Finding::new(Code::BrokerRefused, what).first([Step::new(restart).on(&[id])])
 }
 
-/// Reports the few running brokers that the active controller cannot reach. If it reaches no majority of them, a
-/// firewall in front of the controllers is more likely, and that harms no client.
-pub(super) fn unreachable(detections: &Detections, health: &Health) -> Option<Finding> {
-    let is_cut_off = |it: &&BrokerView| detections.get(&it.id) == Some(&Detection::Unreachable);
-    let found = Vec::from_iter(health.overview.brokers.iter().filter(is_cut_off));
-    let ids = Vec::from_iter(found.iter().map(|it| it.id));
-    (!ids.is_empty() && 2 * ids.len() < detections.len()).then(|| {
-        let what = format!(
-            "The active controller reaches the other brokers, but not {}. Clients and followers may be cut off, too.",
-            listed(found.into_iter().map(with_address))
-        );
-        let correct = format!(
-            "Correct advertised.listeners of {}, or the DNS or the firewall. Restart each broker whose file you have changed.",
-            brokers(&ids)
-        );
-        Finding::new(Code::BrokerUnreachable, what).when("Unless a broker has just started", [Step::new(correct).on(&ids)])
-    })
-}
-
 fn with_address(broker: &BrokerView) -> String {
     format!(
         "broker {} at {}",
@@ -153,7 +133,7 @@ fn brokers_down(down: &[NodeId], waiting: &Offline, commands: &Commands) -> Find
         false => format!(" Begin with {}.", brokers(&awaited)),
     };
     let start = format!(
-        "Start {} with {} disks.{order}",
+        "Start {} with {} disks.{order} If a start fails, the end of the log says why.",
         brokers(down),
         plural(down, "its", "their")
     );
@@ -261,15 +241,17 @@ fn out_of_sync(shortages: &[String], health: &Health, commands: &Commands) -> Op
         "Check that the followers can reach their leaders, at the addresses in advertised.listeners: {}.",
         listed(leaders.map(with_address))
     );
+    let behind = Vec::from_iter(BTreeSet::from_iter(lacking(health)));
     let look = format!(
         "Check the log of {}, and the replication throttles. This command lists the partitions.",
-        brokers(BTreeSet::from_iter(lacking(health)))
+        brokers(&behind)
     );
-    let login = "Check that the brokers can log in to each other, and that super.users has their user. \
+    let login = "Check the user and the password in the sasl.jaas.config with which the brokers log in \
+                 to each other, and their certificates. super.users must have that user. \
                  A password of SCRAM must also be set with kafka-configs.sh, not only in the files.";
     let is_secured = health.overview.brokers.iter().any(|it| it.is_secured);
     let mut checks = vec![Step::new(reach)];
-    checks.extend(is_secured.then(|| Step::new(login)));
+    checks.extend(is_secured.then(|| Step::new(login).on(&behind)));
     checks.push(Step::new(look).run(commands.kraftd("partition list --under-replicated")));
     (!shortages.is_empty()).then(|| {
         Finding::new(Code::ReplicasOutOfSync, shortages.join("\n"))

@@ -1,10 +1,39 @@
 //! Findings about clients that fail, although all nodes run and all partitions have leaders.
 
-use kraftd_base::words::{brokers, counted, escaped, listed};
-use kraftd_metadata::{health::Health, topics::refused_topics::INTERNAL_TOPICS};
-use kraftd_protocol::{NodeId, node_remarks::RefusedTopic};
+use std::collections::BTreeSet;
 
-use super::{Code, Finding, Step};
+use kraftd_base::words::{brokers, counted, escaped, joined, listed};
+use kraftd_metadata::{health::Health, topics::refused_topics::INTERNAL_TOPICS};
+use kraftd_protocol::{
+    NodeId,
+    node_remarks::{RefusedTopic, UnreachableListener},
+};
+
+use super::{Code, Commands, Finding, Step, plural};
+
+pub(super) fn unreachable(listeners: &[UnreachableListener]) -> Option<Finding> {
+    let sentences = listeners.iter().map(|it| {
+        let flaw = match it.is_local {
+            true => "other hosts cannot reach",
+            false => "does not answer the active controller",
+        };
+        format!(
+            "Broker {} advertises {}, which {flaw}.\n",
+            it.broker,
+            escaped(&it.listener)
+        )
+    });
+    let what = String::from_iter(sentences)
+        + "Clients and followers that use such an address probably fail.";
+    let ids = distinct(listeners.iter().map(|it| it.broker));
+    let action = format!(
+        "Correct advertised.listeners of {}. Also check listeners, the DNS and the firewall. \
+         Restart each broker whose file you have changed.",
+        brokers(&ids)
+    );
+    (!ids.is_empty())
+        .then(|| Finding::new(Code::BrokerUnreachable, what).first([Step::new(action).on(&ids)]))
+}
 
 pub(super) fn shared_addresses(health: &Health) -> Option<Finding> {
     let shared = &health.shared_addresses;
@@ -17,9 +46,7 @@ pub(super) fn shared_addresses(health: &Health) -> Option<Finding> {
     });
     let what = String::from_iter(sentences)
         + "Clients there reach the wrong broker, so their requests fail.";
-    let mut ids: Vec<NodeId> = shared.values().flatten().copied().collect();
-    ids.sort_unstable();
-    ids.dedup();
+    let ids = distinct(shared.values().flatten().copied());
     let action = format!(
         "Correct advertised.listeners of {}, so that each has its own host or port. Restart each \
          broker whose file you have changed.",
@@ -29,12 +56,22 @@ pub(super) fn shared_addresses(health: &Health) -> Option<Finding> {
         .then(|| Finding::new(Code::SharedAddress, what).first([Step::new(action).on(&ids)]))
 }
 
-pub(super) fn refused_topic(topic: &RefusedTopic) -> Finding {
-    let (factor, count) = (topic.replication_factor, topic.brokers.len());
-    let cause = format!(
+pub(super) fn refused_topic(topic: &RefusedTopic, commands: &Commands) -> Finding {
+    let (factor, avoided) = (topic.replication_factor, &topic.avoided);
+    let count = topic.brokers.len().saturating_sub(avoided.len());
+    let mut cause = format!(
         "it needs {factor} replicas, but the cluster has {}",
         counted(count, "broker")
     );
+    let resume = (!avoided.is_empty()).then(|| {
+        let verb = plural(avoided, "is", "are");
+        cause += &format!(
+            " besides {}, which {verb} drained or cordoned",
+            brokers(avoided)
+        );
+        Step::new("End the drain. If a broker has cordoned.log.dirs, remove that setting.")
+            .run(commands.kraftd(&format!("broker resume {}", joined(avoided))))
+    });
     let internal = INTERNAL_TOPICS
         .iter()
         .find(|it| Some(it.name) == topic.internal_name.as_deref());
@@ -57,7 +94,9 @@ pub(super) fn refused_topic(topic: &RefusedTopic) -> Finding {
             )
         }
         None => (
-            format!("The active controller keeps refusing a topic, which its log names: {cause}."),
+            format!(
+                "The active controller keeps refusing a topic: {cause}.\nIts log names the topic."
+            ),
             vec![Step::new(
                 "Create the topic with fewer replicas, or lower default.replication.factor in the \
                  files of all nodes.",
@@ -68,6 +107,11 @@ pub(super) fn refused_topic(topic: &RefusedTopic) -> Finding {
         "Add brokers until there are {factor}. If one has not registered, its log says why."
     ));
     Finding::new(Code::TopicRefused, what)
+        .when("If such a broker should take replicas again", resume)
         .when("If the cluster should have more brokers", [add])
         .when("If it has all its brokers", lower)
+}
+
+fn distinct(ids: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
+    Vec::from_iter(BTreeSet::from_iter(ids))
 }

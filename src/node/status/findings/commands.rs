@@ -89,6 +89,12 @@ impl<'a> Commands<'a> {
     }
 }
 
+/// Returns a command that asks the controller at this address, and logs in as the report's command has.
+pub(super) fn at_address(words: &str, address: &str, report: &Report) -> String {
+    let (address, login) = (shell_word(address), &report.login_option);
+    format!("kraftd {words} --bootstrap-controller {address}{login}")
+}
+
 fn bootstrap_server(broker: &BrokerView) -> String {
     let address = broker.address.as_deref().unwrap_or_default();
     format!(" --bootstrap-server {}", shell_word(address))

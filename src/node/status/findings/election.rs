@@ -24,6 +24,8 @@ pub(super) fn effects(report: &Report) -> Vec<String> {
     let (usable, all) = (report.usable, report.voters.len());
     let quorum = match &report.leader {
         _ if all == 0 || usable > report.majority => None,
+        // Voters that refuse this command still follow their leader.
+        Some(_) if usable < report.majority && report.has_leader_and_majority() => None,
         Some(leader) if usable < report.majority => Some(format!(
             "Node {} is about to lose its leadership: {}.",
             leader.id,
@@ -156,6 +158,7 @@ fn rejected_vote(voter: &VoterReport, report: &Report) -> Option<String> {
 }
 
 pub(super) fn no_voters(report: &Report) -> Option<Finding> {
+    const IS_NEW: &str = "If the cluster is new, and has never had a leader";
     if !report.voters.is_empty() || report.is_local_only {
         return None;
     }
@@ -177,10 +180,17 @@ pub(super) fn no_voters(report: &Report) -> Option<Finding> {
             "None of the bootstrap servers in {} names a voter.",
             report.file
         );
+        // Such a node with both roles waits for a leader before it starts its controller.
+        let blank = report
+            .node_id
+            .zip(report.cluster_id.as_ref())
+            .filter(|_| report.has_never_run);
+        let found = blank.map(|(id, cluster_id)| found_quorum(id, cluster_id, &report.file));
         return Some(
             Finding::new(Code::NoVoters, what)
                 .first([start])
-                .when(elsewhere, correct),
+                .when(elsewhere, correct)
+                .when(IS_NEW, found.into_iter().flatten()),
         );
     };
     let (id, file) = (node.node_id, &report.file);
@@ -195,17 +205,6 @@ pub(super) fn no_voters(report: &Report) -> Option<Finding> {
         let what = "This node knows no voters: its log has kraft.version 0, and its file has no controller.quorum.voters.";
         return Some(Finding::new(Code::NoVoters, what).first(restore));
     }
-    let format = format!(
-        "kraftd storage format --standalone --cluster-id={} -c {}",
-        shell_word(&node.cluster_id),
-        shell_word(file)
-    );
-    let found = [
-        Step::new(format!("Stop node {id}.")).on(&[id]),
-        Step::new("Move everything in its log directories away.").on(&[id]),
-        Step::new("Format it as the first voter. Do this on one controller only.").run(format),
-        Step::new(format!("Start node {id}.")).on(&[id]),
-    ];
     let finding = Finding::new(
         Code::NoVoters,
         "This node knows no voters, and its log is empty.",
@@ -213,10 +212,29 @@ pub(super) fn no_voters(report: &Report) -> Option<Finding> {
     .first([start])
     .when(elsewhere, correct)
     .when("If the other nodes have controller.quorum.voters", restore)
-    .when("If the cluster is new, and has never had a leader", found)
+    .when(IS_NEW, found_quorum(id, &node.cluster_id, file))
     .when(
         "If the cluster has run before, and its voters have lost their disks",
         [recover()],
     );
     Some(finding)
+}
+
+/// Returns the steps that make a node without records the first voter.
+fn found_quorum(id: NodeId, cluster_id: &str, file: &str) -> [Step; 4] {
+    let format = format!(
+        "kraftd storage format --standalone --cluster-id={} -c {}",
+        shell_word(cluster_id),
+        shell_word(file)
+    );
+    [
+        Step::new(format!("Stop node {id}.")).on(&[id]),
+        Step::new("Move everything in its log directories away.").on(&[id]),
+        Step::new(
+            "Format it as the first voter. Do this on one controller only. If its first format had \
+             further options, such as --add-scram or --release-version, add them.",
+        )
+        .run(format),
+        Step::new(format!("Start node {id}.")).on(&[id]),
+    ]
 }

@@ -1,10 +1,10 @@
 //! Findings about quorums that do not heal: a lost majority, and nodes that disagree about the history.
 
-use kraftd_base::words::{listed, shell_word};
+use kraftd_base::words::listed;
 use kraftd_protocol::{NodeId, Offset};
 use kraftd_raft::{RefusedLog, needed_logs};
 
-use super::{Code, Finding, Step, named, plural};
+use super::{Code, Finding, Step, commands::at_address, named, plural};
 use crate::status::{Report, VoterReport};
 
 const RECOVER: &str = "Recover a lost majority";
@@ -207,18 +207,8 @@ fn several_leaders(report: &Report) -> Option<Finding> {
                 .map(|(id, address)| format!("{id} ({address})"))
         )
     );
-    let login = if report.is_secured {
-        " Add --command-config with your login."
-    } else {
-        ""
-    };
-    let list = |(_, address): &(NodeId, String)| {
-        format!(
-            "kraftd partition list --bootstrap-controller {}",
-            shell_word(address)
-        )
-    };
-    let compare = Step::new(format!("Check which quorum has your topics.{login}"));
+    let list = |(_, address): &(NodeId, String)| at_address("partition list", address, report);
+    let compare = Step::new("Check which quorum has your topics.");
     let mut finding = Finding::new(Code::SeveralQuorums, what)
         .split_if(true)
         .first([leaders.iter().map(list).fold(compare, Step::run)]);

@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
-use kraftd_base::words::shell_word;
 use kraftd_protocol::program::Program;
 use rustix::process::Pid;
 
-use super::{Code, Finding, Step};
+use super::{Code, Finding, Step, commands::at_address};
 use crate::{
     procfs::has_exited,
     status::{NodeError, Report, SOCKET_NAME, text::span},
@@ -35,6 +34,17 @@ pub(super) fn slow_disk(report: &Report) -> Option<Finding> {
 
 fn is_stuck(pid: i32) -> bool {
     Pid::from_raw(pid).is_some_and(has_exited)
+}
+
+/// Reports that another node runs in the directory of the file.
+pub(super) fn other_node(report: &Report) -> Option<Finding> {
+    let (id, other) = (report.node_id?, report.node.as_ref()?.node_id);
+    (id != other).then(|| {
+        let dir = report.dir.display();
+        let what = format!("This is the file of controller {id}, but controller {other} runs in its directory {dir}.");
+        let action = "Correct node.id or log.dirs in this file. Delete nothing in that directory.";
+        Finding::new(Code::NotChecked, what).first([Step::new(action)])
+    })
 }
 
 /// Reports a process that has the directory of the node, and does not serve yet.
@@ -74,11 +84,8 @@ pub(super) fn silent(report: &Report) -> Option<Finding> {
         Step::new("Run kraftd status on the host of that node, as its user, and with its file.")
             .on(&[id]);
     let responding = report.voters.iter().find(|it| it.error.is_none());
-    let by_address = responding.filter(|_| !report.is_secured).map(|it| {
-        let command = format!(
-            "kraftd status --bootstrap-controller {}",
-            shell_word(it.address())
-        );
+    let by_address = responding.map(|it| {
+        let command = at_address("status", &it.address(), report);
         Step::new("Name the quorum by an address.").run(command)
     });
     let finding = Finding::new(Code::LocalNodeSilent, what).first([on_its_host]);

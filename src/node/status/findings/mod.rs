@@ -34,7 +34,7 @@ use super::Report;
 
 pub(super) fn findings(report: &Report) -> Vec<Finding> {
     // Most other findings would only be its effects.
-    if let Some(cause) = files::old_ids(report) {
+    if let Some(cause) = files::old_ids(report).or_else(|| local_node::other_node(report)) {
         return vec![cause];
     }
     let commands = &Commands::of(report);
@@ -95,7 +95,13 @@ fn add_brokers(found: &mut Vec<Finding>, report: &Report, commands: &Commands) {
     let too_old = report.leader.iter().flat_map(|it| &it.refused_brokers);
     found.extend(too_old.map(|(id, reason)| brokers::refused(*id, reason)));
     let topics = report.leader.iter().flat_map(|it| &it.refused_topics);
-    found.extend(topics.map(clients::refused_topic));
+    found.extend(topics.map(|it| clients::refused_topic(it, commands)));
+    found.extend(
+        report
+            .leader
+            .iter()
+            .flat_map(|it| clients::unreachable(&it.unreachable_listeners)),
+    );
     let Some(health) = &report.metadata else {
         return;
     };
@@ -107,7 +113,6 @@ fn add_brokers(found: &mut Vec<Finding>, report: &Report, commands: &Commands) {
                 .keys()
                 .chain(leader.refused_logs.keys()),
         );
-        found.extend(brokers::unreachable(&leader.crash_detection, health));
     }
     found.extend(clients::shared_addresses(health));
     brokers::add_findings(found, health, &refused, commands);

@@ -18,7 +18,8 @@ pub(super) fn refusal(what: String, ids: &[NodeId], report: &Report) -> Finding 
         named("controller", ids)
     };
     let action = format!(
-        "Correct the security settings of {controllers}, or those of this command. For TLS, each \
+        "Correct the security settings of {controllers}, or those of this command. Both sides need \
+         the same protocol in listener.security.protocol.map. For TLS, each \
          truststore must trust the certificate of the other side. For SASL, \
          sasl.mechanism.controller.protocol and the passwords in sasl.jaas.config must agree. With \
          an authorizer, super.users must have the user of the nodes. Restart each node whose file \
@@ -62,6 +63,7 @@ pub(super) fn expiring_certificates(report: &Report) -> Option<Finding> {
 
 fn renewal(what: String, ids: &[NodeId]) -> Finding {
     let action = "Renew each such certificate, as \"Renew a certificate\" in docs/SECURITY.md says. \
-                  Restart no node before that: its open connections survive the expiry.";
+                  Restart no node before that: its open connections survive the expiry. A broker \
+                  keeps its old certificate, so then restart each node with both roles, one at a time.";
     Finding::new(Code::CertificateExpires, what).first([Step::new(action).on(ids)])
 }

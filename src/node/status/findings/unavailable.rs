@@ -117,6 +117,9 @@ fn failed(voter: &VoterReport, report: &Report) -> Option<(Cause, String)> {
     };
     let reason = voter.error_reason.as_deref().unwrap_or_default();
     let what = match error {
+        _ if runs_here && cause == Cause::Security => {
+            format!("Node {id} is running, but refuses this command at {address}: {reason}.")
+        }
         _ if runs_here => format!(
             "Node {id} is running, but is unreachable at its own address {address}: {reason}."
         ),
