@@ -9,6 +9,7 @@
 #   public-paths    no public Rust path of 9ee88fe is gone
 #   build-packages  the tarball, the image and the Debian package
 #   java            the ignored tests with real Kafka, and new seeds of random commands, lives and pairs of faults
+#   advice          the stories on secured clusters and on nodes with both roles, and new seeds of mistakes
 #   faults          new seeds of faults and signals for real processes, and silent leaders
 #   shop            `kraftd chaos` finds the five mistakes of examples/shop
 #   twins           new days with real brokers, under Java's controllers and under kraftd
@@ -65,11 +66,20 @@ public_paths() {
 }
 
 java() {
-    scripts/run-tests.sh --test java -- --ignored --skip with_the_tarball --skip two_faults
+    scripts/run-tests.sh --test java -- --ignored --skip with_the_tarball --skip two_faults --skip advice::mistakes
     KRAFTD_SEEDS=$seed..$((seed + 3)) scripts/run-tests.sh --test java -- random_commands
     KRAFTD_SEEDS=$seed..$((seed + 4)) scripts/run-tests.sh --test java -- --ignored a_life_keeps a_runbook_ends
     KRAFTD_SEEDS=$seed..$((seed + 20)) scripts/run-tests.sh --test java -- two_faults --ignored
     KRAFTD_SEEDS=244 scripts/run-tests.sh --test it -- follows_an_interrupted
+}
+
+advice() {
+    KRAFTD_SETUP=secured scripts/run-tests.sh --test java -- advice:: --include-ignored \
+        --skip advice::calm --skip advice::mistakes --skip advice::secured --skip nodes_with_both_roles
+    # shellcheck disable=SC2046 # a list of stories
+    KRAFTD_SETUP=both-roles scripts/run-tests.sh --test java -- --include-ignored \
+        $(sed '/^#/d; s/^/advice::/' tests/java/advice/both-roles.txt)
+    KRAFTD_SEEDS=$seed..$((seed + 10)) scripts/run-tests.sh --test java -- advice::mistakes --ignored --show-output
 }
 
 faults() {
@@ -155,7 +165,7 @@ run() {
 beside_java="bug-bank build-packages simulation search dependencies public-paths fuzz"
 # These parts measure time, or need the packages.
 alone="faults shop twins monitoring limits try-packages arm64 kubernetes unprivileged"
-all="java $beside_java $alone"
+all="java advice $beside_java $alone"
 for part; do
     case " $all " in
     *" $part "*) ;;
@@ -183,7 +193,7 @@ else
     # Without `env`, the shell would make a background job ignore Ctrl-C.
     KRAFTD_FIRST_SEED=$seed env --default-signal=INT nice -n 19 scripts/test-long.sh $beside_java &
     background=$!
-    run java
+    run java advice
     wait $background || status=1
     run $alone
 fi

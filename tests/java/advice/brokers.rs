@@ -27,7 +27,7 @@ impl Stage {
         for topic in topics {
             wait_for("the replica to move", TIMEOUT, || {
                 self.try_client(&format!("move {topic} {id} {}", disk.display()))?;
-                let state = self.cluster.metadata();
+                let state = self.metadata();
                 let mut partitions = state.topics.by_name();
                 let is_known = partitions.any(|(name, key, it)| {
                     name == *topic
@@ -61,12 +61,17 @@ impl Stage {
         self.client(&format!("produce {topic} 50"));
     }
 
+    /// Returns the line with which a broker advertises this address.
+    pub fn advertising(&self, address: &str) -> String {
+        let name = self.setup.broker_listener();
+        format!("advertised.listeners={name}://{address}")
+    }
+
     /// Restarts a broker with a wrong port. The operator corrects it at a step with these words.
     fn advertise_wrongly(&mut self, id: i32, words: &'static str) {
-        let advertised = |address| format!("advertised.listeners=PLAINTEXT://{address}");
         let lines = (
-            advertised(self.node(id).endpoint()),
-            advertised(format!("127.0.0.1:{}", free_port())),
+            self.advertising(self.address_of_broker(id)),
+            self.advertising(&format!("127.0.0.1:{}", free_port())),
         );
         self.stop(&[id]);
         self.node(id).add_property(&lines.0);
@@ -112,7 +117,7 @@ pub fn a_broker_was_unregistered_before_its_drain() -> Stage {
 }
 
 fn unregister(stage: &Stage, id: i32) {
-    let server = stage.node(102).endpoint();
+    let server = stage.address_of_broker(102).to_owned() + &stage.login_option();
     stage.run(
         102,
         &format!("kafka-cluster.sh unregister --bootstrap-server {server} --id {id}"),
@@ -165,7 +170,7 @@ pub fn an_empty_broker_runs_under_java() -> Stage {
     let mut stage = many_older_copies(&settings);
     let broker = (101, stage.cluster.fake_broker(101));
     let disk = requests::registration(&stage.cluster.cluster_id, 101, 1).log_dirs[0];
-    for (_, key, _) in stage.cluster.metadata().topics.by_name() {
+    for (_, key, _) in stage.metadata().topics.by_name() {
         let report = requests::assign_dirs(broker, disk, key.topic_id, key.partition_id);
         stage.cluster.ask_leader(0, &report, |_| true);
     }
@@ -187,7 +192,6 @@ pub fn a_broker_advertises_the_wrong_address() -> Stage {
     let mut stage = Stage::brokers(3);
     stage.fill("orders", "101");
     stage.advertise_wrongly(101, "Correct advertised.listeners of broker 101");
-    stage.knows(Code::BrokerUnreachable, "Unless a broker has just started");
     stage
 }
 

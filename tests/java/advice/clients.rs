@@ -31,10 +31,7 @@ pub fn a_broker_has_the_address_of_another() -> Stage {
     let mut stage = Stage::brokers(2);
     stage.fill("orders", "101,102");
     let [first, second] = [101, 102].map(|id| {
-        let line = format!(
-            "advertised.listeners=PLAINTEXT://{}",
-            stage.node(id).endpoint()
-        );
+        let line = stage.advertising(stage.address_of_broker(id));
         stage.node(id).add_property(&line);
         line
     });
@@ -51,5 +48,14 @@ pub fn a_broker_has_the_address_of_another() -> Stage {
             .run(1, &format!("kraftd check {files}"))
             .contains("has the same address")
     );
+    stage
+}
+
+pub fn a_drain_has_left_too_few_brokers_for_the_offsets() -> Stage {
+    let mut stage = Stage::brokers(2);
+    stage.fill("orders", "101");
+    stage.run(1, "kraftd broker drain 102 --execute -c FILE");
+    assert_eq!(stage.try_client("consume orders 100 3"), Ok("0".to_owned()));
+    stage.knows(Code::TopicRefused, "take replicas again");
     stage
 }

@@ -31,9 +31,9 @@ impl Stage {
     }
 
     pub fn hang_controller(&mut self, id: i32) {
-        self.node_mut(id).process().signal(Signal::STOP);
+        self.signal_all(id, Signal::STOP);
         self.at_step("Check the host and the network", move |stage| {
-            stage.node_mut(id).process().signal(Signal::CONT)
+            stage.signal_all(id, Signal::CONT);
         });
     }
 
@@ -114,6 +114,8 @@ pub fn two_dynamic_voters_have_lost_their_disks() -> Stage {
 fn without_disks(quorum: Quorum, ids: &[i32]) -> Stage {
     let mut stage = Stage::controllers(quorum);
     ids.iter().for_each(|id| stage.lose_controller(*id));
+    // Without a leader, only a controller's own host shows that brokers are fenced.
+    stage.is_seen_everywhere = stage.broker_ids().is_empty() || ids.len() == 1;
     stage
 }
 
@@ -134,7 +136,7 @@ pub fn a_dynamic_host_is_lost() -> Stage {
 fn without_host(quorum: Quorum) -> Stage {
     let mut stage = Stage::controllers(quorum);
     let id = stage.follower();
-    stage.node_mut(id).process().signal(Signal::STOP);
+    stage.signal_all(id, Signal::STOP);
     stage.knows(Code::ControllersUnreachable, "its host is lost");
     stage
 }
@@ -184,7 +186,7 @@ pub fn the_voters_do_not_reach_each_other() -> Stage {
         "controller.quorum.election.timeout.ms=3600000\ncontroller.quorum.fetch.timeout.ms=3600000",
     );
     stage.start(&[2, 3, 1]);
-    let address = stage.node(1).endpoint();
+    let address = stage.node(1).endpoint() + &stage.login_option();
     stage.view.1 = format!("kraftd status --bootstrap-controller {address}");
     stage.knows(Code::NoLeader, "still no leader");
     stage
@@ -220,7 +222,8 @@ pub fn a_controller_has_another_cluster_id() -> Stage {
     let mut stage = Stage::controllers(Static);
     stage.kill(&[3]);
     stage.mount_empty_disks(3);
-    stage.run(3, "kraftd storage format -t QkM2RDM0MkQ1MDc1QkVFNw -c FILE");
+    let format = "kraftd storage format -t QkM2RDM0MkQ1MDc1QkVFNw -c FILE";
+    stage.run(3, &format!("{format} {}", stage.setup.format_options()));
     stage.start(&[3]);
     stage.knows(
         Code::WrongCluster,
@@ -332,6 +335,14 @@ pub fn the_file_is_on_another_host() -> Stage {
     stage.ask_on(1);
     stage.view.1 = "kraftd status copy.properties".to_owned();
     stage.knows(Code::LocalNodeSilent, "only want to see the quorum");
+    stage
+}
+
+pub fn a_file_names_the_directory_of_another_node() -> Stage {
+    let mut stage = Stage::controllers(Static);
+    let dirs = ("node-3/data".to_owned(), "node-2/data".to_owned());
+    stage.mistype(3, dirs, "Correct node.id or log.dirs");
+    stage.ask_on(3);
     stage
 }
 

@@ -5,15 +5,18 @@
 //! what was advised.
 
 mod brokers;
+mod calm;
 mod clients;
 mod controllers;
 mod histories;
 pub mod manual;
+mod mistakes;
 mod moves;
 mod operator;
 mod pairs;
 mod procedures;
 mod secured;
+mod setup;
 mod shell;
 mod stage;
 
@@ -58,9 +61,9 @@ stories! {
     UnresolvedName: controllers::a_file_has_the_wrong_name;
     WrongAddress: controllers::a_file_swaps_two_addresses;
     SecurityMismatch: controllers::a_controller_has_another_password, secured::a_new_controller_has_a_wrong_password,
-        secured::the_nodes_are_no_super_users;
+        secured::the_nodes_are_no_super_users, secured::one_follower_has_other_super_users;
     CertificateExpires: secured::all_certificates_have_expired;
-    NotChecked: secured::the_monitor_may_only_describe;
+    NotChecked: secured::the_monitor_may_only_describe, controllers::a_file_names_the_directory_of_another_node;
     WrongCluster: controllers::a_controller_has_another_cluster_id, controllers::each_new_controller_has_its_own_cluster_id;
     SlowDisk: controllers::the_local_disk_stalls;
     LocalNodeSilent: controllers::the_file_is_on_another_host;
@@ -98,7 +101,7 @@ stories! {
         brokers::the_last_broker_in_sync_was_unregistered];
     BrokerUnreachable: brokers::a_broker_advertises_the_wrong_address;
     SharedAddress: [clients::a_broker_has_the_address_of_another];
-    TopicRefused: clients::there_are_too_few_brokers_for_the_offsets;
+    TopicRefused: clients::there_are_too_few_brokers_for_the_offsets [clients::a_drain_has_left_too_few_brokers_for_the_offsets];
     BrokerRefused: brokers::a_broker_is_too_old;
     BrokerDiskMissing:
         brokers::a_failed_disk_can_be_repaired

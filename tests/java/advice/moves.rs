@@ -44,7 +44,8 @@ pub fn the_throttle_is_too_low() -> Stage {
     let mut stage = Stage::brokers(2);
     stage.fill("orders", "101");
     stage.run(1, "kraftd broker maintain 102 -c FILE");
-    let server = stage.node(101).endpoint();
+    let login = stage.login_option().replace("--command-", "--broker-");
+    let server = stage.address_of_broker(101).to_owned() + &login;
     let options = format!("--throttle 100kB --max-disk-use 100 --bootstrap-server {server}");
     stage.run(
         1,

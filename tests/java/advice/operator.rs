@@ -20,16 +20,16 @@ const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
 const PLACEHOLDERS: [&str; 6] = ["HOST", "PORT", "FILE", "ID", "DIR", "CLUSTER_ID"];
 
 #[derive(Deserialize)]
-struct Report {
+pub struct Report {
     voters: Vec<IgnoredAny>,
-    findings: Vec<Finding>,
+    pub findings: Vec<Finding>,
 }
 
 #[derive(Debug, Deserialize)]
 pub struct Finding {
     pub code: String,
-    what: String,
-    remedy: String,
+    pub what: String,
+    pub remedy: String,
     pub steps: Vec<Step>,
 }
 
@@ -37,7 +37,7 @@ pub struct Finding {
 pub struct Step {
     when: Option<String>,
     action: String,
-    nodes: Vec<i32>,
+    pub nodes: Vec<i32>,
     commands: Vec<String>,
     lines: Vec<String>,
     loses: Option<String>,
@@ -84,11 +84,16 @@ impl Stage {
         });
     }
 
-    pub fn findings(&self, (host, command): &(i32, String)) -> Result<Vec<Finding>, String> {
+    pub fn report(&self, (host, command): &(i32, String)) -> Result<Report, String> {
         let said = self.shell.run(*host, &format!("{command} --json"));
         let report: Report = serde_json::from_str(&said.stdout)
             .map_err(|error| format!("{error}: {}", said.stderr))?;
         report.findings.iter().for_each(assert_well_formed);
+        Ok(report)
+    }
+
+    pub fn findings(&self, view: &(i32, String)) -> Result<Vec<Finding>, String> {
+        let report = self.report(view)?;
         // The command has found no file, or has reached no controller.
         let failures = [Code::NotChecked, Code::ControllersUnreachable].map(Code::name);
         match report.voters.is_empty()
@@ -97,7 +102,7 @@ impl Stage {
                 .iter()
                 .all(|it| failures.contains(&&*it.code))
         {
-            true => Err(said.stderr),
+            true => Err(format!("{:#?}", report.findings)),
             false => Ok(report.findings),
         }
     }
@@ -120,7 +125,10 @@ impl Stage {
         let addresses = joined(self.cluster.controllers.iter().map(|it| it.endpoint()));
         (
             1,
-            format!("kraftd status --bootstrap-controller {addresses}"),
+            format!(
+                "kraftd status --bootstrap-controller {addresses}{}",
+                self.login_option()
+            ),
         )
     }
 
@@ -215,6 +223,8 @@ impl Stage {
                 );
             } else if command.contains("kraftd status") {
                 self.view = (host, command.clone());
+            } else if step.action.contains("--add-scram") {
+                self.run(host, &format!("{command} {}", self.setup.format_options()));
             } else {
                 self.run_advised(host, command);
             }

@@ -12,6 +12,7 @@ use testing::{
 
 use super::{
     manual::{self, BACKUPS, Instruction, RUNNING, TROUBLESHOOTING},
+    setup::Setup,
     stage::{Quorum, Stage, TIMEOUT},
 };
 use crate::{
@@ -103,6 +104,10 @@ impl Stage {
             "Bring back a disk of a broker" => {
                 nodes.iter().for_each(|id| self.bring_back_disk(*id))
             }
+            // The first paragraph of that procedure says so.
+            "Give a broker an empty disk" if self.setup == Setup::BothRoles => nodes
+                .iter()
+                .for_each(|id| self.replace_disk(self.file_id(*id), 1)),
             "Give a broker an empty disk" => nodes.iter().for_each(|id| self.give_empty_disk(*id)),
             "Elect another replica" => {
                 let (_, partitions) = action.split_once("copy of ").expect("partitions");
@@ -277,11 +282,22 @@ impl Stage {
             } else {
                 assert!(item.contains("move the old directory away"), "{said}");
                 for &id in &others {
-                    self.mount_empty_disks(id);
+                    self.keep_only_broker_folders(id);
                     commands
                         .iter()
                         .for_each(|it| drop(self.type_in(id, it, &[])));
                 }
+            }
+        }
+    }
+
+    /// Moves the directories of a controller away, except for the messages of a node with both roles.
+    fn keep_only_broker_folders(&self, id: i32) {
+        for name in ["data", "second"] {
+            let (away, disk) = (self.move_away(id, name).join("broker"), self.disk(id, name));
+            if away.exists() {
+                fs::create_dir(&disk).expect("creates");
+                fs::rename(away, disk.join("broker")).expect("moves");
             }
         }
     }

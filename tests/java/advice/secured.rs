@@ -121,6 +121,39 @@ pub fn the_nodes_are_no_super_users() -> Stage {
     stage
 }
 
+pub fn one_follower_has_other_super_users() -> Stage {
+    let (mut stage, _) = controllers(Static);
+    let users = ("User:admin".to_owned(), "User:alice".to_owned());
+    stage.mistype(stage.follower(), users, "super.users must have");
+    stage
+}
+
+#[test]
+fn another_security_protocol_is_no_outage() {
+    let (secured, issuer) = controllers(Dynamic);
+    let assert_unknown = |mut stage: Stage, protocols: &[&str]| {
+        let text = fs::read_to_string(stage.node(1).properties()).expect("a file")
+            + &issuer.read("client");
+        stage.view.1 = "kraftd status copy".to_owned();
+        for protocol in protocols {
+            let map = format!("listener.security.protocol.map=CONTROLLER:{protocol}");
+            fs::write(
+                stage.disk(1, "copy"),
+                format!("{text}{map}\nlog.dirs=elsewhere"),
+            )
+            .expect("writes");
+            stage.wait_for_verdict(3);
+            assert!(
+                report(&stage).contains("#security-mismatch"),
+                "{}",
+                report(&stage)
+            );
+        }
+    };
+    assert_unknown(secured, &["PLAINTEXT", "SASL_PLAINTEXT", "SSL"]);
+    assert_unknown(Stage::controllers(Static), &["SSL"]);
+}
+
 pub fn the_monitor_may_only_describe() -> Stage {
     let (mut stage, issuer) = controllers(Static);
     let acl = AclCreation {

@@ -4,7 +4,7 @@ use std::{env, fs, iter, os::unix::fs::symlink, path::PathBuf};
 
 use kraftd::words::shell_word;
 use testing::{
-    cluster::{Cluster, SMALL_JVM, java},
+    cluster::{Cluster, Place, SMALL_JVM, java},
     kafka::{RELEASE, main_class},
     limit::RunInTime,
     process::new_command,
@@ -16,8 +16,10 @@ const TOOLS: [&str; 2] = ["kafka-cluster", "kafka-storage"];
 /// All hosts share one file system, so this drops the host of each path.
 const SCP: &str = "#!/bin/sh\nfor word; do words=\"$words ${word#*:}\"; done\nexec cp $words\n";
 
+#[derive(Clone)]
 pub struct Shell {
     folder: PathBuf,
+    place: fn(i32) -> Place,
     /// The variables in the profile of every host.
     pub profile: Vec<(&'static str, String)>,
 }
@@ -29,7 +31,7 @@ pub struct Said {
 }
 
 impl Shell {
-    pub fn install(cluster: &Cluster) -> Shell {
+    pub fn install(cluster: &Cluster, place: fn(i32) -> Place) -> Shell {
         let bin = cluster.folder().join("bin");
         fs::create_dir(&bin).expect("creates");
         symlink(testing::kraftd(), bin.join("kraftd")).expect("links");
@@ -53,6 +55,7 @@ impl Shell {
         }
         Shell {
             folder: cluster.folder().to_owned(),
+            place,
             profile: Vec::new(),
         }
     }
@@ -61,7 +64,7 @@ impl Shell {
         let path = env::var_os("PATH").unwrap_or_default();
         let path =
             env::join_paths(iter::once(self.folder.join("bin")).chain(env::split_paths(&path)));
-        let mut shell = new_command("sh");
+        let mut shell = (self.place)(host).enter(new_command("sh"));
         shell.args(["-c", line]).env("PATH", path.expect("paths"));
         shell.envs(self.profile.clone());
         let output = shell

@@ -8,7 +8,11 @@ use std::{
     time::Duration,
 };
 
-use kraftd::{protocol::api::Response, status::Code, words::shell_word};
+use kraftd::{
+    client::connection::Connector, config::ClientSecurity, metadata::State, procfs,
+    protocol::api::Response, status::Code, words::shell_word,
+};
+use rustix::process::{Pid, Signal, kill_process};
 use testing::{
     cluster::{Cluster, Kind, Node, Settings, shared_turn},
     issuer::Issuer,
@@ -16,10 +20,15 @@ use testing::{
     requests,
 };
 
-use super::shell::Shell;
+use super::{
+    setup::{self, Setup},
+    shell::Shell,
+};
 use crate::oracle::Oracle;
 
 pub const TIMEOUT: Duration = Duration::from_secs(120);
+/// A node with both roles may get no further than the last two, while the quorum has no leader.
+const STARTED: [&str; 3] = ["Kafka Server started", "Controller started", "so it waits"];
 /// The value of a setting that is committed before each story.
 const MARK: &str = "86400123";
 
@@ -35,6 +44,9 @@ pub type Repair = Box<dyn FnOnce(&mut Stage)>;
 pub struct Stage {
     pub cluster: Cluster,
     pub quorum: Quorum,
+    pub setup: Setup,
+    /// The addresses of the brokers for clients, in the order of their ids.
+    pub servers: Vec<String>,
     pub shell: Shell,
     /// The host on which the operator asks for the status, and the command.
     pub view: (i32, String),
@@ -85,6 +97,9 @@ impl Stage {
         stage.start(&stage.ids());
         stage.mark();
         stage.run(1, "kraftd status FILE --wait --timeout 2m");
+        if stage.setup == Setup::BothRoles && settings.brokers.is_empty() {
+            stage.fill("payments", "101:102:103,102:103:101,103:101:102");
+        }
         // A lost disk is survived only once every voter has saved what is committed.
         for id in stage
             .controller_ids()
@@ -104,24 +119,52 @@ impl Stage {
         stage
     }
 
-    /// Each broker has the disks `data` and `second`.
+    /// Each broker has the disks `data` and `second`. A story that has its own login keeps its settings.
     pub fn formatted(settings: &Settings) -> Stage {
-        let turn = shared_turn();
-        let mut cluster = Cluster::unformatted(settings);
+        let setup = match settings.login {
+            Some(_) => Setup::Plain,
+            None => Setup::of_environment(),
+        };
+        let settings = &setup.adapt(settings);
+        let mut stage = Stage::unformatted(settings, setup);
+        for id in stage.broker_ids() {
+            let [data, second] = ["data", "second"].map(|name| stage.disk(id, name));
+            let line = format!("log.dirs={},{}", data.display(), second.display());
+            stage.node(id).add_property(&line);
+        }
+        stage.format_all(settings);
+        stage
+    }
+
+    pub fn format_all(&mut self, settings: &Settings) {
+        let (cluster, mut settings) = (&mut self.cluster, settings.clone());
+        settings
+            .format_arguments
+            .extend(self.setup.format_arguments());
+        // The cluster would format its brokers with Kafka's tool, which is slower.
         let brokers = std::mem::take(&mut cluster.brokers);
-        cluster.format_nodes(settings, Node::format_with_kraftd);
+        cluster.format_nodes(&settings, Node::format_with_kraftd);
         for broker in &brokers {
-            let second = broker.folder.join("second");
-            broker.add_property(&format!(
-                "log.dirs={},{}",
-                broker.data().display(),
-                second.display()
-            ));
             broker.format_with_kraftd(&cluster.cluster_id, &settings.format_arguments);
         }
         cluster.brokers = brokers;
+    }
+
+    pub fn unformatted(settings: &Settings, setup: Setup) -> Stage {
+        let turn = shared_turn();
+        let issuer = (setup == Setup::Secured).then(|| Arc::new(Issuer::with_authority()));
+        let mut cluster = match &issuer {
+            Some(issuer) => setup::secured(settings, issuer),
+            None => Cluster::unformatted(settings),
+        };
+        let servers = match setup {
+            Setup::BothRoles => setup::add_broker_role(&mut cluster),
+            Setup::Plain | Setup::Secured => cluster.brokers.iter().map(Node::endpoint).collect(),
+        };
         let mut stage = Stage {
-            shell: Shell::install(&cluster),
+            setup,
+            servers,
+            shell: Shell::install(&cluster, settings.place),
             cluster,
             quorum: if settings.voters_in_log {
                 Quorum::Dynamic
@@ -134,7 +177,7 @@ impl Stage {
             facts: Vec::new(),
             repairs: Vec::new(),
             messages: BTreeMap::new(),
-            issuer: None,
+            issuer,
             client: None,
             is_marked: false,
             _turn: turn,
@@ -150,7 +193,8 @@ impl Stage {
     }
 
     pub fn ids(&self) -> Vec<i32> {
-        [self.controller_ids(), self.broker_ids()].concat()
+        let nodes = self.cluster.controllers.iter().chain(&self.cluster.brokers);
+        nodes.map(|it| it.id).collect()
     }
 
     pub fn controller_ids(&self) -> Vec<i32> {
@@ -158,15 +202,46 @@ impl Stage {
     }
 
     pub fn broker_ids(&self) -> Vec<i32> {
-        self.cluster.brokers.iter().map(|it| it.id).collect()
+        (101..).take(self.servers.len()).collect()
+    }
+
+    pub fn address_of_broker(&self, id: i32) -> &str {
+        &self.servers[id as usize - 101]
+    }
+
+    /// Returns the `node.id` in the file of a controller or broker.
+    pub fn file_id(&self, id: i32) -> i32 {
+        match self.setup {
+            Setup::BothRoles => id % 100,
+            Setup::Plain | Setup::Secured => id,
+        }
+    }
+
+    /// Returns the file with which this user logs in, if the setup needs one.
+    pub fn login_file(&self, user: &str) -> Option<String> {
+        let issuer = self
+            .issuer
+            .as_ref()
+            .filter(|_| self.setup == Setup::Secured);
+        issuer.map(|it| it.path(user).display().to_string())
+    }
+
+    /// Returns the option with which a command logs in, after a space. It is empty unless the setup needs it.
+    pub fn login_option(&self) -> String {
+        let option = self
+            .login_file("admin")
+            .map(|it| format!(" --command-config {it}"));
+        option.unwrap_or_default()
     }
 
     pub fn node(&self, id: i32) -> &Node {
+        let id = self.file_id(id);
         let mut nodes = self.cluster.controllers.iter().chain(&self.cluster.brokers);
         nodes.find(|it| it.id == id).expect("a node of the cluster")
     }
 
     pub fn node_mut(&mut self, id: i32) -> &mut Node {
+        let id = self.file_id(id);
         let mut nodes = self
             .cluster
             .controllers
@@ -196,36 +271,73 @@ impl Stage {
     pub fn start(&mut self, ids: &[i32]) {
         let mut started = Vec::new();
         for &id in ids {
-            if !self.is_running(id) && !self.lost.contains(&id) {
+            if !self.is_running(id) && !self.lost.contains(&self.file_id(id)) {
                 started.push((id, self.node(id).log_text().len()));
                 self.node_mut(id).start();
             }
         }
         for (id, before) in started {
             wait_for(&format!("the start of node {id}"), TIMEOUT, || {
-                let serves = self.node(id).log_text()[before..].contains("Kafka Server started");
+                let log = &self.node(id).log_text()[before..];
+                let serves = STARTED.iter().any(|words| log.contains(words));
                 (serves || !self.is_running(id))
                     .then_some(())
                     .ok_or_else(String::new)
             });
         }
+        for &id in ids {
+            if self.file_id(id) != id {
+                self.wait_for_own_broker(id);
+            }
+        }
+    }
+
+    /// Waits until the broker of a node with both roles serves, too.
+    fn wait_for_own_broker(&mut self, id: i32) {
+        wait_for(&format!("the start of broker {id}"), TIMEOUT, || {
+            let log = self.node(id).log_text();
+            let [broker, controller, _] = STARTED.map(|words| log.rfind(words));
+            (broker > controller || !self.is_running(id))
+                .then_some(())
+                .ok_or_else(String::new)
+        });
     }
 
     /// Stops nodes in order. A broker cannot shut down without a leader, so it is then killed.
     pub fn stop(&mut self, ids: &[i32]) {
         for id in self.running_among(ids.to_vec()) {
-            let can_shut_down =
-                self.cluster.leader().is_some() || self.controller_ids().contains(&id);
-            match can_shut_down {
+            let has_broker = self.setup == Setup::BothRoles || self.broker_ids().contains(&id);
+            match !has_broker || self.cluster.leader().is_some() {
                 true => drop(self.node_mut(id).stop(TIMEOUT)),
                 false => self.kill(&[id]),
             }
         }
     }
 
+    /// Also kills the children of a node with both roles, which would otherwise shut down in order.
     pub fn kill(&mut self, ids: &[i32]) {
-        ids.iter()
-            .for_each(|id| self.node_mut(*id).kill_if_running());
+        for id in self.running_among(ids.to_vec()) {
+            let killed = self.signal_all(id, Signal::KILL);
+            self.node_mut(id).kill();
+            wait_for("the end of the children", TIMEOUT, || {
+                let have_exited = !killed
+                    .iter()
+                    .filter_map(|pid| procfs::stat(*pid))
+                    .any(|it| it.runs());
+                have_exited.then_some(()).ok_or_else(String::new)
+            });
+        }
+    }
+
+    /// Signals a node and its children, and returns the children.
+    pub fn signal_all(&mut self, id: i32, signal: Signal) -> Vec<Pid> {
+        let process = self.node_mut(id).process();
+        let children = procfs::running_descendants(Pid::from_child(process.child()));
+        for pid in &children {
+            let _may_have_exited = kill_process(*pid, signal);
+        }
+        process.signal(signal);
+        children
     }
 
     pub fn restart(&mut self, ids: &[i32]) {
@@ -251,20 +363,25 @@ impl Stage {
     pub fn lose(&mut self, id: i32) {
         self.kill(&[id]);
         self.mount_empty_disks(id);
-        self.lost.insert(id);
+        self.lost.insert(self.file_id(id));
     }
 
     pub fn mount_empty_disks(&mut self, id: i32) {
         self.move_away(id, "data");
         self.move_away(id, "second");
-        self.lost.remove(&id);
+        self.lost.remove(&self.file_id(id));
+        if self.setup == Setup::BothRoles {
+            self.knows(Code::BrokerDiskMissing, "lost for good");
+            self.knows(Code::BrokerDiskMissing, "lost their disks for good");
+        }
     }
 
     /// Formats the disks of a node that are empty.
     pub fn format(&self, id: i32, options: &str) {
+        let command = "kraftd storage format -t CLUSTER_ID -c FILE --ignore-formatted";
         self.run(
             id,
-            &format!("kraftd storage format -t CLUSTER_ID -c FILE --ignore-formatted {options}"),
+            &format!("{command} {options} {}", self.setup.format_options()),
         );
     }
 
@@ -325,6 +442,15 @@ impl Stage {
         self.repairs.push((words, Box::new(repair)));
     }
 
+    pub fn metadata(&self) -> State {
+        let Some(file) = self.login_file("admin") else {
+            return self.cluster.metadata();
+        };
+        let security = ClientSecurity::load(file.as_ref()).expect("a file");
+        self.cluster
+            .metadata_by(Connector::secured(security, TIMEOUT))
+    }
+
     /// Creates a topic on a broker that does not exist.
     pub fn fake_topic(&self) {
         self.cluster.fake_broker(100);
@@ -338,10 +464,15 @@ impl Stage {
 
     /// Sends a command to oracles/Operator.java.
     pub fn try_client(&mut self, command: &str) -> Result<String, String> {
-        let servers = self.cluster.bootstrap_servers();
+        let mut words = vec![self.servers.join(",")];
+        words.extend(
+            ["admin", "application"]
+                .iter()
+                .flat_map(|it| self.login_file(it)),
+        );
         let client = self.client.get_or_insert_with(|| {
             let mut client = Oracle::of_operating();
-            client.ask(&[servers]);
+            client.ask(&[words.join(" ")]);
             client
         });
         let answer = client.ask(&[command.to_owned()]).remove(0);
@@ -390,5 +521,11 @@ impl Stage {
             self.client(&format!("produce {topic} 1"));
             println!("{topic} has its {count} messages, and takes more.");
         }
+    }
+}
+
+impl Drop for Stage {
+    fn drop(&mut self) {
+        self.kill(&self.ids());
     }
 }

@@ -1,5 +1,6 @@
 import java.io.DataInputStream;
 import java.io.DataOutputStream;
+import java.io.FileReader;
 import java.io.IOException;
 import java.net.Socket;
 import java.nio.ByteBuffer;
@@ -10,12 +11,16 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Properties;
 import java.util.Scanner;
 import java.util.UUID;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 import java.util.stream.Collectors;
+import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
@@ -31,6 +36,10 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.ElectionType;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.TopicPartitionReplica;
+import org.apache.kafka.common.acl.AccessControlEntry;
+import org.apache.kafka.common.acl.AclBinding;
+import org.apache.kafka.common.acl.AclOperation;
+import org.apache.kafka.common.acl.AclPermissionType;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.errors.NoReassignmentInProgressException;
 import org.apache.kafka.common.protocol.ApiKeys;
@@ -38,21 +47,39 @@ import org.apache.kafka.common.requests.AbstractResponse;
 import org.apache.kafka.common.requests.MetadataRequest;
 import org.apache.kafka.common.requests.MetadataResponse;
 import org.apache.kafka.common.requests.RequestHeader;
+import org.apache.kafka.common.resource.PatternType;
+import org.apache.kafka.common.resource.ResourcePattern;
+import org.apache.kafka.common.resource.ResourceType;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
  * Does what operators and applications do with a cluster. The first line of standard input has the bootstrap servers, and each
- * further one a command. Every line gets one line as its answer, which begins with "error" if the command has failed.
+ * further one a command. In a secured cluster, the files of the administrator and of the application follow the servers.
+ * Every line gets one line as its answer, which begins with "error" if the command has failed.
  */
 public class Operator {
     private static String servers;
     private static Admin admin;
+    private static final Properties application = new Properties();
+    /** How many messages the group of keepBusy has read. */
+    private static volatile long traffic;
 
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws Exception {
         Scanner lines = new Scanner(System.in);
-        servers = lines.nextLine();
-        admin = Admin.create(Map.of("bootstrap.servers", servers));
+        String[] first = lines.nextLine().split(" ");
+        servers = first[0];
+        Properties ofAdmin = new Properties();
+        if (first.length > 1) {
+            ofAdmin.load(new FileReader(first[1]));
+            application.load(new FileReader(first[2]));
+        }
+        ofAdmin.put("bootstrap.servers", servers);
+        application.put("bootstrap.servers", servers);
+        admin = Admin.create(ofAdmin);
+        if (first.length > 1) {
+            admitApplication();
+        }
         System.out.println("connected");
         while (lines.hasNextLine()) {
             try {
@@ -66,9 +93,11 @@ public class Operator {
     private static Object run(String[] words) throws Exception {
         return switch (words[0]) {
             case "create" -> create(words[1], words[2], Arrays.copyOfRange(words, 3, words.length));
-            case "produce" -> produce(words[1], Integer.parseInt(words[2]));
+            case "produce" -> produce(words[1], Integer.parseInt(words[2]), words.length > 3 ? Integer.parseInt(words[3]) : 120);
             case "count" -> count(words[1]);
             case "consume" -> consume(words[1], Integer.parseInt(words[2]), words.length > 3 ? Integer.parseInt(words[3]) : 60);
+            case "keep-busy" -> keepBusy(words[1]);
+            case "traffic" -> traffic;
             case "read" -> read(words[1]);
             case "partitions" -> partitions();
             case "elect" -> elect(ElectionType.valueOf(words[1].toUpperCase()));
@@ -84,6 +113,18 @@ public class Operator {
         };
     }
 
+    private static void admitApplication() throws Exception {
+        var entry = new AccessControlEntry("User:application", "*", AclOperation.ALL, AclPermissionType.ALLOW);
+        var patterns = Stream.of(ResourceType.TOPIC, ResourceType.GROUP).map(it -> new ResourcePattern(it, "*", PatternType.LITERAL));
+        admin.createAcls(patterns.map(it -> new AclBinding(it, entry)).toList()).all().get();
+    }
+
+    private static Properties applicationWith(Map<String, Object> own) {
+        Properties settings = (Properties) application.clone();
+        settings.putAll(own);
+        return settings;
+    }
+
     /** The replicas are written as for --replica-assignment. */
     private static Object create(String name, String replicas, String[] settings) throws Exception {
         Map<Integer, List<Integer>> assignment = new HashMap<>();
@@ -94,18 +135,23 @@ public class Operator {
         return admin.createTopics(List.of(new NewTopic(name, assignment).configs(configs))).all().get();
     }
 
-    private static Object produce(String topic, int count) throws Exception {
-        Map<String, Object> settings = Map.of("bootstrap.servers", servers, "acks", "all");
-        try (var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
+    private static Object produce(String topic, int count, int seconds) throws Exception {
+        var settings = applicationWith(Map.of(
+            "acks", "all", "delivery.timeout.ms", 1000 * seconds, "max.block.ms", 500 * seconds, "request.timeout.ms", 250 * seconds));
+        var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
+        try {
             int partitions = producer.partitionsFor(topic).size();
             List<Future<?>> sent = new ArrayList<>();
             for (int number = 0; number < count; number++) {
                 sent.add(producer.send(new ProducerRecord<>(topic, number % partitions, null, new byte[1000])));
             }
             for (Future<?> acknowledged : sent) {
-                acknowledged.get();
+                // A producer that gets no producer id ignores its own timeouts.
+                acknowledged.get(seconds + 1, TimeUnit.SECONDS);
             }
             return count;
+        } finally {
+            producer.close(Duration.ZERO);
         }
     }
 
@@ -116,8 +162,7 @@ public class Operator {
 
     /** Returns how many messages a new group reads in this time. It stops when it has as many as wanted. */
     private static int consume(String topic, int wanted, int seconds) {
-        Map<String, Object> settings = Map.of(
-            "bootstrap.servers", servers, "group.id", UUID.randomUUID().toString(), "auto.offset.reset", "earliest");
+        var settings = applicationWith(Map.of("group.id", UUID.randomUUID().toString(), "auto.offset.reset", "earliest"));
         try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.subscribe(List.of(topic));
             int count = 0;
@@ -128,9 +173,26 @@ public class Operator {
         }
     }
 
+    /** Starts a producer and a consumer group, which run until this program ends. */
+    private static String keepBusy(String topic) {
+        var settings = applicationWith(Map.of("group.id", "busy", "auto.offset.reset", "earliest"));
+        var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
+        var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        consumer.subscribe(List.of(topic));
+        Thread thread = new Thread(() -> {
+            while (true) {
+                producer.send(new ProducerRecord<>(topic, new byte[1000]));
+                traffic += consumer.poll(Duration.ofMillis(20)).count();
+            }
+        });
+        thread.setDaemon(true);
+        thread.start();
+        return topic;
+    }
+
     /** Reads a topic from its beginning to its end, without a group, and returns the number of its messages. */
-    private static int read(String topic) throws IOException {
-        Map<String, Object> settings = Map.of("bootstrap.servers", servers, "auto.offset.reset", "earliest");
+    private static int read(String topic) throws Exception {
+        var settings = applicationWith(Map.of("auto.offset.reset", "earliest"));
         try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             var ends = consumer.endOffsets(forEach(topic, partition -> topic).keySet());
             consumer.assign(ends.keySet());
@@ -198,9 +260,11 @@ public class Operator {
         return admin.incrementalAlterConfigs(Map.of(new ConfigResource(type, name), List.of(change))).all().get();
     }
 
-    private static <T> Map<TopicPartition, T> forEach(String topic, Function<TopicPartition, T> value) throws IOException {
-        var partitions = metadata().data().topics().find(topic).partitions().stream();
-        return partitions.map(it -> new TopicPartition(topic, it.partitionIndex())).collect(Collectors.toMap(it -> it, value));
+    private static <T> Map<TopicPartition, T> forEach(String topic, Function<TopicPartition, T> value) throws Exception {
+        int count = application.containsKey("security.protocol")
+            ? admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().size()
+            : metadata().data().topics().find(topic).partitions().size();
+        return IntStream.range(0, count).mapToObj(it -> new TopicPartition(topic, it)).collect(Collectors.toMap(it -> it, value));
     }
 
     private static List<Integer> ids(String list) {

@@ -8,6 +8,7 @@ use std::{
     env,
     net::Ipv4Addr,
     path::{Path, PathBuf},
+    process::Command,
     sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, mpsc},
     thread,
     time::Duration,
@@ -31,7 +32,7 @@ use tempfile::TempDir;
 pub use self::node::{LOG4J, Node, SMALL_JVM, describe_quorum, java, kraftd};
 use crate::{
     kafka,
-    process::{tail, wait_for},
+    process::{new_command, tail, wait_for},
     requests,
 };
 
@@ -66,6 +67,17 @@ impl Place {
             address: Ipv4Addr::LOCALHOST,
             namespace: None,
         }
+    }
+
+    /// Returns a command that runs the program and the arguments of another one in this place.
+    pub fn enter(&self, command: Command) -> Command {
+        let Some(namespace) = &self.namespace else {
+            return command;
+        };
+        let mut within = new_command("nsenter");
+        within.arg(format!("--net={}", namespace.display()));
+        within.arg(command.get_program()).args(command.get_args());
+        within
     }
 }
 
@@ -449,12 +461,16 @@ impl Cluster {
 
     /// Returns the committed metadata. The controllers must use neither TLS nor SASL.
     pub fn metadata(&self) -> State {
+        self.metadata_by(Connector::new(ELECTION_TIMEOUT))
+    }
+
+    pub fn metadata_by(&self, connector: Connector) -> State {
         let addresses = self.controllers.iter().map(Node::address);
         let target = Target {
             servers: addresses
                 .map(|it| (it.ip().to_string(), it.port()))
                 .collect(),
-            connector: Connector::new(ELECTION_TIMEOUT),
+            connector,
         };
         let replica = Replica::<()>::read(&target, Start::Newest, &|_| ());
         replica.expect("a quorum").content.state

@@ -225,9 +225,7 @@ impl Node {
             Kind::Kraftd => kraftd("server"),
             Kind::OtherBuild(program) => subcommand(program, "server"),
         };
-        if let Some(namespace) = &self.place.namespace {
-            command = within(namespace, &command);
-        }
+        command = self.place.enter(command);
         command.arg(self.properties()).current_dir(&self.folder);
         command
             .args(&self.arguments)
@@ -298,14 +296,6 @@ pub fn describe_quorum(
         .into_iter()
         .next()?;
     (partition.error_code.is_ok() && partition.leader_id == id).then_some(partition)
-}
-
-/// Returns the same command, run in a network namespace.
-fn within(namespace: &Path, command: &Command) -> Command {
-    let mut within = new_command("nsenter");
-    within.arg(format!("--net={}", namespace.display()));
-    within.arg(command.get_program()).args(command.get_args());
-    within
 }
 
 /// Returns a command that runs `main` in a JVM with the jars of the release. If the options make the JVM start quickly,
