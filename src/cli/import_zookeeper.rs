@@ -361,7 +361,11 @@ fn write_files(dir: &Path, files: &[NewFile]) -> Outcome {
         }
         let written = fs::create_dir_all(dir).and_then(|()| write_private(&path, text));
         written.map_err(|error| format!("Cannot write {}: {error}.", path.display()))?;
-        say!("Wrote {}.{}", path.display(), with_keys("That has changed"));
+        say!(
+            "Wrote {}.{}",
+            path.display(),
+            with_keys("Changed settings:")
+        );
     }
     Ok(())
 }

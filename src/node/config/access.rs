@@ -106,7 +106,7 @@ pub fn inter_broker_warning(values: &Values) -> Option<Warning> {
         .filter(|it| !it.allows_without_acl)?;
     let user = Principal::user(inter_broker_login(values)?.name);
     let text = format!(
-        "{SUPER_USERS} does not include {user}, the user between the brokers. Unless \
+        "{SUPER_USERS} does not include {user}, the inter-broker user. Unless \
          an ACL gives it CLUSTER_ACTION, no partition is replicated. Add it to {SUPER_USERS}"
     );
     (!authorizer.super_users.contains(&user)).then(|| Warning::new(SUPER_USERS, text))

@@ -169,7 +169,7 @@ impl Reporter {
             dir: dir.clone(),
             has_never_run: node_error == Some(NodeError::NotRunning)
                 && self.cluster_id.is_some()
-                && directory::is_blank(dir),
+                && identity.all_dirs().iter().all(|it| directory::is_blank(it)),
             listed_voters: identity.voters.iter().map(|it| it.id).collect(),
             file_node_id: Some(identity.node_id),
             options: format!(" -c {file}"),

@@ -57,7 +57,7 @@ pub struct Report {
     /// The metadata directory of the local node.
     #[serde(skip)]
     pub(super) dir: PathBuf,
-    /// Whether that directory is formatted, but no controller has ever run in it.
+    /// Whether the local node is formatted, but its directories hold no data.
     #[serde(skip)]
     pub(super) has_never_run: bool,
     /// The ids in the file's `controller.quorum.voters`.

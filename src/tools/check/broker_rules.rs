@@ -124,7 +124,10 @@ impl Endpoint<'_> {
             bound, advertised, ..
         } = self;
         let has_other_port = bound.port != advertised.port && advertised.port != 0;
-        let has_other_host = !is_any(&bound.host) && names.are_two(&bound.host, &advertised.host);
+        // On Debian, a host's own name leads to its loopback interface, but only on that host.
+        let is_comparable =
+            is_loopback(bound) || !is_any(&bound.host) && !names.is_loopback(&advertised.host);
+        let has_other_host = is_comparable && names.are_two(&bound.host, &advertised.host);
         let is_here = !is_local(&advertised.host) && names.is_here(&advertised.host);
         (is_here && (has_other_port || has_other_host)).then(|| {
             format!(
@@ -160,7 +163,7 @@ impl Endpoint<'_> {
         (tls.verifies_hosts && !is_any(host) && certificate.check_host(host).is_err()).then(|| {
             format!(
                 "{subject} is not valid for {host}, so clients and other brokers refuse it. \
-                 Correct ssl.keystore.location or advertised.listeners."
+                 Correct its ssl.keystore.location, or advertised.listeners."
             )
         })
     }

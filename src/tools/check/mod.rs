@@ -25,7 +25,10 @@ use kraftd_node::{
     },
     log::LogError,
 };
-use kraftd_protocol::{NodeId, hosts::Spread};
+use kraftd_protocol::{
+    NodeId,
+    hosts::{Spread, is_local},
+};
 
 use self::names::Names;
 use crate::supervisor::{
@@ -279,12 +282,15 @@ impl<'a> CheckedNode<'a> {
         self.controller_listeners().first().copied()
     }
 
-    /// Returns the name of this node's host, if the file contains it.
+    /// Returns the name of this node's host, if the file contains it. `localhost` is the last choice among its listeners.
     pub fn host(&self) -> Option<&str> {
         let told = self.advertised.iter().chain(&self.listeners);
         let told = told.map(|listener| listener.host.as_str());
         let voter = self.own_voter().map(|voter| voter.host.as_str());
-        voter.into_iter().chain(told).find(|host| !is_any(host))
+        let told = told.filter(|host| !is_any(host));
+        voter
+            .filter(|host| !is_any(host))
+            .or(told.min_by_key(|host| is_local(host)))
     }
 
     /// Returns on how many machines the controllers run, according to this file.

@@ -54,6 +54,11 @@ impl Names {
         known == [true, true] && !self.are_one(one, other)
     }
 
+    pub fn is_loopback(&self, host: &str) -> bool {
+        self.addresses(host)
+            .is_some_and(|all| all.iter().all(IpAddr::is_loopback))
+    }
+
     /// Whether a host is this machine: one of its addresses can be bound.
     pub fn is_here(&self, host: &str) -> bool {
         let addresses = self.addresses(host).into_iter().flatten();

@@ -1,9 +1,6 @@
 //! Keeps the addresses at which clients find a broker. Its registration in ZooKeeper shows which ones are in effect.
 
-use std::{
-    collections::BTreeSet,
-    net::{IpAddr, ToSocketAddrs},
-};
+use std::{collections::BTreeSet, net::ToSocketAddrs};
 
 use kraftd_base::words::{escaped, joined};
 use kraftd_node::config::{listeners::host_port, values::Values};
@@ -49,8 +46,15 @@ pub fn changes(
 /// Reports each registered address that a broker with these values would not advertise.
 pub fn compare(new: &Values, registered: &[String], findings: &mut Findings) {
     let list = new.text(ADVERTISED).or(new.text(LISTENERS));
-    for address in lacking(list.unwrap_or_default(), registered, is_own_name) {
-        findings.add(Kind::OtherEndpoints, escaped(address));
+    let list = list.unwrap_or_default();
+    let lost = Vec::from_iter(lacking(list, registered, has_own_address));
+    for address in lacking(list, registered, is_own_name) {
+        let kind = if lost.contains(&address) {
+            Kind::OtherEndpoints
+        } else {
+            Kind::UnnamedHosts
+        };
+        findings.add(kind, escaped(address));
     }
 }
 
@@ -102,14 +106,22 @@ fn lacking<'a>(
     })
 }
 
-/// Returns whether Java may have found this name for the local host, by a reverse lookup of its address.
-fn is_own_name(host: &str) -> bool {
-    let own = rustix::system::uname()
+fn own_name() -> String {
+    rustix::system::uname()
         .nodename()
         .to_string_lossy()
-        .into_owned();
+        .to_lowercase()
+}
+
+/// Returns whether this is the name of the local host, with or without a domain.
+fn is_own_name(host: &str) -> bool {
+    let (host, own) = (host.to_lowercase(), own_name());
+    host == own || host.starts_with(&format!("{own}.")) && has_own_address(&host)
+}
+
+/// Java names the local host by a reverse lookup of its address. That can give an alias, or the address itself.
+fn has_own_address(host: &str) -> bool {
     let addresses =
         |name: &str| BTreeSet::from_iter((name, 0).to_socket_addrs().unwrap_or_default());
-    host.eq_ignore_ascii_case(&own)
-        || host.parse::<IpAddr>().is_err() && !addresses(host).is_disjoint(&addresses(&own))
+    !addresses(host).is_disjoint(&addresses(&own_name()))
 }

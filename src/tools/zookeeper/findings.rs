@@ -39,6 +39,7 @@ pub enum Kind {
     Strays,
     StoppedBrokers,
     OldAddressKeys,
+    UnnamedHosts,
     OtherDirectories,
     OtherApplications,
     OpenListener,
@@ -187,6 +188,10 @@ impl Kind {
             Kind::OldAddressKeys => (
                 "The new file takes its addresses from keys that Kafka 2 obeys, but that Kafka 3 ignores",
                 "Run this check while the broker is running, or check listeners and advertised.listeners yourself.",
+            ),
+            Kind::UnnamedHosts => (
+                "The broker advertises these addresses, but its file names no host for them",
+                "If they come from an --override, add it here. If Java has looked them up, there is nothing to do.",
             ),
             Kind::OtherDirectories => (
                 "The broker has these directories, but log.dirs of its new file lacks them",

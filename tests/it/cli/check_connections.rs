@@ -253,7 +253,7 @@ fn check_brokers(issuer: &Issuer, settings: &[&str]) -> String {
 #[test]
 fn only_a_listener_for_local_tools_may_advertise_localhost() {
     let issuer = Issuer::with_authority();
-    let for_tools = "listeners=PLAINTEXT://HOST:9092,CLIENT://localhost:9094";
+    let for_tools = "listeners=CLIENT://localhost:9094,PLAINTEXT://HOST:9092";
     let for_all = "listeners=PLAINTEXT://HOST:9092,CLIENT://:9094\n\
                    advertised.listeners=PLAINTEXT://HOST:9092,CLIENT://localhost:9094";
     for (lines, expected) in [

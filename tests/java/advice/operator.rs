@@ -68,6 +68,10 @@ impl Stage {
         }
         let unused = Vec::from_iter(self.repairs.iter().map(|(words, _)| words));
         assert!(unused.is_empty(), "no step has asked for {unused:?}");
+        // This finding also ends if no client asks any more.
+        if codes.contains(&Code::TopicRefused) {
+            assert_eq!(self.try_client("consume orders 100"), Ok("100".to_owned()));
+        }
         self.assert_whole();
     }
 

@@ -70,7 +70,7 @@ pub(super) fn refused_topic(topic: &RefusedTopic, commands: &Commands) -> Findin
             brokers(avoided)
         );
         Step::new("End the drain. If a broker has cordoned.log.dirs, remove that setting.")
-            .run(commands.kraftd(&format!("broker resume {}", joined(avoided))))
+            .run(commands.kraftd(&format!("broker drain {} --cancel", joined(avoided))))
     });
     let internal = INTERNAL_TOPICS
         .iter()
