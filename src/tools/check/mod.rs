@@ -282,7 +282,7 @@ impl<'a> CheckedNode<'a> {
         self.controller_listeners().first().copied()
     }
 
-    /// Returns the name of this node's host, if the file contains it. `localhost` is the last choice among its listeners.
+    /// Returns the name of this node's host, if the file contains it. Any other name wins over `localhost`.
     pub fn host(&self) -> Option<&str> {
         let told = self.advertised.iter().chain(&self.listeners);
         let told = told.map(|listener| listener.host.as_str());
