@@ -150,6 +150,8 @@ impl Controller {
         if self.is_fatal() {
             return;
         }
+
+        // The new records must follow from the whole log, so nothing may be left to replay.
         let (state, committed_end) = (self.replayed.state(), self.replayed.end().offset);
         let log_end = self.raft.end_offset();
         assert_eq!(
@@ -159,11 +161,15 @@ impl Controller {
         tracing::info!(
             "Becoming the active controller at epoch {epoch}, next write offset {log_end}."
         );
+
+        // A new cluster needs its first records, and an earlier leader may have left a transaction open.
         let activation = match activation::records(state, &self.options.metadata) {
             Ok(activation) => activation,
             Err(error) => return self.fail(error.to_string()),
         };
         tracing::info!("{}", activation.response);
+
+        // Brokers leave the check of forwarded requests to the controller, so the ACLs would only seem to protect them.
         if !state.acls.is_empty() && !self.rules.has_authorizer() {
             tracing::warn!(
                 "The metadata has {}, which brokers enforce. This controller does not enforce ACLs, because \
@@ -171,6 +177,8 @@ impl Controller {
                 counted(state.acls.len(), "ACL")
             );
         }
+
+        // What the previous leader knew is not replicated. So sessions and timers begin anew.
         let session_timeout_ms = self.options.metadata.session_timeout_ms;
         self.active = Some(Active {
             accumulator: Accumulator::new(epoch, self.options.append_linger_ms),
@@ -183,6 +191,8 @@ impl Controller {
             periodic: Periodic::new(self.options.periodic, session_timeout_ms, now),
         });
         self.begin_first_sessions(now);
+
+        // No request may come before these records.
         if let Err(error) = self.operate(now, 0, None, |_, _| Ok(activation)) {
             self.fail(format!("cannot become the active controller: {error}"));
         }
@@ -199,11 +209,14 @@ impl Controller {
         request: Request,
         write: Write,
     ) {
+        // A new leader becomes active with its first commit. That is sooner than the client would retry.
         if self.is_activating() && self.early_writes.has_room() {
             return self
                 .early_writes
                 .hold(now, caller.clone(), reply_to, request);
         }
+
+        // A request that is refused here has changed nothing, so its client can send it again.
         let refusal = match &self.active {
             None => Some((ErrorCode::NOT_CONTROLLER, wrong_controller(self.leader))),
             Some(active) if active.is_overloaded(&request) => {
@@ -216,11 +229,15 @@ impl Controller {
             let refusal = reply_to.fail(&request, code, &message);
             return self.effects.push_back(refusal);
         }
+
+        // The write waits for an unfinished transition, or for followers that are behind (`held_writes.rs`).
         if let Some(active) = &mut self.active
             && active.must_hold(now, &request)
         {
             return active.held.hold(now, caller.clone(), reply_to, request);
         }
+
+        // A broker that may stop in a moment would otherwise learn that only with its next heartbeat.
         if let Some(until) = self.hold_until(now, caller, &request)
             && let Some(active) = &mut self.active
         {
@@ -233,6 +250,8 @@ impl Controller {
             };
             return active.leaving.hold(held, until);
         }
+
+        // An upgrade of kraft.version also needs raft's consent. Ask first, so that a refusal leaves no records.
         let voters = match self.voters_for_log(now, &request) {
             Ok(voters) => voters,
             Err(ApiError { code, message }) => {
@@ -240,9 +259,11 @@ impl Controller {
                 return self.effects.push_back(refusal);
             }
         };
+
         let version = reply_to.api_version;
         let client = Some((request.api_key(), &caller.sender));
         let mut done = self.operate(now, version, client, |state, cx| write(state, cx, &request));
+        // The handler's records already have their offsets, so they go into the log before the voters.
         if let (Some(voters), Ok((_, end_offset))) = (voters, &mut done) {
             self.append_waiting(now);
             if self.raft.is_leader() {
@@ -250,6 +271,8 @@ impl Controller {
                 *end_offset = self.raft.end_offset();
             }
         }
+
+        // The response waits for the last record of the request. An unfinished transition has not made that one yet.
         let Some(active) = &mut self.active else {
             unreachable!("only the active controller operates");
         };
@@ -294,6 +317,8 @@ impl Controller {
             let message = wrong_controller(self.leader);
             return Err(ApiError::new(ErrorCode::NOT_CONTROLLER, message));
         };
+
+        // The operation sees the uncommitted changes, too, because its records will follow them in the log.
         let newest = active.newest(&self.replayed).clone();
         let next_offset = active.accumulator.next_offset(self.raft.end_offset());
         let outcome = operation(
@@ -317,6 +342,8 @@ impl Controller {
             atomic,
             response,
         } = outcome;
+
+        // The draft replays each record on a clone. If one fails, none of them reaches the log.
         let (log_end, mut decisions) = (self.raft.end_offset(), Decisions::default());
         let mut draft = active.draft(now, &self.replayed, log_end, atomic);
         let mut write = |record: &MetadataRecord| {
@@ -327,6 +354,8 @@ impl Controller {
         if let Some(transition) = &mut transition {
             transition.step(&self.options.metadata, write)?;
         }
+
+        // Administrators can wait for a shared batch. A change of leaders cannot, because producers wait for it.
         let administrator = client.filter(|(api_key, _)| apis::is_administrative(*api_key));
         draft.may_wait = administrator.is_some() && transition.is_none();
         let end_offset = active.add(now, draft, log_end);
@@ -334,9 +363,13 @@ impl Controller {
             .leader
             .minimums
             .on_records(&newest, next_offset, &records);
+
+        // Records do not name their author, so the history must get it from here.
         let author = administrator.map(|(_, sender)| Author::of(sender, next_offset));
         self.replayed
             .note_author(self.raft.epoch(), next_offset..end_offset, author.as_ref());
+
+        // A large transition continues later, so that the quorum is served in between.
         match transition {
             Some(transition) if !transition.is_finished() => {
                 active.steps.unfinished = Some(Unfinished {
@@ -426,6 +459,7 @@ impl Controller {
         let uncommitted =
             self.raft.end_offset().0 - self.raft.high_watermark().unwrap_or_default().0;
         let is_backlogged = uncommitted as usize >= activation::MAX_QUESTIONS_PER_RUN;
+
         let run: fn(&State, &mut Cx) -> Outcome<bool> = match task {
             // If this leader were elected again, it would commit the fencing of brokers that could not reach it.
             Task::FenceStaleBrokers if self.misses_majority(now) => {
@@ -454,6 +488,7 @@ impl Controller {
                 return Ok(false);
             }
         };
+
         let (again_soon, _) = self.operate(now, 0, None, |state, cx| Ok(run(state, cx)))?;
         Ok(again_soon)
     }

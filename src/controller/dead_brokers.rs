@@ -58,6 +58,8 @@ impl Controller {
     pub(super) fn describe_brokers(&mut self, now: Now, asked: Token) {
         let (detections, mut remarks) = (self.crash_detections(now), self.raft.remarks());
         remarks.commit_wait_ms = Some(self.commit_wait_ms(now));
+
+        // Only the active controller gets the brokers' requests, so only it knows what has failed.
         if let Some(active) = &self.active {
             remarks.refused_brokers = active.leader.refusals.recent(now.time);
             remarks.refused_topics = active
@@ -73,6 +75,8 @@ impl Controller {
                 .processes
                 .unreachable_listeners(brokers, self.options.metadata.colocated_broker);
         }
+
+        // Raft knows nothing of brokers. Its response has not left the queue yet, and gets the rest as tagged fields.
         for effect in &mut self.effects {
             if let Effect::Raft(raft::Effect::Reply { token, response }) = effect
                 && let Response::DescribeQuorum(response) = response

@@ -19,6 +19,7 @@ use super::{
 
 impl Controller {
     pub(super) fn serve(&mut self, now: Now, caller: &Caller, reply_to: ReplyTo, request: Request) {
+        // Every request passes here, so no handler can forget the API's permission or limits.
         let api = apis::row_of(&request);
         let admitted = gate::check(&self.rules, api, &caller.sender);
         if let Err(ApiError { code, message }) =
@@ -27,6 +28,8 @@ impl Controller {
             let refusal = reply_to.fail(&request, code, &message);
             return self.effects.push_back(refusal);
         }
+
+        // Under overload, a request that has outlived its timeout would only delay the others.
         if self.is_expired(now, caller, api, &request) {
             self.recorder.expired(&request);
             let code = ErrorCode::REQUEST_TIMED_OUT;
@@ -34,19 +37,25 @@ impl Controller {
                 .effects
                 .push_back(reply_to.fail(&request, code, code.message()));
         }
+
         match api.handler {
             Handler::Raft => {
+                // Raft knows no envelopes, so its response is wrapped when it comes.
                 if let Some(forwarding) = reply_to.forwarding {
                     self.forwardings.insert(reply_to.token, forwarding);
                 }
                 let version = reply_to.api_version;
+
                 log_voter_change(&caller.sender, &request);
+                // New voters would take offsets that the waiting batches already have.
                 if let ApiKey::ADD_RAFT_VOTER
                 | ApiKey::REMOVE_RAFT_VOTER
                 | ApiKey::UPDATE_RAFT_VOTER = request.api_key()
                 {
                     self.append_waiting(now);
                 }
+
+                // A Fetch also tells of the broker that sends it, and only the metadata knows the brokers.
                 if let Request::Fetch(fetch) = &request {
                     self.note_fetch(now, fetch.replica());
                     self.warn_if_unregistered(now, fetch.replica());
@@ -54,6 +63,8 @@ impl Controller {
                     self.raft
                         .before_fetch(fetch, |id| topics.has_replica_on(id));
                 }
+
+                // `kraftd status` asks for more than raft knows.
                 let wants_detections =
                     matches!(&request, Request::DescribeQuorum(it) if detection::is_asked(it));
                 self.raft
@@ -64,6 +75,7 @@ impl Controller {
                 }
             }
             Handler::Read(read) => {
+                // Readers must not see changes that could still be lost or aborted.
                 let view = View {
                     state: self.stable_state(),
                     features_epoch: self.replayed.features_epoch(),

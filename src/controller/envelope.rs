@@ -47,6 +47,7 @@ pub(super) fn open(
     broker: &Sender,
     has_authorizer: bool,
 ) -> Result<Forwarded, ErrorCode> {
+    // A broker's plugin may encode principals in its own way. That matters only where the principal is needed.
     let principal = envelope.request_principal.as_ref();
     let (principal, token_authenticated) = match principal.and_then(Principal::decode) {
         Some((principal, token_authenticated)) => (Some(principal), token_authenticated),
@@ -54,6 +55,8 @@ pub(super) fn open(
         None => (None, false),
     };
     let host = address_of(&envelope.client_host_address).ok_or(ErrorCode::INVALID_REQUEST)?;
+
+    // The inner request has not passed the connection's checks of API and version.
     let mut reader = Reader::new(&envelope.request_data);
     let header = RequestHeader::read(&mut reader).map_err(|_| ErrorCode::UNSUPPORTED_VERSION)?;
     let api_version = header.request_api_version;
@@ -69,11 +72,15 @@ pub(super) fn open(
     if principal.is_none() && ABOUT_PRINCIPALS.contains(&api.key) {
         return Err(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE);
     }
+
+    // The broker's client only learns of a wrong version, so the log has the real cause.
     let request = super::limits::decode(api.key, api_version, &mut reader)
         .inspect_err(|error| {
             tracing::info!("cannot read a request that a broker has forwarded: {error}")
         })
         .map_err(|_| ErrorCode::UNSUPPORTED_VERSION)?;
+
+    // From here on, the client's permissions count, and not the broker's.
     Ok(Forwarded {
         forwarding: Forwarding {
             api_version,

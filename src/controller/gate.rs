@@ -26,11 +26,15 @@ pub fn check(rules: &Rules, api: &Api, sender: &Sender) -> Result<(), ApiError> 
         }
         RequiredPermission::Items(_) => None,
     };
+
+    // Without the ACLs, a permission could let a stranger in, and a denial could be false.
     if !access.is_decidable() {
         let message =
             "This controller has not read the ACLs yet; until then, it serves only super.users.";
         return Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, message));
     }
+
+    // Permissions for single topics, groups and users are left to the handler.
     match operation {
         Some(operation) if !access.allows_on_cluster(operation) => {
             let message = format!("Request {} needs {operation} permission.", api.key.name());

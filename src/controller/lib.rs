@@ -131,12 +131,14 @@ pub struct Controller {
 impl Controller {
     /// Creates a controller. All random choices (timeouts, ids, placement of replicas) depend on `seed`.
     pub fn new(options: Options, restored: Restored, seed: u64, now: Now) -> Controller {
+        // Raft has its own stream of numbers, so that a draw for the metadata does not change its timeouts.
         let rng = |stream| {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             rng.set_stream(stream);
             rng
         };
         let (raft_rng, mut rng) = (rng(0), rng(1));
+
         let recorder = Recorder::new(now, restored.snapshot.is_some());
         let replayed = Replayed::new(restored.snapshot, restored.batches);
         let kept = restored.recovered.snapshots.clone();
@@ -152,6 +154,7 @@ impl Controller {
         let recovered = restored.recovered;
         let raft = Raft::new(options.raft.clone(), voters, recovered, raft_rng, now);
         let postponed = PostponedReplay::new(raft.end_offset());
+
         let mut controller = Controller {
             options,
             raft,
@@ -170,6 +173,8 @@ impl Controller {
             recorder,
             effects: VecDeque::new(),
         };
+
+        // Raft may have effects before any input. For example, an only voter elects itself.
         controller.settle(now);
         // Some of the log may have exceeded its retention before this start.
         controller.drop_prefix(now);
@@ -485,6 +490,7 @@ impl Controller {
                 self.effects.push_back(reply.into());
             }
             other => {
+                // The batches that wait for replay must stay equal to the log.
                 match &other {
                     raft::Effect::Disk(DiskJob::Append(batch)) => {
                         let is_leader = self.raft.is_leader();

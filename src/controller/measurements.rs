@@ -329,17 +329,22 @@ impl Recorder {
         if !raft.is_leader() {
             self.uncommitted.clear();
         }
+
+        // The wait begins anew whenever the high watermark rises, so a busy quorum does not look stalled.
         let unchanged = self
             .commit_wait
             .filter(|(end, _)| *end == raft.high_watermark());
         let wait = unchanged.unwrap_or((raft.high_watermark(), now.time));
         self.commit_wait = raft.awaits_commit().then_some(wait);
+
         if raft.is_caught_up() {
             self.caught_up = Some(now.time);
         } else if !raft.hears_leader() {
             // Without a leader, it cannot know how much it misses.
             self.caught_up = None;
         }
+
+        // A search for a leader can take several rounds. It keeps the first cause that is known.
         let stands = matches!(raft.role(), Role::Candidate(_) | Role::Leader(_));
         let is_new = stands && raft.epoch() > self.last_stood;
         if let Some(cause) = raft.leader_loss() {
@@ -353,6 +358,8 @@ impl Recorder {
             }
             search.stood |= stands;
         }
+
+        // A node stands at most once in an epoch, so each election is counted once.
         if is_new {
             self.last_stood = raft.epoch();
             let cause = self.search.map(|search| search.cause);
@@ -360,6 +367,7 @@ impl Recorder {
             let held = self.held.iter_mut().find(|(other, _)| *other == cause);
             held.into_iter().for_each(|(_, count)| *count += 1);
         }
+
         if raft.hears_leader() {
             self.found_leader(now, raft);
         }

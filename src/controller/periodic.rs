@@ -79,11 +79,14 @@ pub(super) struct Periodic {
 
 impl Periodic {
     pub(super) fn new(options: PeriodicOptions, session_timeout_ms: u64, now: Now) -> Periodic {
+        // If the operator has set an interval, leaders return only at that interval.
         let (balance_ms, early_ms) = match options.leader_imbalance_check_interval_ms {
             _ if !options.auto_leader_rebalance_enable => (0, 0),
             Some(interval_ms) => (interval_ms, 0),
             None => (balance::DEFAULT_INTERVAL_MS, balance::EARLY_INTERVAL_MS),
         };
+
+        // An interval of 0 turns a task off.
         let interval_ms: BTreeMap<Task, u64> = [
             (
                 Task::FenceStaleBrokers,
@@ -104,6 +107,8 @@ impl Periodic {
         .into_iter()
         .filter(|(_, interval_ms)| *interval_ms > 0)
         .collect();
+
+        // Most tasks wait for their interval. Those that finish the previous controller's work run at once.
         let first = |(task, interval_ms): (&Task, &u64)| (*task, now.time.plus_ms(*interval_ms));
         let mut due: BTreeMap<Task, Time> = interval_ms.iter().map(first).collect();
         due.insert(Task::FinishElections, now.time);
@@ -113,6 +118,7 @@ impl Periodic {
         if let Some(at) = due.get_mut(&Task::ElectMissingLeaders) {
             *at = now.time.plus_ms(session_timeout_ms);
         }
+
         Periodic {
             interval_ms,
             due,

@@ -236,12 +236,14 @@ impl Snapshots {
     /// `needed` are the offsets from which replicas catch up. The last snapshot at or before each of them is kept, too,
     /// up to [`MAX_CATCH_UP_BYTES`]. Otherwise a slow replica would have to begin again with every new snapshot.
     pub(super) fn drop_prefix(&mut self, now: Now, needed: &[Offset]) -> Option<OffsetAndEpoch> {
+        // The sizes are stale until the disk has finished the last deletion.
         let later = now.time.plus_ms(CATCH_UP_CHECK_MS);
         if self.dropping.is_some() {
             self.drop_at = self.drop_at.and(Some(later));
             return None;
         }
         self.drop_at = None;
+
         let (newest_bytes, _) = self.newest(now);
         let max_for_replicas = MAX_CATCH_UP_BYTES.max(MAX_CATCH_UP_SNAPSHOTS * newest_bytes);
         let mut total = self.bytes_since;
@@ -252,6 +254,8 @@ impl Snapshots {
             .sum::<u64>();
         // How much of the log is left before the newest snapshot, if the log begins at the next one.
         let mut history: u64 = self.kept.values().skip(1).map(|kept| kept.log_bytes).sum();
+
+        // The log can have no gap. So go from the oldest snapshot, and stop at the first one that must stay.
         let mut start = None;
         let mut dropped_log = 0;
         for ((old_id, old), (next_id, next)) in self.kept.iter().zip(self.kept.iter().skip(1)) {
@@ -264,16 +268,21 @@ impl Snapshots {
             if !exceeds(self.options.max_retention_bytes) && !too_old && !is_spare {
                 break;
             }
+
+            // Nothing reports that the replica has caught up, so look again later.
             let part = old_id.offset..next_id.offset;
             if total <= max_for_replicas && needed.iter().any(|offset| part.contains(offset)) {
                 self.drop_at = Some(later);
                 break;
             }
+
+            // The log before the old snapshot may have been subtracted in the previous round.
             let log_bytes = old.log_bytes + next.log_bytes - dropped_log;
             total -= old.bytes + log_bytes;
             dropped_log = next.log_bytes;
             start = Some(*next_id);
         }
+
         self.dropping = start;
         start
     }

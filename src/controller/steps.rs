@@ -63,6 +63,8 @@ impl Controller {
             .active
             .as_mut()
             .expect("only the active controller has steps");
+
+        // The author of the request is the author of each step.
         let (options, log_end) = (&self.options.metadata, self.raft.end_offset());
         let mut draft = active.draft(now, &self.replayed, log_end, false);
         let drafted = unfinished.transition.step(options, |record| {
@@ -74,6 +76,7 @@ impl Controller {
         let offsets = start..active.accumulator.next_offset(log_end);
         self.replayed
             .note_author(self.raft.epoch(), offsets, unfinished.author.as_ref());
+
         match &written {
             Ok(_) if !unfinished.transition.is_finished() => {
                 active.steps.unfinished = Some(unfinished);
@@ -92,6 +95,8 @@ impl Controller {
             }
             Err(error) => tracing::error!("cannot complete a broker's state change: {error}"),
         }
+
+        // The transition has ended, so it is now known which commit its response must wait for.
         if let Some((reply_to, request, response)) = unfinished.cause {
             let done = written.map(|end| (response, end));
             active.park(now, reply_to, request, done, log_end);

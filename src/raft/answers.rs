@@ -28,6 +28,7 @@ impl Raft {
         id: RequestId,
         outcome: Result<Response, SendError>,
     ) {
+        // Whatever the outcome is, nothing may wait for this request any longer.
         let (purpose, awaited) = (id.purpose, self.requests.finished(from, id));
         if let (true, Some(voter), Some(ballots)) = (awaited, from.node(), self.role.ballots_mut())
         {
@@ -36,6 +37,8 @@ impl Raft {
         if let (Purpose::Replicate, Role::Follower(follower)) = (purpose, &mut self.role) {
             follower.received_bytes = 0;
         }
+
+        // A stranger may answer at a voter's address. So judge the peer before its epoch is believed.
         let response = outcome.as_ref().ok();
         let verdict = match outcome {
             Ok(_) | Err(SendError::UnsupportedVersion) => {
@@ -49,6 +52,9 @@ impl Raft {
             .and_then(QuorumResponse::of)
             .and_then(QuorumResponse::result);
         let result = result.filter(|_| verdict == Verdict::Accept);
+
+        // Searches for an address must learn of wrong peers, too, so they come before the verdict. A late response
+        // still counts if it can name a later epoch.
         match (purpose, outcome) {
             (Purpose::FindOriginal, _) => self.on_original_answer(result),
             (
@@ -110,6 +116,8 @@ impl Raft {
         purpose: Purpose,
         response: Response,
     ) {
+        // The epoch and the leader come first, because they may end the role. In a dynamic quorum, this node needs the
+        // leader's address before it can follow.
         let before = (self.state.epoch, self.state.leader);
         let answer = QuorumResponse::of(&response);
         let result = answer.and_then(QuorumResponse::result);
@@ -126,17 +134,23 @@ impl Raft {
             }
             (None, None) => true,
         };
+
+        // A bootstrap server only tells who leads.
         let Some(from) = peer.node() else {
             if awaited && is_good {
                 self.requests.back_off(peer, now);
             }
             return;
         };
+
+        // Another replica answers at the address where this voter was found.
         let error = result.map(|it| it.error);
         let is_denied = error == Some(ErrorCode::INVALID_VOTER_KEY);
         if is_denied {
             self.forget_found_endpoint(from);
         }
+
+        // The first arms handle the errors that tell something. The others need a good response.
         let is_unchanged = before == (self.state.epoch, self.state.leader);
         match (purpose, response) {
             _ if !awaited => {}

@@ -36,9 +36,13 @@ impl Raft {
             }
             [] | [_, _, ..] => false,
         };
+
+        // Observers do not say that they leave, so old ones would stay in the list.
         if let Role::Leader(leader) = &mut self.role {
             leader.progress.forget_silent_observers(now.time);
         }
+
+        // Only the leader knows how far the replicas are.
         let response = match (&self.role, is_ours) {
             (_, false) => unknown_partitions(&request),
             (Role::Leader(leader), true) => {
@@ -110,6 +114,8 @@ impl Raft {
             true => self.directory_of(id),
             false => Uuid::ZERO,
         };
+
+        // The leader does not fetch, so it has no entry of its own. It is always caught up.
         let own = ReplicaState {
             replica_id: self.options.node_id,
             replica_directory_id: directory_of(self.options.node_id),
@@ -118,6 +124,7 @@ impl Raft {
             last_caught_up_timestamp: now.wall_clock_ms,
             ..Default::default()
         };
+
         let others = leader.progress.voters();
         let mut voters: Vec<ReplicaState> = others
             .map(|(id, replica)| replica_state(id, directory_of(id), replica))
@@ -130,12 +137,14 @@ impl Raft {
             replica_state(key.id, directory_id, replica)
         });
         let mut observers: Vec<ReplicaState> = observers.collect();
+
         // A leader that has removed itself leads until that is committed.
         match self.is_voter() {
             true => voters.push(own),
             false => observers.push(own),
         }
         voters.sort_by_key(|voter| voter.replica_id);
+
         let mut response = one_partition(ResponsePartitionData {
             leader_id: self.options.node_id,
             leader_epoch: self.state.epoch,

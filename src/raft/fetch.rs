@@ -75,6 +75,8 @@ impl Raft {
         if let Some(error) = inbound.refusal() {
             return self.refuse_fetch(token, inbound, error);
         }
+
+        // The metadata log is the only partition here.
         let [
             FetchTopic {
                 topic,
@@ -97,6 +99,8 @@ impl Raft {
         if !is_ours {
             return self.refuse_fetch(token, inbound, ErrorCode::INVALID_REQUEST);
         }
+
+        // No log can have such an end.
         let malformed = request.max_wait_ms < 0
             || partition.fetch_offset.known().is_none()
             || partition.last_fetched_epoch.known().is_none()
@@ -105,6 +109,7 @@ impl Raft {
             let response = self.fetch_response(inbound, ErrorCode::INVALID_REQUEST, None);
             return self.reply(token, response);
         }
+
         let replica = ReplicaKey {
             id: replica_id,
             directory_id: partition.replica_directory_id,
@@ -121,10 +126,15 @@ impl Raft {
             high_watermark: partition.high_watermark,
             deadline: now.time.plus_ms(request.max_wait_ms as u64),
         };
+
+        // Only the leader of the replica's epoch may answer. The error tells the replica who leads.
         if let Err(error) = self.check_leader_epoch(fetch.epoch) {
             let response = self.fetch_response(inbound, error, None);
             return self.reply(token, response);
         }
+
+        // A Fetch acknowledges all records before its offset, but only if they are the leader's records, and the sender
+        // is the replica that it claims to be.
         let position = self.fetch_position(&fetch);
         let counts = inbound.verdict == Verdict::Accept;
         if let (Role::Leader(leader), FetchPosition::Valid, false) =
@@ -138,6 +148,7 @@ impl Raft {
                 .on_fetch(now, replica, fetch.offset, self.log.end);
             self.raise_high_watermark(now);
         }
+
         // Older requests do not have the replica's high watermark, so use the one that this leader last sent to
         // it. Untracked replicas learn a new high watermark when their long poll expires, as with Java.
         if let Role::Leader(leader) = &self.role
@@ -297,6 +308,8 @@ impl Raft {
             records: Some(Default::default()),
             ..Default::default()
         };
+
+        // A response with an error has no position, and tells nothing of what is committed.
         if position.is_some() {
             partition.high_watermark = self.leader_high_watermark().unwrap_or(Offset::NONE);
         }
@@ -317,6 +330,7 @@ impl Raft {
             }
             Some(FetchPosition::Valid) | None => {}
         }
+
         if inbound.version >= CURRENT_LEADER_SINCE {
             partition.current_leader = LeaderIdAndEpoch {
                 leader_id: self.state.leader.unwrap_or(NodeId::NONE),
@@ -324,6 +338,7 @@ impl Raft {
                 ..Default::default()
             };
         }
+
         FetchResponse {
             responses: vec![FetchableTopicResponse {
                 topic: TOPIC.to_owned(),

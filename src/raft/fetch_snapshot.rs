@@ -34,6 +34,8 @@ impl Raft {
         if let Some(error) = inbound.refusal() {
             return self.refuse_snapshot(token, inbound, error);
         }
+
+        // The metadata log is the only partition here.
         let [
             RequestTopicSnapshot {
                 name, partitions, ..
@@ -54,6 +56,7 @@ impl Raft {
             let response = self.snapshot_response(inbound, name, answer);
             return self.reply_snapshot(token, response);
         }
+
         match self.locate_chunk(partition) {
             Err(error_code) => {
                 let answer = self.snapshot_answer(error_code);
@@ -61,6 +64,8 @@ impl Raft {
                 self.reply_snapshot(token, response);
             }
             Ok((id, size, position)) => {
+                // A download can outlast the fetch timeout, so its chunks count as progress. The replica will need the
+                // log after this snapshot.
                 let replica = ReplicaKey {
                     id: request.replica_id,
                     directory_id: partition.replica_directory_id,
@@ -73,6 +78,8 @@ impl Raft {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.progress.begin_catch_up(now, replica, id.offset);
                 }
+
+                // Raft reads no file. The caller adds the bytes.
                 let mut answer = self.snapshot_answer(ErrorCode::NONE);
                 answer.size = size as i64;
                 answer.position = position as i64;
@@ -207,6 +214,8 @@ impl Raft {
         let Some(download) = &mut follower.download else {
             return;
         };
+
+        // A chunk must continue the download exactly. Any other would make a corrupt file, or no progress.
         let id = OffsetAndEpoch {
             epoch: chunk.snapshot_id.epoch,
             offset: chunk.snapshot_id.end_offset,
@@ -221,6 +230,8 @@ impl Raft {
             self.requests.back_off(leader, now);
             return;
         }
+
+        // The next request waits for this write, so that chunks do not pile up before a slow disk.
         (download.position, download.size) = (end, size);
         self.writing_chunk = true;
         let write = DiskJob::WriteSnapshotChunk {
@@ -230,6 +241,7 @@ impl Raft {
         };
         self.effects.push_back(Effect::Disk(write));
         self.on_good_answer(now);
+
         if end == size {
             self.drop_download();
             self.install(id, size);

@@ -49,6 +49,8 @@ impl Raft {
             effects: _,
             checked: _,
         } = self;
+
+        // Only the expiry of a timer is hashed. With its time, hardly two states would be equal.
         (state, log, durable_end, high_watermark, committed_at_start).hash(hasher);
         (snapshots, installing, writing_chunk).hash(hasher);
         (told_leader, shutting_down, failed, may_have_topics).hash(hasher);
@@ -57,6 +59,8 @@ impl Raft {
         peer_epochs.fingerprint(hasher);
         (history, options.directory_id).hash(hasher);
         self.fingerprint_role(now, hasher);
+
+        // Addresses change only in a dynamic quorum.
         let is_dynamic = !self.has_static_voters();
         if is_dynamic {
             (leader_address, failures.any()).hash(hasher);
@@ -67,6 +71,8 @@ impl Raft {
             let is_ready = requests.ready_at(peer).map(|at| at <= now.time);
             (is_ready, is_dynamic && requests.is_failing(peer)).hash(hasher);
         }
+
+        // Tokens and the order of arrival do not change what a waiting Fetch gets.
         let parked = parked.all().values().map(ReplicaFetch::position);
         let mut parked: Vec<_> = parked.collect();
         parked.sort_unstable();

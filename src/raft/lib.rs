@@ -249,6 +249,7 @@ impl Raft {
         rng: ChaCha8Rng,
         now: Now,
     ) -> Raft {
+        // A voter that has lost records may have taken a new directory id. It is another replica from then on.
         if let Some(directory_id) = recovered.directory_id {
             options.directory_id = directory_id;
         }
@@ -261,6 +262,7 @@ impl Raft {
         let is_founder = base.voters.has(own);
         let is_static = history.newest().kraft_version == 0 && base.voters.size() > 0;
         assert!(is_founder || !is_static, "a controller is a voter");
+
         let saved = recovered.quorum_state.clone();
         let mut state = recovered.quorum_state;
         let log = LogStatus {
@@ -274,12 +276,15 @@ impl Raft {
             state.epoch = last_epoch;
             (state.voted, state.leader) = (None, None);
         }
+
+        // A voter must know whether it has lost records before it takes any role.
         state.standing = amnesia::restored_standing(&state, &log, is_founder);
         // A log that has lost records may have uncommitted ones in their place.
         let committed_at_start = match state.standing == Standing::Sound {
             true => recovered.committed_end.min(log.end),
             false => Offset(0),
         };
+
         let voters = &history.newest().voters;
         if let Some(leader) = state.leader.take_if(|leader| !voters.contains(*leader)) {
             // It was removed from the voters since, or the log does not name it yet. In its epoch, this node must not
@@ -289,6 +294,8 @@ impl Raft {
                 directory_id: Uuid::ZERO,
             });
         }
+
+        // This role is only a placeholder. `begin` chooses the real one, and restores the leader with it.
         let unattached = Role::Unattached(Unattached {
             election_at: now.time,
         });
@@ -329,6 +336,7 @@ impl Raft {
             effects: VecDeque::new(),
             checked: PreviousState::default(),
         };
+
         raft.begin(now, state, saved);
         raft.after_input(now);
         raft
@@ -343,6 +351,7 @@ impl Raft {
         listener_name: &str,
         request: Request,
     ) {
+        // The sender is judged here, so that no handler adopts the epoch of a stranger.
         let listener = self
             .own_endpoints()
             .position(|own| own.listener_name == listener_name);
@@ -353,6 +362,7 @@ impl Raft {
             has_claim: message.claim.is_some(),
             verdict: self.screen(now, &message),
         };
+
         match request {
             Request::Fetch(request) => self.on_fetch(now, token, inbound, request),
             Request::FetchSnapshot(request) => self.on_fetch_snapshot(now, token, inbound, request),

@@ -335,12 +335,16 @@ impl Raft {
                     .collect()
             }
         };
+
+        // The leader lists the most complete logs first. Taking turns in that order avoids a split vote.
         let position = candidates.iter().position(|key| key.matches(own));
         let (step_ms, max_ms) = (
             self.options.retry_backoff_ms,
             self.options.election_backoff_max_ms,
         );
         let lead_ms = successor_backoff_ms(position, step_ms, max_ms);
+
+        // The leader may have answered a Fetch before it resigned. That response must not cancel the election.
         let fetch_in_flight = self.requests.ready_at(leader).is_none();
         if let Role::Follower(follower) = &mut self.role
             && self.state.leader == Some(leader)
@@ -439,9 +443,11 @@ impl Raft {
     /// Adopts the epoch and leader that a peer names (`KafkaRaftClient.maybeTransition`). `epoch` must not be
     /// below the current one. Returns false if they contradict what this node knows.
     pub(super) fn adopt(&mut self, now: Now, leader: Option<NodeId>, epoch: Epoch) -> bool {
+        // Epochs never go back, so one absurd number could use up all that are left.
         if !self.is_credible(epoch) {
             return false;
         }
+
         let own = self.options.node_id;
         if leader == Some(own) {
             // If this node leads an epoch, it knows so itself. From a peer it learns only the epoch.
@@ -454,6 +460,7 @@ impl Raft {
             }
             return self.state.leader == Some(own);
         }
+
         // A node may not know the newest voters yet, but it must know where to fetch from.
         let own_listener = &self.options.advertised.listener_name;
         let leader = leader.filter(|leader| match self.has_static_voters() {
@@ -462,6 +469,8 @@ impl Raft {
                 .address_of_leader(*leader, epoch, own_listener)
                 .is_some(),
         });
+
+        // A later epoch always wins. Within an epoch, the leader can become known, but never change.
         match leader {
             Some(leader) if epoch > self.state.epoch => {
                 self.become_follower(now, epoch, leader, "it learned of a later epoch");

@@ -154,6 +154,9 @@ impl Raft {
             offset: partition.snapshot_id.end_offset,
         };
         let is_set = |id: OffsetAndEpoch| id.epoch.known().is_some() || id.offset.known().is_some();
+
+        // The leader sends only one thing: where the logs diverge, a snapshot, or records. Its high watermark holds for
+        // this log only in the last case, because only then do the logs agree.
         let useful = if self.awaits_leader_end() {
             self.learn_leader_end(diverging)
         } else if is_set(diverging) {
@@ -179,6 +182,8 @@ impl Raft {
             self.follow_high_watermark(partition.high_watermark);
             useful
         };
+
+        // Only progress keeps the leader in office. After a useless response, the fetch timeout keeps running.
         if useful {
             self.on_good_answer(now);
         } else {

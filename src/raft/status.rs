@@ -194,6 +194,7 @@ impl Raft {
         let voters = progress.into_iter().flat_map(|progress| progress.voters());
         let observers = progress.into_iter().flat_map(|it| it.observers());
         let end = self.log.end_id();
+
         Status {
             role: match &self.role {
                 // Java's metric has this name, too.

@@ -168,6 +168,7 @@ impl Raft {
         if due > now.time {
             return false;
         }
+
         match step {
             Step::AskForPreVotes(why) => {
                 if let Role::Candidate(_) = self.role {
@@ -210,6 +211,7 @@ impl Raft {
             true => step,
             false => Step::WaitLonger,
         };
+
         Some(match &self.role {
             Role::Unattached(unattached) => (
                 unattached.election_at,
@@ -223,6 +225,7 @@ impl Raft {
                 candidate.election_at,
                 elects(Step::AskForPreVotes("the election timed out")),
             ),
+            // This voter's own disk delays its Fetch, so the silence is not the leader's fault.
             Role::Follower(follower)
                 if follower.early_election_at.is_none() && self.waits_for_disk() =>
             {
@@ -267,6 +270,8 @@ impl Raft {
         if ballots.lost() {
             return (AT_ONCE, Step::GiveUpPreVote);
         }
+
+        // A voter that only checks on its leader has no proof against it, and must not stand yet.
         if prospective.checks_leader && self.waits_for_disk() {
             return (*over_at, Step::GiveUpPreVote);
         }
@@ -275,6 +280,9 @@ impl Raft {
             let ask_again = Step::AskForPreVotes("the leader is not responding");
             return (self.leader_silent_at(), ask_again);
         }
+
+        // A new epoch disturbs every voter. So this one stands only if it can win, and after its rivals have had their
+        // turn.
         let stand = Step::StandForElection(match ballots.won() {
             true => "it won a majority of pre-votes",
             false => "it may have a majority, counting voters that do not support pre-votes",

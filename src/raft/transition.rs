@@ -73,6 +73,7 @@ impl Raft {
                 self.role = Role::Unattached(Unattached { election_at });
             }
         }
+
         // The transition above may have queued a save of the restored state. Save it only if it differs from
         // the disk.
         self.effects.retain(|effect| {
@@ -85,15 +86,19 @@ impl Raft {
             let save = DiskJob::SaveQuorumState(self.state.clone());
             self.effects.push_front(Effect::Disk(save));
         }
+
         if self.voters().size() == 0 && self.log.end > Offset(0) {
             tracing::warn!(
                 "neither the log nor the configuration names the voters, so this node cannot take part in elections. If the \
                  quorum has kraft.version 0, set controller.quorum.voters again"
             );
         }
+
+        // These may change what the node knows of its quorum, so they come before any election.
         self.begin_own_history_if_alone();
         self.give_up_founding_if_late();
         self.begin_to_look_for_original(now);
+
         // After a loss, the log may lack newer voters than those that were saved.
         let only_voter = self.is_only_voter() && self.state.voters.len() <= 1;
         let only_voter = only_voter && !self.has_given_up_founding();
@@ -107,6 +112,8 @@ impl Raft {
         } else if only_voter {
             self.become_prospective(now, "it is the only voter");
         }
+
+        // The records before the start exist only in a snapshot. Without one, the metadata would be incomplete.
         if self.log.start.offset > Offset(0) && self.latest_snapshot().is_none() {
             let start = self.log.start.offset;
             self.fail(format!(
@@ -205,6 +212,9 @@ impl Raft {
             leader, self.options.node_id,
             "a node does not follow itself"
         );
+
+        // A voter returns to its old leader after a failed pre-vote. That is no news of the leader, so the doubt stays,
+        // and the silence keeps counting.
         let lost = match &self.role {
             Role::Prospective(prospective) if self.state.leader == Some(leader) => prospective.lost,
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => None,
@@ -213,6 +223,7 @@ impl Raft {
         if self.leader() != Some((leader, epoch)) {
             self.leader_heard_at = now.time;
         }
+
         let state = QuorumState {
             leader: Some(leader),
             standing: self.standing_after_finding_leader(epoch),
@@ -240,6 +251,7 @@ impl Raft {
     /// Becomes the leader after a won election. Appends the LeaderChange record: once it is committed, so are
     /// all records that earlier leaders left uncommitted.
     pub(super) fn become_leader(&mut self, now: Now, granting: Vec<NodeId>) {
+        // Acknowledgements to earlier leaders do not count: the voters may have truncated their logs since.
         let own = self.options.node_id;
         self.failures = Default::default();
         let state = QuorumState {
@@ -259,6 +271,8 @@ impl Raft {
             fetchers: Default::default(),
         }));
         self.transition(state, role, "a majority voted for it");
+
+        // A leader commits by counting only records of its own epoch (Raft, section 5.4.2), so it writes one at once.
         let voter = |voter_id| LeaderChangeVoter {
             voter_id,
             ..Default::default()
@@ -413,6 +427,8 @@ impl Raft {
     fn assert_legal(&self, state: &QuorumState, role: &Role) {
         let (from, to) = (self.role.name(), role.name());
         assert!(state.epoch >= self.state.epoch, "epochs never go back");
+
+        // A node opens an epoch as a candidate, or learns of it from a peer. It never enters one as its leader.
         if state.epoch > self.state.epoch {
             let learned = matches!(
                 role,
@@ -421,10 +437,14 @@ impl Raft {
             assert!(learned, "from {from} to {to} with a new epoch");
             return;
         }
+
+        // A second vote could give a second candidate a majority.
         let vote_kept = self.state.voted.is_none() || state.voted == self.state.voted;
         assert!(vote_kept, "a vote is given once in an epoch");
         let leader_kept = self.state.leader.is_none() || state.leader == self.state.leader;
         assert!(leader_kept, "an epoch has one leader");
+
+        // All pairs are listed, so a new role does not compile without a decision.
         let legal = match (&self.role, role) {
             (
                 Role::Unattached(_),

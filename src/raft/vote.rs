@@ -77,6 +77,8 @@ impl Raft {
                 ..Default::default()
             }
         };
+
+        // If a vote was given, its save is already in the queue. So it is durable before this response leaves.
         let response = response.into();
         self.effects.push_back(Effect::Reply { token, response });
     }
@@ -104,6 +106,8 @@ impl Raft {
         if end.offset.known().is_none() || end.epoch.known().is_none() || illegal {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
+        // A request for another replica, or from this one, is no part of an election. It must not change the epoch.
         let candidate = ReplicaKey {
             id: request.replica_id,
             directory_id: request.replica_directory_id,
@@ -118,6 +122,7 @@ impl Raft {
                 false => self.answer_copy(),
             };
         }
+
         // This voter remembers only its vote in the current epoch. In an earlier one, it could vote a second time.
         if request.replica_epoch < self.state.epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
@@ -125,12 +130,15 @@ impl Raft {
         if request.replica_id.known().is_none() || !self.is_credible(request.replica_epoch) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
+        // A doubtful sender must not depose the leader, so it is refused before its epoch is adopted.
         if let Verdict::DoNotCount(doubt) = verdict {
             return match doubt == Doubt::UnknownVoter && !request.pre_vote {
                 true => Err(ErrorCode::INCONSISTENT_VOTER_SET),
                 false => Ok(false),
             };
         }
+
         // The voter enters the epoch before it votes. From then on, it acknowledges nothing to an earlier leader. So
         // that leader cannot commit a record with its help after the logs were compared.
         if request.replica_epoch > self.state.epoch {
@@ -147,6 +155,7 @@ impl Raft {
                 self.postpone_election(now.time.plus_ms(soon_ms));
             }
         }
+
         // A candidate that still has static voters names no directory id. It may mean an earlier replica of this node,
         // which may have promised something else.
         let means_static_voter = request.voter_directory_id == Uuid::ZERO;
@@ -156,6 +165,8 @@ impl Raft {
         {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
+
+        // The candidate has records, so the quorum exists already. A blank voter may have lost its copy of them.
         if self.is_blank() && end.offset > Offset(0) {
             match &self.role {
                 Role::Unattached(_) | Role::Follower(_) | Role::Resigned(_) => {
@@ -169,6 +180,8 @@ impl Raft {
                 Role::Candidate(_) | Role::Leader(_) => {}
             }
         }
+
+        // A pre-vote promises nothing, so only a real vote is saved. A padded pre-vote only tests the link.
         let granted = match request.pre_vote {
             true if is_padded(&request.unknown_tagged_fields) => self.may_vote(),
             true => self.grants_pre_vote(now, candidate, end),
@@ -206,6 +219,8 @@ impl Raft {
         if !self.may_vote_for(end) {
             return false;
         }
+
+        // The sender could win. If this voter wants to stand, too, the longer log or the lower id goes first.
         let (own, own_end) = (self.options.node_id, self.log.end_id());
         let yield_ms = self.options.election_timeout_ms / YIELD_DIVISOR;
         match &mut self.role {
@@ -381,6 +396,7 @@ impl Raft {
             && leader == from
             && self.state.leader == Some(from)
             && self.leader_loss() != Some(LeaderLossCause::Resigned);
+
         match &mut self.role {
             Role::Prospective(_) if leader_refuses && !is_silent => {
                 // The leader is alive, although a connection has failed. After the fetch timeout, that is not enough.

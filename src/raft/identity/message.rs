@@ -50,6 +50,8 @@ impl Message<'_> {
     pub fn of_request(request: &Request, own: NodeId) -> Message<'_> {
         let key = |id, directory_id| ReplicaKey { id, directory_id };
         let at = |offset, epoch| OffsetAndEpoch { offset, epoch };
+
+        // These requests have the same shape, but no common type.
         macro_rules! message {
             ($request:ident, |$partition:ident| { $($field:ident: $value:expr),* $(,)? }) => {{
                 let head = Message {
@@ -63,6 +65,7 @@ impl Message<'_> {
                 }
             }};
         }
+
         match request {
             Request::Vote(request) => message!(request, |it| {
                 sender: it.replica_id.known(),

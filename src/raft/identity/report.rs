@@ -88,6 +88,8 @@ impl Raft {
                 return;
             }
         };
+
+        // `kraftd status` lists the refused nodes. Peers choose their own ids, so the list has a limit.
         let sender = message
             .claim
             .as_ref()
@@ -117,6 +119,7 @@ impl Raft {
         let controller = peer.map_or("a bootstrap server".to_owned(), |id| {
             format!("controller {id}")
         });
+
         match problem {
             Problem::OtherCluster(Some(other)) => format!(
                 "refused a request from {node} for cluster {other}: this is cluster {cluster}. Either the other node's \

@@ -47,6 +47,8 @@ impl Raft {
             directory_id: request.voter_directory_id,
         };
         self.check_change_request("Add", request.cluster_id.as_deref(), key)?;
+
+        // The other voters reach the new one only on the listener that they use themselves.
         let listeners = request.listeners.into_iter();
         let endpoints = named_endpoints(listeners.map(|it| (it.name, it.host, it.port)));
         let own_listener = &self.options.advertised.listener_name;
@@ -65,6 +67,8 @@ impl Raft {
             );
             return Err((ErrorCode::INVALID_REQUEST, message));
         }
+
+        // One node must not count twice for a majority, neither by its id nor by its address.
         let voters = self.changeable_voters("adding")?;
         if voters.contains(key.id) {
             let keys: Vec<String> = voters.keys().map(java_key).collect();
@@ -78,6 +82,7 @@ impl Raft {
         voters
             .check_address(key.id, &endpoints, &self.options.advertised.listener_name)
             .map_err(|problem| (ErrorCode::INVALID_REQUEST, problem))?;
+
         if !self.requests.ready(key.id, now.time) {
             let message = format!(
                 "New voter {} is not ready to receive requests",
@@ -85,6 +90,8 @@ impl Raft {
             );
             return Err((ErrorCode::REQUEST_TIMED_OUT, message));
         }
+
+        // The voters change only after the node has answered, because a voter that is down would raise the majority.
         let joining = Joining {
             key,
             endpoints,
@@ -142,6 +149,8 @@ impl Raft {
         if !response.error_code.is_ok() {
             return self.abort_addition(from, response.error_code.name());
         }
+
+        // The node must be able to read the voters in the log.
         let features = &response.supported_features;
         let found = features
             .iter()
@@ -162,6 +171,8 @@ impl Raft {
             );
             return self.finish_change(Err((ErrorCode::INVALID_REQUEST, message)));
         };
+
+        // The new majority counts as soon as the record is appended. A voter that lags could stall all commits.
         let leader = self.role.as_leader();
         if !leader.is_some_and(|leader| leader.progress.has_caught_up(now, key)) {
             let message = format!(
@@ -170,6 +181,9 @@ impl Raft {
             );
             return self.finish_change(Err((ErrorCode::REQUEST_TIMED_OUT, message)));
         }
+
+        // The node may have a new disk since its last Fetch. Only the replica with this directory id accepts the
+        // request.
         if let Some(joining) = self.joining(from) {
             joining.kraft_versions = Some(kraft_versions);
         }

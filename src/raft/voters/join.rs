@@ -73,6 +73,8 @@ impl Raft {
         let cluster_id = Some(self.options.cluster_id.clone());
         let (own, own_voter) = (self.own_key(), self.own_voter());
         let endpoints = own_voter.endpoints.iter();
+
+        // A voter only keeps its entry up to date.
         if self.is_voter() {
             let VersionRange { min, max } = self.kraft_versions_to_tell();
             let request = UpdateRaftVoterRequest {
@@ -97,6 +99,7 @@ impl Raft {
             };
             return Some(request.into());
         }
+
         // The node had another disk before. That one must be removed first.
         if let Some(old) = self.voters().key(own.id) {
             let request = RemoveRaftVoterRequest {
@@ -107,6 +110,9 @@ impl Raft {
             };
             return Some(request.into());
         }
+
+        // The commit may need this node's Fetch, which waits for the response. So the leader must not wait for the
+        // commit.
         let request = AddRaftVoterRequest {
             cluster_id,
             timeout_ms: i32::try_from(self.options.request_timeout_ms).unwrap_or(i32::MAX),

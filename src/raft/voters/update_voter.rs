@@ -69,6 +69,8 @@ impl Raft {
         if !is_whole {
             return Err(ErrorCode::INVALID_REQUEST);
         }
+
+        // A static quorum has nothing to write, but its voters repeat the request until it succeeds.
         let kraft_versions = VersionRange { min, max };
         if level == 0 {
             if self.leader_high_watermark().is_none() {
@@ -80,6 +82,8 @@ impl Raft {
                 false => Err(ErrorCode::VOTER_NOT_FOUND),
             };
         }
+
+        // An update must not replace a voter, so the directory id must be the one on record.
         let voters = self
             .changeable_voters("updating")
             .map_err(|(code, _)| code)?;
@@ -93,6 +97,7 @@ impl Raft {
         if !voters.has(key) {
             return Err(ErrorCode::VOTER_NOT_FOUND);
         }
+
         let listeners = request.listeners.iter();
         let listeners = listeners.map(|it| (it.name.clone(), it.host.clone(), it.port));
         let voter = Voter {
@@ -108,6 +113,8 @@ impl Raft {
             )
             // A Java voter stops if the answer is INVALID_REQUEST.
             .map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?;
+
+        // A wrong address in the log would cut the voter off, so the leader tries a new one first.
         let in_log = self.endpoint_in_log(key.id);
         if in_log.is_none_or(|it| !voter.endpoints.contains(it)) {
             // The voter cannot fetch while it waits for this answer, so it gets the error after which it asks again.

@@ -21,6 +21,8 @@ impl Raft {
                 "a quorum of two voters could not replace a voter that has lost records".to_owned(),
             );
         }
+
+        // The log ties each voter to one directory. Only a recent Fetch shows which one has the voter's records.
         let is_there = |replica: &Replica| replica.has_kept_up(now, self.options.fetch_timeout_ms);
         let known = |id: NodeId| {
             let mut replicas = leader.progress.voters();
@@ -28,6 +30,7 @@ impl Raft {
             let directory_id = replica.map(|(_, replica)| replica.directory_id);
             directory_id.filter(|id| *id != Uuid::ZERO)
         };
+
         let voters = self.voters().iter().map(|(id, voter)| {
             // The configuration has one endpoint of each voter. The others add theirs later (`join.rs`).
             if id == self.options.node_id {
