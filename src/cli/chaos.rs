@@ -312,9 +312,16 @@ fn ask(run: RunDir, request: &Request) -> Outcome<u8> {
     let dir = run
         .dir
         .or_else(|| env::var_os(RUN_VARIABLE).map(PathBuf::from));
-    let dir = dir.ok_or("No run has started this program. Use `kraftd chaos -- PROGRAM`, or name the folder of a run with --dir.")?;
+    let dir = dir.ok_or(
+        "No run has started this program. Use `kraftd chaos -- PROGRAM`, or name the folder of a \
+         run with --dir.",
+    )?;
     let reply = inject::ask(&dir, request).map_err(|error| {
-        format!("No run answers in {}: {error}. Wait until the run prints the addresses of its brokers, and pass its folder with --dir.", dir.display())
+        format!(
+            "No run answers in {}: {error}. Wait until the run prints the addresses of its \
+             brokers, and pass its folder with --dir.",
+            dir.display()
+        )
     })?;
     say!(
         "{}",

@@ -189,7 +189,8 @@ fn scripts(bin: &Path) -> Outcome<Vec<Script>> {
         };
         let original = paths.iter().find(is_of_kafka).ok_or_else(|| {
             format!(
-                "{} is not a Kafka installation: {} does not exist. Specify the folder that contains Kafka's bin/.",
+                "{} is not a Kafka installation: {} does not exist. Specify the folder that \
+                 contains Kafka's bin/.",
                 bin.parent().unwrap_or(bin).display(),
                 paths[0].display()
             )

@@ -70,8 +70,9 @@ pub fn with_hint_for_root(error: impl Into<Failure>) -> Failure {
     match env::var_os(ENVIRONMENT_OF) {
         None => error,
         Some(_) => format!(
-            "{error}\nThe command runs as the user of the node. Use a directory of that user. To run it as root, name the file \
-             of the node with -c."
+            "{error}\n\
+             The command runs as the user of the node. Use a directory of that user. To run it as \
+             root, name the file of the node with -c."
         )
         .into(),
     }
@@ -101,8 +102,8 @@ impl NodeFile {
         let values = Values::read(path, overrides, &Environment::default())?;
         if values.is_set(PROVIDERS) {
             Err(Problem::new(format!(
-                "{PROVIDERS}: this file was found through a kraftd server of {0}, so its secrets are not read. Run \
-                 the command as {0}, or specify the file",
+                "{PROVIDERS}: this file was found through a kraftd server of {0}, so its secrets \
+                 are not read. Run the command as {0}, or specify the file",
                 as_owner::user_name(user)
             ))
             .into())

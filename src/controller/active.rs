@@ -295,8 +295,8 @@ impl Controller {
         }
         let voters = self.raft.voters_for_log(now).map_err(|reason| {
             let message = format!(
-                "The update failed for all features since the following feature had an error: Invalid update version 1 \
-                 for feature kraft.version: {reason}."
+                "The update failed for all features since the following feature had an error: \
+                 Invalid update version 1 for feature kraft.version: {reason}."
             );
             ApiError::new(ErrorCode::INVALID_UPDATE_VERSION, message)
         })?;

@@ -258,8 +258,8 @@ pub fn replay_with(
         let (offset, record) = record.map_err(|error| {
             let (first, last) = (batch.base_offset(), batch.last_offset());
             format!(
-                "the batch at offsets {first} to {last} contains a record that this release cannot read: {error}. Run \
-                 the same release on all controllers"
+                "the batch at offsets {first} to {last} contains a record that this release \
+                 cannot read: {error}. Run the same release on all controllers"
             )
         })?;
         hook.before(state, batch, offset, &record);

@@ -394,7 +394,8 @@ fn reason_of_controllers(state: &State, cx: &Cx, name: &str, level: i16) -> Opti
             Some(match cx.options.voter_ids.contains(&id) {
                 true => reason,
                 false => format!(
-                    "{}. It is no voter. If it is gone for good, remove it with kafka-cluster.sh unregister-controller.",
+                    "{}. It is no voter. If it is gone for good, remove it with kafka-cluster.sh \
+                     unregister-controller.",
                     reason.trim_end_matches('.')
                 ),
             })

@@ -256,9 +256,9 @@ impl Raft {
     pub(super) fn stop_if_voters_are_missing(&mut self, leader: NodeId) {
         if self.is_newcomer() && self.voters().size() == 0 {
             self.fail(format!(
-                "leader {leader} counts this node as a static voter (kraft.version 0), but this node does not know the \
-                 voters. Copy controller.quorum.voters from the file of node {leader} into this node's file, and start \
-                 it again"
+                "leader {leader} counts this node as a static voter (kraft.version 0), but this \
+                 node does not know the voters. Copy controller.quorum.voters from the file of \
+                 node {leader} into this node's file, and start it again"
             ));
         }
     }

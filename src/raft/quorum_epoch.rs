@@ -432,8 +432,9 @@ impl Raft {
         let next = self.state.epoch.0.checked_add(1).map(Epoch);
         if next.is_none() {
             self.fail(format!(
-                "epoch {} is the highest possible epoch, so no further leader can be elected. A faulty or malicious \
-                 node must have raised it. Format a new cluster; kraftd dump prints the metadata of this one",
+                "epoch {} is the highest possible epoch, so no further leader can be elected. A \
+                 faulty or malicious node must have raised it. Format a new cluster; kraftd dump \
+                 prints the metadata of this one",
                 self.state.epoch
             ));
         }

@@ -251,10 +251,10 @@ impl Raft {
             self.committed_end(),
         );
         self.fail(format!(
-            "leader {leader} of epoch {} {what}, but all records below offset {committed} are committed: a majority \
-             of the voters has lost records, or the voters differ between the nodes. This directory may have the only \
-             copy of these records, so keep it. Stop all controllers, and run `kraftd recover FILE` here with copies of \
-             their logs",
+            "leader {leader} of epoch {} {what}, but all records below offset {committed} are \
+             committed: a majority of the voters has lost records, or the voters differ between \
+             the nodes. This directory may have the only copy of these records, so keep it. Stop \
+             all controllers, and run `kraftd recover FILE` here with copies of their logs",
             self.state.epoch,
         ));
     }

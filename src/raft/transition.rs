@@ -104,8 +104,8 @@ impl Raft {
         let only_voter = only_voter && !self.has_given_up_founding();
         if let (true, Some(why)) = (only_voter, self.amnesia()) {
             self.fail(format!(
-                "this is the only voter, and it has lost records: {why}. Keep its directory, and run `kraftd recover \
-                 FILE` with copies of the brokers' logs or a backup"
+                "this is the only voter, and it has lost records: {why}. Keep its directory, and \
+                 run `kraftd recover FILE` with copies of the brokers' logs or a backup"
             ));
         } else if self.looks_for_older_quorum() {
             self.postpone_election(now.time.plus_ms(self.options.election_timeout_ms));

@@ -272,7 +272,8 @@ fn a_program_and_its_service_run_on_the_host_until_the_timeout() {
          --consumer-property max.poll.records=1 --broker-property transaction.max.timeout.ms=30000 --service",
     );
     run.command.args([
-        "echo started; sh -c 'trap \"sleep 2; echo stopped; exit\" TERM; sleep 999 & wait'; echo too far",
+        "echo started; sh -c 'trap \"sleep 2; echo stopped; exit\" TERM; sleep 999 & wait'; echo \
+         too far",
         "--",
         "bash",
         "-ec",

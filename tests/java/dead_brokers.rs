@@ -193,9 +193,11 @@ impl Proxied {
         for broker in &cluster.brokers {
             let (own, outer, inner) = (broker.address(), free_port(), free_port());
             broker.add_property(&format!(
-                "{voters}\nlisteners=PLAINTEXT://{own},EXTERNAL://127.0.0.1:{inner}\n\
+                "{voters}\n\
+                 listeners=PLAINTEXT://{own},EXTERNAL://127.0.0.1:{inner}\n\
                  advertised.listeners=PLAINTEXT://{own},EXTERNAL://127.0.0.1:{outer}\n\
-                 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,EXTERNAL:PLAINTEXT"
+                 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
+                 EXTERNAL:PLAINTEXT"
             ));
             ports.push((outer, inner));
         }

@@ -70,7 +70,11 @@ fn secured() -> Settings {
     lines.extend([
         "listener.security.protocol.map=CONTROLLER:SASL_SSL,PLAINTEXT:PLAINTEXT".to_owned(),
         "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN".to_owned(),
-        format!("listener.name.controller.plain.sasl.jaas.config={PLAIN} username=\"admin\" password=\"admin-secret\" {};", users.join(" ")),
+        format!(
+            "listener.name.controller.plain.sasl.jaas.config={PLAIN} username=\"admin\" \
+             password=\"admin-secret\" {};",
+            users.join(" ")
+        ),
     ]);
     settings.broker_properties = lines.clone();
     settings.controller_properties = lines;

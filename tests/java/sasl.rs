@@ -107,10 +107,13 @@ fn a_quorum_works_with_scram_and_tokens() {
     let mechanism = "SCRAM-SHA-256";
     let bearer = ("OAUTHBEARER", "oauthbearer.OAuthBearerLoginModule");
     let settings = secured(Settings::new(Kind::Kraftd, 3, 1), mechanism, module, "");
-    let settings = settings.with("sasl.enabled.mechanisms=SCRAM-SHA-256,OAUTHBEARER").with(&format!(
-        "listener.name.controller.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.{} required;",
-        bearer.1
-    ));
+    let settings = settings
+        .with("sasl.enabled.mechanisms=SCRAM-SHA-256,OAUTHBEARER")
+        .with(&format!(
+            "listener.name.controller.oauthbearer.sasl.jaas.config=\
+             org.apache.kafka.common.security.{} required;",
+            bearer.1
+        ));
     let cluster = Cluster::start(&settings);
     let mut tools = ToolRunner::start(RELEASE);
     create_topic(&cluster, &mut tools, "first");

@@ -239,7 +239,10 @@ impl Tutorial {
             let started = self.typed(host, start);
             let said = String::from_utf8_lossy(&started.stderr).into_owned();
             assert!(
-                said.contains("advertised.Listeners is unknown and has no effect: did you mean advertised.listeners?"),
+                said.contains(
+                    "advertised.Listeners is unknown and has no effect: did you mean \
+                     advertised.listeners?"
+                ),
                 "{said}"
             );
             assert!(

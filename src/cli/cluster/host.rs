@@ -98,8 +98,10 @@ impl<'a> Host<'a> {
         let identity = identity.map_err(|error| wrong(&error))?;
         if !identity.is_controller {
             return Err(wrong(
-                &"not the file of a controller: process.roles must be controller, or broker,controller",
-            ).into());
+                &"not the file of a controller: process.roles must be controller, or \
+                  broker,controller",
+            )
+            .into());
         }
         let cat = |file: &str| {
             let file = shell_word(identity.metadata_log_dir.join(file).to_string_lossy());
@@ -328,9 +330,11 @@ fn execute(access: &Access, host: &str, command: &str) -> Outcome<Output> {
     output.ok_or_else(|| {
         let seconds = access.timeout.as_secs();
         format!(
-            "{host}: `{command}` did not finish within {seconds} s. Check whether a disk of the host is stalled."
+            "{host}: `{command}` did not finish within {seconds} s. Check whether a disk of the \
+             host is stalled."
         )
-    .into() })
+        .into()
+    })
 }
 
 /// Describes a command that has failed on a host.

@@ -228,7 +228,10 @@ impl LaunchedNode {
         }
         // kraftd would not vote with this log. If all voters were like this, they would elect no leader.
         log.loss.map_or(Ok(()), |loss| {
-            fail!("{loss}. Restart the node when it has caught up. If a script deletes quorum-state, skip that once")
+            fail!(
+                "{loss}. Restart the node when it has caught up. If a script deletes \
+                 quorum-state, skip that once"
+            )
         })
     }
 

@@ -80,7 +80,8 @@ pub fn maintain(
     }
     let ids = joined(ids);
     session.tell(format!(
-        "Before a stop, run `kraftd broker can-stop {ids}`. To end the maintenance, run `kraftd broker resume {ids}`."
+        "Before a stop, run `kraftd broker can-stop {ids}`. To end the maintenance, run `kraftd \
+         broker resume {ids}`."
     ));
     Ok(())
 }
@@ -191,9 +192,9 @@ fn report(session: &Session, ids: &[NodeId], line: impl Fn(NodeId, usize) -> Str
     let state = session.state();
     let rows = ids.iter().map(|id| (*id, state.topics.led_by(*id).count()));
     if session.arguments.json {
-        let rows = rows.map(
-            |(id, leaders)| json!({"id": id, "mode": state.operator_requests().mode(id), "leaders": leaders}),
-        );
+        let requests = state.operator_requests();
+        let rows = rows
+            .map(|(id, leaders)| json!({"id": id, "mode": requests.mode(id), "leaders": leaders}));
         return output::print_json(json!({}), "brokers", rows);
     }
     output::print(|out| {

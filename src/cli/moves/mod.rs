@@ -176,7 +176,10 @@ fn execute(
         .throttle
         .map(|rate| rate.0.map_or(UNLIMITED.to_owned(), |it| it.to_string()));
     session.send_plan((!proposal.is_stored).then_some(&proposal.encoded), throttle)?;
-    session.tell("The controller has the request, and works on it without this command. `kraftd status` shows its progress, and --cancel stops it.");
+    session.tell(
+        "The controller has the request, and works on it without this command. `kraftd status` \
+         shows its progress, and --cancel stops it.",
+    );
     if arguments.session.no_wait {
         return Ok(());
     }
@@ -219,10 +222,18 @@ fn conclude(session: &Session, proposal: &Proposal, awaited: Option<&[Move]>) ->
     }
     session.tell(match &command.goal {
         Goal::Drain(ids) => format!("No replica of those topics is left on {}.", brokers(ids)),
-        Goal::ReplicationFactor(factor) => format!("Each partition of those topics has {}.", counted(factor, "replica")),
+        Goal::ReplicationFactor(factor) => format!(
+            "Each partition of those topics has {}.",
+            counted(factor, "replica")
+        ),
         Goal::Rebalance | Goal::RebalanceBySize => match awaited {
-            Some(_) => "The rebalance has ended. Leaderships now go to the preferred leaders, unless auto.leader.rebalance.enable is false.",
-            None if !proposal.plan.skipped.is_empty() => "Nothing to move, except for the skipped partitions.",
+            Some(_) => {
+                "The rebalance has ended. Leaderships now go to the preferred leaders, unless \
+                 auto.leader.rebalance.enable is false."
+            }
+            None if !proposal.plan.skipped.is_empty() => {
+                "Nothing to move, except for the skipped partitions."
+            }
             None => "Nothing to move: no move would make the brokers more even.",
         }
         .to_owned(),
@@ -234,7 +245,8 @@ fn conclude_drain(session: &Session, ids: &BTreeSet<NodeId>) -> Outcome {
     let state = session.state();
     let Some(id) = ids.iter().find(|id| state.topics.has_replica_on(**id)) else {
         session.tell(format!(
-            "No replica is left on {}, and new topics get none there. To undo that, run: kraftd broker drain {} --cancel\n\
+            "No replica is left on {}, and new topics get none there. To undo that, run: kraftd \
+             broker drain {} --cancel\n\
              To remove a broker for good, stop it and run: kraftd broker unregister ID",
             brokers(ids),
             joined(ids)
@@ -243,9 +255,11 @@ fn conclude_drain(session: &Session, ids: &BTreeSet<NodeId>) -> Outcome {
     };
     Err(match state.operator_requests().avoids(*id) {
         true => format!(
-            "All planned moves have ended, but broker {id} still has replicas: they are offline, or were not in the plan. Keep its \
-             disks. To list them, run `kraftd partition list --broker {id}`. To move those that have a leader, run this command again."
+            "All planned moves have ended, but broker {id} still has replicas: they are offline, \
+             or were not in the plan. Keep its disks. To list them, run `kraftd partition list \
+             --broker {id}`. To move those that have a leader, run this command again."
         ),
         false => format!("The drain was cancelled. Broker {id} still has replicas."),
-    }.into())
+    }
+    .into())
 }

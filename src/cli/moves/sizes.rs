@@ -60,7 +60,8 @@ impl Gauge {
                 .ok()
         };
         let brokers = arguments.bootstrap_server.iter().find_map(ask).ok_or(
-            "Use the address of a broker's listener. If it has TLS or SASL, add --broker-config FILE.",
+            "Use the address of a broker's listener. If it has TLS or SASL, add --broker-config \
+             FILE.",
         )?;
         if !leader.is_in_cluster(&brokers.cluster_id)? {
             return fail!(

@@ -138,7 +138,8 @@ impl Site {
         let lock = lock.map_err(|error| format!("cannot lock {}: {error}", dir.display()))?;
         let lock = lock.ok_or_else(|| {
             format!(
-                "Another quickstart is running in {}. Stop it, or choose another directory with --dir.",
+                "Another quickstart is running in {}. Stop it, or choose another directory with \
+                 --dir.",
                 dir.display()
             )
         })?;
@@ -283,10 +284,11 @@ fn check_is_free(port: u16, option: &str) -> Outcome {
     let bound = listener::bind_all("localhost", port);
     bound.map(drop).map_err(|error| {
         format!(
-            "cannot listen on localhost:{port}: {error}. Stop the program that uses this port, or choose another one \
-             with {option}."
+            "cannot listen on localhost:{port}: {error}. Stop the program that uses this port, or \
+             choose another one with {option}."
         )
-    .into() })
+        .into()
+    })
 }
 
 /// Returns three ports that are free now, and that no node of the quickstart will use.

@@ -239,7 +239,10 @@ impl Beginning {
         let of_kafka = kafka.as_ref().and_then(JavaKafka::metadata_version);
         let version = named.or(of_kafka).unwrap_or(MetadataVersion::DEFAULT);
         let reason = kafka.zip(of_kafka).map(|(kafka, version)| {
-            format!("{kafka}, so the cluster gets metadata.version {version}. To choose another, use --release-version.")
+            format!(
+                "{kafka}, so the cluster gets metadata.version {version}. To choose another, use \
+                 --release-version."
+            )
         });
         let records = records(arguments, identity, version, &asked, unstable);
         let records = records.map_err(|error| match &reason {

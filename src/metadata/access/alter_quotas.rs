@@ -135,10 +135,9 @@ fn keys_of(entity: &Entity) -> Result<Keys, String> {
     match address {
         _ if entity.is_empty() => Err("Invalid empty client quota entity".to_owned()),
         None => Ok(KEYS_OF_CLIENTS),
-        Some(_) if entity.len() > 1 => Err(
-            "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"
-                .to_owned(),
-        ),
+        Some(_) if entity.len() > 1 => Err("Invalid quota entity combination, IP entity \
+                                            shouldnot be combined with User or ClientId"
+            .to_owned()),
         // Kafka also accepts names of hosts, which it looks up. Then every broker has to do that, too.
         Some((_, Some(text))) if text.parse::<IpAddr>().is_err() => {
             Err(format!("{text} is not a valid IP or resolvable host."))

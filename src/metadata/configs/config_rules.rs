@@ -288,8 +288,8 @@ impl TopicRules<'_> {
             && policies.iter().any(|policy| policy != "delete")
         {
             return invalid_config(
-                "Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy \
-                 being an empty list."
+                "Remote log storage only supports topics with cleanup.policy=delete or \
+                 cleanup.policy being an empty list."
                     .to_owned(),
             );
         }

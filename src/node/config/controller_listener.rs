@@ -181,7 +181,8 @@ fn refuse_own_limit(identity: &Identity, listener: &Listener) -> Result<(), Prob
     let key = own_key(&listener.name, MAX_CONNECTIONS);
     if identity.values.is_set(&key) {
         Err(Problem::new(format!(
-            "{key} limits one of several controller listeners, and kraftd has only one limit for all of them"
+            "{key} limits one of several controller listeners, and kraftd has only one limit for \
+             all of them"
         ))
         .hint(format!("set {MAX_CONNECTIONS} instead")))
     } else {

@@ -72,8 +72,8 @@ impl Endpoints {
                 return values.shown(CONTROLLERS, problem);
             }
             problem.hint(format!(
-                "{LISTENERS} is not set, and Kafka's default is PLAINTEXT://:9092: set it, for example \
-                 {LISTENERS}=CONTROLLER://:9093"
+                "{LISTENERS} is not set, and Kafka's default is PLAINTEXT://:9092: set it, for \
+                 example {LISTENERS}=CONTROLLER://:9093"
             ))
         });
         let inter_broker = self.inter_broker(identity);
@@ -83,11 +83,14 @@ impl Endpoints {
             identity.is_broker && self.advertised.is_empty() && !self.is_controllers(listener)
         });
         let mut told = self.advertised.iter().chain(own);
-        let nonroutable = told.any(|listener| listener.host == listeners::NON_ROUTABLE).then(|| {
-            requirement(format!(
-                "{ADVERTISED} cannot use the nonroutable meta-address 0.0.0.0. Use a routable IP address."
-            ))
-        });
+        let nonroutable = told
+            .any(|listener| listener.host == listeners::NON_ROUTABLE)
+            .then(|| {
+                requirement(format!(
+                    "{ADVERTISED} cannot use the nonroutable meta-address 0.0.0.0. Use a routable \
+                     IP address."
+                ))
+            });
         let all = [
             by_role,
             inter_broker,
@@ -129,7 +132,8 @@ impl Endpoints {
         ));
         let names = self.controllers.join(",");
         Some(problem.hint_at_typo_in(&names).or_hint(format!(
-            "{other} is in {LISTENERS} but not in {CONTROLLERS}={names}: remove it from the first, or add it to the second"
+            "{other} is in {LISTENERS} but not in {CONTROLLERS}={names}: remove it from the \
+             first, or add it to the second"
         )))
     }
 
@@ -185,8 +189,8 @@ impl Endpoints {
         controllers.then(|| {
             // The single quotation mark is in Kafka's message, too.
             requirement(format!(
-                "{CONTROLLERS} must not contain an explicitly set {INTER_BROKER} configuration value when \
-                 process.roles=controller'"
+                "{CONTROLLERS} must not contain an explicitly set {INTER_BROKER} configuration \
+                 value when process.roles=controller'"
             ))
         })
     }
@@ -216,7 +220,8 @@ impl Endpoints {
         let is_enabled = enabled.iter().any(|enabled| enabled == mechanism);
         Ok((!is_enabled).then(|| {
             requirement(format!(
-                "{MECHANISM} must be included in {ENABLED} when SASL is used for inter-broker communication"
+                "{MECHANISM} must be included in {ENABLED} when SASL is used for inter-broker \
+                 communication"
             ))
         }))
     }
@@ -253,8 +258,9 @@ impl Endpoints {
         let unknown = told.iter().any(|name| !all.contains(name));
         unknown.then(|| {
             requirement(format!(
-                "{ADVERTISED} listener names must be equal to or a subset of the ones defined in {LISTENERS}. \
-                 Found {}. The valid options based on the current configuration are {}",
+                "{ADVERTISED} listener names must be equal to or a subset of the ones defined in \
+                 {LISTENERS}. Found {}. The valid options based on the current configuration are \
+                 {}",
                 told.join(","),
                 all.join(",")
             ))
@@ -272,7 +278,8 @@ impl Endpoints {
         let unknown = names.iter().find(|name| !is_here(name));
         Ok(unknown.map(|name| {
             let problem = Problem::new(format!(
-                "{KEY} contains listener {name}, but this is not contained in {LISTENERS} or {CONTROLLERS}"
+                "{KEY} contains listener {name}, but this is not contained in {LISTENERS} or \
+                 {CONTROLLERS}"
             ));
             values.shown(KEY, problem)
         }))

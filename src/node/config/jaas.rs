@@ -190,7 +190,8 @@ impl Tokens<'_> {
 
     fn unexpected(&self, expected: &str) -> Problem {
         Problem::new(format!("line {}: expected {expected}", self.line)).hint(
-            "a section has the form NAME { CLASS required OPTION=\"VALUE\"; }; with both semicolons",
+            "a section has the form NAME { CLASS required OPTION=\"VALUE\"; }; with both \
+             semicolons",
         )
     }
 

@@ -139,7 +139,8 @@ impl Identity {
         let log_dirs = values.log_dirs()?;
         let metadata_log_dir = values.metadata_log_dir().ok_or_else(|| {
             Problem::new(
-                "requirement failed: At least one log directory must be defined via log.dirs or log.dir.",
+                "requirement failed: At least one log directory must be defined via log.dirs or \
+                 log.dir.",
             )
         })?;
         Ok(Identity {

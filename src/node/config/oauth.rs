@@ -183,8 +183,8 @@ fn tls(values: &Values, options: &BTreeMap<String, String>) -> Result<Tls, Vec<P
 fn url(values: &Values) -> Result<String, Problem> {
     let url = values.text(URL).ok_or_else(|| {
         Problem::new(format!(
-            "The OAuth validator for the broker requires \"{URL}\" to be configured so that JWT signatures can be \
-             verified, but it was not set."
+            "The OAuth validator for the broker requires \"{URL}\" to be configured so that JWT \
+             signatures can be verified, but it was not set."
         ))
     })?;
     let shown = without_credentials(URL, url);

@@ -157,18 +157,20 @@ fn provider<'a>(
     match class.strip_prefix(PACKAGE) {
         Some("EnvVarConfigProvider") => Ok(Provider::Environment {
             variables: environment,
-            allowed: parameter("allowlist.pattern").map(|text| pattern(name, text)).transpose()?,
+            allowed: parameter("allowlist.pattern")
+                .map(|text| pattern(name, text))
+                .transpose()?,
         }),
         Some("FileConfigProvider") => paths().map(Provider::File),
         Some("DirectoryConfigProvider") => paths().map(Provider::Directory),
         Some(_) | None => Err(Problem::new(format!(
-            "Invalid value {class} for configuration {class_key}: Could not load config provider class \
-             or one of its dependencies"
+            "Invalid value {class} for configuration {class_key}: Could not load config provider \
+             class or one of its dependencies"
         ))
         .hint(format!(
-            "kraftd cannot run Java classes, and supports only EnvVarConfigProvider, FileConfigProvider and \
-             DirectoryConfigProvider of {PACKAGE}*, and Strimzi's provider of Secrets. \
-             Write the values of this provider to a file before the start"
+            "kraftd cannot run Java classes, and supports only EnvVarConfigProvider, \
+             FileConfigProvider and DirectoryConfigProvider of {PACKAGE}*, and Strimzi's provider \
+             of Secrets. Write the values of this provider to a file before the start"
         ))),
     }
 }
@@ -177,8 +179,8 @@ fn provider<'a>(
 fn pattern(name: &str, text: &str) -> Result<Regex, Problem> {
     Regex::new(&format!("^(?:{text})$")).map_err(|_| {
         Problem::new(format!(
-            "Invalid value {text} for configuration {PROVIDERS}.{name}.param.allowlist.pattern: not a \
-             regular expression that kraftd can read"
+            "Invalid value {text} for configuration {PROVIDERS}.{name}.param.allowlist.pattern: \
+             not a regular expression that kraftd can read"
         ))
     })
 }

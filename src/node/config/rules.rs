@@ -50,8 +50,8 @@ pub fn of_every_node(identity: &Identity) -> Result<Vec<Problem>, ConfigError> {
         && values.optional_number(node_id)? != values.optional_number(broker_id)?
     {
         problems.push(Problem::new(format!(
-            "`{node_id}` and `{broker_id}` must be set to the same value. `{broker_id}` is deprecated, please use \
-             `{node_id}` instead."
+            "`{node_id}` and `{broker_id}` must be set to the same value. `{broker_id}` is \
+             deprecated, please use `{node_id}` instead."
         )));
     }
     problems.extend(voters(identity));
@@ -185,8 +185,8 @@ fn voters(identity: &Identity) -> Option<Problem> {
     if identity.is_controller && !voters.is_empty() && !listed {
         return Some(
             requirement(format!(
-                "If process.roles contains the 'controller' role, the node id {node_id} must be included \
-                 in the set of voters {set}"
+                "If process.roles contains the 'controller' role, the node id {node_id} must be \
+                 included in the set of voters {set}"
             ))
             .hint("give this node one of these ids, or add it to the voters on every node"),
         );
@@ -194,8 +194,8 @@ fn voters(identity: &Identity) -> Option<Problem> {
     if identity.is_broker && !identity.is_controller && listed {
         return Some(
             requirement(format!(
-                "If process.roles contains just the 'broker' role, the node id {node_id} must not be \
-                 included in the set of voters {set}"
+                "If process.roles contains just the 'broker' role, the node id {node_id} must not \
+                 be included in the set of voters {set}"
             ))
             .hint("ids must be unique among brokers and controllers: give the broker another id"),
         );
@@ -219,7 +219,8 @@ pub fn listens_on_address_of_other_voter(
     } = own;
     (!is_here(&voter)).then(|| {
         Problem::new(format!(
-            "node.id={id}, but listeners={name}://{host}:{port} is the address of node {other} in {VOTERS}"
+            "node.id={id}, but listeners={name}://{host}:{port} is the address of node {other} in \
+             {VOTERS}"
         ))
         .hint("was this file copied from another node? Correct node.id or listeners")
     })
@@ -260,7 +261,8 @@ fn java_class(name: &str, key: &str, class: &str) -> Problem {
     ));
     if name == AUTHORIZER {
         return problem.hint(format!(
-            "set {STANDARD_AUTHORIZER} on every node (kraftd implements it), and create the ACLs with kafka-acls.sh"
+            "set {STANDARD_AUTHORIZER} on every node (kraftd implements it), and create the ACLs \
+             with kafka-acls.sh"
         ));
     }
     problem.hint(

@@ -335,16 +335,21 @@ impl<'a> Source<'a> {
                 "{OWN_MECHANISM} is OAUTHBEARER, which kraftd supports only for its clients"
             );
             return Err(Problem::new(message).hint(
-                "enable another mechanism on every controller, and set it here. Clients can continue to use OAUTHBEARER",
+                "enable another mechanism on every controller, and set it here. Clients can \
+                 continue to use OAUTHBEARER",
             ));
         }
         let modules = self
             .login_modules(mechanism)?
             .ok_or_else(|| self.no_section(mechanism))?;
         credentials(mechanism, &modules).ok_or_else(|| {
-            let message = format!("{mechanism} has no username and password in {}", self.place(mechanism));
+            let message = format!(
+                "{mechanism} has no username and password in {}",
+                self.place(mechanism)
+            );
             Problem::new(message).hint(
-                "add username=\"NAME\" password=\"PASSWORD\": controllers use them to authenticate to each other",
+                "add username=\"NAME\" password=\"PASSWORD\": controllers use them to \
+                 authenticate to each other",
             )
         })
     }
@@ -433,11 +438,15 @@ impl<'a> Source<'a> {
             format!("{}{JAAS}", self.prefix_of(mechanism)),
             class_of(mechanism),
         );
-        Problem::new(message).for_lack_of(JAAS_FILE).hint(match self.misplaced(&key) {
-            Some(other) => format!("{other} has no effect here: its name must be {key}"),
-            None => format!("name a JAAS file with -D{JAAS_FILE}=FILE in KAFKA_OPTS, or set {key}={class} required \
-                 username=\"NAME\" password=\"PASSWORD\";"),
-        })
+        Problem::new(message)
+            .for_lack_of(JAAS_FILE)
+            .hint(match self.misplaced(&key) {
+                Some(other) => format!("{other} has no effect here: its name must be {key}"),
+                None => format!(
+                    "name a JAAS file with -D{JAAS_FILE}=FILE in KAFKA_OPTS, or set {key}={class} \
+                     required username=\"NAME\" password=\"PASSWORD\";"
+                ),
+            })
     }
 
     /// Returns a key that was probably meant to be this one: without a prefix, or with capitals in it.
@@ -483,8 +492,8 @@ impl<'a> Source<'a> {
             }
             let message = format!("{key}={class} names a Java class, which kraftd cannot run");
             Some(self.values.shown(&key, Problem::new(message)).hint(
-                "remove the key, and define the users of this listener in the JAAS configuration or, for SCRAM, in the \
-                 cluster metadata",
+                "remove the key, and define the users of this listener in the JAAS configuration \
+                 or, for SCRAM, in the cluster metadata",
             ))
         };
         CLASSES.into_iter().filter_map(problem).collect()

@@ -119,8 +119,9 @@ impl Tls {
             let store = Store::default_truststore(own);
             if client_auth != ClientAuth::None {
                 let text = format!(
-                    "ssl.truststore.location is not set, so every authority in the truststore {store} can issue \
-                     certificates for clients. Set it to a truststore with only your own authority"
+                    "ssl.truststore.location is not set, so every authority in the truststore \
+                     {store} can issue certificates for clients. Set it to a truststore with only \
+                     your own authority"
                 );
                 warnings.push(Warning::new("ssl.truststore.location", text));
             }

@@ -220,7 +220,8 @@ impl Values {
     pub fn shown(&self, key: &str, problem: Problem) -> Problem {
         if self.secret.contains(key) {
             Problem::new(format!("Invalid value {HIDDEN} for configuration {key}")).hint(
-                "the value comes from a config provider and is not shown: check its format at the source",
+                "the value comes from a config provider and is not shown: check its format at the \
+                 source",
             )
         } else {
             problem
@@ -291,12 +292,14 @@ impl Values {
         match self.why_missing(key) {
             Some(cause) => problem.hint(cause),
             None if key == "process.roles" && self.is_set("zookeeper.connect") => problem.hint(
-                "this file configures Kafka with ZooKeeper. To keep that cluster, begin with `kraftd import-zookeeper --check \
-                 FILE`. For a new cluster, start from config/controller.properties",
+                "this file configures Kafka with ZooKeeper. To keep that cluster, begin with \
+                 `kraftd import-zookeeper --check FILE`. For a new cluster, start from \
+                 config/controller.properties",
             ),
             None if key == "process.roles" && self.is_set("dataDir") => problem.hint(
-                "this file configures ZooKeeper itself. To keep its cluster, run `kraftd import-zookeeper --check FILE` with the \
-                 file of a broker. For a new cluster, start from config/controller.properties",
+                "this file configures ZooKeeper itself. To keep its cluster, run `kraftd \
+                 import-zookeeper --check FILE` with the file of a broker. For a new cluster, \
+                 start from config/controller.properties",
             ),
             None => problem,
         }

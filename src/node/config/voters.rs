@@ -91,7 +91,8 @@ pub fn refuse_unroutable(voters: &[Voter]) -> Result<(), Problem> {
             "Host string ({host}) is not routeable"
         ))
         .hint(format!(
-            "{KEY} has this host for voter {id}: use a name or address at which other nodes can reach that voter"
+            "{KEY} has this host for voter {id}: use a name or address at which other nodes can \
+             reach that voter"
         ))),
     }
 }

@@ -84,8 +84,8 @@ impl Adoption {
         let adoption = Adoption::parse(&bytes).ok_or_else(|| LogError::Corrupt {
             path,
             reason: "it lacks a valid controller.id, voters or stage".to_owned(),
-            remedy: "Copy it from another adopted node, and set controller.id to the number in the name of the folder \
-                     __cluster_metadata-ID beside it",
+            remedy: "Copy it from another adopted node, and set controller.id to the number in \
+                     the name of the folder __cluster_metadata-ID beside it",
         });
         adoption.map(Some)
     }

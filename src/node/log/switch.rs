@@ -150,9 +150,9 @@ pub fn exchange(new: &Path, log: &Path) -> Result<(), LogError> {
     let exchanged = renameat_with(CWD, new, CWD, log, RenameFlags::EXCHANGE);
     exchanged.map_err(|error| match error {
         Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP => LogError::Refused(format!(
-            "the file system of {} cannot exchange two directories in one step (renameat2), so a crash could \
-             leave an incomplete log. Nothing was changed. Move the directory to another file system, such as \
-             ext4 or XFS",
+            "the file system of {} cannot exchange two directories in one step (renameat2), so a \
+             crash could leave an incomplete log. Nothing was changed. Move the directory to \
+             another file system, such as ext4 or XFS",
             log.parent().unwrap_or(log).display()
         )),
         error => LogError::io("cannot replace", log)(error.into()),

@@ -87,7 +87,8 @@ impl Format {
                 LogError::Corrupt {
                     path: meta_properties::path(dir),
                     reason,
-                    remedy: "Restore it. A broker with ZooKeeper has the lines version=0 and broker.id=ID there",
+                    remedy: "Restore it. A broker with ZooKeeper has the lines version=0 and \
+                             broker.id=ID there",
                 }
             })?),
         })
@@ -104,16 +105,21 @@ pub(super) fn refuse<'a>(
     let has_log = metadata_log_dir.join(NAME).symlink_metadata().is_ok();
     for dir in dirs {
         let why = match Format::of(dir) {
-            Ok(Format::Unfinished) => {
-                "is unusable, because `kraftd import-zookeeper` has not finished. Run it again, with --prepare or --undo"
-                    .to_owned()
+            Ok(Format::Unfinished) => "is unusable, because `kraftd import-zookeeper` has not \
+                                       finished. Run it again, with --prepare or --undo"
+                .to_owned(),
+            Ok(Format::ZooKeeper { .. }) if !has_log && kafka::partition_of_java(dir).is_some() => {
+                format!(
+                    "belongs to a broker that runs on ZooKeeper, and must not start in KRaft mode \
+                     before --prepare. {WAY}. Only if Kafka has migrated this broker itself, set \
+                     version=1 in meta.properties, and rename broker.id to node.id"
+                )
             }
-            Ok(Format::ZooKeeper { .. }) if !has_log && kafka::partition_of_java(dir).is_some() => format!(
-                "belongs to a broker that runs on ZooKeeper, and must not start in KRaft mode before --prepare. {WAY}. \
-                 Only if Kafka has migrated this broker itself, set version=1 in meta.properties, and rename broker.id to node.id"
-            ),
             Ok(Format::None) if dir.join("version-2").is_dir() => {
-                format!("holds the data of ZooKeeper. {WAY}. For a new cluster, choose another directory")
+                format!(
+                    "holds the data of ZooKeeper. {WAY}. For a new cluster, choose another \
+                     directory"
+                )
             }
             Ok(Format::None | Format::ZooKeeper { .. } | Format::Kraft(_)) | Err(_) => continue,
         };

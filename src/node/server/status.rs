@@ -121,7 +121,10 @@ impl Socket {
         });
         made.inspect_err(|error| {
             let directory = metadata_log_dir.display();
-            warn!("cannot create {SOCKET_NAME} in {directory}, so kraftd status cannot query this node: {error}");
+            warn!(
+                "cannot create {SOCKET_NAME} in {directory}, so kraftd status cannot query this \
+                 node: {error}"
+            );
         })
         .ok()
     }

@@ -193,9 +193,9 @@ impl Raft {
         let own = self.options.node_id;
         if let Some(Endpoint { host, port, .. }) = self.endpoint_in_log(own) {
             self.fail(format!(
-                "this directory is a copy: voter {own} runs at {host}:{port} with the same directory id. To move the voter, stop \
-                 it there, and copy its directory again. To make the copy a cluster of its own, run `kraftd recover FILE \
-                 --cluster-id NEW_ID`"
+                "this directory is a copy: voter {own} runs at {host}:{port} with the same \
+                 directory id. To move the voter, stop it there, and copy its directory again. To \
+                 make the copy a cluster of its own, run `kraftd recover FILE --cluster-id NEW_ID`"
             ));
         }
     }

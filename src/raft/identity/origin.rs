@@ -143,8 +143,9 @@ impl Raft {
             }
         };
         self.fail(format!(
-            "{cause}. Keep this directory. If the other voters have all your topics, start this node with an empty directory. If \
-             not, stop all controllers, and run `kraftd recover FILE` here with copies of their logs"
+            "{cause}. Keep this directory. If the other voters have all your topics, start this \
+             node with an empty directory. If not, stop all controllers, and run `kraftd recover \
+             FILE` here with copies of their logs"
         ));
     }
 }

@@ -61,7 +61,8 @@ impl Raft {
         }
         let Some(high_watermark) = self.leader_high_watermark() else {
             return timed_out(
-                "Request timed out waiting for leader to establish HWM and fence previous voter changes"
+                "Request timed out waiting for leader to establish HWM and fence previous voter \
+                 changes"
                     .to_owned(),
             );
         };

@@ -170,13 +170,15 @@ impl VoterSet {
             .iter()
             .find(|it| it.listener_name == listener_name)?;
         let is_new = self.endpoint(id, listener_name) != Some(asked);
-        (is_new && is_local(&asked.host) && self.spread(listener_name) != Spread::Local).then(|| {
-            format!(
-                "Other machines cannot reach controller {id} at {}. Set a host that they can reach in the \
-                 advertised.listeners of that controller.",
-                host_port(&asked.host, asked.port)
-            )
-        })
+        (is_new && is_local(&asked.host) && self.spread(listener_name) != Spread::Local).then(
+            || {
+                format!(
+                    "Other machines cannot reach controller {id} at {}. Set a host that they can \
+                     reach in the advertised.listeners of that controller.",
+                    host_port(&asked.host, asked.port)
+                )
+            },
+        )
     }
 
     /// Refuses a [`VoterSet::local_address`] if the voters run on several machines. Otherwise only logs it.

@@ -37,7 +37,10 @@ impl Raft {
                 return Ok((id, self.own_voter()));
             }
             let directory_id = known(id).ok_or_else(|| {
-                format!("voter {id} does not fetch from this leader, or has lost records and is still copying them")
+                format!(
+                    "voter {id} does not fetch from this leader, or has lost records and is still \
+                     copying them"
+                )
             })?;
             let voter = Voter {
                 directory_id,

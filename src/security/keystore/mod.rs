@@ -63,8 +63,8 @@ pub fn trusted_certificates(
     match trusted.is_empty() {
         false => Ok(trusted),
         true => Err(
-            "it has no trusted certificate. Add one with keytool -importcert. Java, too, trusts no certificate in a \
-             file that openssl pkcs12 has written"
+            "it has no trusted certificate. Add one with keytool -importcert. Java, too, trusts \
+             no certificate in a file that openssl pkcs12 has written"
                 .to_owned(),
         ),
     }

@@ -15,7 +15,9 @@ pub fn key_entries(
 ) -> Result<Vec<KeyEntry>, String> {
     if key_password.is_some_and(|key_password| key_password != password) {
         return Err(
-            "in a PKCS12 store, keytool encrypts the key with the store's password: remove ssl.key.password".to_owned(),
+            "in a PKCS12 store, keytool encrypts the key with the store's password: remove \
+             ssl.key.password"
+                .to_owned(),
         );
     }
     let archive = read(bytes, password)?;
@@ -94,8 +96,8 @@ fn read(bytes: &[u8], password: &str) -> Result<Pkcs12Archive, String> {
         }
         Error::DerError(_) => DAMAGED.to_owned(),
         Error::UnsupportedEncryptionScheme => {
-            "it is encrypted with a cipher that kraftd does not support, such as RC2 with 128 bits, RC4 or DES. Write it \
-             again with keytool -importkeystore or openssl pkcs8 -topk8"
+            "it is encrypted with a cipher that kraftd does not support, such as RC2 with 128 \
+             bits, RC4 or DES. Write it again with keytool -importkeystore or openssl pkcs8 -topk8"
                 .to_owned()
         }
         other => other.to_string(),

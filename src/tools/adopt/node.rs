@@ -256,8 +256,8 @@ impl<'a> StoppedNode<'a> {
             JavaKafka::find(self.task.with_java_broker.as_deref())?.or_else(JavaKafka::nearby);
         if self.identity().is_broker {
             let kafka = kafka.ok_or(
-                "The broker needs Java's Kafka. Set KAFKA_HOME to its folder, or add --with-java-broker DIR, now and when you \
-                 start the node.",
+                "The broker needs Java's Kafka. Set KAFKA_HOME to its folder, or add \
+                 --with-java-broker DIR, now and when you start the node.",
             )?;
             kafka.check_cluster(self.dir())?;
         }
@@ -302,7 +302,9 @@ impl<'a> StoppedNode<'a> {
             Ok(it) if !it.state().topics.has_replica_on(self.id()) => {
                 "The running quorum knows no partition of this broker.".to_owned()
             }
-            Ok(_) if self.task.undo => "Java must not vote with an empty log, so adopt the node and let it catch up before --undo.".to_owned(),
+            Ok(_) if self.task.undo => "Java must not vote with an empty log, so adopt the node \
+                                        and let it catch up before --undo."
+                .to_owned(),
             Ok(_) => return Ok(()),
             Err(error) => format!("No leader has answered:\n{error}"),
         };
@@ -497,10 +499,16 @@ fn plan(identity: &Identity, log: &Survivor, offset: Option<i32>) -> Outcome<Ado
     let moving = Vec::from_iter(moving.copied());
     let taken = &voters | &log.brokers;
     let offset = match offset {
-        Some(offset) => Some(offset).filter(|it| id_offset::fits(*it, &moving, &taken)).ok_or_else(|| {
-            format!("--id-offset {offset} leads to the id of a broker or voter, or beyond the highest id. Choose another number.")
-        })?,
-        None => id_offset::lowest(&moving, &taken).ok_or("No multiple of 100 leads to a free id. Specify --id-offset.")?,
+        Some(offset) => Some(offset)
+            .filter(|it| id_offset::fits(*it, &moving, &taken))
+            .ok_or_else(|| {
+                format!(
+                    "--id-offset {offset} leads to the id of a broker or voter, or beyond the \
+                     highest id. Choose another number."
+                )
+            })?,
+        None => id_offset::lowest(&moving, &taken)
+            .ok_or("No multiple of 100 leads to a free id. Specify --id-offset.")?,
     };
     Ok(Adoption {
         controller_id: NodeId(identity.node_id.0 + offset),

@@ -186,8 +186,9 @@ fn weakness(node: &StoppedNode, view: &View, connector: &Connector) -> Option<St
     // A new node is no voter yet, and takes nothing away.
     if others.len() < 2 && others.len() < view.voters().count() {
         return Some(
-            "the quorum has fewer than two other voters, so it needs this one for its majority. Add another one first, or finish an \
-             interrupted `kraftd adopt` on its node".to_owned(),
+            "the quorum has fewer than two other voters, so it needs this one for its majority. \
+             Add another one first, or finish an interrupted `kraftd adopt` on its node"
+                .to_owned(),
         );
     }
     let weak = others

@@ -301,7 +301,10 @@ impl<'a> Run<'a> {
         }
         let (done, trip) = (self.switches, 2 * usize::from(options.voters));
         if options.controllers == Controllers::Mixed && is_planned && done < trip {
-            verdict.unchecked.push(format!("The run ended after {done} of the {trip} switches to kraftd and back. Let it run longer."));
+            verdict.unchecked.push(format!(
+                "The run ended after {done} of the {trip} switches to kraftd and back. Let it run \
+                 longer."
+            ));
         }
         if let exits @ 1.. = self.status.service_exits {
             verdict.remarks.push(format!(

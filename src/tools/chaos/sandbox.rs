@@ -50,8 +50,10 @@ impl Sandbox {
             .map(|why| format!("they need user namespaces, util-linux 2.35 and iproute2 ({why})"));
         let filter = |rule: &str| {
             failure(&format!(
-            "nft 'add table ip t; add chain ip t c {{ type filter hook input priority 0; }}; add rule ip t c {rule}'"
-        )).map(|why| format!("they need nftables ({why})"))
+                "nft 'add table ip t; add chain ip t c {{ type filter hook input priority 0; }}; \
+                 add rule ip t c {rule}'"
+            ))
+            .map(|why| format!("they need nftables ({why})"))
         };
         sandbox.no_filter = filter(&format!("{RANDOMLY} 5 drop"));
         sandbox.no_reject = filter(REJECT);

@@ -22,15 +22,16 @@ pub fn check(nodes: &mut [CheckedNode], findings: &mut Findings) {
             Some(noted) if noted != written => findings.error(
                 broker.file,
                 format!(
-                    "The node of {file} is adopted, so the controllers have other ids. Set controller.quorum.voters={}",
+                    "The node of {file} is adopted, so the controllers have other ids. Set \
+                     controller.quorum.voters={}",
                     joined(raised(&voters, noted))
                 ),
             ),
             None if written > 0 => findings.warning(
                 broker.file,
                 format!(
-                    "The ids in controller.quorum.voters are {written} above those in {file}. That is right only if \
-                     that node is adopted. Run this check on its host."
+                    "The ids in controller.quorum.voters are {written} above those in {file}. \
+                     That is right only if that node is adopted. Run this check on its host."
                 ),
             ),
             _ => {}

@@ -86,9 +86,16 @@ pub fn check(
             let is_itself = client.node.file == server.node.file;
             let matters = !is_itself || stands_for_others || client.node.is_broker;
             let to = match is_itself {
-                true if matters => "Nodes with these settings cannot connect to this controller".to_owned(),
-                true => "Commands such as kraftd status cannot connect to this controller with this file".to_owned(),
-                false => format!("This node cannot connect to the controller of {}", server.node.file.display()),
+                true if matters => {
+                    "Nodes with these settings cannot connect to this controller".to_owned()
+                }
+                true => "Commands such as kraftd status cannot connect to this controller with \
+                         this file"
+                    .to_owned(),
+                false => format!(
+                    "This node cannot connect to the controller of {}",
+                    server.node.file.display()
+                ),
             };
             let file = client.node.file;
             let voter = client

@@ -70,8 +70,8 @@ impl LiveNodes {
         let migrates = settings.all_set().get(MIGRATION);
         if migrates.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
             errors.push(format!(
-                "the cluster is migrating from ZooKeeper ({MIGRATION}=true), which kraftd cannot continue. Finalize the \
-                 migration first"
+                "the cluster is migrating from ZooKeeper ({MIGRATION}=true), which kraftd cannot \
+                 continue. Finalize the migration first"
             ));
         }
         errors
@@ -95,10 +95,14 @@ impl LiveNodes {
     pub fn warnings(&self) -> Vec<String> {
         let unknown = [
             self.voters.is_empty().then(|| {
-                "the leader did not report the voters, so their releases and roles were not checked".to_owned()
+                "the leader did not report the voters, so their releases and roles were not checked"
+                    .to_owned()
             }),
             self.settings.as_ref().err().map(|reason| {
-                format!("the settings of the leader were not checked: {reason}. Run kraftd check FILE on each controller")
+                format!(
+                    "the settings of the leader were not checked: {reason}. Run kraftd check FILE \
+                     on each controller"
+                )
             }),
         ];
         let silent = self.voters.iter().filter(|(_, apis)| apis.is_none());

@@ -219,8 +219,8 @@ impl Copy {
         let mut warnings = Vec::new();
         if !self.state().acls.is_empty() {
             warnings.push(format!(
-                "the metadata has {}. Configure kraftd with the authorizer.class.name and super.users of these \
-                 controllers",
+                "the metadata has {}. Configure kraftd with the authorizer.class.name and \
+                 super.users of these controllers",
                 counted(self.state().acls.len(), "ACL")
             ));
         }

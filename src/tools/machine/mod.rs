@@ -45,8 +45,8 @@ pub fn advice_for_owner(dir: &Path) -> Option<String> {
     (owner != own).then(|| {
         let (shown, owner) = (dir.display(), as_owner::user_name(owner));
         format!(
-            "{shown} belongs to {owner}, and the node could not open files that another user creates there. Run this \
-             command as {owner}"
+            "{shown} belongs to {owner}, and the node could not open files that another user \
+             creates there. Run this command as {owner}"
         )
     })
 }

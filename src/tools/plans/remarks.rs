@@ -102,7 +102,11 @@ pub fn remarks(state: &State, proposal: &Proposal, has_throttle: bool) -> Vec<St
     lines.extend(lack_of_space(proposal));
     let targets: BTreeSet<NodeId> = plan.moves.iter().flat_map(|it| it.new_brokers()).collect();
     if proposal.constraints.usage.is_none() && !targets.is_empty() && !proposal.is_stored {
-        lines.push("The free space of the brokers was not checked. For that, add --bootstrap-server HOST:PORT.".to_owned());
+        lines.push(
+            "The free space of the brokers was not checked. For that, add --bootstrap-server \
+             HOST:PORT."
+                .to_owned(),
+        );
     }
     let mut by_rate: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
     for (id, rate) in state
@@ -162,13 +166,16 @@ fn unknown_minimum(state: &State, proposal: &Proposal) -> Option<String> {
             .filter(|id| state.topics.min_isr(*id).is_none())
             .filter_map(|id| state.topics.name(id)),
     );
-    (proposal.constraints.minimum(state).source == Source::Unknown && !topics.is_empty()).then(|| {
-        format!(
-            "The plan moves topics with one replica: {}. If the brokers have a {MIN_INSYNC_REPLICAS} above 1, they refuse acks=all \
-             during those moves. With --bootstrap-server and the permission DESCRIBE_CONFIGS, this command checks that.",
-            first_of(topics)
-        )
-    })
+    (proposal.constraints.minimum(state).source == Source::Unknown && !topics.is_empty()).then(
+        || {
+            format!(
+                "The plan moves topics with one replica: {}. If the brokers have a \
+                 {MIN_INSYNC_REPLICAS} above 1, they refuse acks=all during those moves. With \
+                 --bootstrap-server and the permission DESCRIBE_CONFIGS, this command checks that.",
+                first_of(topics)
+            )
+        },
+    )
 }
 
 /// Names the brokers and partitions that a rebalance leaves alone.
@@ -185,10 +192,23 @@ pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
         .iter()
         .filter(|(id, _)| !members.contains(id) && (targets.is_empty() || targets.contains(id)));
     let lines = others.map(|(id, broker)| match () {
-        () if let Some(mode) = state.operator_requests().mode(id).filter(|_| state.operator_requests().avoids(id)) => format!("Broker {id} gets nothing, because it is {mode}. To use it, run: kraftd broker drain {id} --cancel"),
-        () if !broker.has_uncordoned_directory() => format!("Broker {id} gets nothing, because its log directories are cordoned."),
+        () if let Some(mode) = state
+            .operator_requests()
+            .mode(id)
+            .filter(|_| state.operator_requests().avoids(id)) =>
+        {
+            format!(
+                "Broker {id} gets nothing, because it is {mode}. To use it, run: kraftd broker \
+                 drain {id} --cancel"
+            )
+        }
+        () if !broker.has_uncordoned_directory() => {
+            format!("Broker {id} gets nothing, because its log directories are cordoned.")
+        }
         () if !broker.is_active() => format!("Broker {id} gets nothing, because it is fenced."),
-        () => format!("Broker {id} gets nothing, because it has reported no space below --max-disk-use."),
+        () => format!(
+            "Broker {id} gets nothing, because it has reported no space below --max-disk-use."
+        ),
     });
     let minimum = constraints.minimum(state);
     let chosen = state
@@ -205,8 +225,8 @@ pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
     let pinned: Vec<_> = pinned.map(|(name, _)| name).collect();
     let pinned = (!pinned.is_empty()).then(|| {
         format!(
-            "The replicas of {} stay: min.insync.replicas is above the replication factor, so a move would stop producers with \
-             acks=all.",
+            "The replicas of {} stay: min.insync.replicas is above the replication factor, so a \
+             move would stop producers with acks=all.",
             first_of(pinned)
         )
     });

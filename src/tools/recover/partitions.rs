@@ -30,7 +30,10 @@ pub fn read_listings(paths: &[PathBuf], logs: &[&Survivor]) -> Outcome<Vec<Listi
     for path in paths {
         let shown = path.display();
         let listing: Listing = files::read_json(path, MAX_LISTING_BYTES).map_err(|why| {
-            format!("Cannot read the listing {shown}: {why}. Specify the standard output of `kraftd storage list-partitions`")
+            format!(
+                "Cannot read the listing {shown}: {why}. Specify the standard output of `kraftd \
+                 storage list-partitions`"
+            )
         })?;
         if !cluster_ids.is_empty() && !cluster_ids.contains(&&listing.cluster_id) {
             return fail!(

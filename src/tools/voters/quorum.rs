@@ -68,7 +68,9 @@ impl Quorum {
             })
         };
         self.target.servers.iter().find_map(ask).ok_or_else(|| {
-            "no controller names a leader that describes the quorum. Start the other voters, and see `kraftd status`".into()
+            "no controller names a leader that describes the quorum. Start the other voters, and \
+             see `kraftd status`"
+                .into()
         })
     }
 

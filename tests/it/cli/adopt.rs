@@ -263,8 +263,12 @@ fn a_kafka_without_its_start_script_is_refused() {
 #[test]
 fn a_keystore_that_cannot_be_loaded_is_refused() {
     let java_node = JavaNode::new(708, &[]);
-    java_node.node.write("listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.keystore.location=missing\nssl.keystore.password=x\n\
-         ssl.truststore.location=missing\n");
+    java_node.node.write(
+        "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\n\
+         ssl.keystore.location=missing\n\
+         ssl.keystore.password=x\n\
+         ssl.truststore.location=missing\n",
+    );
     java_node.refuses(&["--check"], "Failed to load SSL keystore");
 }
 

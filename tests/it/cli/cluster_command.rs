@@ -228,7 +228,10 @@ fn a_new_quorum_starts_only_if_all_voters_could_be_formatted() {
     let failed = machines.cluster("start", &hosts);
     let said = text(&failed.stderr);
     assert!(
-        said.contains("delete the directories that were just formatted (one data, three data), and run the command again"),
+        said.contains(
+            "delete the directories that were just formatted (one data, three data), and run the \
+             command again"
+        ),
         "{said}"
     );
     assert!(!text(&failed.stdout).contains("started"), "{failed:?}");

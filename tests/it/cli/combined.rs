@@ -656,7 +656,8 @@ fn a_start_logs_that_its_broker_waits_for_a_leader() {
     let mut running = combined.start();
     let broker = combined.id + 100;
     combined.wait_for(&format!(
-        "broker {broker} will start when the quorum has a leader. It has none yet (see kraftd status {FILE})\n"
+        "broker {broker} will start when the quorum has a leader. It has none yet (see kraftd \
+         status {FILE})\n"
     ));
     let first = format!(
         "starts controller {} from {FILE} (through the generated {}/data/controller.properties): ",

@@ -132,24 +132,29 @@ const COMBINED: &str = "process.roles=broker,controller\nnode.id=1\ncontroller.q
 fn check_and_format_reject_what_a_start_with_both_roles_rejects() {
     for (lines, message) in [
         (
-            "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\nssl.keystore.password=secret\n",
-            "FILE: SSL key store is not specified, but key store password is specified."
-                .to_owned(),
+            "listener.security.protocol.map=CONTROLLER:SSL,PLAINTEXT:PLAINTEXT\n\
+             ssl.keystore.password=secret\n",
+            "FILE: SSL key store is not specified, but key store password is specified.".to_owned(),
         ),
         (
             "create.topic.policy.class.name=org.example.Policy\n",
-            "FILE: create.topic.policy.class.name=org.example.Policy names a Java class, which kraftd cannot run\nhint: \
-             the controller would make different decisions without this class: remove the key if the cluster does not need it"
+            "FILE: create.topic.policy.class.name=org.example.Policy names a Java class, which \
+             kraftd cannot run\n\
+             hint: the controller would make different decisions without this class: remove the \
+             key if the cluster does not need it"
                 .to_owned(),
         ),
         (
             "controller.quorum.voters=1@0.0.0.0:PORT\n",
-            "FILE: Host string (0.0.0.0) is not routeable\nhint: controller.quorum.voters has this host for voter 1: use a name or address at which other nodes can reach that voter"
+            "FILE: Host string (0.0.0.0) is not routeable\n\
+             hint: controller.quorum.voters has this host for voter 1: use a name or address at \
+             which other nodes can reach that voter"
                 .to_owned(),
         ),
         (
             "controller.quorum.fetch.timeout.ms=0\n",
-            "FILE: Invalid value 0 for configuration controller.quorum.fetch.timeout.ms: Value must be at least 1"
+            "FILE: Invalid value 0 for configuration controller.quorum.fetch.timeout.ms: Value \
+             must be at least 1"
                 .to_owned(),
         ),
     ] {

@@ -174,7 +174,10 @@ fn an_empty_cluster_id_is_rejected_and_an_odd_one_gets_a_hint() {
         let output = folder.format(&["-t", id]);
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(
-            said.starts_with("You must specify the cluster id.\nhint: the value of -t is empty: is the variable set?"),
+            said.starts_with(
+                "You must specify the cluster id.\n\
+                 hint: the value of -t is empty: is the variable set?"
+            ),
             "{said}"
         );
         assert_eq!(output.status.code(), Some(1));

@@ -38,13 +38,17 @@ fn values_that_java_decodes_differently_cause_a_warning() {
     let with = |line: &str| CONTROLLER.replace("log.dirs=DATA\n", line);
     let beyond = "log.dirs contains non-ASCII characters, and Java reads this file as ISO-8859-1";
     ConfigFile::utf_8(&with("log.dirs=DATA/données\n")).assert_warned(&[&format!(
-        "{beyond}, not as UTF-8: the value is DATA/donnÃ©es. For DATA/données write DATA/donn\\u00e9es"
+        "{beyond}, not as UTF-8: the value is DATA/donnÃ©es. For DATA/données write \
+         DATA/donn\\u00e9es"
     )]);
     // The letter in Windows-1252, and in the code page of a French Windows console.
     for (letter, shown) in [("é", "é"), ("\u{82}", "\\u0082")] {
-        ConfigFile::latin_1(&with(&format!("log.dirs=DATA/donn{letter}es\n"))).assert_warned(&[&format!(
-            "{beyond}: the value is DATA/donn{shown}es. If that is wrong, write each of them as an escape such as \\u00e9"
-        )]);
+        ConfigFile::latin_1(&with(&format!("log.dirs=DATA/donn{letter}es\n"))).assert_warned(&[
+            &format!(
+                "{beyond}: the value is DATA/donn{shown}es. If that is wrong, write each of them \
+                 as an escape such as \\u00e9"
+            ),
+        ]);
     }
     let blank = "log.dirs contains a no-break space, which Java reads as part of the value: DATA\\u00a0. Delete it";
     ConfigFile::utf_8(&with("log.dirs=DATA\u{a0}\n")).assert_warned(&[blank]);
@@ -53,9 +57,8 @@ fn values_that_java_decodes_differently_cause_a_warning() {
     ConfigFile::utf_8(&with("# données\nlog.dirs=DATA/donn\\u00e9es\n")).assert_warned(&[]);
     // A value that may be a password is not printed.
     ConfigFile::utf_8(&format!("{CONTROLLER}ssl.key.password=geheimnisträger\n")).assert_warned(&[
-        "ssl.key.password contains non-ASCII characters, and Java reads this file as ISO-8859-1: write each of them as an \
-         escape such as \
-         \\u00e9",
+        "ssl.key.password contains non-ASCII characters, and Java reads this file as ISO-8859-1: \
+         write each of them as an escape such as \\u00e9",
     ]);
 }
 
@@ -87,17 +90,19 @@ fn keys_with_invisible_characters_cause_a_warning() {
     // If the key is required, the warning becomes the hint of the error.
     let missing = CONTROLLER.replace("process.roles", "\u{a0}process.roles");
     ConfigFile::utf_8(&missing).assert_refused(
-        "FILE: Missing required configuration \"process.roles\" which has no default value.\nhint: delete the no-break \
-         space in \\u00a0process.roles",
+        "FILE: Missing required configuration \"process.roles\" which has no default value.\n\
+         hint: delete the no-break space in \\u00a0process.roles",
     );
     let quoted = CONTROLLER.replace(
         "controller.quorum.voters=1@localhost:PORT",
         "\"controller.quorum.voters=1@localhost:PORT,2@localhost:1\"",
     );
     ConfigFile::utf_8(&quoted).assert_refused(
-        "FILE: If using process.roles, either controller.quorum.bootstrap.servers must contain the set of bootstrap \
-         controllers or controller.quorum.voters must contain a parseable set of controllers.\nhint: delete the quotation \
-         marks around the line that begins with \"controller.quorum.voters",
+        "FILE: If using process.roles, either controller.quorum.bootstrap.servers must contain \
+         the set of bootstrap controllers or controller.quorum.voters must contain a parseable \
+         set of controllers.\n\
+         hint: delete the quotation marks around the line that begins with \
+         \"controller.quorum.voters",
     );
 }
 
@@ -259,7 +264,8 @@ fn a_blank_after_a_continuation_backslash_is_reported() {
     );
     assert_ne!(voters, CONTROLLER);
     ConfigFile::utf_8(&voters).assert_refused(
-        "FILE: Invalid configuration value for controller.quorum.voters. Each entry should be in the form \
-         `{id}@{host}:{port}`.\nhint: remove the extra comma",
+        "FILE: Invalid configuration value for controller.quorum.voters. Each entry should be in \
+         the form `{id}@{host}:{port}`.\n\
+         hint: remove the extra comma",
     );
 }

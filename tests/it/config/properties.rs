@@ -199,7 +199,8 @@ fn invalid_values_get_kafkas_error_message_and_a_hint() {
     let cases = [
         (
             "num.partitions=many\n",
-            "Invalid value many for configuration num.partitions: Not a number of type INT".to_owned(),
+            "Invalid value many for configuration num.partitions: Not a number of type INT"
+                .to_owned(),
         ),
         (
             "num.partitions=1 0\n",
@@ -214,26 +215,27 @@ fn invalid_values_get_kafkas_error_message_and_a_hint() {
         ),
         (
             "controller.quorum.election.timeout.ms=0\n",
-            "Invalid value 0 for configuration controller.quorum.election.timeout.ms: Value must be at \
-             least 1"
+            "Invalid value 0 for configuration controller.quorum.election.timeout.ms: Value must \
+             be at least 1"
                 .to_owned(),
         ),
         (
             "compression.type=zip\n",
-            "Invalid value zip for configuration compression.type: String must be one of: uncompressed, \
-             zstd, lz4, snappy, gzip, producer"
+            "Invalid value zip for configuration compression.type: String must be one of: \
+             uncompressed, zstd, lz4, snappy, gzip, producer"
                 .to_owned(),
         ),
         (
             "node.id=9\n",
-            "requirement failed: If process.roles contains the 'controller' role, the node id 9 must be \
-             included in the set of voters controller.quorum.voters=Set(1, 2, 3)\nhint: give this node one \
-             of these ids, or add it to the voters on every node"
+            "requirement failed: If process.roles contains the 'controller' role, the node id 9 \
+             must be included in the set of voters controller.quorum.voters=Set(1, 2, 3)\n\
+             hint: give this node one of these ids, or add it to the voters on every node"
                 .to_owned(),
         ),
         (
             "controller.quorum.voters=1@a:9093,1@b:9094\n",
-            "Invalid value 1@b:9094 for configuration controller.quorum.voters: the id 1 is listed twice"
+            "Invalid value 1@b:9094 for configuration controller.quorum.voters: the id 1 is \
+             listed twice"
                 .to_owned(),
         ),
         (
@@ -254,26 +256,29 @@ fn invalid_values_get_kafkas_error_message_and_a_hint() {
         (
             "controller.quorum.voters=1@a:9093,\n",
             format!(
-                "Invalid configuration value for controller.quorum.voters. {form}\nhint: remove the extra comma"
+                "Invalid configuration value for controller.quorum.voters. {form}\n\
+                 hint: remove the extra comma"
             ),
         ),
         (
             "process.roles=observer\n",
-            "Invalid value observer for configuration process.roles: String must be one of: broker, \
-             controller"
+            "Invalid value observer for configuration process.roles: String must be one of: \
+             broker, controller"
                 .to_owned(),
         ),
         (
             "listeners=CONTROLLER://localhost:x\n",
             "Error creating broker listeners from '[CONTROLLER://localhost:x]': Unable to parse \
-             CONTROLLER://localhost:x to a broker endpoint\nhint: the port must be a number from 0 to 65535"
+             CONTROLLER://localhost:x to a broker endpoint\n\
+             hint: the port must be a number from 0 to 65535"
                 .to_owned(),
         ),
         (
             "listeners=CONTROLLER://local host:9093\n",
             format!(
-                "Error creating broker listeners from '[CONTROLLER://local host:9093]': Unable to parse \
-                 CONTROLLER://local host:9093 to a broker endpoint\n{}",
+                "Error creating broker listeners from '[CONTROLLER://local host:9093]': Unable \
+                 to parse CONTROLLER://local host:9093 to a broker endpoint\n\
+                 {}",
                 blank("CONTROLLER://local host:9093")
             ),
         ),
@@ -281,38 +286,42 @@ fn invalid_values_get_kafkas_error_message_and_a_hint() {
             "listeners=CONTROLLER://localhost:9093,OTHER://localhost:9093\n\
              controller.listener.names=CONTROLLER,OTHER\n\
              listener.security.protocol.map=CONTROLLER:PLAINTEXT,OTHER:PLAINTEXT\n",
-            "Error creating broker listeners from '[CONTROLLER://localhost:9093, OTHER://localhost:9093]': \
-             Each listener must have a different port, listeners: [CONTROLLER://localhost:9093, \
-             OTHER://localhost:9093]"
+            "Error creating broker listeners from '[CONTROLLER://localhost:9093, \
+             OTHER://localhost:9093]': Each listener must have a different port, listeners: \
+             [CONTROLLER://localhost:9093, OTHER://localhost:9093]"
                 .to_owned(),
         ),
         (
             "listeners=PLAINTEXT://localhost:9092\n\
              listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n",
-            "requirement failed: The listeners config must only contain KRaft controller listeners from \
-             controller.listener.names when process.roles=controller\nhint: PLAINTEXT is in listeners but not in controller.listener.names=CONTROLLER: \
-         remove it from the first, or add it to the second"
+            "requirement failed: The listeners config must only contain KRaft controller \
+             listeners from controller.listener.names when process.roles=controller\n\
+             hint: PLAINTEXT is in listeners but not in controller.listener.names=CONTROLLER: \
+             remove it from the first, or add it to the second"
                 .to_owned(),
         ),
         (
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT\n",
-            "Error creating broker listeners from '[CONTROLLER://localhost:9093]': No security protocol \
-             defined for listener CONTROLLER\nhint: add it to listener.security.protocol.map, for example \
-             CONTROLLER:PLAINTEXT"
+            "Error creating broker listeners from '[CONTROLLER://localhost:9093]': No security \
+             protocol defined for listener CONTROLLER\n\
+             hint: add it to listener.security.protocol.map, for example CONTROLLER:PLAINTEXT"
                 .to_owned(),
         ),
         (
             "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLA INTEXT\n",
             format!(
-                "Invalid security protocol `PLA INTEXT` defined in listener.security.protocol.map\n{}",
+                "Invalid security protocol `PLA INTEXT` defined in \
+                 listener.security.protocol.map\n\
+                 {}",
                 blank("PLA INTEXT")
             ),
         ),
         (
             "controller.listener.names=CONTRO LLER\n",
             format!(
-                "requirement failed: The listeners config must only contain KRaft controller listeners \
-                 from controller.listener.names when process.roles=controller\n{}",
+                "requirement failed: The listeners config must only contain KRaft controller \
+                 listeners from controller.listener.names when process.roles=controller\n\
+                 {}",
                 blank("CONTRO LLER")
             ),
         ),

@@ -225,9 +225,12 @@ fn unsupported_config_providers_stop_the_start() {
     let kafkas = "org.apache.kafka.common.config.provider";
     for (lines, reason) in [
         (
-            "config.providers=kube\nconfig.providers.kube.class=io.strimzi.kafka.KubernetesConfigMapConfigProvider\n".to_owned(),
+            "config.providers=kube\n\
+             config.providers.kube.class=io.strimzi.kafka.KubernetesConfigMapConfigProvider\n"
+                .to_owned(),
             "Invalid value io.strimzi.kafka.KubernetesConfigMapConfigProvider for configuration \
-             config.providers.kube.class: Could not load config provider class or one of its dependencies\n\
+             config.providers.kube.class: Could not load config provider class or one of its \
+             dependencies\n\
              hint: kraftd cannot run Java classes, and supports only EnvVarConfigProvider",
         ),
         (
@@ -235,19 +238,35 @@ fn unsupported_config_providers_stop_the_start() {
             "config.providers names env, but config.providers.env.class is not set",
         ),
         (
-            format!("config.providers=env\nconfig.providers.env.class={kafkas}.EnvVarConfigProvider\nx=${{env:/path:NODE}}\n"),
+            format!(
+                "config.providers=env\n\
+                 config.providers.env.class={kafkas}.EnvVarConfigProvider\n\
+                 x=${{env:/path:NODE}}\n"
+            ),
             "Path is not supported for EnvVarConfigProvider, invalid value '/path'",
         ),
         (
-            format!("config.providers=f\nconfig.providers.f.class={kafkas}.FileConfigProvider\nx=${{f:/no/such:NODE}}\n"),
+            format!(
+                "config.providers=f\n\
+                 config.providers.f.class={kafkas}.FileConfigProvider\n\
+                 x=${{f:/no/such:NODE}}\n"
+            ),
             "Could not read properties from file /no/such\nhint: No such file",
         ),
         (
-            format!("config.providers=f\nconfig.providers.f.class={kafkas}.FileConfigProvider\nconfig.providers.f.param.allowed.paths=etc\n"),
+            format!(
+                "config.providers=f\n\
+                 config.providers.f.class={kafkas}.FileConfigProvider\n\
+                 config.providers.f.param.allowed.paths=etc\n"
+            ),
             "Path etc is not absolute",
         ),
         (
-            format!("config.providers=env\nconfig.providers.env.class={kafkas}.EnvVarConfigProvider\nconfig.providers.env.param.allowlist.pattern=(\n"),
+            format!(
+                "config.providers=env\n\
+                 config.providers.env.class={kafkas}.EnvVarConfigProvider\n\
+                 config.providers.env.param.allowlist.pattern=(\n"
+            ),
             "Invalid value ( for configuration config.providers.env.param.allowlist.pattern",
         ),
     ] {

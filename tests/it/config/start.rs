@@ -170,8 +170,8 @@ fn a_start_logs_its_identity_and_a_conflicting_address() {
         format!("INFO kraftd {version} starts controller 1 from /"),
         "listens on CONTROLLER://[::]:9099, voters 1@localhost:9093 (".to_owned(),
         "WARN /".to_owned(),
-        "server.properties: listeners has CONTROLLER://[::]:9099, but controller.quorum.voters has \
-         1@localhost:9093. One of the two is wrong."
+        "server.properties: listeners has CONTROLLER://[::]:9099, but controller.quorum.voters \
+         has 1@localhost:9093. One of the two is wrong."
             .to_owned(),
     ];
     for line in lines {

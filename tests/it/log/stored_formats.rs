@@ -151,13 +151,19 @@ fn a_quorum_starts_from_format_3() {
     let path = |id: i32, ending: &str| dir.path().join(format!("n{id}{ending}"));
     let mut running = nodes.map(|(id, port)| {
         let text = format!(
-            "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={voters}\ncontroller.listener.names=CONTROLLER\n\
-             listeners=PLAINTEXT://localhost:0,CONTROLLER://localhost:{port}\nlog.dirs={}\n",
+            "process.roles=broker,controller\n\
+             node.id={id}\n\
+             controller.quorum.voters={voters}\n\
+             controller.listener.names=CONTROLLER\n\
+             listeners=PLAINTEXT://localhost:0,CONTROLLER://localhost:{port}\n\
+             log.dirs={}\n",
             path(id, "").display()
         );
         fs::write(path(id, ".properties"), text).expect("writes");
         let mut command = kraftd("server");
-        command.arg(path(id, ".properties")).env("KAFKA_HOME", &kafka);
+        command
+            .arg(path(id, ".properties"))
+            .env("KAFKA_HOME", &kafka);
         Process::start("a node", command, &path(id, ".out"))
     });
     for (id, _) in nodes {

@@ -193,10 +193,11 @@ fn voters_with_the_same_address_are_reported() {
     )]);
     files.format("1", CLUSTER_ID);
     let told = files.expand(
-        "1: error: controller.quorum.voters has 1@localhost:{p1} and 2@127.0.0.1:{p1}, which are the same address. \
-         Each controller needs its own.\n\
-         1: error: listeners has CONTROLLER://:{p2}, but controller.quorum.voters has 1@localhost:{p1}. One of \
-         the two is wrong.\nFound 2 errors and 0 warnings in 1 file.\n",
+        "1: error: controller.quorum.voters has 1@localhost:{p1} and 2@127.0.0.1:{p1}, which are \
+         the same address. Each controller needs its own.\n\
+         1: error: listeners has CONTROLLER://:{p2}, but controller.quorum.voters has \
+         1@localhost:{p1}. One of the two is wrong.\n\
+         Found 2 errors and 0 warnings in 1 file.\n",
     );
     assert_eq!(files.check(&["1"]), (Some(1), told));
 }

@@ -251,7 +251,8 @@ fn a_single_voter_does_not_change_its_damaged_log() {
             said.starts_with(&format!(
                 "this is the only voter, and it has lost records: {reason}"
             )) && said.ends_with(
-                ". Keep its directory, and run `kraftd recover FILE` with copies of the brokers' logs or a backup\n"
+                ". Keep its directory, and run `kraftd recover FILE` with copies of the brokers' \
+                 logs or a backup\n"
             ),
             "{what}: {said}"
         );

@@ -216,8 +216,8 @@ fn a_directory_in_use_is_rejected_and_unchanged() {
     second.env("KRAFTD_LOG", "off");
     let said = exit_code_and_output(second);
     let message = site.expand(
-        "Failed to acquire lock on file .lock in {dir}. A Kafka instance in another process or thread is \
-         using this directory. Stop it, or give this node a directory of its own.\n",
+        "Failed to acquire lock on file .lock in {dir}. A Kafka instance in another process or \
+         thread is using this directory. Stop it, or give this node a directory of its own.\n",
     );
     assert_eq!(said, (Some(1), message));
     site.wait_until_it_leads();

@@ -220,8 +220,8 @@ fn a_full_disk_is_reported() {
     let format = "\"$KRAFTD\" storage format -t \"$CLUSTER_ID\" -c \"$FILE\"";
     let (code, said) = on_a_full_disk(&site, "64k", FILL, &format!("{format} 2>&1 >/dev/null"));
     let message = site.expand(
-        "Error while writing meta.properties file {dir}: cannot write {dir}/bootstrap.checkpoint.part: No \
-         space left on device (os error 28). ",
+        "Error while writing meta.properties file {dir}: cannot write \
+         {dir}/bootstrap.checkpoint.part: No space left on device (os error 28). ",
     );
     assert_eq!((code, said), (Some(1), format!("{message}{FREE_SPACE}\n")));
     // Formatted, but with less free space than the log needs.

@@ -104,7 +104,10 @@ fn an_unprepared_start_and_unclean_elections_lose_no_message() {
 
     // A start script formats the controller, and starts the only broker that has all messages.
     let cluster_id = report.split(' ').nth(1).expect("the id");
-    cluster.kraftd(&format!("storage format -t {cluster_id} -c {controller} -S SCRAM-SHA-256=[name=admin,password=admin-secret]"));
+    cluster.kraftd(&format!(
+        "storage format -t {cluster_id} -c {controller} -S \
+         SCRAM-SHA-256=[name=admin,password=admin-secret]"
+    ));
     cluster.launch_kraftd(RELEASE, &controller);
     cluster.launch_java(RELEASE, &new_file(3));
     cluster.wait_for_log(&new_file(3), "No `meta.properties` found");

@@ -114,12 +114,15 @@ pub fn target_dir() -> PathBuf {
 
 /// Runs a program that must be installed. If it is not, the panic message says how to install it.
 pub fn run(program: &str, arguments: &[&str]) -> Output {
-    new_command(program).args(arguments).output_in_time().unwrap_or_else(|error| {
-        panic!(
-            "cannot run `{program}`: {error}. The tests against real Kafka need a JDK (17 or newer) \
-             and Maven: run scripts/setup.sh --java"
-        )
-    })
+    new_command(program)
+        .args(arguments)
+        .output_in_time()
+        .unwrap_or_else(|error| {
+            panic!(
+                "cannot run `{program}`: {error}. The tests against real Kafka need a JDK (17 or \
+                 newer) and Maven: run scripts/setup.sh --java"
+            )
+        })
 }
 
 /// Takes a lock that is held while something below `target` is created, because several test processes may need it at

@@ -211,8 +211,8 @@ fn control_records(batch: &RecordBatch, path: &Path) -> Result<Vec<ControlRecord
     let shown = path.display();
     let records = batch.control_records().map_err(|error| {
         LogError::Refused(format!(
-            "{shown} has a control record that this release of kraftd does not know ({error}). Nothing was changed. \
-             Continue with the Java controller"
+            "{shown} has a control record that this release of kraftd does not know ({error}). \
+             Nothing was changed. Continue with the Java controller"
         ))
     })?;
     Ok(records)

@@ -48,7 +48,10 @@ impl UserRules {
             answer.await.ok()
         });
         applied.await.ok().flatten().unwrap_or_else(|| {
-            warn!("a scrape lacks the series of the exporter's rules, which took more than {TIMEOUT:?}");
+            warn!(
+                "a scrape lacks the series of the exporter's rules, which took more than \
+                 {TIMEOUT:?}"
+            );
             Series::default()
         })
     }

@@ -194,10 +194,12 @@ fn explain(error: &DownloadError) -> String {
 
 /// The provider has other stores than the listener.
 fn for_provider(problem: Problem) -> Problem {
-    Problem::new(problem.on_one_line()).within("cannot set up TLS for the identity provider").hint(
-        "name its authority with -Djavax.net.ssl.trustStore=FILE in KAFKA_OPTS, or with the ssl.truststore.* options of the \
-         login module of OAUTHBEARER",
-    )
+    Problem::new(problem.on_one_line())
+        .within("cannot set up TLS for the identity provider")
+        .hint(
+            "name its authority with -Djavax.net.ssl.trustStore=FILE in KAFKA_OPTS, or with the \
+             ssl.truststore.* options of the login module of OAUTHBEARER",
+        )
 }
 
 fn read_file(path: PathBuf) -> Result<KeySet, RefreshError> {

@@ -223,9 +223,13 @@ fn retire(ids: &[NodeId], health: &Health, commands: &Commands) -> Vec<Step> {
 fn no_complete_replica(offline: &Offline, commands: &Commands) -> Option<Finding> {
     let what = offline.reasons();
     (!what.is_empty()).then(|| {
-        let start = "Start every broker that has had a replica of these partitions, also one that you have unregistered.";
+        let start = "Start every broker that has had a replica of these partitions, also one that \
+                     you have unregistered.";
         let finding = Finding::new(Code::BrokersDown, what.join("\n")).first([Step::new(start)]);
-        offline.add_rescues(finding).when("Only if no other copy can return", offline.elections(commands))
+        offline.add_rescues(finding).when(
+            "Only if no other copy can return",
+            offline.elections(commands),
+        )
     })
 }
 
@@ -255,7 +259,10 @@ fn out_of_sync(shortages: &[String], health: &Health, commands: &Commands) -> Op
     checks.push(Step::new(look).run(commands.kraftd("partition list --under-replicated")));
     (!shortages.is_empty()).then(|| {
         Finding::new(Code::ReplicasOutOfSync, shortages.join("\n"))
-            .first([Step::new("Wait until the replicas have caught up. That takes a while after the start of a broker.")])
+            .first([Step::new(
+                "Wait until the replicas have caught up. That takes a while after the start of a \
+                 broker.",
+            )])
             .when("If they do not catch up", checks)
     })
 }
@@ -300,8 +307,9 @@ fn lacking(health: &Health) -> impl Iterator<Item = NodeId> {
 fn more_offline(health: &Health) -> Option<String> {
     is_truncated(health).then(|| {
         format!(
-            "More partitions may have no leader. This report covers at most {MAX_PARTITIONS} partitions and the {MAX_REASONS} \
-             most frequent causes. `kraftd partition list --offline` lists all."
+            "More partitions may have no leader. This report covers at most {MAX_PARTITIONS} \
+             partitions and the {MAX_REASONS} most frequent causes. `kraftd partition list \
+             --offline` lists all."
         )
     })
 }

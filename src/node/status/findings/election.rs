@@ -31,9 +31,15 @@ pub(super) fn effects(report: &Report) -> Vec<String> {
             leader.id,
             availability(report)
         )),
-        None if usable < report.majority => Some(format!("No leader can be elected: {}.", availability(report))),
+        None if usable < report.majority => Some(format!(
+            "No leader can be elected: {}.",
+            availability(report)
+        )),
         Some(_) | None => (report.is_committing() && all > usable).then(|| {
-            format!("Only {usable} of {all} voters are available. If one more fails, the quorum cannot commit changes.")
+            format!(
+                "Only {usable} of {all} voters are available. If one more fails, the quorum \
+                 cannot commit changes."
+            )
         }),
     };
     let voteless = match report.leader.is_some() {

@@ -18,8 +18,10 @@ pub(super) fn findings(report: &Report) -> Vec<Finding> {
 }
 
 pub(super) fn recover() -> Step {
-    Step::follow(RECOVER, ". Format nothing before that")
-        .losing("the changes of the metadata that no remaining log has. The procedure shows the loss before it changes anything")
+    Step::follow(RECOVER, ". Format nothing before that").losing(
+        "the changes of the metadata that no remaining log has. The procedure shows the loss \
+         before it changes anything",
+    )
 }
 
 /// Reports that so many voters have lost their records that the rest cannot elect a leader.
@@ -120,12 +122,14 @@ fn choose_a_log(
     let discard = [
         Step::new(format!("Stop {nodes}.")).on(ids),
         Step::new(format!(
-            "Move __cluster_metadata-0 out of {its} log directory, and keep it. For a node with both roles, the manual has the paths."
+            "Move __cluster_metadata-0 out of {its} log directory, and keep it. For a node with \
+             both roles, the manual has the paths."
         ))
         .on(ids),
-        Step::new(format!("Start {nodes}."))
-            .on(ids)
-            .losing("the topics that only the refused log has: brokers drop the partitions that this quorum does not know"),
+        Step::new(format!("Start {nodes}.")).on(ids).losing(
+            "the topics that only the refused log has: brokers drop the partitions that this \
+             quorum does not know",
+        ),
     ];
     if has_topics {
         let compare =
@@ -223,7 +227,10 @@ fn several_leaders(report: &Report) -> Option<Finding> {
             .on(&others),
             Step::follow("Replace a disk", " from step 3, for each of them")
                 .on(&others)
-                .losing("the topics and settings that only those quorums have, and all messages on those nodes"),
+                .losing(
+                    "the topics and settings that only those quorums have, and all messages on \
+                     those nodes",
+                ),
         ];
         finding = finding.when(&format!("To keep the quorum of node {kept}"), steps);
     }

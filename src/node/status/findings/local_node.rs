@@ -41,7 +41,10 @@ pub(super) fn other_node(report: &Report) -> Option<Finding> {
     let (id, other) = (report.node_id?, report.node.as_ref()?.node_id);
     (id != other).then(|| {
         let dir = report.dir.display();
-        let what = format!("This is the file of controller {id}, but controller {other} runs in its directory {dir}.");
+        let what = format!(
+            "This is the file of controller {id}, but controller {other} runs in its directory \
+             {dir}."
+        );
         let action = "Correct node.id or log.dirs in this file. Delete nothing in that directory.";
         Finding::new(Code::NotChecked, what).first([Step::new(action)])
     })

@@ -64,8 +64,11 @@ fn hindered(
     match hindrance {
         Hindrance::OfflinePartitions { .. } => None,
         Hindrance::OtherReassignments { .. } => {
-            let wait = Step::new("Wait for those reassignments, or cancel them with that tool. This command lists them.")
-                .run(commands.kraftd("partition list --reassigning"));
+            let wait = Step::new(
+                "Wait for those reassignments, or cancel them with that tool. This command lists \
+                 them.",
+            )
+            .run(commands.kraftd("partition list --reassigning"));
             Some(Finding::new(Code::MovesBlocked, hindrance.what()).first([wait]))
         }
         Hindrance::UnreadyBrokers { brokers: ids } => {
@@ -135,17 +138,26 @@ fn plan_words(progress: &Progress) -> String {
 }
 
 fn drain_again(what: String, ids: &[NodeId], commands: &Commands) -> Finding {
-    let again = Step::new("Repeat the drain, and keep the disks until it has ended. If a replica cannot move, the command says why.")
-        .run(commands.moves(&format!("broker drain {}", joined(ids))));
+    let again = Step::new(
+        "Repeat the drain, and keep the disks until it has ended. If a replica cannot move, the \
+         command says why.",
+    )
+    .run(commands.moves(&format!("broker drain {}", joined(ids))));
     Finding::new(Code::DrainIncomplete, what).first([again])
 }
 
 fn none_in_service(health: &Health, commands: &Commands) -> Option<Finding> {
     let maintained = with_mode(Mode::Maintenance, health);
-    (health.overview.brokers.iter().all(|it| it.mode.is_some()) && !maintained.is_empty()).then(|| {
-        let what = "All brokers are in maintenance or drained, so no broker can take over the leaders of another.";
-        Finding::new(Code::AllInMaintenance, what).when("If the maintenance is over", [resume(&maintained, commands)])
-    })
+    (health.overview.brokers.iter().all(|it| it.mode.is_some()) && !maintained.is_empty()).then(
+        || {
+            let what = "All brokers are in maintenance or drained, so no broker can take over the \
+                        leaders of another.";
+            Finding::new(Code::AllInMaintenance, what).when(
+                "If the maintenance is over",
+                [resume(&maintained, commands)],
+            )
+        },
+    )
 }
 
 fn resume(ids: &[NodeId], commands: &Commands) -> Step {

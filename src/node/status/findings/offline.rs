@@ -135,7 +135,10 @@ impl Offline<'_> {
         let write = "Write this line into the meta.properties of that directory. First make sure that its folders are not \
                      empty. If empty folders lead, the other brokers delete their copies.";
         finding.when(
-            &format!("If another directory of broker {id} has the messages of all partitions of that disk"),
+            &format!(
+                "If another directory of broker {id} has the messages of all partitions of that \
+                 disk"
+            ),
             [
                 Step::new(format!("Stop broker {id}.")).on(node),
                 Step::new(write).on(node).line(missing.to_string()),

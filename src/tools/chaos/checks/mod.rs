@@ -140,7 +140,10 @@ fn compare_logs(cluster: &mut Cluster, verdict: &mut Verdict) -> Result<()> {
         cluster.wait_for_controllers()?;
     }
     let (elections, ids) = (counted(MAX_ELECTIONS, "election"), listed(waiting));
-    verdict.unchecked.push(format!("The logs of these controllers were not compared, because they won none of {elections}: {ids}."));
+    verdict.unchecked.push(format!(
+        "The logs of these controllers were not compared, because they won none of {elections}: \
+         {ids}."
+    ));
     Ok(())
 }
 

@@ -54,7 +54,13 @@ pub fn check(state: &State, disks: &BTreeMap<NodeId, PathBuf>, verdict: &mut Ver
             if let Some(offset) =
                 difference([list(leader), list(*follower)], is_compacted, committed)
             {
-                verdict.add(Violation::DivergedReplica, format!("{name} on broker {follower} differs from its leader {leader} at offset {offset}."));
+                verdict.add(
+                    Violation::DivergedReplica,
+                    format!(
+                        "{name} on broker {follower} differs from its leader {leader} at offset \
+                         {offset}."
+                    ),
+                );
             }
         }
     }

@@ -142,7 +142,13 @@ fn check_transactions(events: &[Event], places: &BTreeMap<i64, Place>, verdict: 
         };
         if let (Some(kept), Some(missing)) = (find(true), find(false)) {
             let time = seconds(it.call.start_us);
-            verdict.add(Violation::TornTransaction, format!("The transaction at {time:.3} s has committed message {kept}, but not {missing}."));
+            verdict.add(
+                Violation::TornTransaction,
+                format!(
+                    "The transaction at {time:.3} s has committed message {kept}, but not \
+                     {missing}."
+                ),
+            );
         }
     }
 }

@@ -118,19 +118,20 @@ impl Inquiry {
         replica: &mut Replica<()>,
     ) -> Result<Option<Question<'_>>, RequestError> {
         let (response, state) = (replica.leader.describe_quorum(), replica.state());
-        let (quorum, response) = match response
-            .and_then(|it| Ok((quorum::partition_of(it.clone())?, it)))
-        {
-            Ok(both) => both,
-            Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-                let reason = "This command needs the permission DESCRIBE on the cluster, to see which brokers run.".to_owned();
-                return Err(RequestError { reason, ..error });
-            }
-            Err(error) if error.code == ErrorCode::NONE || error.code.is_leader_change() => {
-                return Ok(None);
-            }
-            Err(error) => return Err(error),
-        };
+        let (quorum, response) =
+            match response.and_then(|it| Ok((quorum::partition_of(it.clone())?, it))) {
+                Ok(both) => both,
+                Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
+                    let reason = "This command needs the permission DESCRIBE on the cluster, to \
+                                  see which brokers run."
+                        .to_owned();
+                    return Err(RequestError { reason, ..error });
+                }
+                Err(error) if error.code == ErrorCode::NONE || error.code.is_leader_change() => {
+                    return Ok(None);
+                }
+                Err(error) => return Err(error),
+            };
         let (since_ms, stopping) = (self.since_ms(&quorum), &self.demands.stopping);
         let is_early = self.began.elapsed().as_millis() < MAX_SILENCE_MS as u128;
         let fetches = |it: &ReplicaState| it.last_fetch_timestamp > since_ms;

@@ -43,7 +43,9 @@ impl JavaNode {
 
     fn as_broker(&self, voter: &str) {
         self.node.write(&format!(
-            "process.roles=broker\nlisteners=PLAINTEXT://localhost:0\ncontroller.quorum.voters={voter}\n"
+            "process.roles=broker\n\
+             listeners=PLAINTEXT://localhost:0\n\
+             controller.quorum.voters={voter}\n"
         ));
     }
 

@@ -32,7 +32,16 @@ impl Broker {
     fn new(dir: &Path) -> Broker {
         let (broker, dir) = (Broker(dir.to_owned()), dir.display());
         let quorum = "controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@localhost:1";
-        broker.write("broker.properties", format!("process.roles=broker\nnode.id=11\nlisteners=PLAINTEXT://localhost:0\n{quorum}\nlog.dirs={dir}/a,{dir}/b\n"));
+        broker.write(
+            "broker.properties",
+            format!(
+                "process.roles=broker\n\
+                 node.id=11\n\
+                 listeners=PLAINTEXT://localhost:0\n\
+                 {quorum}\n\
+                 log.dirs={dir}/a,{dir}/b\n"
+            ),
+        );
         assert!(
             broker
                 .storage(&["format", "-t", CLUSTER_ID])

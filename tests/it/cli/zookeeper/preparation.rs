@@ -48,7 +48,15 @@ impl Host {
                 format!("broker\ncontroller.quorum.voters=11@127.0.0.1:{port}\nlisteners={own}")
             }
         };
-        host.write("node", &format!("node.id=1\nlog.dirs=a,b\ncontroller.listener.names=CONTROLLER\nprocess.roles={lines}\n"));
+        host.write(
+            "node",
+            &format!(
+                "node.id=1\n\
+                 log.dirs=a,b\n\
+                 controller.listener.names=CONTROLLER\n\
+                 process.roles={lines}\n"
+            ),
+        );
         host.write(
             "a/meta.properties",
             &format!("#\n#Mon\ncluster.id={CLUSTER_ID}\nversion=0\nbroker.id=1\n"),
