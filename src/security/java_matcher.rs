@@ -58,6 +58,7 @@ impl JavaMatcher {
             .iter()
             .rev()
             .all(|it| text.contains(it.as_str()));
+        // Most texts do not match, and that is much cheaper to find out without the groups.
         if !has_literals || !self.regex.is_match(text).map_err(|_| TooSlow)? {
             return Ok(None);
         }

@@ -8,7 +8,7 @@ use kraftd_protocol::{ErrorCode, NodeId};
 use rand::{Rng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
-use crate::{ApiError, State};
+use crate::{ApiError, State, brokers::Broker};
 
 /// The replicas that one request may place: 10,000 partitions with twenty each.
 const MAX_REPLICAS: usize = 200_000;
@@ -83,13 +83,11 @@ impl Placement {
         let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
         let (mut count, mut unfenced) = (0, 0);
         // A broker in controlled shutdown gets no replicas. A fenced broker does, since it is expected to return.
-        let usable = |broker: &crate::brokers::Broker| {
-            (broker.fenced || !broker.in_controlled_shutdown) && broker.has_uncordoned_directory()
-        };
+        let usable = |broker: &Broker| broker.fenced || !broker.in_controlled_shutdown;
         for (id, broker) in state
             .brokers
             .iter()
-            .filter(|(id, broker)| usable(broker) && !state.operator_requests().avoids(*id))
+            .filter(|(id, broker)| usable(broker) && !is_avoided(state, *id, broker))
         {
             let rack = racks.entry(broker.rack.as_deref()).or_default();
             count += 1;
@@ -111,6 +109,11 @@ impl Placement {
                 .collect(),
         }
     }
+}
+
+/// Returns whether the operator keeps new replicas away from a broker.
+pub(super) fn is_avoided(state: &State, id: NodeId, broker: &Broker) -> bool {
+    state.operator_requests().avoids(id) || !broker.has_uncordoned_directory()
 }
 
 impl<'a> Placer<'a> {

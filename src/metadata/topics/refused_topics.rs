@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use kraftd_base::time::Time;
 use kraftd_protocol::node_remarks::RefusedTopic;
 
+use super::placement::is_avoided;
 use crate::State;
 
 const REPORTED_MS: u64 = 300_000;
@@ -78,9 +79,10 @@ impl RefusedTopics {
     /// Returns the refusals that would be repeated now, because too few brokers take new replicas.
     pub fn lasting(&self, state: &State, now: Time) -> Vec<RefusedTopic> {
         let brokers = Vec::from_iter(state.brokers.iter().map(|(id, _)| id));
-        let avoided = state.brokers.iter().filter(|(id, broker)| {
-            state.operator_requests().avoids(*id) || !broker.has_uncordoned_directory()
-        });
+        let avoided = state
+            .brokers
+            .iter()
+            .filter(|(id, broker)| is_avoided(state, *id, broker));
         let avoided = Vec::from_iter(avoided.map(|(id, _)| id));
         let mut lasting = Vec::new();
         for (name, refusal) in &self.0 {

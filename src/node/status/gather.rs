@@ -167,7 +167,8 @@ impl Reporter {
         Report {
             bootstrap_servers: identity.bootstrap_servers.iter().map(server).collect(),
             dir: dir.clone(),
-            has_never_run: node_error == Some(NodeError::NotRunning)
+            has_never_run: voters.is_empty()
+                && node_error == Some(NodeError::NotRunning)
                 && self.cluster_id.is_some()
                 && identity.all_dirs().iter().all(|it| directory::is_blank(it)),
             listed_voters: identity.voters.iter().map(|it| it.id).collect(),

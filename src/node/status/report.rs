@@ -57,7 +57,7 @@ pub struct Report {
     /// The metadata directory of the local node.
     #[serde(skip)]
     pub(super) dir: PathBuf,
-    /// Whether the local node is formatted, but its directories hold no data.
+    /// Whether the local node is formatted, but knows no voters, and its directories hold no data.
     #[serde(skip)]
     pub(super) has_never_run: bool,
     /// The ids in the file's `controller.quorum.voters`.
@@ -298,12 +298,16 @@ impl Report {
         has_committed && self.usable + self.refusing_followers() >= self.majority
     }
 
+    /// Whether a time on the leader's clock is as recent as the last Fetch of a healthy follower.
+    fn is_recent(&self, at_ms: Option<i64>) -> bool {
+        at_ms.is_some_and(|at_ms| self.leader_now_ms() - at_ms <= MAX_FETCH_SILENCE_MS as i64)
+    }
+
     /// Counts the other voters that refuse this command, but fetch from the leader.
     fn refusing_followers(&self) -> usize {
-        let is_recent = |at_ms| self.leader_now_ms() - at_ms <= MAX_FETCH_SILENCE_MS as i64;
         let others = self.voters.iter().filter(|it| !self.runs_here(it.id));
         others
-            .filter(|it| it.refuses_command() && it.replica.last_fetch_ms.is_some_and(is_recent))
+            .filter(|it| it.refuses_command() && self.is_recent(it.replica.last_fetch_ms))
             .count()
     }
 
@@ -319,12 +323,10 @@ impl Report {
         };
         let is_caught_up = |voter: &VoterReport| {
             // Under load, the lag may never be 0.
-            let is_recent = |at_ms| self.leader_now_ms() - at_ms <= MAX_FETCH_SILENCE_MS as i64;
             (voter.epoch, voter.leader_id) == (Some(leader.epoch), Some(leader.id))
                 && !voter.is_late
                 && voter.unrecorded_address.is_none()
-                && (voter.replica.lag == Some(0)
-                    || voter.replica.last_caught_up_ms.is_some_and(is_recent))
+                && (voter.replica.lag == Some(0) || self.is_recent(voter.replica.last_caught_up_ms))
         };
         self.usable == self.voters.len()
             && self.voters.iter().all(is_caught_up)

@@ -24,9 +24,9 @@ pub fn changes(
     if plain != of_kafka_2 && registered.is_empty() {
         findings.add(Kind::OldAddressKeys, escaped(told.as_ref().unwrap_or(own)));
     }
-    let obeys_old_keys = lacking(told.as_ref().unwrap_or(own), registered, |_| true)
-        .next()
-        .is_none();
+    let obeys_old_keys = registered
+        .iter()
+        .all(|it| is_listed(told.as_ref().unwrap_or(own), it, |_| true));
     let (own, told) = if obeys_old_keys { of_kafka_2 } else { plain };
 
     let all = joined([own].into_iter().chain(of_controller));
@@ -47,12 +47,13 @@ pub fn changes(
 pub fn compare(new: &Values, registered: &[String], findings: &mut Findings) {
     let list = new.text(ADVERTISED).or(new.text(LISTENERS));
     let list = list.unwrap_or_default();
-    let lost = Vec::from_iter(lacking(list, registered, has_own_address));
-    for address in lacking(list, registered, is_own_name) {
-        let kind = if lost.contains(&address) {
-            Kind::OtherEndpoints
-        } else {
-            Kind::UnnamedHosts
+    for address in registered
+        .iter()
+        .filter(|it| !is_listed(list, it, is_own_name))
+    {
+        let kind = match is_listed(list, address, has_own_address) {
+            true => Kind::UnnamedHosts,
+            false => Kind::OtherEndpoints,
         };
         findings.add(kind, escaped(address));
     }
@@ -81,29 +82,23 @@ fn lists(old: &Values, obeys_old_keys: bool) -> (String, Option<String>) {
     )
 }
 
-/// Returns the registered addresses that a list of listeners lacks. A broker fills in the port 0, and replaces an empty
+/// Returns whether a list of listeners has a registered address. A broker fills in the port 0, and replaces an empty
 /// host by a name for which `is_filled_in` holds.
-fn lacking<'a>(
-    list: &'a str,
-    registered: &'a [String],
-    is_filled_in: fn(&str) -> bool,
-) -> impl Iterator<Item = &'a String> {
+fn is_listed(list: &str, address: &str, is_filled_in: fn(&str) -> bool) -> bool {
     fn parts(listener: &str) -> Option<[&str; 3]> {
         let (name, address) = listener.trim().split_once("://")?;
         let (host, port) = address.rsplit_once(':')?;
         Some([name, host, port])
     }
-    let fits = move |(listed, actual): (&str, &str)| match listed {
+    let fits = |(listed, actual): (&str, &str)| match listed {
         "" => is_filled_in(actual),
         "0" => true,
         _ => listed.eq_ignore_ascii_case(actual),
     };
-    registered.iter().filter(move |address| {
-        let mut pairs = list
-            .split(',')
-            .filter_map(|it| parts(it).zip(parts(address)));
-        !pairs.any(|(listed, actual)| listed.into_iter().zip(actual).all(fits))
-    })
+    let mut pairs = list
+        .split(',')
+        .filter_map(|it| parts(it).zip(parts(address)));
+    pairs.any(|(listed, actual)| listed.into_iter().zip(actual).all(fits))
 }
 
 fn own_name() -> String {

@@ -1,7 +1,5 @@
 //! Findings about brokers that run without the messages that they had.
 
-use std::collections::BTreeSet;
-
 use kraftd_base::{
     keys::own_keys::ELECT_REPLACED_REPLICAS,
     words::{brokers, counted, listed},
@@ -10,7 +8,7 @@ use kraftd_metadata::{health::FailedDisk, replaced_leaders::ReplacedLeader};
 use kraftd_protocol::NodeId;
 
 use super::{
-    Code, Commands, Finding, Step,
+    Code, Commands, Finding, Step, distinct,
     offline::{Offline, bring_back, is_active, is_truncated, lost_for_good},
     plural,
 };
@@ -31,7 +29,7 @@ pub(super) fn missing(offline: &Offline, commands: &Commands) -> Option<Finding>
         .iter()
         .map(|it| it.broker)
         .chain(offline.without_directory());
-    let ids = Vec::from_iter(BTreeSet::from_iter(ids));
+    let ids = distinct(ids);
     let what = match ids[..] {
         [] => return None,
         [id] => format!(

@@ -14,7 +14,7 @@ use kraftd_protocol::NodeId;
 use super::{
     Code, Commands, Finding, Step,
     broker_disks::{self, empty_disk, give_up},
-    moves,
+    distinct, moves,
     offline::{Offline, holders, is_active, is_registered, is_truncated, lost_for_good},
     plural,
 };
@@ -245,7 +245,7 @@ fn out_of_sync(shortages: &[String], health: &Health, commands: &Commands) -> Op
         "Check that the followers can reach their leaders, at the addresses in advertised.listeners: {}.",
         listed(leaders.map(with_address))
     );
-    let behind = Vec::from_iter(BTreeSet::from_iter(lacking(health)));
+    let behind = distinct(lacking(health));
     let look = format!(
         "Check the log of {}, and the replication throttles. This command lists the partitions.",
         brokers(&behind)

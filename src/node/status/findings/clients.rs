@@ -1,15 +1,10 @@
 //! Findings about clients that fail, although all nodes run and all partitions have leaders.
 
-use std::collections::BTreeSet;
-
 use kraftd_base::words::{brokers, counted, escaped, joined, listed};
 use kraftd_metadata::{health::Health, topics::refused_topics::INTERNAL_TOPICS};
-use kraftd_protocol::{
-    NodeId,
-    node_remarks::{RefusedTopic, UnreachableListener},
-};
+use kraftd_protocol::node_remarks::{RefusedTopic, UnreachableListener};
 
-use super::{Code, Commands, Finding, Step, plural};
+use super::{Code, Commands, Finding, Step, distinct, plural};
 
 pub(super) fn unreachable(listeners: &[UnreachableListener]) -> Option<Finding> {
     let sentences = listeners.iter().map(|it| {
@@ -63,12 +58,14 @@ pub(super) fn refused_topic(topic: &RefusedTopic, commands: &Commands) -> Findin
         "it needs {factor} replicas, but the cluster has {}",
         counted(count, "broker")
     );
-    let resume = (!avoided.is_empty()).then(|| {
+    if !avoided.is_empty() {
         let verb = plural(avoided, "is", "are");
         cause += &format!(
             " besides {}, which {verb} drained or cordoned",
             brokers(avoided)
         );
+    }
+    let end_drain = (!avoided.is_empty()).then(|| {
         Step::new("End the drain. If a broker has cordoned.log.dirs, remove that setting.")
             .run(commands.kraftd(&format!("broker drain {} --cancel", joined(avoided))))
     });
@@ -107,11 +104,7 @@ pub(super) fn refused_topic(topic: &RefusedTopic, commands: &Commands) -> Findin
         "Add brokers until there are {factor}. If one has not registered, its log says why."
     ));
     Finding::new(Code::TopicRefused, what)
-        .when("If such a broker should take replicas again", resume)
+        .when("If such a broker should take replicas again", end_drain)
         .when("If the cluster should have more brokers", [add])
         .when("If it has all its brokers", lower)
-}
-
-fn distinct(ids: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
-    Vec::from_iter(BTreeSet::from_iter(ids))
 }

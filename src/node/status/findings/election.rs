@@ -186,7 +186,7 @@ pub(super) fn no_voters(report: &Report) -> Option<Finding> {
             "None of the bootstrap servers in {} names a voter.",
             report.file
         );
-        // Such a node with both roles waits for a leader before it starts its controller.
+        // A blank node with both roles starts its controller only when the quorum has a leader.
         let blank = report
             .node_id
             .zip(report.cluster_id.as_ref())

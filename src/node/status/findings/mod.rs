@@ -24,6 +24,8 @@ pub use code::Code;
 pub use files::lines_for_adopted_voters;
 pub(super) use finding::VERBATIM;
 pub use finding::{Finding, Step};
+use std::collections::BTreeSet;
+
 use kraftd_base::words::listed;
 use kraftd_metadata::health::Health;
 use kraftd_protocol::NodeId;
@@ -129,4 +131,9 @@ fn named(noun: &str, ids: &[NodeId]) -> String {
 /// Chooses the word for one of these nodes, or for several.
 fn plural<'a>(ids: &[NodeId], one: &'a str, several: &'a str) -> &'a str {
     if ids.len() == 1 { one } else { several }
+}
+
+/// Returns the ids in ascending order, each once.
+fn distinct(ids: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
+    Vec::from_iter(BTreeSet::from_iter(ids))
 }
