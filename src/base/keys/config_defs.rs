@@ -1,5 +1,5 @@
 //! The configuration keys that can be set in the metadata log, as tables: those of topics
-//! (`LogConfig` of Kafka 4.4.0), of groups (`GroupConfig`) and of client metrics
+//! (`LogConfig`), of groups (`GroupConfig`) and of client metrics
 //! (`ClientMetricsConfigs`). Also checks their values (`ConfigDef`).
 
 use std::{fmt, sync::LazyLock};
@@ -217,7 +217,7 @@ impl fmt::Display for Valid {
             Valid::ThrottledReplicas => {
                 f.write_str("[partitionId]:[brokerId],[partitionId]:[brokerId],...")
             }
-            Valid::OffsetReset => f.write_str("[earliest, latest, by_duration:PnDTnHnMn.nS]"),
+            Valid::OffsetReset => f.write_str("[latest, earliest, by_duration:PnDTnHnMn.nS]"),
         }
     }
 }
