@@ -34,6 +34,7 @@ mod mixed_quorum;
 mod monitors;
 mod oracle;
 mod random_migrations;
+mod recorded_answers;
 mod releases;
 mod sasl;
 mod security;

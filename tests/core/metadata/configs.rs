@@ -1,4 +1,4 @@
-//! Configurations: compares every error and every response with the text of Kafka 4.3.1, and sequences of changes
+//! Configurations: compares every error and every response with Kafka's recorded answers, and sequences of changes
 //! with a simple model.
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -184,49 +184,42 @@ fn config_values_are_validated_as_by_kafka() {
     assert!(checked > 100, "{checked} lines");
 }
 
+/// Returns the cluster that the first lines of describe_configs.txt describe.
+fn described_cluster(lines: &str) -> Cluster {
+    let (mut cluster, mut file) = (Cluster::at(30), BTreeMap::new());
+    for (number, line) in (1..).zip(lines.lines()) {
+        match line.split_once(' ').expect(line) {
+            ("#", _) => {}
+            ("node", values) => file.extend(pairs(values)),
+            ("topic", name) => cluster.replay([topic(name, number)]),
+            ("set", rest) => {
+                let (kind, rest) = rest.split_once(' ').expect(line);
+                let (name, values) = rest.split_once(' ').expect(line);
+                for (key, value) in pairs(values) {
+                    cluster.replay([config(kind.parse().expect(line), name, &key, Some(&value))]);
+                }
+            }
+            _ => panic!("{line}"),
+        }
+    }
+    cluster.options = Options {
+        node_id: NodeId(file["node.id"].parse().expect("an id")),
+        static_configs: Arc::new(file),
+        ..Options::default()
+    };
+    cluster
+}
+
 #[test]
 fn describe_configs_returns_the_same_as_kafka() {
-    let mut cluster = Cluster::at(30);
-    cluster.options = Options {
-        node_id: NodeId(3000),
-        ..static_options(&[
-            ("process.roles", "controller"),
-            ("node.id", "3000"),
-            ("controller.quorum.voters", "3000@localhost:9093"),
-            ("listeners", "CONTROLLER://localhost:9093"),
-            ("controller.listener.names", "CONTROLLER"),
-            ("log.dirs", "/tmp/xx"),
-            ("log.retention.hours", "24"),
-            ("log.roll.minutes", "3"),
-            ("listener.name.controller.ssl.keystore.password", "geheim"),
-            ("my.unknown", "7"),
-            ("min.insync.replicas", " 2 "),
-        ])
-    };
-    cluster.replay([
-        topic("plain", 1),
-        topic("set", 2),
-        config(TOPIC, "set", "retention.ms", Some("5")),
-        config(TOPIC, "set", "cleanup.policy", Some("compact,delete")),
-        config(TOPIC, "set", "min.cleanable.dirty.ratio", Some("0.10")),
-        config(TOPIC, "set", "flush.ms", Some(" 77 ")),
-        config(TOPIC, "set", "internal.segment.bytes", Some("9000")),
-        config(TOPIC, "set", "zzz.unknown", Some("9")),
-        config(16, "set", "metrics", Some("a,b")),
-        config(32, "set", "consumer.session.timeout.ms", Some("50000")),
-    ]);
     let mut blocks = include_str!("data/describe_configs.txt").split("## ");
-    blocks.next();
+    let cluster = described_cluster(blocks.next().expect("the first lines"));
     let mut entries = 0;
     for block in blocks {
         let (head, body) = block.split_once('\n').expect(block);
         let (asked, answer) = head.split_once(" -> ").expect(head);
         let (resource_type, name) = asked.split_once(' ').expect(head);
         let resource_type: i8 = resource_type.parse().expect(head);
-        // kraftd has no Java loggers.
-        if asked == "8 3000" {
-            continue;
-        }
         let request = DescribeConfigsRequest {
             resources: vec![DescribeConfigsResource {
                 resource_type,

@@ -249,7 +249,7 @@ fn findings_show_no_secret_and_no_control_character() {
     );
 }
 
-/// Kafka 3.9 has encrypted `päss` with the secret `sécret`.
+/// Kafka 3.9 has encrypted `päss` with the secret `sécret` (Passwords.java).
 #[test]
 fn passwords_are_decrypted_with_any_of_the_secrets() {
     const KEY: &str = "listener.name.a.plain.sasl.jaas.config";
