@@ -4,7 +4,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 project=${1:-kafka-jars}
-release=${2:-$(sed -n 's/^pub const RELEASE: &str = "\(.*\)";/\1/p' tests/support/src/kafka.rs)}
+release=${2:-$(scripts/kafka-release.sh)}
 folder=$(realpath -m "${CARGO_TARGET_DIR:-target}/kafka")
 jars=$folder/${release:?}
 mkdir -p "$folder"
@@ -18,7 +18,7 @@ if ! MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" mvn --quiet --batch-mo
     org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
     -Dkafka.version="$release" -DincludeScope=runtime -DoutputDirectory="$jars.partial" >"$jars.log" 2>&1; then
     cat "$jars.log" >&2
-    echo "Maven cannot download $project $release. Check that it is installed, and that it reaches its repository. A proxy belongs in ~/.m2/settings.xml." >&2
+    echo "Maven cannot download $project $release. Check that this release exists, and that Maven is installed and reaches its repository. A proxy belongs in ~/.m2/settings.xml." >&2
     exit 1
 fi
 mv "$jars.partial" "$jars"

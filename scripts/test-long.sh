@@ -6,7 +6,7 @@
 #   bug-bank        known bugs are built in, and the tests must find each one
 #   fuzz            each fuzz target for 20 seconds
 #   dependencies    licences and security advisories (deny.toml)
-#   public-paths    no public Rust path of 9ee88fe is gone
+#   public-paths    no public Rust path of 9ee88fe or 2c87a19c is gone
 #   build-packages  the tarball, the image and the Debian package
 #   java            the ignored tests with real Kafka, and new seeds of random commands, lives and pairs of faults
 #   advice          the stories on secured clusters and on nodes with both roles, and new seeds of mistakes
@@ -63,6 +63,7 @@ dependencies() {
 
 public_paths() {
     scripts/public-paths.sh 9ee88fe
+    scripts/public-paths.sh 2c87a19c
 }
 
 java() {
@@ -119,7 +120,7 @@ try_packages() {
     scripts/try-deb.sh
     # This test also downloads the jars for the next one.
     scripts/run-tests.sh --test java -- with_the_tarball --ignored
-    scripts/try-image.sh target/kafka/4.4.0
+    scripts/try-image.sh "target/kafka/$(scripts/kafka-release.sh)"
 }
 
 arm64() {

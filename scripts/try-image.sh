@@ -1,7 +1,7 @@
 #!/bin/sh
 # Tests the container image: starts it as a container engine does, in namespaces of its own and as its user. Needs root, and
 # takes seconds if scripts/package.sh has built the image. The argument is a folder with the jars of Kafka, for example
-# target/kafka/4.4.0 after a run of the tests. With it, a Java broker joins the containers.
+# target/kafka/RELEASE after a run of the tests. With it, a Java broker joins the containers.
 set -eu
 jars=${1:+$(realpath -e "$1")}
 cd "$(dirname "$0")/.."

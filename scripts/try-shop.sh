@@ -9,7 +9,7 @@ echo "The runs are in $work."
 /usr/bin/python3 -m venv "$work"
 "$work/bin/pip" install --quiet -r examples/shop/requirements.txt
 cp target/debug/kraftd "$work/bin"
-cp -rL target/kafka/4.4.0 "$work/libs"
+cp -rL "target/kafka/$(scripts/kafka-release.sh)" "$work/libs"
 cp -r examples/shop "$work"
 chown -R nobody "$work"
 cd "$work"

@@ -40,7 +40,7 @@ use super::{
 #[derive(Debug)]
 pub struct Api {
     pub key: ApiKey,
-    /// The versions that are served. They are the same as those of Kafka 4.4.0's controllers.
+    /// The versions that are served. They are the same as those of Kafka's controllers.
     pub versions: RangeInclusive<i16>,
     /// Whether brokers forward the requests of their clients in an Envelope (`ApiKeys.forwardable`).
     pub forwardable: bool,

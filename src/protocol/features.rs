@@ -1,5 +1,5 @@
 //! The features of a cluster and their levels, as far as this release knows them
-//! (`org.apache.kafka.server.common.MetadataVersion` and `Feature` of Kafka 4.4).
+//! (`org.apache.kafka.server.common.MetadataVersion` and `Feature`).
 
 use std::fmt;
 
@@ -110,11 +110,15 @@ impl MetadataVersion {
     }
 
     /// Returns Kafka's name of the level, for example `4.3-IV0`, or `None` if this release does not know it.
-    pub fn name(self) -> Option<&'static str> {
-        let row = METADATA_VERSIONS
-            .iter()
-            .find(|(level, ..)| *level == self)?;
-        Some(row.1)
+    pub const fn name(self) -> Option<&'static str> {
+        let mut rows = METADATA_VERSIONS;
+        while let [(level, name, _), later @ ..] = rows {
+            if level.0 == self.0 {
+                return Some(name);
+            }
+            rows = later;
+        }
+        None
     }
 
     /// Returns whether the records changed at a level above `older`, up to and including `newer`. If so, a

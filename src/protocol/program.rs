@@ -10,7 +10,8 @@ use super::{
     messages::{api_versions::ApiVersionsResponse, describe_quorum::DescribeQuorumResponse},
 };
 
-/// The release of Kafka that kraftd corresponds to.
+/// The release of Kafka that kraftd corresponds to. Tests and scripts take it from here. If a comment names one of
+/// Kafka's classes without a release, it means this one.
 pub const KAFKA_RELEASE: &str = "4.4.0";
 
 /// Far above the tags that Kafka uses.

@@ -11,7 +11,7 @@ use super::{
         Cluster, ELECTION_TIMEOUT, Kind, Node, SMALL_JVM, START_TIMEOUT, Settings, java, kraftd,
         turn,
     },
-    kafka::RELEASE,
+    kafka::{NEWEST_VERSION, RELEASE},
     load::helper,
     process::{Process, free_port, tail, wait_for},
     requests,
@@ -66,7 +66,7 @@ fn check_confirms_that_a_java_quorum_can_be_replaced() {
     let node = &cluster.controllers[0];
     cluster.fake_broker(101);
     create_topic(&cluster, "orders");
-    let summary = "metadata.version 4.4-IV2: 1 broker, 1 topic, 3 partitions.";
+    let summary = &format!("metadata.version {NEWEST_VERSION}: 1 broker, 1 topic, 3 partitions.");
     assert_verdict("static voters", node, true, &[summary]);
 
     let words = format!(

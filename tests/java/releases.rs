@@ -1,4 +1,4 @@
-//! Brokers of seven Kafka releases with our controllers: each release at its own metadata.version, two releases in one
+//! Brokers of many Kafka releases with our controllers: each release at its own metadata.version, two releases in one
 //! cluster, and upgrades from one release to the next while messages flow.
 
 use std::{
@@ -18,13 +18,15 @@ use super::{
 const MESSAGES: usize = 5_000;
 
 /// Each release with its metadata.version.
-pub const RELEASES: [(&str, &str); 7] = [
+pub const RELEASES: [(&str, &str); 9] = [
     ("3.3.2", "3.3-IV3"),
     ("3.6.2", "3.6-IV2"),
     ("3.8.1", "3.8-IV0"),
     ("3.9.2", "3.9-IV0"),
     ("4.1.2", "4.1-IV1"),
+    ("4.2.2", "4.2-IV1"),
     ("4.3.1", "4.3-IV0"),
+    ("4.3.2", "4.3-IV0"),
     (RELEASE, NEWEST_VERSION),
 ];
 
@@ -169,7 +171,7 @@ fn upgrade(
         upgrade(["--metadata", NEWEST_VERSION]);
         cluster.wait_until_registered();
     }
-    upgrade(["--release-version", "4.4"]);
+    upgrade(["--release-version", RELEASE]);
     // The broker that the tool asks may not know the new version yet.
     let features = wait_for("the new levels", TIMEOUT, || {
         let features = finalized(&tool(&cluster, "FeatureCommand", &["describe"]));

@@ -1,4 +1,4 @@
-//! Every key of `server.properties` in Kafka 4.4.0, sorted by name: type, default, valid values, whether it can be
+//! Every key of `server.properties` in Kafka, sorted by name: type, default, valid values, whether it can be
 //! changed while a node runs, which nodes use it, and, if a controller uses it, a description.
 
 use super::{

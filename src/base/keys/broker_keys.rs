@@ -1,4 +1,4 @@
-//! The keys of `server.properties` (`KafkaConfig` and `DynamicBrokerConfig` of Kafka 4.4.0), and what kraftd does
+//! The keys of `server.properties` (`KafkaConfig` and `DynamicBrokerConfig`), and what kraftd does
 //! with them. The keys themselves are in `broker_key_table.rs`. docs/CONFIGURATION.md is generated from that
 //! table, and a test compares it with Kafka's own table.
 

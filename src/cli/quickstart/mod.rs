@@ -18,7 +18,7 @@ use kraftd::{
     failure::{Outcome, exit_with, fail},
     log::{directory, meta_properties},
     properties,
-    protocol::NodeId,
+    protocol::{NodeId, program::KAFKA_RELEASE},
     server::{listener, signals::Startup},
     supervisor::{
         SupervisorError,
@@ -272,7 +272,7 @@ impl Site {
         say!("  controller.quorum.voters={}", self.voters());
         let file = self.dir.join("broker.properties");
         let (id, file) = (&self.cluster_id, shell_word(file.display()));
-        say!("\nOr start a Kafka 4.3 or 4.4 broker with the prepared file:");
+        say!("\nOr start a broker of Kafka {KAFKA_RELEASE} with the prepared file:");
         say!("  kraftd storage format -t {id} -c {file}");
         say!("  KAFKA/bin/kafka-server-start.sh {file}");
         say!("(--with-kafka downloads Kafka with Maven and does this for you.)");

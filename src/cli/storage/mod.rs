@@ -1,4 +1,4 @@
-//! `kafka-storage.sh`: texts and exit codes as Kafka 4.4.0 has them (`kafka.tools.StorageTool`).
+//! `kafka-storage.sh`: texts and exit codes as Kafka has them (`kafka.tools.StorageTool`).
 
 pub(super) mod export;
 pub(super) mod format;

@@ -1,5 +1,5 @@
 //! Validates the values of configurations (`ControllerConfigurationValidator`, with the `validate` methods of
-//! `LogConfig`, `GroupConfig` and `ClientMetricsConfigs` of Kafka 4.4.0). Broker configurations are not validated
+//! `LogConfig`, `GroupConfig` and `ClientMetricsConfigs`). Broker configurations are not validated
 //! here, since the broker that forwards a request has done so.
 
 use std::{

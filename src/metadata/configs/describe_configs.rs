@@ -1,4 +1,4 @@
-//! DescribeConfigs (32), answered like `ConfigHelper` of Kafka 4.4.0 on a controller. It describes topics, groups,
+//! DescribeConfigs (32), answered like `ConfigHelper` of Kafka on a controller. It describes topics, groups,
 //! client metrics subscriptions and this node.
 
 use std::{

@@ -1,4 +1,4 @@
-//! The rules between keys (`KafkaConfig.validateValues` of Kafka 4.4.0), and checks for what kraftd does not
+//! The rules between keys (`KafkaConfig.validateValues`), and checks for what kraftd does not
 //! support. The rules for listeners are in `endpoints`.
 //!
 //! Kafka's group coordinator, share coordinator and remote storage have rules for their own

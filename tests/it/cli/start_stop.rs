@@ -16,6 +16,7 @@ use rustix::{
 use serde_json::json;
 use testing::{
     isolate,
+    kafka::RELEASE,
     limit::{RunInTime, WaitInTime, in_time},
     needs,
     process::new_command,
@@ -78,7 +79,7 @@ fn a_start_without_arguments_prints_the_usage() {
 fn the_start_script_prints_version_and_help() {
     let site = controller(11);
     let version = site.typed(&[START, "--version"]);
-    let expected = format!("4.4.0 (kraftd {})\n", env!("CARGO_PKG_VERSION"));
+    let expected = format!("{RELEASE} (kraftd {})\n", env!("CARGO_PKG_VERSION"));
     assert_eq!(
         (text(&version.stdout), version.status.code()),
         (expected, Some(0))

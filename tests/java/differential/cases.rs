@@ -1,7 +1,7 @@
 //! The tables: a name, the version of the request, and the request. Later cases build on what earlier
 //! ones have made.
 //!
-//! Left out is what Java 4.4.0 stumbles over: an unknown operation in IncrementalAlterConfigs (its
+//! Left out is what Java 4.4 stumbles over: an unknown operation in IncrementalAlterConfigs (its
 //! controller gives up leadership), FetchSnapshot of a snapshot that is not there (it cannot encode the answer).
 
 mod access;

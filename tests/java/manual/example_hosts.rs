@@ -26,7 +26,7 @@ const PLACEHOLDERS: [(&str, &str); 4] = [
     ("FILE", "/opt/kafka/config/server.properties"),
     ("KAFKA/", "/opt/kafka/"),
     ("CLUSTER_ID", "MkU3OEVBNTcwNTJENDM2Qg"),
-    ("RELEASE", "4.4"),
+    ("RELEASE", crate::kafka::RELEASE),
 ];
 /// A host has only /opt for itself, so these folders are below that.
 const OWN_FOLDERS: [&str; 2] = ["/backups", "/tmp/logs"];

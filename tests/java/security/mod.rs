@@ -19,10 +19,9 @@ use kraftd::{
 };
 use testing::issuer::Issuer;
 
-use crate::oracle::Oracle;
+use crate::{kafka::RELEASE, oracle::Oracle};
 
 /// The release whose checks of tokens are the strictest.
-const RELEASE: &str = "4.4.0";
 
 /// What is expected of a case. The text is a part of the reason that kraftd gives.
 #[derive(Clone, Copy, Debug)]

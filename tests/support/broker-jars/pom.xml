@@ -1,14 +1,11 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars of a broker of Kafka 2, with ZooKeeper. That release lacks the other parts of kafka-jars. -->
+<!-- The jars of a broker, without the tools and the shell of kafka-jars. Before Kafka 4, they include ZooKeeper. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>kraftd</groupId>
   <artifactId>broker-jars</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
-  <properties>
-    <kafka.version>2.8.2</kafka.version>
-  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>

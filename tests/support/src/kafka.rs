@@ -6,6 +6,8 @@ use std::{
     process::{Command, Output},
 };
 
+use kraftd::protocol::{features::MetadataVersion, program::KAFKA_RELEASE};
+
 use crate::{
     limit::RunInTime,
     process::{new_command, run_to_end},
@@ -13,10 +15,12 @@ use crate::{
 };
 
 /// The release that brokers, tools and the oracle run, unless a test says otherwise.
-pub const RELEASE: &str = "4.4.0";
+pub const RELEASE: &str = KAFKA_RELEASE;
 
 /// The metadata.version of that release.
-pub const NEWEST_VERSION: &str = "4.4-IV2";
+pub const NEWEST_VERSION: &str = MetadataVersion::LATEST_PRODUCTION
+    .name()
+    .expect("a known level");
 
 /// JVM options that keep the JVM's own messages out of the standard output of the program. Such messages are about
 /// memory, or about files that several JVMs share.
@@ -31,8 +35,11 @@ pub const METADATA_SHELL: &str = "org.apache.kafka.shell.MetadataShell";
 
 /// Returns the class path with all jars of a release. The first call makes Maven download them.
 pub fn classpath(release: &str) -> String {
-    let is_old = release.starts_with("2.");
-    downloaded(if is_old { "broker-jars" } else { "kafka-jars" }, release)
+    // The tests run no tools of these releases.
+    match release.starts_with("2.") || ["4.2.2", "4.3.2"].contains(&release) {
+        true => downloaded("broker-jars", release),
+        false => downloaded("kafka-jars", release),
+    }
 }
 
 /// Returns the class path of [`RELEASE`], with Strimzi's plugins after it.

@@ -14,6 +14,7 @@ use kraftd::{
 };
 use tempfile::TempDir;
 use testing::{
+    kafka::RELEASE,
     limit::RunInTime,
     needs,
     process::{Process, free_port, new_command},
@@ -131,7 +132,7 @@ impl Host {
     fn refuses(&self, words: &str, cause: &str) {
         let (before, kafka) = (
             self.disks(),
-            fake_kafka(self.0.path(), "4.4.0", "#!/bin/sh\nexit 1\n"),
+            fake_kafka(self.0.path(), RELEASE, "#!/bin/sh\nexit 1\n"),
         );
         let output = self.run(&[&format!("KAFKA_HOME={}", kafka.display())], words);
         let said = text(&output.stdout) + &text(&output.stderr);
