@@ -36,3 +36,13 @@ jobs:
           path: |
             target/test-long
             fuzz/artifacts
+  # This job fails when Kafka has a release with something that kraftd lacks.
+  newest-kafka:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    container:
+      image: rust:bookworm
+      options: --init
+    steps:
+      - uses: actions/checkout@v4
+      - run: scripts/compare-release.sh

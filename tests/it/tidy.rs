@@ -5,7 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use testing::{repository, samples};
+use testing::{
+    kafka::{NEWEST_VERSION, RELEASE},
+    repository, samples,
+};
 
 /// A row of the table of modules in docs/ARCHITECTURE.md.
 struct Module {
@@ -507,6 +510,25 @@ fn comments_have_at_most_120_columns() {
     }
     let is_wide = |line: &str| line.trim_start().starts_with("//") && line.chars().count() > 120;
     assert_none("comments fit on a screen", lines_where(files, is_wide));
+}
+
+/// A second mention would stay behind when the release is raised.
+#[test]
+fn the_release_of_kafka_is_named_once() {
+    let mut files = vec![repository("tests/support/kafka-jars/pom.xml")];
+    for folder in ["src", "tests", "benches"] {
+        collect(&repository(folder), &mut files);
+    }
+    let scripts = fs::read_dir(repository("scripts")).expect("a readable folder");
+    let scripts = scripts.map(|entry| entry.expect("a folder entry").path());
+    files.extend(scripts.filter(|path| path.is_file()));
+    let names_it = |line: &str| line.contains(RELEASE) && !line.contains("const KAFKA_RELEASE");
+    assert_none("use KAFKA_RELEASE", lines_where(files, names_it));
+
+    let readme = fs::read_to_string(repository("README.md")).expect("a readable page");
+    for newest in [RELEASE, NEWEST_VERSION] {
+        assert!(readme.contains(newest), "the README does not name {newest}");
+    }
 }
 
 #[test]

@@ -1,65 +1,14 @@
-//! Compares how kraftd and Kafka 4.3.1 read `server.properties`: the table of keys, the syntax of the file, and the
-//! error messages.
+//! Compares how kraftd and Kafka read `server.properties`: the syntax of the file, and the error messages.
+//! `conformance::lists` compares the keys.
 
 use kraftd::{
     config::{ConfigError, Environment, Identity, values::Values},
-    keys::{
-        broker_keys::{BROKER_KEYS, BrokerKey, UpdateMode},
-        config_defs::ConfigType,
-    },
     properties,
 };
 use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 
 use crate::{kafka::RELEASE, oracle::Oracle};
-
-#[test]
-fn every_key_is_declared_as_in_kafka() {
-    let mut oracle = Oracle::of_configs(RELEASE);
-    let mut theirs: Vec<String> = oracle.ask(&["keys".to_owned()])[0]
-        .split(' ')
-        .map(str::to_owned)
-        .collect();
-    theirs.sort();
-    let ours: Vec<&str> = BROKER_KEYS.iter().map(|known| known.key.name).collect();
-    assert_eq!(ours, theirs);
-    let questions: Vec<String> = ours.iter().map(|name| format!("key {name}")).collect();
-    for (known, theirs) in BROKER_KEYS.iter().zip(oracle.ask(&questions)) {
-        assert_eq!(declared(known), theirs, "{}", known.key.name);
-    }
-}
-
-/// Describes a key in the format of oracles/Configs.java.
-fn declared(known: &BrokerKey) -> String {
-    let key = &known.key;
-    let default = match key.default {
-        _ if known.is_required() => "required",
-        None => "null",
-        Some(default) => default,
-    };
-    let mode = match known.update_mode {
-        UpdateMode::ReadOnly => "read-only",
-        UpdateMode::PerBroker => "per-broker",
-        UpdateMode::ClusterWide => "cluster-wide",
-    };
-    let is_list = key.config_type == ConfigType::List;
-    // Addresses are parsed later, and an empty one is invalid.
-    let is_address = [
-        "controller.quorum.voters",
-        "controller.quorum.bootstrap.servers",
-    ]
-    .contains(&key.name);
-    let refuses = |text: &str| is_list && key.parse(text).is_err();
-    let empty_item = refuses(",") || is_address;
-    format!(
-        "{}\t{default}\t{}\t{mode}\t{}\t{}\t{empty_item}",
-        key.config_type.name(),
-        key.valid,
-        known.is_internal(),
-        refuses("")
-    )
-}
 
 #[test]
 fn properties_files_are_read_as_by_java() {

@@ -1,6 +1,8 @@
 //! Compares our messages with Kafka's for four releases: every declared field with the schemas inside the jars, and
 //! bytes in both directions with Java's own serializers.
 
+mod lists;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -17,11 +19,10 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
-use crate::oracle::Oracle;
+use crate::{kafka::RELEASE, oracle::Oracle};
 
-const RELEASES: [&str; 4] = ["3.9.2", "4.1.2", "4.3.1", NEWEST];
-/// The release whose versions we declare. Older releases are compared in the versions that both sides know.
-const NEWEST: &str = "4.4.0";
+/// Older releases are compared in the versions that both sides know.
+const RELEASES: [&str; 4] = ["3.9.2", "4.1.2", "4.3.1", RELEASE];
 
 /// Decodes bytes and encodes them again, in one version.
 type Again = Box<dyn Fn(Bytes, i16) -> Result<Bytes, Malformed>>;
@@ -436,7 +437,7 @@ fn compare(
         return 0;
     };
     let ours = (subject.min_version, subject.max_version);
-    if release == NEWEST && ours != (first, last) {
+    if release == RELEASE && ours != (first, last) {
         differences.push(format!(
             "{name}: versions {ours:?} instead of {:?}",
             (first, last)
@@ -536,7 +537,10 @@ fn java_and_kraftd_decode_record_frames_alike() {
         .iter()
         .map(|bytes| format!("record {}", to_hex(bytes)))
         .collect();
-    for (bytes, answer) in questions.into_iter().zip(Oracle::start(NEWEST).ask(&asked)) {
+    for (bytes, answer) in questions
+        .into_iter()
+        .zip(Oracle::start(RELEASE).ask(&asked))
+    {
         let (record, version) = MetadataRecord::decode(bytes).expect("decodes");
         assert_eq!(
             to_hex(&record.encode(version).expect("encodes")),

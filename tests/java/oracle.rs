@@ -1,10 +1,12 @@
 //! Asks Kafka's own code: its serializers, and its parser for configurations. Each question is one line.
 
 use std::{
+    fs,
     io::{BufRead, BufReader, Write},
     process::{Child, ChildStdin, ChildStdout, Stdio},
 };
 
+use tempfile::NamedTempFile;
 use testing::{
     cluster::SMALL_JVM,
     limit::{WaitInTime, in_time},
@@ -17,6 +19,8 @@ pub struct Oracle {
     process: Child,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
+    /// Its standard error. With a new release, the compiler's errors are here.
+    errors: NamedTempFile,
 }
 
 impl Oracle {
@@ -28,6 +32,11 @@ impl Oracle {
     /// Starts the oracle for configurations: oracles/Configs.java.
     pub fn of_configs(release: &str) -> Oracle {
         Oracle::running("Configs", release)
+    }
+
+    /// Starts the oracle for Kafka's lists of APIs, settings and more: oracles/Lists.java.
+    pub fn of_lists(release: &str) -> Oracle {
+        Oracle::running("Lists", release)
     }
 
     /// Starts the oracle for what brokers apply: oracles/Publisher.java.
@@ -54,10 +63,11 @@ impl Oracle {
         let oracles = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/java/oracles");
         let source = format!("{oracles}/{name}.java");
         let options = [SMALL_JVM, &["-Dfile.encoding=UTF-8"]].concat();
+        let errors = NamedTempFile::new().expect("a file");
         let mut process = kafka::jvm(release, &options, &source)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(Stdio::null())
+            .stderr(errors.reopen().expect("a file"))
             .spawn()
             .expect("java runs: scripts/setup.sh --java installs it");
         let input = process.stdin.take().expect("a pipe");
@@ -66,12 +76,18 @@ impl Oracle {
             process,
             input,
             output,
+            errors,
         }
     }
 
     /// Asks many questions at once. The answers are in the same order.
     pub fn ask(&mut self, questions: &[String]) -> Vec<String> {
-        let Oracle { input, output, .. } = self;
+        let Oracle {
+            input,
+            output,
+            errors,
+            ..
+        } = self;
         std::thread::scope(|scope| {
             scope.spawn(move || {
                 let mut all = questions.join("\n");
@@ -82,7 +98,12 @@ impl Oracle {
             let lines = output.lines().take(questions.len());
             let answers = lines.map(|line| line.expect("the oracle speaks"));
             let answers: Vec<String> = in_time(|| answers.collect());
-            assert_eq!(answers.len(), questions.len(), "the oracle ended early");
+            assert_eq!(
+                answers.len(),
+                questions.len(),
+                "the oracle ended early:\n{}",
+                fs::read_to_string(errors).unwrap_or_default()
+            );
             answers
         })
     }

@@ -11,15 +11,10 @@ import java.util.TreeMap;
 
 import kafka.docker.KafkaDockerWrapper$;
 import kafka.server.KafkaConfig;
-import org.apache.kafka.common.config.ConfigDef;
-import org.apache.kafka.server.config.DynamicBrokerConfig;
 
 /**
  * Reads server.properties with Kafka's own code. Each line of standard input is a command, answered by one line:
  *
- *   keys             the names of all keys
- *   key NAME         type, default, valid values, update mode, whether the key is internal, and for a list whether
- *                    it refuses to be empty and to have empty items; separated by tabs
  *   properties HEX   the keys and values that Properties.load reads from a file, in hexadecimal
  *   config HEX       "ok" if KafkaConfig accepts a file, or its error message
  *   value KEY HEX    the value of a key in a file, after config providers have resolved it
@@ -42,10 +37,6 @@ public class Configs {
 
     private static String answer(String[] words) throws Exception {
         switch (words[0]) {
-            case "keys":
-                return String.join(" ", KafkaConfig.configDef().names());
-            case "key":
-                return key(KafkaConfig.configDef().configKeys().get(words[1]));
             case "properties":
                 return show(file(words.length > 1 ? words[1] : ""));
             case "config":
@@ -57,25 +48,6 @@ public class Configs {
                 return image(words);
             default:
                 return "error unknown command";
-        }
-    }
-
-    private static String key(ConfigDef.ConfigKey key) {
-        String standard = key.hasDefault() ? ConfigDef.convertToString(key.defaultValue, key.type) : "required";
-        String mode = DynamicBrokerConfig.dynamicConfigUpdateModes().getOrDefault(key.name, "read-only");
-        String valid = key.validator == null ? "" : key.validator.toString();
-        return String.join("\t", key.type.name(), String.valueOf(standard), valid, mode,
-            String.valueOf(key.internalConfig), String.valueOf(refuses(key, List.of())),
-            String.valueOf(refuses(key, List.of(""))));
-    }
-
-    private static boolean refuses(ConfigDef.ConfigKey key, List<String> list) {
-        if (key.type != ConfigDef.Type.LIST || key.validator == null) return false;
-        try {
-            key.validator.ensureValid(key.name, list);
-            return false;
-        } catch (Exception error) {
-            return true;
         }
     }
 
