@@ -244,20 +244,26 @@ impl Run {
 }
 
 fn report(results: &[(&str, Figures)]) {
-    let titles = results
-        .iter()
-        .map(|(name, _)| format!("{:>16}{:>8}", format!("{name} median"), "worst"));
+    let titles = results.iter().map(|(name, _)| {
+        format!(
+            "{:>16}{:>8}{:>8}",
+            format!("{name} best"),
+            "median",
+            "worst"
+        )
+    });
     println!("\n{:<54}{}", "seconds", titles.collect::<String>());
     let (_, last) = results.last().expect("a contender");
     for name in last.keys() {
         let cells = results
             .iter()
             .map(|(_, figures)| match figures.get(name).cloned() {
-                None => format!("{:>16}{:>8}", "-", "-"),
+                None => format!("{:>16}{:>8}{:>8}", "-", "-", "-"),
                 Some(mut times) => {
                     times.sort();
-                    let [median, worst] = [0.5, 1.0].map(|share| quantile(&times, share) / 1e3);
-                    format!("{median:>16.3}{worst:>8.3}")
+                    let [best, median, worst] =
+                        [0.0, 0.5, 1.0].map(|share| quantile(&times, share) / 1e3);
+                    format!("{best:>16.3}{median:>8.3}{worst:>8.3}")
                 }
             });
         println!("{name:<54}{}", cells.collect::<String>());
