@@ -15,6 +15,7 @@ use testing::{
     limit::{RunInTime, WaitInTime},
     needs,
     process::new_command,
+    samples,
     users::{as_plain_user, copy_kraftd, give_to_plain_user},
 };
 
@@ -95,6 +96,13 @@ fn run_once(dir: &Path, ports: [u16; 3], more: &[&str]) -> Output {
     let mut command = kraftd(&["quickstart", "--stop-when-ready", "--ports", &ports]);
     command.args(more).arg("--dir").arg(dir);
     command.output_in_time().expect("runs")
+}
+
+#[test]
+fn the_readme_shows_its_output() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let output = run_once(folder.path(), free_ports(), &[]);
+    samples::find("../README.md", "quickstart").assert_shows(&text(&output.stdout));
 }
 
 #[test]

@@ -65,7 +65,10 @@ impl Shell {
         let path =
             env::join_paths(iter::once(self.folder.join("bin")).chain(env::split_paths(&path)));
         let mut shell = (self.place)(host).enter(new_command("sh"));
-        shell.args(["-c", line]).env("PATH", path.expect("paths"));
+        // Kafka's tools are in `PATH` here.
+        shell
+            .args(["-c", &line.replace("KAFKA/bin/", "")])
+            .env("PATH", path.expect("paths"));
         shell.envs(self.profile.clone());
         let output = shell
             .current_dir(self.folder.join(format!("node-{host}")))

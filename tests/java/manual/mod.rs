@@ -212,6 +212,10 @@ fn inspect(hosts: &mut ExampleHosts) {
 
     hosts.stop_node(BROKERS[2]);
     hosts.observe(FIRST, "Troubleshooting", 0);
+    hosts
+        .unused
+        .push(samples::find("../README.md", "kraftd status"));
+    hosts.observe(FIRST, "A tour", 0);
     hosts.observe(FIRST, "Can a broker stop", 1);
     hosts.observe(FIRST, "Partitions", 0);
     hosts.perform(BROKERS[2], "Elect another replica");
