@@ -169,7 +169,7 @@ impl Controller {
         };
         tracing::info!("{}", activation.response);
 
-        // Brokers leave the check of forwarded requests to the controller, so the ACLs would only seem to protect them.
+        // Brokers do not authorize the requests that they forward. Without an authorizer here, no ACL applies to those.
         if !state.acls.is_empty() && !self.rules.has_authorizer() {
             tracing::warn!(
                 "The metadata has {}, which brokers enforce. This controller does not enforce ACLs, because \
@@ -178,7 +178,7 @@ impl Controller {
             );
         }
 
-        // What the previous leader knew is not replicated. So sessions and timers begin anew.
+        // Sessions and timers are not replicated, so they start again.
         let session_timeout_ms = self.options.metadata.session_timeout_ms;
         self.active = Some(Active {
             accumulator: Accumulator::new(epoch, self.options.append_linger_ms),
@@ -230,14 +230,15 @@ impl Controller {
             return self.effects.push_back(refusal);
         }
 
-        // The write waits for an unfinished transition, or for followers that are behind (`held_writes.rs`).
+        // A write waits behind an unfinished transition and older held writes. An administrator's write also waits for
+        // lagging followers (`held_writes.rs`).
         if let Some(active) = &mut self.active
             && active.must_hold(now, &request)
         {
             return active.held.hold(now, caller.clone(), reply_to, request);
         }
 
-        // A broker that may stop in a moment would otherwise learn that only with its next heartbeat.
+        // Hold the heartbeat of a broker that will soon be permitted to stop, so that this response can tell it.
         if let Some(until) = self.hold_until(now, caller, &request)
             && let Some(active) = &mut self.active
         {
@@ -355,7 +356,8 @@ impl Controller {
             transition.step(&self.options.metadata, write)?;
         }
 
-        // Administrators can wait for a shared batch. A change of leaders cannot, because producers wait for it.
+        // An administrator's records may wait for a shared batch. A broker's state change must not, because producers
+        // wait for its new leaders.
         let administrator = client.filter(|(api_key, _)| apis::is_administrative(*api_key));
         draft.may_wait = administrator.is_some() && transition.is_none();
         let end_offset = active.add(now, draft, log_end);

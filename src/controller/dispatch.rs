@@ -19,7 +19,7 @@ use super::{
 
 impl Controller {
     pub(super) fn serve(&mut self, now: Now, caller: &Caller, reply_to: ReplyTo, request: Request) {
-        // Every request passes here, so no handler can forget the API's permission or limits.
+        // The permission and the limits are checked before any handler runs, so that none can forget them.
         let api = apis::row_of(&request);
         let admitted = gate::check(&self.rules, api, &caller.sender);
         if let Err(ApiError { code, message }) =
@@ -47,7 +47,7 @@ impl Controller {
                 let version = reply_to.api_version;
 
                 log_voter_change(&caller.sender, &request);
-                // New voters would take offsets that the waiting batches already have.
+                // Append the waiting batches first. Otherwise a VotersRecord would take their offsets.
                 if let ApiKey::ADD_RAFT_VOTER
                 | ApiKey::REMOVE_RAFT_VOTER
                 | ApiKey::UPDATE_RAFT_VOTER = request.api_key()
@@ -55,7 +55,7 @@ impl Controller {
                     self.append_waiting(now);
                 }
 
-                // A Fetch also tells of the broker that sends it, and only the metadata knows the brokers.
+                // Raft does not know the brokers. So note here that this one fetches, and whether it has partitions.
                 if let Request::Fetch(fetch) = &request {
                     self.note_fetch(now, fetch.replica());
                     self.warn_if_unregistered(now, fetch.replica());

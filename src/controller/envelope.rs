@@ -73,7 +73,7 @@ pub(super) fn open(
         return Err(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE);
     }
 
-    // The broker's client only learns of a wrong version, so the log has the real cause.
+    // The client gets only UNSUPPORTED_VERSION, so log the real cause.
     let request = super::limits::decode(api.key, api_version, &mut reader)
         .inspect_err(|error| {
             tracing::info!("cannot read a request that a broker has forwarded: {error}")

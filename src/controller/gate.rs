@@ -27,7 +27,7 @@ pub fn check(rules: &Rules, api: &Api, sender: &Sender) -> Result<(), ApiError> 
         RequiredPermission::Items(_) => None,
     };
 
-    // Without the ACLs, a permission could let a stranger in, and a denial could be false.
+    // Until the ACLs are loaded, the controller could allow or deny the wrong client.
     if !access.is_decidable() {
         let message =
             "This controller has not read the ACLs yet; until then, it serves only super.users.";

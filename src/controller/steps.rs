@@ -64,7 +64,7 @@ impl Controller {
             .as_mut()
             .expect("only the active controller has steps");
 
-        // The author of the request is the author of each step.
+        // Each step is drafted like a write of its own, but the change history must name the request's author for it.
         let (options, log_end) = (&self.options.metadata, self.raft.end_offset());
         let mut draft = active.draft(now, &self.replayed, log_end, false);
         let drafted = unfinished.transition.step(options, |record| {

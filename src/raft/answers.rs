@@ -53,8 +53,8 @@ impl Raft {
             .and_then(QuorumResponse::result);
         let result = result.filter(|_| verdict == Verdict::Accept);
 
-        // Searches for an address must learn of wrong peers, too, so they come before the verdict. A late response
-        // still counts if it can name a later epoch.
+        // A search for an address must also end if the wrong peer answers, so its arms come before the check of the
+        // verdict. Late responses are read only for their epoch and leader.
         match (purpose, outcome) {
             (Purpose::FindOriginal, _) => self.on_original_answer(result),
             (
@@ -135,7 +135,7 @@ impl Raft {
             (None, None) => true,
         };
 
-        // A bootstrap server only tells who leads.
+        // From a bootstrap server, use only the epoch and the leader.
         let Some(from) = peer.node() else {
             if awaited && is_good {
                 self.requests.back_off(peer, now);
@@ -143,14 +143,14 @@ impl Raft {
             return;
         };
 
-        // Another replica answers at the address where this voter was found.
+        // INVALID_VOTER_KEY means that another replica answers at the address where this voter was found.
         let error = result.map(|it| it.error);
         let is_denied = error == Some(ErrorCode::INVALID_VOTER_KEY);
         if is_denied {
             self.forget_found_endpoint(from);
         }
 
-        // The first arms handle the errors that tell something. The others need a good response.
+        // Some errors need an action. The remaining arms require a successful response.
         let is_unchanged = before == (self.state.epoch, self.state.leader);
         match (purpose, response) {
             _ if !awaited => {}

@@ -100,7 +100,7 @@ impl Raft {
             return self.refuse_fetch(token, inbound, ErrorCode::INVALID_REQUEST);
         }
 
-        // No log can have such an end.
+        // Refuse a negative wait, and a log end that no replica can have.
         let malformed = request.max_wait_ms < 0
             || partition.fetch_offset.known().is_none()
             || partition.last_fetched_epoch.known().is_none()

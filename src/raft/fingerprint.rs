@@ -50,7 +50,7 @@ impl Raft {
             checked: _,
         } = self;
 
-        // Only the expiry of a timer is hashed. With its time, hardly two states would be equal.
+        // Hash only whether a timer has expired. Its deadline would make almost all states differ.
         (state, log, durable_end, high_watermark, committed_at_start).hash(hasher);
         (snapshots, installing, writing_chunk).hash(hasher);
         (told_leader, shutting_down, failed, may_have_topics).hash(hasher);

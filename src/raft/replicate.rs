@@ -183,7 +183,7 @@ impl Raft {
             useful
         };
 
-        // Only progress keeps the leader in office. After a useless response, the fetch timeout keeps running.
+        // Only a response that makes progress resets the fetch timeout.
         if useful {
             self.on_good_answer(now);
         } else {

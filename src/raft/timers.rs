@@ -271,7 +271,7 @@ impl Raft {
             return (AT_ONCE, Step::GiveUpPreVote);
         }
 
-        // A voter that only checks on its leader has no proof against it, and must not stand yet.
+        // A broken connection does not prove that the leader is down. So wait for the fetch timeout before an election.
         if prospective.checks_leader && self.waits_for_disk() {
             return (*over_at, Step::GiveUpPreVote);
         }

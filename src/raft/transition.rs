@@ -213,8 +213,8 @@ impl Raft {
             "a node does not follow itself"
         );
 
-        // A voter returns to its old leader after a failed pre-vote. That is no news of the leader, so the doubt stays,
-        // and the silence keeps counting.
+        // After a failed pre-vote, a voter follows its old leader again without having heard from it. So keep `lost`
+        // and `leader_heard_at`.
         let lost = match &self.role {
             Role::Prospective(prospective) if self.state.leader == Some(leader) => prospective.lost,
             Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => None,
@@ -251,7 +251,7 @@ impl Raft {
     /// Becomes the leader after a won election. Appends the LeaderChange record: once it is committed, so are
     /// all records that earlier leaders left uncommitted.
     pub(super) fn become_leader(&mut self, now: Now, granting: Vec<NodeId>) {
-        // Acknowledgements to earlier leaders do not count: the voters may have truncated their logs since.
+        // The role begins without the progress of any voter, because logs may have been truncated since the last epoch.
         let own = self.options.node_id;
         self.failures = Default::default();
         let state = QuorumState {
@@ -272,7 +272,8 @@ impl Raft {
         }));
         self.transition(state, role, "a majority voted for it");
 
-        // A leader commits by counting only records of its own epoch (Raft, section 5.4.2), so it writes one at once.
+        // Earlier records are committed only when a majority has a record of this epoch (Raft, section 5.4.2). So write
+        // one at once.
         let voter = |voter_id| LeaderChangeVoter {
             voter_id,
             ..Default::default()

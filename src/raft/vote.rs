@@ -107,7 +107,8 @@ impl Raft {
             return Err(ErrorCode::INVALID_REQUEST);
         }
 
-        // A request for another replica, or from this one, is no part of an election. It must not change the epoch.
+        // A request for another replica must not change the epoch. The same holds for a pre-vote that this replica, or
+        // a copy of it, has sent to itself.
         let candidate = ReplicaKey {
             id: request.replica_id,
             directory_id: request.replica_directory_id,
@@ -166,7 +167,7 @@ impl Raft {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
 
-        // The candidate has records, so the quorum exists already. A blank voter may have lost its copy of them.
+        // If the candidate has records, the quorum exists already. A blank voter may then have lost its copy.
         if self.is_blank() && end.offset > Offset(0) {
             match &self.role {
                 Role::Unattached(_) | Role::Follower(_) | Role::Resigned(_) => {

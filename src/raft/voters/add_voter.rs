@@ -91,7 +91,7 @@ impl Raft {
             return Err((ErrorCode::REQUEST_TIMED_OUT, message));
         }
 
-        // The voters change only after the node has answered, because a voter that is down would raise the majority.
+        // Add the node only after it has answered. The new majority may need it to commit.
         let joining = Joining {
             key,
             endpoints,
