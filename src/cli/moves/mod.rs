@@ -234,7 +234,10 @@ fn conclude(session: &Session, proposal: &Proposal, awaited: Option<&[Move]>) ->
             None if !proposal.plan.skipped.is_empty() => {
                 "Nothing to move, except for the skipped partitions."
             }
-            None => "Nothing to move: no move would make the brokers more even.",
+            None => {
+                "Nothing to move: no allowed move would make the brokers more even. Racks, drains \
+                 and --max-disk-use limit the moves."
+            }
         }
         .to_owned(),
     });

@@ -257,7 +257,7 @@ fn a_drain_is_planned_cancelled_and_finished_by_another_leader() {
     says(
         &remote(&cluster, "rebalance --execute"),
         0,
-        "Nothing to move",
+        "Nothing to move: no allowed move",
     );
     says(
         &remote(&cluster, "broker drain 101 --cancel"),

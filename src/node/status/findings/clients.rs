@@ -66,7 +66,7 @@ pub(super) fn refused_topic(topic: &RefusedTopic, commands: &Commands) -> Findin
         );
     }
     let end_drain = (!avoided.is_empty()).then(|| {
-        Step::new("End the drain. If a broker has cordoned.log.dirs, remove that setting.")
+        Step::new("If it has cordoned.log.dirs, remove that setting. If it is drained, run this.")
             .run(commands.kraftd(&format!("broker drain {} --cancel", joined(avoided))))
     });
     let internal = INTERNAL_TOPICS

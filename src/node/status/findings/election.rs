@@ -237,8 +237,9 @@ fn found_quorum(id: NodeId, cluster_id: &str, file: &str) -> [Step; 4] {
         Step::new(format!("Stop node {id}.")).on(&[id]),
         Step::new("Move everything in its log directories away.").on(&[id]),
         Step::new(
-            "Format it as the first voter. Do this on one controller only. If its first format had \
-             further options, such as --add-scram or --release-version, add them.",
+            "Format it as the first voter. Do this on one controller only. Add --release-version \
+             with the release of your oldest broker. If its first format had further options, such \
+             as --add-scram, add them, too.",
         )
         .run(format),
         Step::new(format!("Start node {id}.")).on(&[id]),

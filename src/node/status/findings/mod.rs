@@ -24,6 +24,7 @@ pub use code::Code;
 pub use files::lines_for_adopted_voters;
 pub(super) use finding::VERBATIM;
 pub use finding::{Finding, Step};
+
 use std::collections::BTreeSet;
 
 use kraftd_base::words::listed;
