@@ -26,6 +26,7 @@ use crate::{
     cluster::{Cluster, Kind, Settings},
     kafka::RELEASE,
     oracle::Oracle,
+    process::{new_command, run_to_end},
     requests,
 };
 
@@ -80,6 +81,10 @@ fn kraftd_has_all_that_the_release_lists() {
     if let Some(kafkas) = report.read(&mut oracle, "quotas") {
         let place = "src/metadata/access/alter_quotas.rs";
         report.compare("quotas", place, &kafkas, &accepted_quotas(&kafkas));
+    }
+    if let Some(kafkas) = report.read(&mut oracle, "throttles") {
+        let place = "src/node/config/unknown.rs and src/metadata/configs/describe_configs.rs";
+        report.compare("throttles", place, &kafkas, &known_keys(&kafkas));
     }
     let [kafkas, ours] = schemas(&release);
     report.compare("messages", "src/protocol", &kafkas.messages, &ours.messages);
@@ -252,6 +257,24 @@ fn accepted_quotas(kafkas: &List) -> List {
         code(&cluster.ask_leader(1, &request, is_final)).is_ok()
     });
     accepted
+}
+
+/// Returns the keys that `kraftd check` does not call unknown. Only brokers check the values of these keys.
+fn known_keys(kafkas: &List) -> List {
+    let mut cluster = Cluster::format(&Settings::new(Kind::Kraftd, 1, 0));
+    let node = &mut cluster.controllers[0];
+    for key in kafkas.keys().map(String::as_str).chain(["no.such.key"]) {
+        node.add_property(&format!("{key}=1"));
+    }
+    let mut check = new_command(testing::kraftd());
+    check.arg("check").arg(node.properties());
+    let printed = run_to_end("kraftd check", check);
+    let is_unknown = |key: &str| printed.contains(&format!("{key} is unknown"));
+    assert!(is_unknown("no.such.key"), "{printed}");
+
+    let mut known = kafkas.clone();
+    known.retain(|key, _| !is_unknown(key));
+    known
 }
 
 /// One side's messages and records.

@@ -52,6 +52,7 @@ public class Lists {
             case "settings of topics" -> settings(ofClass("LogConfig", "CONFIG"));
             case "settings of groups" -> settings(ofClass("GroupConfig", "CONFIG_DEF"));
             case "settings of client metrics" -> settings(ofClass("ClientMetricsConfigs", "CONFIG"));
+            case "throttles" -> settings(ofClass("QuotaConfig", "brokerQuotaConfigs"));
             case "quotas" -> quotas();
             default -> throw new IllegalArgumentException("there is no list of " + name);
         };
@@ -60,8 +61,10 @@ public class Lists {
     private static Map<String, String> apis() throws Exception {
         Map<String, String> items = new TreeMap<>();
         for (Object api : each(ofClass("ApiKeys", "controllerApis"))) {
-            items.put(text(get(api, "messageType"), "%s", "name"),
-                text(api, "key %s, versions %s-%s, forwarded %s", "id", "oldestVersion", "latestVersion", "forwardable"));
+            // By default, a controller does not offer a version that is still unstable.
+            Object latest = api.getClass().getMethod("latestVersion", boolean.class).invoke(api, false);
+            items.put(get(get(api, "messageType"), "name").toString(),
+                text(api, "key %s, versions %s-" + latest + ", forwarded %s", "id", "oldestVersion", "forwardable"));
         }
         return items;
     }

@@ -35,7 +35,7 @@ pub const METADATA_SHELL: &str = "org.apache.kafka.shell.MetadataShell";
 
 /// Returns the class path with all jars of a release. The first call makes Maven download them.
 pub fn classpath(release: &str) -> String {
-    // The tests run no tools of these releases.
+    // The tests run no tools of these releases, and some mirrors of Maven Central lack their shell.
     match release.starts_with("2.") || ["4.2.2", "4.3.2"].contains(&release) {
         true => downloaded("broker-jars", release),
         false => downloaded("kafka-jars", release),
