@@ -208,7 +208,11 @@ fn inspect(hosts: &mut ExampleHosts) {
         BROKERS[0],
         &format!("KAFKA/bin/kafka-configs.sh {SERVER} {change}"),
     );
-    hosts.observe(&format!("controller-{}", leader.trim()), "History", 0);
+    hosts.observe(
+        &format!("controller-{}", leader.trim()),
+        "Change history",
+        0,
+    );
 
     hosts.stop_node(BROKERS[2]);
     hosts.observe(FIRST, "Troubleshooting", 0);
