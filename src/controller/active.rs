@@ -230,8 +230,8 @@ impl Controller {
             return self.effects.push_back(refusal);
         }
 
-        // A write waits behind an unfinished transition and older held writes. An administrator's write also waits for
-        // lagging followers (`held_writes.rs`).
+        // A write waits behind an unfinished transition and the older held writes of its lane. An administrator's write
+        // also waits for lagging followers (`held_writes.rs`).
         if let Some(active) = &mut self.active
             && active.must_hold(now, &request)
         {

@@ -108,7 +108,7 @@ impl Periodic {
         .filter(|(_, interval_ms)| *interval_ms > 0)
         .collect();
 
-        // Periodic tasks first wait for their interval. The two that run only once are due now.
+        // Periodic tasks first wait for their interval. Two run at once, for what earlier leaders have left undone.
         let first = |(task, interval_ms): (&Task, &u64)| (*task, now.time.plus_ms(*interval_ms));
         let mut due: BTreeMap<Task, Time> = interval_ms.iter().map(first).collect();
         due.insert(Task::FinishElections, now.time);

@@ -183,7 +183,7 @@ impl Raft {
             useful
         };
 
-        // Only a response that makes progress resets the fetch timeout.
+        // A response resets the fetch timeout only if it makes progress, or shows that this log is caught up.
         if useful {
             self.on_good_answer(now);
         } else {
