@@ -33,14 +33,17 @@ impl Controller {
 
     /// Must be called for each Fetch of an authorized sender.
     pub(super) fn note_fetch(&mut self, now: Now, id: NodeId) {
-        let Some(sessions) = self.active.as_mut().map(|it| &mut it.leader.sessions) else {
-            return;
-        };
-        sessions.on_fetch(now.time, self.raft.is_only_voter());
-        if sessions.first.awaits_any()
-            && let Some(broker) = self.replayed.state().brokers.get(id)
-        {
-            sessions.first.on_fetch((id, broker.epoch), now.time);
+        let brokers = &self.replayed.state().brokers;
+        let session = || Some((id, brokers.get(id)?.epoch));
+        if let Some(sessions) = self.active.as_mut().map(|it| &mut it.leader.sessions) {
+            sessions.on_fetch(now.time, self.raft.is_only_voter());
+            if sessions.first.awaits_any()
+                && let Some(session) = session()
+            {
+                sessions.first.on_fetch(session, now.time);
+            }
+        } else if let Some(session) = session() {
+            self.missed_brokers.on_sign_of_life(session, now.time);
         }
     }
 

@@ -116,7 +116,7 @@ pub struct Controller {
     registration: Registration,
     rules: Rules,
     processes: Processes,
-    /// The first sessions as they were when this controller was last active.
+    /// The first sessions that this controller continues if it becomes active again.
     missed_brokers: FirstSessions,
     /// What only the active controller has. It is dropped at the end of the epoch.
     active: Option<Active>,
@@ -281,6 +281,8 @@ impl Controller {
             if let Some(offset) = progress {
                 active.leader.progress.on_applied(broker, offset);
             }
+        } else {
+            self.missed_brokers.end((broker, epoch));
         }
     }
 

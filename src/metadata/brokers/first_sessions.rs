@@ -8,7 +8,8 @@
 //!
 //! A controller that is elected again soon continues the first sessions of the brokers that it has missed. Otherwise
 //! repeated elections would keep a silent broker unfenced. Only the time in which it heard other brokers counts for
-//! that, because a controller that hears none may be out of reach.
+//! that, because a controller that hears none may be out of reach. A broker that reaches it between the two epochs is
+//! not silent, so it gets a new first session.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -133,8 +134,8 @@ impl FirstSessions {
         self.awaited.contains_key(&session)
     }
 
-    /// Returns whether the broker was awaited.
-    pub(super) fn end(&mut self, session: Session) -> bool {
+    /// Ends a first session. Returns whether the broker was awaited.
+    pub fn end(&mut self, session: Session) -> bool {
         self.awaited.remove(&session).is_some()
     }
 

@@ -2,7 +2,7 @@
 
 use kraftd::{
     metadata::brokers::{listeners::ProbeResult, processes::ConnectionEvent},
-    protocol::ErrorCode,
+    protocol::{ErrorCode, NodeId, messages::broker_heartbeat::BrokerHeartbeatRequest},
 };
 
 use testing::ask;
@@ -164,6 +164,36 @@ fn repeated_elections_do_not_keep_a_silent_broker_unfenced() {
         elect_another(&mut quorum);
     }
     assert!(is_fenced(&mut quorum, &silent) && !is_fenced(&mut quorum, &live));
+}
+
+/// The broker always finds a controller just after that one has lost its leadership.
+fn assert_late_requests_count(send: fn(&Broker, &mut Quorum, NodeId)) {
+    let (mut quorum, [quick, late]) = after_an_election(9_000);
+    for _ in 0..10 {
+        run(&mut quorum, 3_500, &[&quick]);
+        let old = quorum.active();
+        elect_another(&mut quorum);
+        send(&late, &mut quorum, old);
+    }
+    assert!(!is_fenced(&mut quorum, &late));
+}
+
+#[test]
+fn a_heartbeat_between_two_epochs_ends_the_silence() {
+    assert_late_requests_count(|broker, quorum, node| {
+        let heartbeat = BrokerHeartbeatRequest {
+            broker_id: broker.id,
+            broker_epoch: broker.epoch,
+            ..Default::default()
+        };
+        let token = quorum.send(node, 1, heartbeat);
+        quorum.answer(token);
+    });
+}
+
+#[test]
+fn a_fetch_between_two_epochs_ends_the_silence() {
+    assert_late_requests_count(Broker::fetch_from);
 }
 
 #[test]

@@ -284,6 +284,14 @@ fn a_session_lasts_from_the_answer_to_a_heartbeat() {
     }
 }
 
+/// A broker's heartbeats reach a controller only between two of its epochs. This seed has met that by chance.
+/// `controller::first_sessions` has the case itself.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn a_broker_that_is_heard_between_two_epochs_is_not_fenced() {
+    run(Plan::with_controllers(2_584_626_203).mixed());
+}
+
 /// A broker has records of a first leader that has never committed any. These seeds have met that by chance. If that
 /// leader is isolated, each of them meets it.
 #[test]

@@ -139,10 +139,15 @@ impl Broker {
     /// Fetches at the end of the log, and learns the high watermark.
     pub fn fetch(&self, quorum: &mut Quorum) {
         let active = quorum.active();
-        let raft = quorum.node(active).raft();
+        self.fetch_from(quorum, active);
+    }
+
+    pub fn fetch_from(&self, quorum: &mut Quorum, node: NodeId) {
+        let raft = quorum.node(node).raft();
         let mut request = fetch_request(CLUSTER_ID, raft.epoch(), raft.end_offset(), raft.epoch());
         request.replica_state.replica_id = self.id;
-        quorum.call(17, request);
+        let token = quorum.send(node, 17, request);
+        quorum.answer(token);
     }
 }
 
