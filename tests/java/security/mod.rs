@@ -21,8 +21,6 @@ use testing::issuer::Issuer;
 
 use crate::{kafka::RELEASE, oracle::Oracle};
 
-/// The release whose checks of tokens are the strictest.
-
 /// What is expected of a case. The text is a part of the reason that kraftd gives.
 #[derive(Clone, Copy, Debug)]
 enum Verdict {
