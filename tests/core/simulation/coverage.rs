@@ -161,6 +161,8 @@ pub enum Mark {
     BlankCandidateWithoutVoterList,
     /// A session has passed a check only because it counts from the answer to its last heartbeat.
     SessionLastedFromAnswer,
+    /// A broker has registered in the batch that unregistered its predecessor.
+    RegisteredInBatchOfRemoval,
     /// A broker has fetched with records of an epoch before the first one in the leader's log.
     BrokerHadFailedFirstEpoch,
     TransactionAborted,

@@ -292,6 +292,14 @@ fn a_broker_that_is_heard_between_two_epochs_is_not_fenced() {
     run(Plan::with_controllers(2_584_626_203).mixed());
 }
 
+/// An administrator unregisters a live broker, and another process takes its id in the same batch. That is no fencing.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn the_id_of_an_unregistered_broker_is_free_at_once() {
+    let plan = Plan::with_processes(2_584_626_227).mixed();
+    run_case(plan, Mark::RegisteredInBatchOfRemoval);
+}
+
 /// A broker has records of a first leader that has never committed any. These seeds have met that by chance. If that
 /// leader is isolated, each of them meets it.
 #[test]

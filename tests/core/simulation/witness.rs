@@ -227,11 +227,21 @@ impl World {
             .plan
             .append_linger_ms
             .map(|ms| Time(node.watch.last_input.min(now).0.saturating_sub(ms * 1000)));
+        // `watch.ended` has only those of earlier batches.
+        let mut unregistered: Vec<NodeId> = Vec::new();
         for (_, record) in records {
             let state = node.core.as_ref().and_then(Core::stable_state);
             let (session, early) = match record {
                 MetadataRecord::BrokerRegistrationChange(change) if change.fenced == 1 => {
                     ((change.broker_id, change.broker_epoch), Mark::FencedEarly)
+                }
+                MetadataRecord::UnregisterBroker(old) => {
+                    unregistered.push(old.broker_id);
+                    continue;
+                }
+                MetadataRecord::RegisterBroker(new) if unregistered.contains(&new.broker_id) => {
+                    self.coverage.reach(Mark::RegisteredInBatchOfRemoval);
+                    continue;
                 }
                 MetadataRecord::RegisterBroker(new)
                     if let Some(old) = state.and_then(|it| it.brokers.get(new.broker_id))
