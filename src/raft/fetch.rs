@@ -127,7 +127,7 @@ impl Raft {
             deadline: now.time.plus_ms(request.max_wait_ms as u64),
         };
 
-        // Only the leader of the replica's epoch may answer. The error tells the replica who leads.
+        // Only the leader of the replica's epoch may answer. The error response names the current leader.
         if let Err(error) = self.check_leader_epoch(fetch.epoch) {
             let response = self.fetch_response(inbound, error, None);
             return self.reply(token, response);

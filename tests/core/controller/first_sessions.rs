@@ -2,7 +2,7 @@
 
 use kraftd::{
     metadata::brokers::{listeners::ProbeResult, processes::ConnectionEvent},
-    protocol::{ErrorCode, NodeId, messages::broker_heartbeat::BrokerHeartbeatRequest},
+    protocol::{ErrorCode, NodeId},
 };
 
 use testing::ask;
@@ -181,11 +181,7 @@ fn assert_late_requests_count(send: fn(&Broker, &mut Quorum, NodeId)) {
 #[test]
 fn a_heartbeat_between_two_epochs_ends_the_silence() {
     assert_late_requests_count(|broker, quorum, node| {
-        let heartbeat = BrokerHeartbeatRequest {
-            broker_id: broker.id,
-            broker_epoch: broker.epoch,
-            ..Default::default()
-        };
+        let heartbeat = broker.heartbeat(quorum);
         let token = quorum.send(node, 1, heartbeat);
         quorum.answer(token);
     });

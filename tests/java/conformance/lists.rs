@@ -328,7 +328,7 @@ fn schemas(release: &str) -> [Schemas; 2] {
             .messages
             .insert(name.to_owned(), format!("versions {first}-{last}"));
 
-        // Our fields continue in a version that we lack, so only those are named that it changes.
+        // For a version that we lack, this takes our newest fields. So the report names only the changed ones.
         for version in first.max(subject.min_version)..=last {
             let flexible = version >= subject.first_flexible;
             kafkas.add(name, version, kafka.layout(version));

@@ -13,7 +13,7 @@ use kraftd_metadata::{
 };
 use kraftd_protocol::NodeId;
 
-use super::{Commands, Finding, Step};
+use super::{Commands, Finding, Step, distinct};
 
 /// Maximum number of partitions that a sentence names.
 const MAX_NAMES: usize = 10;
@@ -200,8 +200,7 @@ impl Offline<'_> {
     }
 
     fn brokers(&self, of_group: impl Fn(&OfflinePartitions) -> Vec<NodeId>) -> Vec<NodeId> {
-        let ids = BTreeSet::from_iter(self.groups.iter().flat_map(|it| of_group(it)));
-        ids.into_iter().collect()
+        distinct(self.groups.iter().flat_map(|it| of_group(it)))
     }
 
     fn with_running_copies(&self, is_wanted: impl Fn(usize) -> bool) -> Partitions {
