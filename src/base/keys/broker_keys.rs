@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn broker_keys_are_sorted_and_have_valid_defaults() {
-        assert!(BROKER_KEYS.is_sorted_by_key(|key| key.key.name));
+        assert!(BROKER_KEYS.is_sorted_by(|a, b| a.key.name < b.key.name));
         for BrokerKey { key, .. } in BROKER_KEYS {
             let default = key
                 .default
