@@ -66,7 +66,7 @@ fn start_as(dir: &Path, open: Open) -> Result<Found, LogError> {
 }
 
 fn export(dir: &Path) -> Result<Exported, LogError> {
-    kafka::export(dir, NODE, DIRECTORY, false)
+    while_locked(|| kafka::export(dir, NODE, DIRECTORY, false))
 }
 
 /// Ten batches of one record each, in the epochs 1 and 2.
