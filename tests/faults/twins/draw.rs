@@ -8,6 +8,7 @@ use kraftd::{
         FIRST_BROKER,
         day::{Day, Step, Topic},
         fault::{Fault, Kind},
+        options::Options,
     },
     protocol::NodeId,
     words::{counted, listed},
@@ -123,6 +124,7 @@ impl Episode {
             Episode::CrashWithController => vec![
                 begin("kill-active-controller", None, 3),
                 hit("kill", victim, pick(rng, &[1, 20])),
+                wait(3),
             ],
             Episode::CrashLoop => (0..3)
                 .flat_map(|_| {
@@ -203,7 +205,7 @@ impl Scenario {
             // These days need three controllers, and starting JVMs takes much of a day's time.
             Theme::Network => pick(rng, &[2, 3, 3]),
         };
-        let brokers: Vec<NodeId> = (FIRST_BROKER..).take(count).map(NodeId).collect();
+        let mut brokers: Vec<NodeId> = (FIRST_BROKER..).take(count).map(NodeId).collect();
         let mut live = brokers.clone();
         live.shuffle(rng);
         let long_dead = live.pop_if(|_| count > 3 && rng.random_bool(0.6));
@@ -211,6 +213,10 @@ impl Scenario {
             Theme::Brokers => day_of_brokers(rng, &live),
             Theme::Network => day_of_network(rng, &live),
         };
+        // `kraftd chaos` destroys a broker's disk only in a cluster of three or more.
+        if count == 2 && episodes.contains(&Episode::BlankDisk) {
+            brokers.push(NodeId(FIRST_BROKER + 2));
+        }
         Scenario {
             release: pick(rng, &RELEASES),
             voters: if theme == Theme::Network || episodes.contains(&Episode::CrashWithController) {
@@ -372,5 +378,28 @@ fn seeds_draw_every_hiccup_and_outage() {
         Vec::from_iter((0..100).flat_map(|seed| Scenario::of(seed, Theme::Network).episodes));
     for fault in [&QUORUM_HICCUPS[..], &BROKER_HICCUPS, &OUTAGES].concat() {
         assert!(drawn.contains(&Episode::Single(fault)), "{fault:?}");
+    }
+}
+
+/// Seed 1581128737 draws two brokers and a blank disk.
+#[test]
+fn every_cluster_is_large_enough_for_its_faults() {
+    for seed in [1_581_128_737].into_iter().chain(0..1000) {
+        for theme in [Theme::Brokers, Theme::Network] {
+            let scenario = Scenario::of(seed, theme);
+            let options = Options {
+                voters: scenario.voters,
+                brokers: scenario.brokers.len() as u8,
+                ..Default::default()
+            };
+            let obstacle = scenario.day.steps.iter().find_map(|step| match step {
+                // What this machine cannot inject is no mistake of the seed.
+                Step::Begin(Fault { kind, .. }) => options
+                    .obstacle(*kind)
+                    .filter(|it| options.sandbox.obstacle(*kind) != Some(it)),
+                _ => None,
+            });
+            assert_eq!(obstacle, None, "seed {seed}: {scenario}");
+        }
     }
 }
