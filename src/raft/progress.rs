@@ -58,7 +58,7 @@ pub(super) struct Replica {
     pub confirmed_commit: Offset,
     last_progress: Option<Time>,
     /// The position in its last FetchSnapshot request.
-    snapshot_position: Option<u64>,
+    snapshot_position: u64,
     /// The most bytes of a response that it has reported since its last progress, and when ([`super::slow_leader`]).
     receiving: Option<(u64, Time)>,
 }
@@ -232,11 +232,11 @@ impl Progress {
         }
     }
 
-    /// Records a FetchSnapshot request of a voter.
+    /// Records a FetchSnapshot request of a voter. That for the first chunk is no progress: only the offer has arrived.
     pub fn on_fetch_snapshot(&mut self, now: Now, voter: ReplicaKey, position: u64) {
         if let Some(replica) = self.voter_mut(voter) {
             replica.seen(now);
-            if replica.snapshot_position.replace(position) < Some(position) {
+            if mem::replace(&mut replica.snapshot_position, position) < position {
                 replica.progressed(now);
             }
         }

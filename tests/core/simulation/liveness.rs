@@ -130,6 +130,14 @@ fn the_offer_of_a_snapshot_protects_no_leader() {
     run(Plan::with_lasting_faults(104_856));
 }
 
+/// A leader with lossy links stayed too long, because it counted the request for the first chunk as progress. The
+/// script `snapshot_only_requested.txt` keeps that case.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn the_request_for_a_snapshot_protects_no_leader() {
+    run(Plan::with_lasting_faults(2_584_632_828));
+}
+
 impl Plan {
     /// The plan of a seed with lasting faults. Its timeouts are Kafka's defaults, or a fraction of them.
     pub fn with_lasting_faults(seed: u64) -> Plan {
