@@ -4,14 +4,16 @@
 use kraftd_protocol::{
     Uuid,
     features::ELIGIBLE_LEADER_REPLICAS_VERSION,
+    messages::assign_replicas_to_dirs::{AssignReplicasToDirsRequest, RequestTopicData},
     records::{EndTransactionRecord, MetadataRecord},
 };
 
 use super::{
     State,
+    brokers::sessions::Sessions,
     outcome::begin_transaction,
     partitions::{ASKED, MIGRATING, UNASSIGNED},
-    topics::Mark,
+    topics::{Mark, TopicIdPartition},
 };
 
 /// Whether a broker that has stopped in order with the directories `old` only has new ids for them.
@@ -34,6 +36,30 @@ pub(super) fn asking(directory: Uuid) -> Uuid {
         MIGRATING | ASKED => UNASSIGNED,
         other => other,
     }
+}
+
+/// Whether a report would change a directory on record, although its sender may not be the registered process.
+///
+/// A new process creates and reports its replicas while it waits for its registration. It takes the epoch for that
+/// from the metadata log, so it names that of the old process (`AssignmentsManager`). Once on record, its empty logs
+/// would count as the old ones. It repeats a report that is refused.
+pub(super) fn may_precede_registration(
+    state: &State,
+    sessions: &Sessions,
+    report: &AssignReplicasToDirsRequest,
+) -> bool {
+    let id = report.broker_id;
+    let changes = |directory: Uuid, topic: &RequestTopicData| {
+        let keys = topic.partitions.iter().map(|it| TopicIdPartition {
+            topic_id: topic.topic_id,
+            partition_id: it.partition_index,
+        });
+        keys.filter_map(|key| state.topics.partition(key)?.directory(id))
+            .any(|on_record| on_record != directory)
+    };
+    let mut directories = report.directories.iter();
+    sessions.may_have_successor((id, report.broker_epoch))
+        && directories.any(|it| it.topics.iter().any(|topic| changes(it.id, topic)))
 }
 
 /// Returns the records that make brokers report the replacements in partitions without a leader.

@@ -161,6 +161,32 @@ fn brokers_prove_an_orderly_stop_only_with_their_files() {
     }
 }
 
+/// Broker 101 is killed, and returns with a blank disk while its old session lasts. If its report counted, it would
+/// lead, and 102 would lose its messages. If it did not repeat the report, `alone` would stay offline.
+#[test]
+#[ignore = "scripts/test-long.sh runs it"]
+fn brokers_repeat_a_report_that_precedes_their_registration() {
+    for release in [("3.9.2", "3.9"), (RELEASE, NEWEST_VERSION)] {
+        let mut settings = Day::settings(2, release);
+        let long_session = "broker.session.timeout.ms=25000";
+        settings.controller_properties.push(long_session.to_owned());
+        let mut day = Day::with(&settings, &["data"]);
+        day.fill("orders 101:102", 100);
+        day.fill("alone 101", 1);
+        day.stop(&[102]);
+        day.kill(101);
+        day.wipe(&[101]);
+        day.start(&[101]);
+        day.start(&[102]);
+        day.wait_until_offline(&["orders-0"]);
+        let log = fs::read_to_string(day.disk(101, "server.log")).expect("a log");
+        assert!(log.contains("STALE_BROKER_EPOCH"), "{release:?}");
+        day.run("elect unclean");
+        day.wait_until_whole();
+        day.expect_messages("orders", 100);
+    }
+}
+
 /// The folders are copied to a new volume without the marker of the orderly stop. The advice of `kraftd status` keeps
 /// all messages.
 #[test]

@@ -29,7 +29,7 @@ pub fn register_broker(
     let id = request.broker_id;
     let existing = state.brokers.get(id);
     if let Some(known) = existing.filter(|it| it.incarnation_id != request.incarnation_id) {
-        cx.leader.sessions.first.on_successor((id, known.epoch));
+        cx.leader.sessions.on_successor((id, known.epoch));
     }
     // The response has no field for the message.
     if let Err(error) = check(state, cx, request) {

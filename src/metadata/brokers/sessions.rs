@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use kraftd_base::time::Time;
+use kraftd_protocol::{BrokerEpoch, NodeId};
 
 use super::{Brokers, Session, first_sessions::FirstSessions};
 
@@ -22,6 +23,8 @@ pub struct Sessions {
     pub first: FirstSessions,
     /// When the last of those brokers has sent its first heartbeat.
     last_arrival: Option<Time>,
+    /// The registrations that have had no heartbeat since this activation, or since another process asked for their id.
+    unconfirmed: BTreeMap<NodeId, BrokerEpoch>,
     /// When this process last noted that it runs. If that was long ago, this process was paused, not the brokers.
     last_check: Option<Time>,
     /// When this process last continued after a pause.
@@ -38,6 +41,7 @@ impl Sessions {
             contacts: unfenced.map(|(id, it)| ((id, it.epoch), now)).collect(),
             first: FirstSessions::default(),
             last_arrival: None,
+            unconfirmed: brokers.iter().map(|(id, it)| (id, it.epoch)).collect(),
             last_check: Some(now),
             paused_at: None,
             last_fetch: Some(now),
@@ -52,6 +56,20 @@ impl Sessions {
         if self.first.end(session) {
             self.last_arrival = self.last_arrival.max(Some(at));
         }
+        if self.may_have_successor(session) {
+            self.unconfirmed.remove(&session.0);
+        }
+    }
+
+    /// Records that another process has asked to register with the id of this session.
+    pub(super) fn on_successor(&mut self, session @ (id, epoch): Session) {
+        self.first.on_successor(session);
+        self.unconfirmed.insert(id, epoch);
+    }
+
+    /// Whether a new process may run in place of the registered one.
+    pub(crate) fn may_have_successor(&self, (id, epoch): Session) -> bool {
+        self.unconfirmed.get(&id) == Some(&epoch)
     }
 
     /// Records a Fetch of a voter or a broker. If it ends a gap in all fetches, this controller was out of reach, and

@@ -14,7 +14,9 @@ use super::{
     election::Election,
     partition_change::Changes,
 };
-use crate::{ApiError, Cx, Outcome, State, brokers::heartbeats, topics::TopicIdPartition};
+use crate::{
+    ApiError, Cx, Outcome, State, broker_quirks, brokers::heartbeats, topics::TopicIdPartition,
+};
 
 pub fn assign_replicas_to_dirs(
     state: &State,
@@ -28,6 +30,10 @@ pub fn assign_replicas_to_dirs(
     }
     let id = request.broker_id;
     let broker = heartbeats::check_epoch(state, id, request.broker_epoch)?;
+    if broker_quirks::may_precede_registration(state, &cx.leader.sessions, request) {
+        let message = format!("Broker {id} must first send a heartbeat, or register again.");
+        return Err(ApiError::new(ErrorCode::STALE_BROKER_EPOCH, message));
+    }
     let (mut records, mut offline) = (Vec::new(), BTreeSet::new());
     let mut assign = |directory: Uuid, key: TopicIdPartition| {
         let is_online = broker.has_online(directory);

@@ -62,6 +62,12 @@ fn finds_an_empty_replica_that_counts_as_complete() {
 
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_report_that_counts_before_its_registration() {
+    finds("EarlyReportTrusted", LACKS);
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_replicas_that_stay_eligible_without_the_feature() {
     finds("OldEligibleTrusted", LACKS);
 }

@@ -185,6 +185,10 @@ impl Day {
         }
     }
 
+    pub fn kill(&mut self, id: i32) {
+        self.cluster.brokers[(id - FIRST) as usize].kill();
+    }
+
     /// Starts brokers together, and waits until they are unfenced.
     pub fn start(&mut self, ids: &[i32]) {
         let brokers = self.cluster.brokers.iter_mut();

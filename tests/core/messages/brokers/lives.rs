@@ -17,6 +17,8 @@ impl Cluster {
         let applied = broker.late.as_ref().map(|late| late.applied);
         let applied = applied.map_or(String::new(), |offset| format!("offset={offset}"));
         self.note_heartbeat(id, flag == "want-shutdown");
+        let broker = self.broker(id);
+        broker.listed.append(&mut broker.refused_reports);
         self.play(&format!("heartbeat {id} {flag} {offline} {applied}"))
     }
 
@@ -65,6 +67,7 @@ impl Cluster {
                 self.heartbeat(id, "");
                 return;
             }
+            self.report_unregistered(id);
             self.wait(2);
         }
         panic!("broker {id} cannot register\n{}", self.script);

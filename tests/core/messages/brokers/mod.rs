@@ -115,6 +115,8 @@ pub struct Broker {
     known: BTreeMap<TopicIdPartition, bool>,
     /// Partitions whose directories the log has listed since it last read the metadata.
     listed: BTreeSet<TopicIdPartition>,
+    /// Partitions whose directory it reports again after its next heartbeat.
+    refused_reports: BTreeSet<TopicIdPartition>,
     /// The newest epoch in which it has led each partition.
     led: BTreeMap<TopicIdPartition, Epoch>,
 }

@@ -22,7 +22,7 @@ impl Cluster {
         let partitions = Cluster::partitions(&state);
         let version = state.metadata_version();
         let has_directories = version.is_some_and(|it| it.is_directory_assignment_supported());
-        let (mut commands, mut reports) = (Vec::new(), Vec::new());
+        let (mut commands, mut reports, mut changes) = (Vec::new(), Vec::new(), Vec::new());
         for (id, broker) in &mut self.brokers {
             if !broker.reads_metadata() {
                 continue;
@@ -74,10 +74,7 @@ impl Cluster {
                 let Directory(actual) = directory.parse().expect("a directory");
                 reports.push((*id, *key, actual));
                 if on_record != actual {
-                    commands.push(format!(
-                        "assign-dirs {id} a-{}={directory}",
-                        key.partition_id
-                    ));
+                    changes.push((*id, *key, replica.disk));
                 }
             }
         }
@@ -86,6 +83,28 @@ impl Cluster {
         }
         for command in commands {
             self.play(&command);
+        }
+        for (id, key, disk) in changes {
+            self.report_directory(id, key, disk);
+        }
+    }
+
+    /// A process that waits for its registration reports the replicas that it lacks, with the epoch of the old one.
+    pub(super) fn report_unregistered(&mut self, id: i32) {
+        let state = self.world.state().clone();
+        for (key, partition) in Cluster::partitions(&state) {
+            let broker = self.broker(id);
+            if partition.replicas.contains(&NodeId(id)) && !broker.replicas.contains_key(&key) {
+                let disk = broker.disks[key.partition_id as usize % broker.disks.len()];
+                self.report_directory(id, key, disk);
+            }
+        }
+    }
+
+    fn report_directory(&mut self, id: i32, key: TopicIdPartition, disk: char) {
+        let command = format!("assign-dirs {id} a-{}={id}{disk}", key.partition_id);
+        if self.play(&command).starts_with("STALE_BROKER_EPOCH") {
+            self.broker(id).refused_reports.insert(key);
         }
     }
 
