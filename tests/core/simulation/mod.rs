@@ -293,11 +293,29 @@ fn a_broker_that_is_heard_between_two_epochs_is_not_fenced() {
 }
 
 /// An administrator unregisters a live broker, and another process takes its id in the same batch. That is no fencing.
+/// The first seed has met that by chance. It is likely if two processes use one id, and batches linger.
 #[test]
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn the_id_of_an_unregistered_broker_is_free_at_once() {
-    let plan = Plan::with_processes(2_584_626_227).mixed();
-    run_case(plan, Mark::RegisteredInBatchOfRemoval);
+    run(Plan::with_processes(2_584_626_227).mixed());
+    let likely = |seed| Plan {
+        nodes: 3,
+        faults: Default::default(),
+        twin: true,
+        max_delay_us: 500,
+        max_sync_us: 100,
+        propose_every_ms: 20,
+        append_linger_ms: Some(100),
+        crash_one_in: None,
+        faults_until_ms: 60_000,
+        ends_at_ms: 80_000,
+        ..Plan::with_processes(seed)
+    };
+    let meets_it = |seed| {
+        let marks = run(likely(seed)).coverage.marks;
+        marks.contains_key(&Mark::RegisteredInBatchOfRemoval)
+    };
+    assert!((0..100).any(meets_it));
 }
 
 /// A broker has records of a first leader that has never committed any. These seeds have met that by chance. If that
