@@ -42,20 +42,27 @@ pub(super) fn asking(directory: Uuid) -> Uuid {
 ///
 /// A new process creates and reports its replicas while it waits for its registration. It takes the epoch for that
 /// from the metadata log, so it names that of the old process (`AssignmentsManager`). Once on record, its empty logs
-/// would count as the old ones. It repeats a report that is refused.
+/// would count as the old ones. It repeats a report that is refused. A replacement in a registered directory need not
+/// wait, because it never counts as the old log.
 pub(super) fn may_precede_registration(
     state: &State,
     sessions: &Sessions,
     report: &AssignReplicasToDirsRequest,
 ) -> bool {
     let id = report.broker_id;
+    let has = |directory| {
+        state
+            .brokers
+            .get(id)
+            .is_some_and(|it| it.has_online(directory))
+    };
     let changes = |directory: Uuid, topic: &RequestTopicData| {
         let keys = topic.partitions.iter().map(|it| TopicIdPartition {
             topic_id: topic.topic_id,
             partition_id: it.partition_index,
         });
         keys.filter_map(|key| state.topics.partition(key)?.directory(id))
-            .any(|on_record| on_record != directory)
+            .any(|on_record| on_record != directory && (has(on_record) || !has(directory)))
     };
     let mut directories = report.directories.iter();
     sessions.may_have_successor((id, report.broker_epoch))
