@@ -182,7 +182,7 @@ impl Raft {
             (Purpose::TestSpeed, Response::Vote(it)) => self.on_speed_test_response(now, from, &it),
             (Purpose::AskEpoch, _) => self.note_epoch(from),
             (Purpose::Resign, _) => self.on_end_quorum_epoch_response(from),
-            (Purpose::Membership, response) => self.on_membership_response(from, &response),
+            (Purpose::Membership, response) => self.on_membership_response(now, from, &response),
             (Purpose::AskVersions, Response::ApiVersions(it)) => {
                 self.requests.forget_one(from);
                 self.on_api_versions(now, from, &it);

@@ -3,7 +3,8 @@
 //! - The leader has resigned, or the node at its address says that it does not lead.
 //! - Its port refuses a new connection. Its process has ended, unless a firewall rejects this voter.
 //! - No response to a Fetch has arrived for `controller.quorum.fetch.timeout.ms`. Its answers to other requests do not
-//!   count. The timeout does not run while the follower waits for its own disk.
+//!   count. The timeout does not run while the follower waits for its own disk, and it is extended by the time for
+//!   which a request about the follower's membership has held up the Fetch.
 //!
 //! A broken connection is no reason, because firewalls and proxies reset the connections of healthy leaders. The
 //! follower then *checks* the leader: it asks for its pre-vote on a new connection. It asks the other voters at the
@@ -61,6 +62,18 @@ impl Raft {
     /// Restarts the fetch timeout when the disk has finished. Until then, the leader had no Fetch to answer.
     pub(super) fn on_response_stored(&mut self, now: Now) {
         self.on_leader_heard(now);
+    }
+
+    /// Extends the fetch timeout by the round trip of a request about this node's membership. The next Fetch had to
+    /// wait for it. The timeout does not restart, because a repeated request would then keep a leader that can send
+    /// only small responses.
+    pub(super) fn discount_membership_request(&mut self, now: Now) {
+        if let Role::Follower(follower) = &mut self.role {
+            let began = follower.membership_requested_at.max(self.leader_heard_at);
+            let took_ms = now.time.ms_since(began);
+            follower.leader_times_out_at = follower.leader_times_out_at.plus_ms(took_ms);
+            self.leader_heard_at = self.leader_heard_at.plus_ms(took_ms);
+        }
     }
 
     /// Returns whether this is a follower that has a reason to doubt its leader.

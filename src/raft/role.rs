@@ -85,6 +85,8 @@ pub struct Follower {
     /// Used only while this voter is amnesiac.
     pub(super) leader_end: LeaderEnd,
     pub(super) download: Option<Download>,
+    /// When this node sent its last request about its membership.
+    pub(super) membership_requested_at: Time,
     /// When this node may next ask the leader to change what the voters say of it.
     pub(super) next_membership_request_at: Time,
     /// The levels of kraft.version that this static voter has sent to the leader. `None` if it must send them (again).

@@ -242,6 +242,7 @@ impl Raft {
             leader_has_our_log: false,
             leader_end: LeaderEnd::Unknown,
             download: None,
+            membership_requested_at: now.time,
             next_membership_request_at: now.time.plus_ms(self.options.fetch_timeout_ms),
             told_kraft_versions: None,
         });

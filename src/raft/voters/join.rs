@@ -36,6 +36,7 @@ impl Raft {
         let (period_ms, told) = (self.options.fetch_timeout_ms, self.kraft_versions_to_tell());
         if let Role::Follower(follower) = &mut self.role {
             follower.told_kraft_versions = Some(told);
+            follower.membership_requested_at = now.time;
             follower.next_membership_request_at = now.time.plus_ms(period_ms);
         }
         let own = self.own_voter();
@@ -155,7 +156,7 @@ impl Raft {
     }
 
     /// Handles the leader's answer. If the leader refused the request, the node asks again later.
-    pub(crate) fn on_membership_response(&mut self, from: NodeId, response: &Response) {
+    pub(crate) fn on_membership_response(&mut self, now: Now, from: NodeId, response: &Response) {
         let (error, message) = match response {
             Response::AddRaftVoter(response) => {
                 (response.error_code, response.error_message.as_deref())
@@ -167,6 +168,7 @@ impl Raft {
             other => unreachable!("{} is not about the voters", other.api_key().name()),
         };
         self.requests.succeeded(from);
+        self.discount_membership_request(now);
         if self.kraft_version() == 0 {
             // Leaders before Kafka 4.1 reject UpdateRaftVoter in a static quorum.
             if !matches!(error, ErrorCode::NONE | ErrorCode::UNSUPPORTED_VERSION) {

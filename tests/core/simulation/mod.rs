@@ -298,24 +298,32 @@ fn a_broker_that_is_heard_between_two_epochs_is_not_fenced() {
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn the_id_of_an_unregistered_broker_is_free_at_once() {
     run(Plan::with_processes(2_584_626_227).mixed());
-    let likely = |seed| Plan {
+    let meets_it = |seed| {
+        let marks = run(with_twin_and_linger(seed)).coverage.marks;
+        marks.contains_key(&Mark::RegisteredInBatchOfRemoval)
+    };
+    assert!((0..100).any(meets_it));
+}
+
+fn with_twin_and_linger(seed: u64) -> Plan {
+    Plan {
         nodes: 3,
         faults: Default::default(),
         twin: true,
-        max_delay_us: 500,
-        max_sync_us: 100,
         propose_every_ms: 20,
         append_linger_ms: Some(100),
         crash_one_in: None,
         faults_until_ms: 60_000,
         ends_at_ms: 80_000,
         ..Plan::with_processes(seed)
-    };
-    let meets_it = |seed| {
-        let marks = run(likely(seed)).coverage.marks;
-        marks.contains_key(&Mark::RegisteredInBatchOfRemoval)
-    };
-    assert!((0..100).any(meets_it));
+    }
+}
+
+/// A round trip takes more than half the fetch timeout, and an UpdateRaftVoter goes between two fetches.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn an_update_of_a_far_voter_causes_no_election() {
+    run(with_twin_and_linger(12));
 }
 
 /// A broker has records of a first leader that has never committed any. These seeds have met that by chance. If that
