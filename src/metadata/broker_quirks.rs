@@ -10,7 +10,7 @@ use kraftd_protocol::{
 
 use super::{
     State,
-    brokers::sessions::Sessions,
+    brokers::{Broker, sessions::Sessions},
     outcome::begin_transaction,
     partitions::{ASKED, MIGRATING, UNASSIGNED},
     topics::{Mark, TopicIdPartition},
@@ -47,22 +47,18 @@ pub(super) fn asking(directory: Uuid) -> Uuid {
 pub(super) fn may_precede_registration(
     state: &State,
     sessions: &Sessions,
+    broker: &Broker,
     report: &AssignReplicasToDirsRequest,
 ) -> bool {
     let id = report.broker_id;
-    let has = |directory| {
-        state
-            .brokers
-            .get(id)
-            .is_some_and(|it| it.has_online(directory))
-    };
     let changes = |directory: Uuid, topic: &RequestTopicData| {
         let keys = topic.partitions.iter().map(|it| TopicIdPartition {
             topic_id: topic.topic_id,
             partition_id: it.partition_index,
         });
         keys.filter_map(|key| state.topics.partition(key)?.directory(id))
-            .any(|on_record| on_record != directory && (has(on_record) || !has(directory)))
+            .filter(|on_record| *on_record != directory)
+            .any(|on_record| broker.has_online(on_record) || !broker.has_online(directory))
     };
     let mut directories = report.directories.iter();
     sessions.may_have_successor((id, report.broker_epoch))

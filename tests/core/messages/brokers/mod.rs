@@ -137,6 +137,12 @@ impl Broker {
         self.is_running && self.old_metadata.is_none() && self.late.is_none()
     }
 
+    fn disk_for_new_replica(&self, key: TopicIdPartition) -> Option<char> {
+        let disks = self.disks.iter().copied();
+        let usable = disks.filter(|disk| Some(*disk) != self.failed_disk);
+        usable.cycle().nth(key.partition_id as usize)
+    }
+
     fn serves(&self, key: TopicIdPartition) -> bool {
         let replica = self.replicas.get(&key);
         self.is_running && replica.is_some_and(|replica| Some(replica.disk) != self.failed_disk)

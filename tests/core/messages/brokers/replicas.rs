@@ -53,13 +53,9 @@ impl Cluster {
                 let Some(on_record) = on_record else {
                     continue;
                 };
-                let usable = broker.disks.iter().copied();
-                let usable = usable.filter(|disk| Some(*disk) != broker.failed_disk);
-                let usable: Vec<char> = usable.collect();
-                if usable.is_empty() {
+                let Some(disk) = broker.disk_for_new_replica(*key) else {
                     continue;
-                }
-                let disk = usable[key.partition_id as usize % usable.len()];
+                };
                 let replica = broker.replicas.entry(*key).or_insert(Replica {
                     disk,
                     messages: Messages::new(),
@@ -94,8 +90,10 @@ impl Cluster {
         let state = self.world.state().clone();
         for (key, partition) in Cluster::partitions(&state) {
             let broker = self.broker(id);
-            if partition.replicas.contains(&NodeId(id)) && !broker.replicas.contains_key(&key) {
-                let disk = broker.disks[key.partition_id as usize % broker.disks.len()];
+            if partition.replicas.contains(&NodeId(id))
+                && !broker.replicas.contains_key(&key)
+                && let Some(disk) = broker.disk_for_new_replica(key)
+            {
                 self.report_directory(id, key, disk);
             }
         }
