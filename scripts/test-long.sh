@@ -70,6 +70,8 @@ java() {
     scripts/run-tests.sh --test java -- --ignored --skip with_the_tarball --skip two_faults --skip advice::mistakes
     KRAFTD_SEEDS=$seed..$((seed + 3)) scripts/run-tests.sh --test java -- random_commands
     KRAFTD_SEEDS=$seed..$((seed + 4)) scripts/run-tests.sh --test java -- --ignored a_life_keeps a_runbook_ends
+    # A broker of Kafka 3.9 restarts while the leader is missing from the file's bootstrap servers.
+    KRAFTD_SEED=2886114367 scripts/run-tests.sh --test java -- --ignored a_runbook_ends
     KRAFTD_SEEDS=$seed..$((seed + 20)) scripts/run-tests.sh --test java -- two_faults --ignored
     KRAFTD_SEEDS=244 scripts/run-tests.sh --test it -- follows_an_interrupted
 }

@@ -167,6 +167,26 @@ impl RoleFiles {
             identity: own,
         })
     }
+
+    /// Adds the voters of a dynamic quorum to the broker's bootstrap servers. Returns whether its file has changed.
+    ///
+    /// After one fetch timeout, a broker of Kafka 4.1 or earlier asks only these servers, even if they name another
+    /// leader (KAFKA-19354). A slow start is enough for that. Java's node is a voter, and is not affected.
+    pub(super) fn add_bootstrap_servers(&mut self, voters: &[Voter]) -> Result<bool, ConfigError> {
+        if !self.identity.voters.is_empty() {
+            return Ok(false);
+        }
+        let listed = with_own_address(&self.identity)?.bootstrap_servers;
+        let addresses = voters.iter().map(|it| (it.host.clone(), it.port));
+        let missing = Vec::from_iter(addresses.filter(|it| !listed.contains(it)));
+        if missing.is_empty() {
+            return Ok(false);
+        }
+        let change = set_bootstrap_servers(&[listed, missing].concat(), "any voter may lead");
+        let text = properties::latin_1(&self.broker.text);
+        self.broker.text = rewrite(&text, "", &self.identity.values, &[change]);
+        Ok(true)
+    }
 }
 
 /// Returns the listeners of the controller and those of the broker.
@@ -340,16 +360,16 @@ fn voter_changes(controller: &Identity) -> Vec<Change> {
     if !voters.is_empty() {
         return vec![set(VOTERS, &voters.join(","), "the ids of the controllers")];
     }
-    let servers = controller.bootstrap_servers.iter();
-    let servers: Vec<String> = servers.map(|(host, port)| host_port(host, *port)).collect();
+    let servers = &controller.bootstrap_servers;
     vec![
         leave_out(VOTERS, "the voters are in the log"),
-        set(
-            BOOTSTRAP_SERVERS,
-            &servers.join(","),
-            "these controllers know the voters",
-        ),
+        set_bootstrap_servers(servers, "these controllers know the voters"),
     ]
+}
+
+fn set_bootstrap_servers(servers: &[(String, u16)], why: &str) -> Change {
+    let servers = Vec::from_iter(servers.iter().map(|(host, port)| host_port(host, *port)));
+    set(BOOTSTRAP_SERVERS, &servers.join(","), why)
 }
 
 /// Returns the change of `early.start.listeners`: only the listeners of this role remain.

@@ -50,6 +50,10 @@ impl CombinedNode<'_> {
                 false => self.describe_lone_broker(),
             }
             self.refuse_second_broker(&nodes.quorum).await?;
+            let has_changed = self.role_files.add_bootstrap_servers(&nodes.quorum.voters);
+            if has_changed.map_err(|error| SupervisorError::CommandFailed(error.to_string()))? {
+                self.role_files.broker.write(&self.broker)?;
+            }
             self.format_broker(&[])?;
             bootstrap::write_for_any_broker(&self.role_files.broker.metadata_log_dir)
                 .map_err(|error| SupervisorError::CommandFailed(error.to_string()))?;

@@ -180,6 +180,31 @@ fn a_node_with_partitions_joins_no_empty_cluster() {
     assert!(founder.stop().status.success() && running.wait_in_time().expect("ends").success());
 }
 
+/// A broker of Kafka 4.1 or earlier may never reach a leader that is not among its bootstrap servers.
+#[test]
+fn the_broker_gets_the_voters_that_the_file_lacks() {
+    let (combined, other) = (CombinedNode::new(7_471), CombinedNode::new(7_472));
+    let [own, missing] = [&combined, &other].map(|it| format!("localhost:{}", it.port));
+    let voters = format!(
+        "--initial-controllers={}@{own}:AAAAAAAAAAAAAAAAAAACAA,{}@{missing}:AAAAAAAAAAAAAAAAAAADAA",
+        combined.id, other.id
+    );
+    let servers = format!("controller.quorum.bootstrap.servers={own}");
+    let running = [&combined, &other].map(|node| {
+        node.write(&format!("controller.quorum.voters=\n{servers}\n"));
+        let (is_done, said) = node.format_with(&["-t", CLUSTER_ID, &voters]);
+        assert!(is_done, "{said}");
+        (node, node.start())
+    });
+    combined.wait_for(&combined.hello());
+    let file = fs::read_to_string(combined.home().join("data/broker.properties")).expect("reads");
+    for (node, mut process) in running {
+        assert!(node.stop().status.success());
+        process.wait_in_time().expect("ends");
+    }
+    assert!(file.contains(&format!("\n{servers},{missing}\n")), "{file}");
+}
+
 /// Strimzi formats before each start, and names the release of its Kafka.
 #[test]
 fn a_later_release_stops_only_the_first_format() {
