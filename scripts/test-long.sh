@@ -8,7 +8,9 @@
 #   dependencies    licences and security advisories (deny.toml)
 #   public-paths    no public Rust path of 9ee88fe or 2c87a19c is gone
 #   build-packages  the tarball, the image and the Debian package
-#   java            the ignored tests with real Kafka, and new seeds of random commands, lives and pairs of faults
+#   java            the ignored tests with real Kafka, and new seeds of random commands
+#   runbooks        new seeds of an operator's steps on nodes with both roles
+#   two-faults      the advice heals new pairs of faults
 #   advice          the stories on secured clusters and on nodes with both roles, and new seeds of mistakes
 #   faults          new seeds of faults and signals for real processes, and silent leaders
 #   shop            `kraftd chaos` finds the five mistakes of examples/shop
@@ -69,11 +71,17 @@ public_paths() {
 java() {
     scripts/run-tests.sh --test java -- --ignored --skip with_the_tarball --skip two_faults --skip advice::mistakes
     KRAFTD_SEEDS=$seed..$((seed + 3)) scripts/run-tests.sh --test java -- random_commands
+    KRAFTD_SEEDS=244 scripts/run-tests.sh --test it -- follows_an_interrupted
+}
+
+runbooks() {
     KRAFTD_SEEDS=$seed..$((seed + 4)) scripts/run-tests.sh --test java -- --ignored a_life_keeps a_runbook_ends
     # A broker of Kafka 3.9 restarts while the leader is missing from the file's bootstrap servers.
     KRAFTD_SEED=2886114367 scripts/run-tests.sh --test java -- --ignored a_runbook_ends
+}
+
+two_faults() {
     KRAFTD_SEEDS=$seed..$((seed + 20)) scripts/run-tests.sh --test java -- two_faults --ignored
-    KRAFTD_SEEDS=244 scripts/run-tests.sh --test it -- follows_an_interrupted
 }
 
 advice() {
@@ -164,11 +172,12 @@ run() {
     done
 }
 
+with_java="java runbooks two-faults advice"
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
 beside_java="bug-bank build-packages simulation search dependencies public-paths fuzz"
 # These parts measure time, or need the packages.
 alone="faults shop twins monitoring limits try-packages arm64 kubernetes unprivileged"
-all="java advice $beside_java $alone"
+all="$with_java $beside_java $alone"
 for part; do
     case " $all " in
     *" $part "*) ;;
@@ -196,7 +205,7 @@ else
     # Without `env`, the shell would make a background job ignore Ctrl-C.
     KRAFTD_FIRST_SEED=$seed env --default-signal=INT nice -n 19 scripts/test-long.sh $beside_java &
     background=$!
-    run java advice
+    run $with_java
     wait $background || status=1
     run $alone
 fi
