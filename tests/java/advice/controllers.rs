@@ -17,6 +17,9 @@ use super::stage::{
     Stage,
 };
 
+/// The words of the step at which the operator wakes a controller that hangs.
+const ENDS_HANG: &str = "Check the host and the network";
+
 impl Stage {
     /// Returns a controller that is not the leader, and on whose host the operator is not.
     pub fn follower(&self) -> i32 {
@@ -32,9 +35,15 @@ impl Stage {
 
     pub fn hang_controller(&mut self, id: i32) {
         self.signal_all(id, Signal::STOP);
-        self.at_step("Check the host and the network", move |stage| {
+        self.at_step(ENDS_HANG, move |stage| {
             stage.signal_all(id, Signal::CONT);
         });
+    }
+
+    /// This also ends a hang, so no step needs to.
+    pub fn kill_all_controllers(&mut self) {
+        self.kill(&self.controller_ids());
+        self.repairs.retain(|(words, _)| *words != ENDS_HANG);
     }
 
     /// Restarts a node with a mistake in its file. The operator corrects it at a step with these words.

@@ -10,8 +10,8 @@ use testing::seeds;
 
 use super::stage::{Quorum, Stage};
 
-/// Seed 3: a recovery was offered while another voter only hung.
-const FAILED_ONCE: [u64; 1] = [3];
+/// Seed 3: a recovery was offered while another voter only hung. In the other seed, a hung controller is killed.
+const FAILED_ONCE: [u64; 2] = [3, 2_886_114_381];
 
 /// The faults are applied in this order, because the first ones need a quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,6 +89,6 @@ fn apply(fault: Fault, (controller, broker): (i32, i32), stage: &mut Stage) {
             stage.format_again(controller, "--no-initial-controllers");
             stage.start(&[controller]);
         }
-        Fault::AllControllersAreKilled => stage.kill(&stage.controller_ids()),
+        Fault::AllControllersAreKilled => stage.kill_all_controllers(),
     }
 }
