@@ -66,6 +66,25 @@ impl RoleFiles {
         layout: Layout,
         made: &str,
     ) -> Result<RoleFiles, ConfigError> {
+        Original::read(path, overrides, environment, made)?.split(identity, layout, &[])
+    }
+}
+
+/// The file that is split. It is read once, because an operator may edit it while the node waits for a leader.
+pub(super) struct Original {
+    /// The content, followed by the settings from the environment and the overrides.
+    text: String,
+    /// The name of the file and the note for the header.
+    origin: String,
+}
+
+impl Original {
+    pub(super) fn read(
+        path: &Path,
+        overrides: &[String],
+        environment: &Environment,
+        made: &str,
+    ) -> Result<Original, ConfigError> {
         let keys = environment.keys()?;
         let bytes = match files::read(path) {
             Err(error) if error.kind() == ErrorKind::NotFound && environment.can_replace_file() => {
@@ -85,6 +104,18 @@ impl RoleFiles {
                 properties::escape(assignment.trim_start())
             );
         }
+        let name = properties::escape(&path.file_name().unwrap_or_default().to_string_lossy());
+        let origin = format!("{name} {made}");
+        Ok(Original { text, origin })
+    }
+
+    /// `known_voters` are those that the quorum has named. There are none before the controller runs.
+    pub(super) fn split(
+        &self,
+        identity: &Identity,
+        layout: Layout,
+        known_voters: &[Voter],
+    ) -> Result<RoleFiles, ConfigError> {
         let (of_controller, of_broker) = listeners(identity)?;
         let own = layout.controller(identity);
         let mut controller = controller_changes(&own, &of_controller)?;
@@ -125,7 +156,7 @@ impl RoleFiles {
             )
         }));
         if own.voters.is_empty() {
-            broker.extend(voter_changes(&with_own_address(&own)?));
+            broker.extend(voter_changes(&with_all_servers(&own, known_voters)?));
         } else {
             broker.push(leave_out(
                 BOOTSTRAP_SERVERS,
@@ -141,10 +172,10 @@ impl RoleFiles {
             log_dirs: log_dirs(identity, changes),
             metadata_log_dir: metadata_log_dir(identity, changes),
             text: rewrite(
-                &text,
+                &self.text,
                 &format!(
-                    "# {what}. Made from {} {made}.\n# A comment stands above each line that was changed.\n\n",
-                    properties::escape(&path.file_name().unwrap_or_default().to_string_lossy())
+                    "# {what}. Made from {}.\n# A comment stands above each line that was changed.\n\n",
+                    self.origin
                 ),
                 &identity.values,
                 changes,
@@ -166,26 +197,6 @@ impl RoleFiles {
             ),
             identity: own,
         })
-    }
-
-    /// Adds the voters of a dynamic quorum to the broker's bootstrap servers. Returns whether its file has changed.
-    ///
-    /// After one fetch timeout, a broker of Kafka 4.1 or earlier asks only these servers, even if they name another
-    /// leader (KAFKA-19354). A slow start is enough for that. Java's node is a voter, and is not affected.
-    pub(super) fn add_bootstrap_servers(&mut self, voters: &[Voter]) -> Result<bool, ConfigError> {
-        if !self.identity.voters.is_empty() {
-            return Ok(false);
-        }
-        let listed = with_own_address(&self.identity)?.bootstrap_servers;
-        let addresses = voters.iter().map(|it| (it.host.clone(), it.port));
-        let missing = Vec::from_iter(addresses.filter(|it| !listed.contains(it)));
-        if missing.is_empty() {
-            return Ok(false);
-        }
-        let change = set_bootstrap_servers(&[listed, missing].concat(), "any voter may lead");
-        let text = properties::latin_1(&self.broker.text);
-        self.broker.text = rewrite(&text, "", &self.identity.values, &[change]);
-        Ok(true)
     }
 }
 
@@ -340,17 +351,21 @@ fn subdirectories(identity: &Identity) -> Result<Vec<Change>, ConfigError> {
     Ok(changes)
 }
 
-/// Adds a controller to its bootstrap servers. They may all be stale: in one Java process, the broker never needs them.
-fn with_own_address(controller: &Identity) -> Result<Identity, ConfigError> {
-    if !controller.is_controller {
-        return Ok(controller.clone());
+/// Adds the node's own controller and these voters to its bootstrap servers.
+///
+/// Java's node is a voter and needs none of them, so those in the file may all be stale. A separate broker of Kafka 4.1
+/// or earlier asks only these servers after one fetch timeout, even if they name another leader (KAFKA-19354).
+fn with_all_servers(node: &Identity, voters: &[Voter]) -> Result<Identity, ConfigError> {
+    let own = node.is_controller.then(|| node.voter_endpoint(&[]));
+    let own = own.transpose()?.map(|it| (it.host, it.port));
+    let voters = voters.iter().map(|it| (it.host.clone(), it.port));
+    let mut node = node.clone();
+    for address in own.into_iter().chain(voters) {
+        if !node.bootstrap_servers.contains(&address) {
+            node.bootstrap_servers.push(address);
+        }
     }
-    let Listener { host, port, .. } = controller.voter_endpoint(&[])?;
-    let (own, mut controller) = ((host, port), controller.clone());
-    if !controller.bootstrap_servers.contains(&own) {
-        controller.bootstrap_servers.push(own);
-    }
-    Ok(controller)
+    Ok(node)
 }
 
 /// Returns the changes that name the voters of a controller.
@@ -360,16 +375,16 @@ fn voter_changes(controller: &Identity) -> Vec<Change> {
     if !voters.is_empty() {
         return vec![set(VOTERS, &voters.join(","), "the ids of the controllers")];
     }
-    let servers = &controller.bootstrap_servers;
+    let servers = controller.bootstrap_servers.iter();
+    let servers = Vec::from_iter(servers.map(|(host, port)| host_port(host, *port)));
     vec![
         leave_out(VOTERS, "the voters are in the log"),
-        set_bootstrap_servers(servers, "these controllers know the voters"),
+        set(
+            BOOTSTRAP_SERVERS,
+            &servers.join(","),
+            "these controllers know the voters",
+        ),
     ]
-}
-
-fn set_bootstrap_servers(servers: &[(String, u16)], why: &str) -> Change {
-    let servers = Vec::from_iter(servers.iter().map(|(host, port)| host_port(host, *port)));
-    set(BOOTSTRAP_SERVERS, &servers.join(","), why)
 }
 
 /// Returns the change of `early.start.listeners`: only the listeners of this role remain.

@@ -25,7 +25,7 @@ use crate::supervisor::{
     java_kafka::JavaKafka,
     layout::Layout,
     other_voters::refuse_founding,
-    role_files::{RoleFile, RoleFiles},
+    role_files::{Original, RoleFile, RoleFiles},
     stored_node::StoredNode,
 };
 
@@ -40,6 +40,8 @@ pub struct CombinedNode<'a> {
     pub was_undecided: bool,
     /// `None` if the node has given up the broker role.
     pub kafka: Option<JavaKafka>,
+    pub(super) original: Original,
+    pub layout: Layout,
     pub role_files: RoleFiles,
     pub cluster_id: String,
     /// The paths of the generated files.
@@ -56,18 +58,13 @@ pub fn preflight<'a>(start: &'a Start) -> Result<CombinedNode<'a>, StartError> {
     let (file, identity) = (start.file, start.identity);
     let kafka = identity.is_broker.then(|| java_kafka(start)).transpose()?;
     let (environment, layout) = (Environment::of_process(), Layout::read(identity)?);
-    let role_files = RoleFiles::of(
-        file,
-        start.overrides,
-        &environment,
-        identity,
-        layout,
-        GENERATED_MARK,
-    );
-    let role_files = role_files.map_err(|source| StartError::Config {
+    let invalid = |source| StartError::Config {
         file: file.to_owned(),
         source,
-    })?;
+    };
+    let original =
+        Original::read(file, start.overrides, &environment, GENERATED_MARK).map_err(invalid)?;
+    let role_files = original.split(identity, layout, &[]).map_err(invalid)?;
     let (cluster_id, stored) = (cluster_id(identity)?, StoredNode::of(identity)?);
     stored
         .check_startable(file)
@@ -102,6 +99,8 @@ pub fn preflight<'a>(start: &'a Start) -> Result<CombinedNode<'a>, StartError> {
         was_undecided: stored.is_undecided(),
         stored,
         kafka,
+        original,
+        layout,
         role_files,
         cluster_id,
         controller,

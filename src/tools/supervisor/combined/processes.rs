@@ -50,10 +50,12 @@ impl CombinedNode<'_> {
                 false => self.describe_lone_broker(),
             }
             self.refuse_second_broker(&nodes.quorum).await?;
-            let has_changed = self.role_files.add_bootstrap_servers(&nodes.quorum.voters);
-            if has_changed.map_err(|error| SupervisorError::CommandFailed(error.to_string()))? {
-                self.role_files.broker.write(&self.broker)?;
-            }
+            // Only now are the voters known, and the broker needs them as bootstrap servers.
+            self.role_files = self
+                .original
+                .split(self.start.identity, self.layout, &nodes.quorum.voters)
+                .map_err(|error| SupervisorError::CommandFailed(error.to_string()))?;
+            self.role_files.broker.write(&self.broker)?;
             self.format_broker(&[])?;
             bootstrap::write_for_any_broker(&self.role_files.broker.metadata_log_dir)
                 .map_err(|error| SupervisorError::CommandFailed(error.to_string()))?;

@@ -196,13 +196,19 @@ fn the_broker_gets_the_voters_that_the_file_lacks() {
         assert!(is_done, "{said}");
         (node, node.start())
     });
-    combined.wait_for(&combined.hello());
-    let file = fs::read_to_string(combined.home().join("data/broker.properties")).expect("reads");
+    let files = [&combined, &other].map(|node| {
+        node.wait_for(&node.hello());
+        fs::read_to_string(node.home().join("data/broker.properties")).expect("reads")
+    });
     for (node, mut process) in running {
         assert!(node.stop().status.success());
         process.wait_in_time().expect("ends");
     }
-    assert!(file.contains(&format!("\n{servers},{missing}\n")), "{file}");
+    let changed =
+        format!("\n# Was {own}: these controllers know the voters.\n{servers},{missing}\n");
+    for file in files {
+        assert!(file.contains(&changed), "{file}");
+    }
 }
 
 /// Strimzi formats before each start, and names the release of its Kafka.
