@@ -14,7 +14,9 @@ use kraftd::{
             vote::{self, VoteRequest},
         },
     },
-    raft::{self, DiskJob, Endpoint, Options, Peer, Raft, SnapshotRead, Token, VoterSet},
+    raft::{
+        self, DiskJob, Endpoint, Options, Peer, Raft, SendError, SnapshotRead, Token, VoterSet,
+    },
     stored::{QuorumState, Recovered},
     time::{Now, Time},
 };
@@ -381,25 +383,19 @@ fn asked(raft: &mut Raft) -> Option<(raft::RequestId, Request)> {
     })
 }
 
-/// Answers the Fetch of a follower with a snapshot. Returns the follower and its next request.
-fn offered(snapshot: OffsetAndEpoch) -> (Raft, Option<(raft::RequestId, Request)>) {
+/// Returns a follower whose first Fetch has got this response.
+fn follower_after(ms: u64, partition: fetch::PartitionData) -> Raft {
     let mut raft = raft(&[OWN, LEADER, NodeId(3)], Recovered::default());
     raft.on_request(at(0), Token(7), 1, "CONTROLLER", begin(1, None));
     let (id, request) = asked(&mut raft).expect("a Fetch");
     assert!(matches!(request, Request::Fetch(_)));
     let partition = fetch::PartitionData {
-        high_watermark: Offset(200),
         current_leader: fetch::LeaderIdAndEpoch {
             leader_id: LEADER,
             leader_epoch: Epoch(1),
             ..Default::default()
         },
-        snapshot_id: fetch::SnapshotId {
-            epoch: snapshot.epoch,
-            end_offset: snapshot.offset,
-            ..Default::default()
-        },
-        ..Default::default()
+        ..partition
     };
     let answer = fetch::FetchResponse {
         responses: vec![fetch::FetchableTopicResponse {
@@ -409,7 +405,44 @@ fn offered(snapshot: OffsetAndEpoch) -> (Raft, Option<(raft::RequestId, Request)
         }],
         ..Default::default()
     };
-    raft.on_response(at(1), LEADER.into(), id, Ok(answer.into()));
+    raft.on_response(at(ms), LEADER.into(), id, Ok(answer.into()));
+    raft
+}
+
+/// A restart of the timeout would keep a leader that can send only small responses.
+#[test]
+fn an_update_of_a_voter_extends_the_fetch_timeout_only_by_its_round_trip() {
+    let mut raft = follower_after(1_000, fetch::PartitionData::default());
+    let (id, _) = asked(&mut raft).expect("a Fetch");
+    raft.on_response(at(2_000), LEADER.into(), id, Err(SendError::TimedOut));
+
+    raft.on_timeout(at(2_100));
+    let (id, request) = asked(&mut raft).expect("an update");
+    assert!(matches!(request, Request::UpdateRaftVoter(_)));
+    let answer = update::UpdateRaftVoterResponse::default();
+    raft.on_response(at(2_400), LEADER.into(), id, Ok(answer.into()));
+
+    let mut stands_at = |ms| {
+        raft.on_timeout(at(ms));
+        let mut requests = Outbox::of(&mut raft).requests.into_iter();
+        requests.any(|(_, _, request)| matches!(request, Request::Vote(_)))
+    };
+    assert!(!stands_at(3_299));
+    assert!(stands_at(3_300));
+}
+
+/// Answers the Fetch of a follower with a snapshot. Returns the follower and its next request.
+fn offered(snapshot: OffsetAndEpoch) -> (Raft, Option<(raft::RequestId, Request)>) {
+    let partition = fetch::PartitionData {
+        high_watermark: Offset(200),
+        snapshot_id: fetch::SnapshotId {
+            epoch: snapshot.epoch,
+            end_offset: snapshot.offset,
+            ..Default::default()
+        },
+        ..Default::default()
+    };
+    let mut raft = follower_after(1, partition);
     raft.on_timeout(at(100));
     let next = asked(&mut raft);
     (raft, next)
