@@ -172,6 +172,7 @@ run() {
     done
 }
 
+# .github/workflows/nightly.yml also lists the parts.
 with_java="java runbooks two-faults advice"
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
 beside_java="bug-bank build-packages simulation search dependencies public-paths fuzz"

@@ -9,6 +9,14 @@ jobs:
   test:
     runs-on: ubuntu-latest
     timeout-minutes: 360
+    # All parts together take longer than a job may.
+    strategy:
+      fail-fast: false
+      matrix:
+        parts:
+          - java runbooks two-faults advice shop
+          - bug-bank simulation search dependencies public-paths fuzz
+          - build-packages faults twins monitoring limits try-packages arm64 kubernetes unprivileged
     # As in ci.yml.
     container:
       image: rust:bookworm
@@ -28,11 +36,11 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: scripts/test-long.sh
+      - run: scripts/test-long.sh ${{ matrix.parts }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: logs
+          name: logs-${{ strategy.job-index }}
           path: |
             target/test-long
             fuzz/artifacts
