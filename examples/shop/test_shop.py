@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 import psycopg
 import pytest
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from checkout import KAFKA, PARTITIONS, Checkout, GivesUp, IgnoresErrors, RetriesWithoutIdempotence, WaitsOnlyForTheLeader, create_topics
 from workers import WORKERS, CommitsFirst, HandlesAgain, Worker
@@ -54,11 +54,20 @@ def handled_by(worker: type[Worker]) -> list[int]:
 
 
 def stored_in(topic: str) -> list[int]:
-    consumer = Consumer({**KAFKA, "group.id": "test", "enable.auto.commit": False})
-    partitions = [TopicPartition(topic, index, 0) for index in range(PARTITIONS)]
-    count = sum(consumer.get_watermark_offsets(it)[1] for it in partitions)
-    consumer.assign(partitions)
-    orders = [int(it.value()) for it in consumer.consume(count)]
+    """Reads each partition to its end. Leaders may still move: `poll` follows them, but `get_watermark_offsets` would fail."""
+    consumer = Consumer({**KAFKA, "group.id": "test", "enable.auto.commit": False, "enable.partition.eof": True})
+    unfinished = set(range(PARTITIONS))
+    consumer.assign([TopicPartition(topic, index, 0) for index in unfinished])
+    orders = []
+    while unfinished:
+        message = consumer.poll()
+        error = message.error()
+        if error is None:
+            orders.append(int(message.value()))
+        elif error.code() == KafkaError._PARTITION_EOF:
+            unfinished.discard(message.partition())
+        else:
+            raise KafkaException(error)
     consumer.close()
     return orders
 
