@@ -166,9 +166,13 @@ impl Hosts {
         );
     }
 
+    pub fn server_output(&self, host: &str) -> PathBuf {
+        self.opt(host).join(SERVER_OUTPUT)
+    }
+
     #[track_caller]
     pub fn wait_for_server(&self, host: &str) {
-        let log = self.opt(host).join(SERVER_OUTPUT);
+        let log = self.server_output(host);
         wait_for(&format!("the server on {host}"), TIMEOUT, || {
             let text = fs::read_to_string(&log).unwrap_or_default();
             text.contains("Kafka Server started")

@@ -1,6 +1,6 @@
 //! Hosts that run Java nodes with both roles, as a tutorial sets them up, and have kraftd installed.
 
-use std::{fs, process::Command};
+use std::{fs, path::Path, process::Command};
 
 use testing::repository;
 
@@ -47,6 +47,11 @@ impl JavaHosts {
             site.hosts.ssh(host, &format);
         }
         site.start_java(names);
+        let mut outputs = names.iter().map(|host| site.hosts.server_output(host));
+        if outputs.any(|it| has_lost_bootstrap_records(&it)) {
+            drop(site);
+            return JavaHosts::start_with(release, names, format_options, lines);
+        }
         site
     }
 
@@ -144,4 +149,11 @@ impl JavaHosts {
         command.args(["--timeout", &TIMEOUT.as_secs().to_string()]);
         run_to_end(&format!("kraftd cluster {action}"), command)
     }
+}
+
+/// Whether a Java node's output shows KAFKA-20839. If the first leader of Kafka 3 is deposed at once and then elected
+/// again, it never writes the bootstrap records. That cluster has no metadata.version, so a test needs a new one.
+pub fn has_lost_bootstrap_records(output: &Path) -> bool {
+    let text = fs::read_to_string(output).expect("the node's output");
+    text.contains("No metadata.version feature level record was found in the log")
 }

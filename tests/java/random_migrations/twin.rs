@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::operator::{Operator, QUICK, VOTERS};
 use crate::{
     hosts::TIMEOUT,
-    java_hosts::{CLUSTER_ID, FIRST_VOTERS, JavaHosts},
+    java_hosts::{CLUSTER_ID, FIRST_VOTERS, JavaHosts, has_lost_bootstrap_records},
     kafka,
     process::{Process, tail, wait_for},
     tutorial::profile,
@@ -70,14 +70,12 @@ pub struct Twin {
 
 impl Twin {
     /// Returns a cluster that has messages.
-    pub fn found(
-        way: Way,
-        Shape {
+    pub fn found(way: Way, shape: Shape) -> Twin {
+        let Shape {
             hosts,
             is_dynamic,
             release,
-        }: Shape,
-    ) -> Twin {
+        } = shape;
         let operator = Operator {
             site: JavaHosts::install(release, hosts, &SPARES, is_dynamic, QUICK),
             release,
@@ -106,6 +104,11 @@ impl Twin {
             );
         }
         twin.start_all(hosts);
+        let mut services = twin.services.values();
+        if services.any(|it| has_lost_bootstrap_records(&it.output)) {
+            drop(twin);
+            return Twin::found(way, shape);
+        }
         twin.note_who_serves();
         let brokers = twin.status().expect("a status")["metadata"]["brokers"].clone();
         let ids = brokers
