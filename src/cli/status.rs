@@ -16,7 +16,7 @@ use kraftd::{
     machine::read_with_timeout,
     metadata::{health::Health, partitions::Partition},
     protocol::{NodeId, program::Program},
-    status::{Report, Reporter, Verdict, VoterReport, text},
+    status::{Report, Reporter, Verdict, VoterReport, VoterState, text},
     supervisor::layout::Layout,
 };
 use terminal_size::{Width, terminal_size_of};
@@ -34,8 +34,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const SECOND_TIMEOUT: Duration = Duration::from_secs(8);
 /// `--wait` doubles the timeout up to this, while voters are too slow for it.
 const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(32);
-/// `--monitor` reports an outage only if it lasts this long. An election takes less.
-const MIN_OUTAGE: Duration = Duration::from_secs(3);
+/// `--monitor` reports an outage or a failed check only if it lasts this long. An election takes less.
+const MIN_ALARM: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
@@ -131,17 +131,17 @@ pub fn run(mut arguments: Arguments) -> Outcome {
 fn monitor(arguments: &Arguments) -> Outcome {
     let began = Instant::now();
     loop {
-        let is_last = began.elapsed() >= MIN_OUTAGE;
+        let is_last = began.elapsed() >= MIN_ALARM;
         let report = match gather(arguments) {
             Ok((report, _)) => report,
             Err(error) => error.as_report().ok_or(error.failure)?,
         };
         let verdict = Verdict::of(&report);
-        if verdict != Verdict::Outage || is_last {
+        if matches!(verdict, Verdict::Well | Verdict::Degraded) || is_last {
             say!("{}", verdict.line(&report));
             return exit_with(verdict as u8);
         }
-        thread::sleep(MIN_OUTAGE / 3);
+        thread::sleep(MIN_ALARM / 3);
     }
 }
 
@@ -161,9 +161,12 @@ fn gather(arguments: &Arguments) -> Result<(Report, Option<String>), NoReport> {
         report = ask(&cluster, SECOND_TIMEOUT)?;
     }
     if !report.has_current_metadata() {
-        let mut error = None;
+        let (followers, mut error) = (followers_in(&report), None);
         report = report.with_metadata(|leader| {
-            copy_health(cluster.clone(), leader)
+            // Any other address may lead to another quorum. If the leader has just stopped, its followers name the
+            // next one.
+            copy_health(cluster.clone(), vec![address_of(leader)])
+                .or_else(|first| copy_health(cluster.clone(), followers).map_err(|_| first))
                 .map_err(|it| error = Some(it.to_string()))
                 .ok()
         });
@@ -318,9 +321,23 @@ fn of_node(file: &Path, identity: &Identity, timeout: Duration) -> Report {
     Reporter::new(file, identity, cluster_id).report(timeout)
 }
 
-fn copy_health(mut cluster: Cluster, leader: &VoterReport) -> Outcome<Health> {
-    // Another address may lead to a quorum of its own.
-    cluster.target.servers = vec![(leader.host.clone(), leader.port)];
+fn followers_in(report: &Report) -> Vec<(String, u16)> {
+    let follows = |voter: &&VoterReport| voter.state == VoterState::Follower;
+    report
+        .voters
+        .iter()
+        .filter(follows)
+        .map(address_of)
+        .collect()
+}
+
+fn address_of(voter: &VoterReport) -> (String, u16) {
+    (voter.host.clone(), voter.port)
+}
+
+/// Copies the metadata from the leader that these servers name, and sums it up.
+fn copy_health(mut cluster: Cluster, servers: Vec<(String, u16)>) -> Outcome<Health> {
+    cluster.target.servers = servers;
     let replica = cluster.read::<()>(Start::Newest)?;
     let mut health = replica.state().health(&cluster.options());
     // Only a controller knows whether these elections were recent.

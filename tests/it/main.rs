@@ -26,6 +26,7 @@ mod cli {
     mod status_file;
     mod status_health;
     mod status_jq;
+    mod status_restarts;
     mod storage_tool;
     mod zookeeper;
 }
