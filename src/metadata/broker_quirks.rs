@@ -40,10 +40,10 @@ pub(super) fn asking(directory: Uuid) -> Uuid {
 
 /// Whether a report would change a directory on record, although its sender may not be the registered process.
 ///
-/// A new process creates and reports its replicas while it waits for its registration. It takes the epoch for that
-/// from the metadata log, so it names that of the old process (`AssignmentsManager`). Once on record, its empty logs
-/// would count as the old ones. It repeats a report that is refused. A replacement in a registered directory need not
-/// wait, because it never counts as the old log.
+/// A new process creates and reports its replicas while it waits for its registration, even before it has asked for
+/// that. It takes the epoch from the metadata log, so it names that of the old process (`AssignmentsManager`). Once on
+/// record, its empty logs would count as the old ones. It repeats a report that is refused. A replacement in a
+/// registered directory need not wait, because it never counts as the old log.
 pub(super) fn may_precede_registration(
     state: &State,
     sessions: &Sessions,

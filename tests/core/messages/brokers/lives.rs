@@ -56,6 +56,10 @@ impl Cluster {
         // If the host was down, the controller learns only now that the old process has ended.
         if self.world.state().brokers.contains(NodeId(id)) {
             self.refuse(id, Connection::Closed);
+            // The first attempt to register may be slow. Only setups with probes tell the controller of connections.
+            if self.setup.has_probes {
+                self.report_unregistered(id);
+            }
         }
         for _ in 0..8 {
             let before = self.world.state().clone();
