@@ -4,9 +4,9 @@
 use std::{
     collections::BTreeSet,
     fs::{self, DirEntry, File, OpenOptions},
-    io,
+    io, mem,
     path::{Path, PathBuf},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use kraftd_base::words::shell_word;
@@ -32,19 +32,24 @@ pub(super) const ENGINE_NAME: &str = "00000000000000000000.log";
 #[derive(Debug)]
 pub struct MetadataDirectory {
     path: PathBuf,
-    _lock: Lock,
+    lock: Arc<Lock>,
 }
 
 impl MetadataDirectory {
     /// Locks `metadata_log_dir`, which must already be formatted, and creates the directory
     /// of the log in it if it is missing.
     pub fn open(metadata_log_dir: &Path) -> Result<MetadataDirectory, LogError> {
-        let lock = lock(metadata_log_dir)?;
+        let lock = Arc::new(lock(metadata_log_dir)?);
         let path = metadata_log_dir.join(NAME);
         if !path.exists() {
             durable::create_directory(&path)?;
         }
-        Ok(MetadataDirectory { path, _lock: lock })
+        Ok(MetadataDirectory { path, lock })
+    }
+
+    /// Keeps the lock until this process ends, even after this value is dropped.
+    pub(crate) fn keep_lock_until_exit(&self) {
+        mem::forget(self.lock.clone());
     }
 
     /// The path of `__cluster_metadata-0`, which also holds the snapshots.

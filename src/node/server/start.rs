@@ -204,6 +204,8 @@ fn start_disk(
 ) -> Result<(Uuid, DiskThread, Restored), StartError> {
     let identity = &config.identity;
     let directory = MetadataDirectory::open(&identity.metadata_log_dir)?;
+    // The next start waits for the lock. The ports and the history stay in use after the log is closed.
+    directory.keep_lock_until_exit();
     let directory_id = ensemble.name_directories(meta_properties::random_uuid)?;
     let (path, node_id) = (directory.path().to_owned(), identity.node_id);
     let open = match identity.voters.len() {

@@ -12,7 +12,7 @@ use std::{
 };
 
 pub use kraftd_base::stopping::Role;
-use kraftd_base::stopping::{LOOK_FOR_LEADER_AFTER, SAME_SIGNAL, must_kill};
+use kraftd_base::stopping::{DISK_TIMEOUT, LOOK_FOR_LEADER_AFTER, SAME_SIGNAL, must_kill};
 use kraftd_node::{
     console::log_line,
     procfs::{has_exited, running_descendants, running_members},
@@ -38,7 +38,7 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a broker may take to stop after the only voter has ended. It cannot get the permission that it waits for.
 const WITHOUT_VOTER: Duration = Duration::from_secs(3);
 
-/// A controller that has exited this long ago, and still has a thread, waits for a hanging disk.
+/// How long to wait for the last thread of a killed process. It may wait for a hanging disk.
 const HANGS_AFTER: Duration = Duration::from_secs(1);
 
 /// The running child processes.
@@ -331,9 +331,11 @@ impl Nodes {
         while let Some(node) = self.running.last_mut()
             && !node.has_ended()
         {
+            // Its last thread keeps the port and the lock, which the next start needs. On a busy host, that thread may
+            // wait seconds for the disk or for a processor.
             if node.role == Role::Controller && has_exited(node.group()) {
                 let exited = exited.get_or_insert_with(Instant::now);
-                if exited.elapsed() > HANGS_AFTER {
+                if exited.elapsed() > DISK_TIMEOUT {
                     return report(&format!(
                         "{} has exited, but is still blocked on disk I/O",
                         node.name

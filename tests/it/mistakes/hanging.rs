@@ -9,7 +9,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::process::Signal;
+use kraftd::{log::directory, stopping::DISK_TIMEOUT};
+use rustix::{
+    fs::{CWD, FileType, Mode, mknodat},
+    process::Signal,
+};
 
 use super::{
     crowds::{quorum, times_leader, wait_for_leader},
@@ -19,13 +23,14 @@ use super::{
 use testing::{
     client::Client,
     needs,
-    process::{free_port, wait_for},
+    process::{Process, free_port, wait_for},
     programs::write_program,
     requests,
 };
 
 /// Twice the default, and twice the request timeout.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(4);
+const STILL_BLOCKED: &str = "has exited, but is still blocked on disk I/O";
 
 #[test]
 fn a_hanging_leader_is_replaced_after_the_fetch_timeout() {
@@ -176,10 +181,27 @@ fn a_node_that_is_stopped_while_it_starts_on_a_hanging_disk_stops_listening() {
     check_stops_listening(&Site::new(), &start, "kill $node");
 }
 
+/// A start takes a free lock as the sign that the previous process has ended. Here, a pipe in place of a file of the
+/// history delays that end.
 #[test]
-fn a_second_interrupt_ends_the_controller_of_both_roles_on_a_hanging_disk() {
-    needs!(Namespaces, LoopDevice);
-    let site = Site::new();
+fn a_node_keeps_its_lock_as_long_as_its_port() {
+    let site = Site::formatted();
+    let first = site.start();
+    let end = site.metadata().join("history/end");
+    wait_for("the end of the history", TIMEOUT, || {
+        fs::remove_file(&end).map_err(|error| error.to_string())
+    });
+    mknodat(CWD, &end, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
+    first.signal_to_end();
+    wait_for("a free lock", TIMEOUT, || {
+        let is_locked = directory::is_in_use(&site.data()).expect("a lock file");
+        (!is_locked).then_some(()).ok_or_else(String::new)
+    });
+    site.start();
+}
+
+/// Gives a node both roles, with a broker that only sleeps. Returns the commands that start it and freeze its disk.
+fn start_both_roles_and_freeze(site: &Site) -> String {
     let kafka = site.folder().join("kafka");
     for folder in ["libs", "bin"] {
         fs::create_dir_all(kafka.join(folder)).expect("a folder");
@@ -194,10 +216,49 @@ fn a_second_interrupt_ends_the_controller_of_both_roles_on_a_hanging_disk() {
     );
     site.set("listeners", &listeners);
     site.set("process.roles", "broker,controller");
-    let start = format!(
+    format!(
         "export KAFKA_HOME='{}'; {START} {UNTIL_IT_LEADS} {FREEZE}",
         kafka.display()
-    );
+    )
+}
+
+#[test]
+fn a_second_interrupt_ends_the_controller_of_both_roles_on_a_hanging_disk() {
+    needs!(Namespaces, LoopDevice);
+    let site = Site::new();
+    let start = start_both_roles_and_freeze(&site);
     let stop = "sleep 1; kill -INT $node; sleep 1.2; kill -INT $node";
     check_stops_listening(&site, &start, stop);
+}
+
+/// Stops a node with both roles on a frozen disk. Runs `then` when its controller has exited, and returns all output.
+fn stop_both_roles_on_a_frozen_disk(then: &str) -> String {
+    let site = Site::new();
+    let start = start_both_roles_and_freeze(&site);
+    let script = format!(
+        "{MOUNT} {start} sleep 1; kill $node; \
+         until grep -qs 'exiting without waiting' \"$FILE.out\"; do sleep 0.1; done; {then}; cat \"$FILE.out\""
+    );
+    // The controller and then its supervisor may each wait for the disk.
+    let output = beside(&site, "said");
+    let mut process = Process::start("kraftd", with_mounts(&site, &script), &output);
+    let status = process.wait_for_end(TIMEOUT + DISK_TIMEOUT * 2);
+    let said = fs::read_to_string(output).expect("its output");
+    assert!(status.success(), "{said}");
+    said
+}
+
+/// The last thread of the controller keeps the port and the lock. If the node ended first, its next start would fail.
+#[test]
+fn a_node_with_both_roles_waits_for_the_last_thread_of_its_controller() {
+    needs!(Namespaces, LoopDevice);
+    let said = stop_both_roles_on_a_frozen_disk("sleep 3; fsfreeze -u \"$DATA\"; wait $node");
+    assert!(!said.contains(STILL_BLOCKED), "{said}");
+}
+
+#[test]
+fn a_node_with_both_roles_ends_although_its_disk_hangs() {
+    needs!(Namespaces, LoopDevice);
+    let said = stop_both_roles_on_a_frozen_disk("wait $node");
+    assert!(said.contains(STILL_BLOCKED), "{said}");
 }
