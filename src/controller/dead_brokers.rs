@@ -21,10 +21,8 @@ impl Controller {
     /// Must be called when an authorized sender begins to use a connection in the name of a registered broker, before
     /// its request is handled. Must be called again when that connection ends.
     pub fn on_broker_connection(&mut self, now: Now, session: Session, event: ConnectionEvent) {
-        if let (Some(active), ConnectionEvent::ClosedByPeer | ConnectionEvent::ClosedHere) =
-            (&mut self.active, event)
-        {
-            active.leader.sessions.on_disconnect(session);
+        if let (Some(active), ConnectionEvent::ClosedByPeer) = (&mut self.active, event) {
+            active.leader.sessions.expect_successor(session);
         }
         let verdict = self.processes.on_connection(now.time, session, event);
         self.on_verdict(now, session, verdict);

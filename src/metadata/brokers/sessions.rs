@@ -1,11 +1,9 @@
 //! Broker sessions: when the active controller has last had a heartbeat from each broker (`BrokerHeartbeatTracker`).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use kraftd_base::time::Time;
+use kraftd_protocol::{BrokerEpoch, NodeId};
 
 use super::{Brokers, Session, first_sessions::FirstSessions};
 
@@ -25,8 +23,8 @@ pub struct Sessions {
     pub first: FirstSessions,
     /// When the last of those brokers has sent its first heartbeat.
     last_arrival: Option<Time>,
-    /// The sessions that have had a heartbeat at this leader, and no sign since then that their process has ended.
-    confirmed: BTreeSet<Session>,
+    /// The registrations that have had no heartbeat since this activation, or since a sign that their process has ended.
+    unconfirmed: BTreeMap<NodeId, BrokerEpoch>,
     /// When this process last noted that it runs. If that was long ago, this process was paused, not the brokers.
     last_check: Option<Time>,
     /// When this process last continued after a pause.
@@ -43,7 +41,7 @@ impl Sessions {
             contacts: unfenced.map(|(id, it)| ((id, it.epoch), now)).collect(),
             first: FirstSessions::default(),
             last_arrival: None,
-            confirmed: BTreeSet::new(),
+            unconfirmed: brokers.iter().map(|(id, it)| (id, it.epoch)).collect(),
             last_check: Some(now),
             paused_at: None,
             last_fetch: Some(now),
@@ -58,23 +56,27 @@ impl Sessions {
         if self.first.end(session) {
             self.last_arrival = self.last_arrival.max(Some(at));
         }
-        self.confirmed.insert(session);
+        if self.may_have_successor(session) {
+            self.unconfirmed.remove(&session.0);
+        }
     }
 
     /// Records that another process has asked to register with the id of this session.
     pub(super) fn on_successor(&mut self, session: Session) {
         self.first.on_successor(session);
-        self.confirmed.remove(&session);
+        self.expect_successor(session);
     }
 
-    /// Records that a connection of this session has closed. Its process may have ended.
-    pub fn on_disconnect(&mut self, session: Session) {
-        self.confirmed.remove(&session);
+    /// Records a sign that the process of a session has ended. Its next heartbeat refutes that.
+    pub fn expect_successor(&mut self, (id, epoch): Session) {
+        // A session may end after the next process has registered.
+        let newest = self.unconfirmed.entry(id).or_insert(epoch);
+        *newest = epoch.max(*newest);
     }
 
     /// Whether a new process may run in place of the registered one.
-    pub(crate) fn may_have_successor(&self, session: Session) -> bool {
-        !self.confirmed.contains(&session)
+    pub(crate) fn may_have_successor(&self, (id, epoch): Session) -> bool {
+        self.unconfirmed.get(&id) == Some(&epoch)
     }
 
     /// Records a Fetch of a voter or a broker. If it ends a gap in all fetches, this controller was out of reach, and
@@ -136,7 +138,7 @@ impl Sessions {
 
     pub fn end(&mut self, session: Session) {
         self.contacts.remove(&session);
-        self.confirmed.remove(&session);
+        self.expect_successor(session);
         self.first.end(session);
     }
 }
