@@ -163,6 +163,14 @@ impl Admin {
         (version, request)
     }
 
+    /// Returns the request that cancels all moves, if this administrator has left any.
+    pub fn cancel_moves(&mut self, rng: &mut ChaCha8Rng, state: &State) -> Option<(i16, Request)> {
+        (self.asks_for_moves && moves::is_wanted(state)).then(|| {
+            self.asked = Some(Asked::Move);
+            (1, moves::operator_request(rng, true))
+        })
+    }
+
     fn create(&mut self, rng: &mut ChaCha8Rng) -> (Asked, i16, Request) {
         self.values += 1;
         let name = format!("topic-{}-{}", self.id, self.values);

@@ -284,6 +284,13 @@ fn a_session_lasts_from_the_answer_to_a_heartbeat() {
     }
 }
 
+/// After the faults, this seed draws no request that cancels its drain.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn the_administrator_cancels_its_moves_before_the_end() {
+    run(Plan::with_moves(647_475_031).mixed());
+}
+
 /// A broker's heartbeats reach a controller only between two of its epochs. This seed has met that by chance.
 /// `controller::first_sessions` has the case itself.
 #[test]

@@ -150,12 +150,14 @@ pub fn check_batch(before: &State, after: &State, is_election: bool, coverage: &
     }
 }
 
+/// Whether the administrator still has something to cancel.
+pub fn is_wanted(state: &State) -> bool {
+    let requests = state.operator_requests();
+    requests.rebalance || BROKERS.map(NodeId).any(|id| requests.mode(id).is_some())
+}
+
 /// Checks the end of a run. The administrator has cancelled everything.
 pub fn check_end(state: &State) {
-    let is_wanted = state.operator_requests().rebalance
-        || BROKERS
-            .map(NodeId)
-            .any(|id| state.operator_requests().mode(id).is_some());
-    assert!(!is_wanted, "{:?}", state.operator_requests());
+    assert!(!is_wanted(state), "{:?}", state.operator_requests());
     assert_eq!(throttles(state), [""; 0], "all moves are cancelled");
 }

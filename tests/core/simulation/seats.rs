@@ -202,7 +202,13 @@ impl World {
             }
             Client::Admin(admin) => {
                 let state = self.checker.images.latest().stable();
-                let (version, request) = admin.ask(&mut self.rng, state, calm, history);
+                // In the second half of the time without faults, cancelling is no longer left to chance.
+                let is_late =
+                    self.now.0 / 1000 > self.plan.faults_until_ms.midpoint(self.plan.ends_at_ms);
+                let cancellation = is_late.then(|| admin.cancel_moves(&mut self.rng, state));
+                let (version, request) = cancellation
+                    .flatten()
+                    .unwrap_or_else(|| admin.ask(&mut self.rng, state, calm, history));
                 (seat.to, version, request)
             }
         };
