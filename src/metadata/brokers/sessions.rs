@@ -23,7 +23,7 @@ pub struct Sessions {
     pub first: FirstSessions,
     /// When the last of those brokers has sent its first heartbeat.
     last_arrival: Option<Time>,
-    /// The registrations that have had no heartbeat since this activation, or since a sign that their process has ended.
+    /// The registrations without a heartbeat since this activation, or since a sign that their process has ended.
     unconfirmed: BTreeMap<NodeId, BrokerEpoch>,
     /// When this process last noted that it runs. If that was long ago, this process was paused, not the brokers.
     last_check: Option<Time>,
