@@ -160,19 +160,29 @@ impl Stage {
                 .chain(hosts.iter().map(|id| self.view_of(*id))),
         );
         wait_for("a finding, or voters that have caught up", TIMEOUT, || {
-            for view in &views {
-                let mut found = self.findings(view)?;
-                found.retain(|it| !self.is_past(it));
-                if !found.is_empty() {
-                    self.view = view.clone();
-                    return Ok(Some(found));
-                }
+            if let Some(found) = self.first_findings(&views)? {
+                return Ok(Some(found));
             }
             let said = self
                 .shell
                 .run(self.view.0, &format!("{} --wait --timeout 2s", self.view.1));
-            said.has_succeeded.then_some(None).ok_or(said.stdout)
+            said.has_succeeded.then_some(()).ok_or(said.stdout)?;
+            // The wait may have led to a finding: a missing disk shows only when its broker has registered.
+            self.first_findings(&views)
         })
+    }
+
+    /// Returns the findings of the first view that has any, and makes that view the operator's.
+    fn first_findings(&mut self, views: &[(i32, String)]) -> Result<Option<Vec<Finding>>, String> {
+        for view in views {
+            let mut found = self.findings(view)?;
+            found.retain(|it| !self.is_past(it));
+            if !found.is_empty() {
+                self.view = view.clone();
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
     }
 
     /// Whether a finding is only the notice of a past event, for which the operator has nothing left to do.
