@@ -23,6 +23,7 @@ mod hosts;
 mod inspection_commands;
 mod java_hosts;
 mod kerberos;
+mod late_pre_vote;
 mod launcher;
 mod live_quorum;
 mod logs;

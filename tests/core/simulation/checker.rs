@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use kraftd::{
     protocol::{
-        Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, record_batch::RecordBatch,
+        Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, messages::vote::VoteResponse,
+        record_batch::RecordBatch,
     },
     raft::Raft,
 };
@@ -24,6 +25,8 @@ use crate::simulation::{
 pub struct Checker {
     leaders: BTreeMap<Epoch, NodeId>,
     votes: BTreeMap<(Epoch, NodeId), ReplicaKey>,
+    /// The latest epoch in which a voter has granted a pre-vote. The receiver may open the next one.
+    pub pre_voted_in: Option<Epoch>,
     /// Every committed batch, without gaps.
     committed: Vec<RecordBatch>,
     committed_end: Offset,
@@ -73,6 +76,12 @@ impl Checker {
             node.end(),
         );
         self.compare(node, end);
+    }
+
+    pub fn on_pre_vote(&mut self, answer: &VoteResponse) {
+        let mut partitions = answer.topics.iter().flat_map(|it| &it.partitions);
+        let granted = partitions.find(|it| it.vote_granted);
+        self.pre_voted_in = self.pre_voted_in.max(granted.map(|it| it.leader_epoch));
     }
 
     /// Checks that a voter votes for only one candidate in an epoch, also across restarts.

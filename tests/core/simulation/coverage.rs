@@ -147,6 +147,8 @@ pub enum Mark {
     AllFollowersSlow,
     /// The round trips of a broken leader delayed a commit beyond four fetch timeouts.
     FarLeaderReplacedLate,
+    /// A healthy leader lost its office, because a pre-vote from before its election arrived after it.
+    DeposedByLatePreVote,
     /// A large write met its time limit only because the limit counts from its append.
     LargeWriteHeld,
     /// A node saved the elected leader as its vote, after it had voted for another candidate.

@@ -92,6 +92,7 @@ fn seeds_at_the_limits_of_the_promise_pass() {
         (3_407, Mark::VoterKeptForHistoryId),
         (3_931, Mark::LargeWriteHeld),
         (111_518, Mark::GapInAllFetches),
+        (647_478_346, Mark::DeposedByLatePreVote),
     ] {
         run_case(Plan::with_lasting_faults(seed), case);
     }
@@ -186,6 +187,9 @@ struct Promise {
     healthy: Vec<NodeId>,
     /// The healthy voter that leads, once there is one.
     leader: Option<(NodeId, Epoch)>,
+    /// Whether another voter got a pre-vote for a later epoch before that leader began. It may still open that epoch,
+    /// as under Java (`late_pre_vote` in tests/java).
+    has_rival: bool,
     /// The longest time without a commit, and the longest that a large write takes.
     limit_ms: u64,
     /// The part of that limit that is for the round trips of broken leaders.
@@ -203,6 +207,7 @@ impl World {
             faults: format!("{lasting:?}"),
             healthy: self.node_ids(),
             leader: None,
+            has_rival: false,
             limit_ms: timeout_ms,
             round_trips_ms: 0,
             committed: (Offset(0), self.now),
@@ -430,20 +435,29 @@ impl World {
             promise.committed = (self.checker.committed_end(), self.now);
         }
         self.check_time("nothing is committed", promise.committed.1, promise);
-        match promise.leader {
-            None => {
-                promise.leader = self
-                    .serving_leader()
-                    .filter(|it| promise.healthy.contains(&it.0))
-            }
-            Some((id, _)) => assert!(
-                self.nodes[&id].raft().and_then(Raft::leader) == promise.leader,
-                "healthy leader {id} was replaced at {} ms ({}):{}",
-                self.now.0 / 1000,
-                promise.faults,
-                self.roles()
-            ),
+        self.check_leader(promise);
+    }
+
+    fn check_leader(&mut self, promise: &mut Promise) {
+        let Some((id, epoch)) = promise.leader else {
+            let leader = self.serving_leader();
+            promise.leader = leader.filter(|(id, _)| promise.healthy.contains(id));
+            promise.has_rival = self.checker.pre_voted_in >= leader.map(|(_, epoch)| epoch);
+            return;
+        };
+        if self.nodes[&id].raft().and_then(Raft::leader) == promise.leader {
+            return;
         }
+        let mut voters = self.nodes.values().filter_map(|it| it.raft());
+        assert!(
+            promise.has_rival && voters.any(|it| it.quorum_state().epoch > epoch),
+            "healthy leader {id} was replaced at {} ms ({}):{}",
+            self.now.0 / 1000,
+            promise.faults,
+            self.roles()
+        );
+        self.coverage.reach(Mark::DeposedByLatePreVote);
+        promise.leader = None;
     }
 
     fn check_time(&mut self, what: &str, since: Time, promise: &Promise) {

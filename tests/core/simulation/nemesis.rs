@@ -300,6 +300,7 @@ impl World {
                 life,
                 id,
                 version: 0,
+                wants_pre_vote: false,
             };
             let outcome = Err(SendError::Disconnected);
             let from = peer;

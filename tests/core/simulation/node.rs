@@ -28,6 +28,7 @@ pub struct Asker {
     pub life: u64,
     pub id: RequestId,
     pub version: i16,
+    pub wants_pre_vote: bool,
 }
 
 pub struct Node {

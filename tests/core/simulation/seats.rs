@@ -22,6 +22,7 @@ use crate::simulation::{
     node::{Asker, Node},
     observer::Observer,
     processes::Reach,
+    wire::is_pre_vote,
     world::{Event, World},
 };
 
@@ -218,6 +219,7 @@ impl World {
             life: 0,
             id: RequestId::Raft(client_request(self.next_request)),
             version,
+            wants_pre_vote: is_pre_vote(&request),
         };
         seat.waits_for = Some(asker.id);
         let ms = self.now.0 / 1000;

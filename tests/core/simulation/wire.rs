@@ -25,6 +25,10 @@ use crate::simulation::{
 /// How long it takes to learn that a name is unknown, in microseconds.
 const NO_NAME_US: u64 = 1_000;
 
+pub fn is_pre_vote(request: &Request) -> bool {
+    matches!(request, Request::Vote(vote) if vote.topics[0].partitions[0].pre_vote)
+}
+
 impl World {
     /// Sends a request in the highest version that both sides know.
     pub fn send(&mut self, from: NodeId, to: NodeId, id: RequestId, request: Request) {
@@ -40,6 +44,7 @@ impl World {
             life: self.node(from).life,
             id,
             version,
+            wants_pre_vote: is_pre_vote(&request),
         };
         self.node(from).pending.insert(id, to);
         self.links.on_sent(asker, to);
@@ -146,10 +151,6 @@ impl World {
         let at = node.now(time).time;
         node.askers.insert(token, (from, at));
         self.note(time.0 ^ (to.0 as u64) << 48);
-        self.on_pre_vote = match &request {
-            Request::Vote(vote) => vote.topics[0].partitions[0].pre_vote,
-            _ => false,
-        };
         self.on_fetch = match &request {
             Request::Fetch(fetch) => {
                 let from = &fetch.topics[0].partitions[0];
@@ -160,7 +161,7 @@ impl World {
             }
             _ => None,
         };
-        let before = self.memory(to).filter(|_| self.on_pre_vote);
+        let before = self.memory(to).filter(|_| from.wants_pre_vote);
         self.watch_request(to, from.node, token, &request);
         self.apply_bug_to_request(to, from, &mut request);
         let heard = self.note_heartbeat(to, received, &request);
@@ -220,7 +221,10 @@ impl World {
     pub fn answer_to(&mut self, from: NodeId, asker: Asker, mut response: Response) {
         self.apply_bug_to_response(from, asker.node, &mut response);
         self.coverage
-            .on_answer(&response, self.on_pre_vote, self.on_fetch);
+            .on_answer(&response, asker.wants_pre_vote, self.on_fetch);
+        if let (true, Response::Vote(answer)) = (asker.wants_pre_vote, &response) {
+            self.checker.on_pre_vote(answer);
+        }
         let mut writer = Writer::new();
         let encoded = response.encode(&mut writer, asker.version);
         encoded

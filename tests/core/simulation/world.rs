@@ -181,8 +181,7 @@ pub struct World {
     pub old_release: bool,
     pub coverage: Coverage,
     pub state_moves: u64,
-    /// Whether the request that is being handled is a pre-vote, and if it is a Fetch, where it starts.
-    pub on_pre_vote: bool,
+    /// Where the request that is being handled starts, if it is a Fetch.
     pub on_fetch: Option<OffsetAndEpoch>,
     pub network: Network,
     pub links: Links,
@@ -268,7 +267,6 @@ impl World {
             old_release: plan.old_node,
             coverage: Coverage::default(),
             state_moves: 0,
-            on_pre_vote: false,
             on_fetch: None,
             network: Network::default(),
             links: Links::default(),
