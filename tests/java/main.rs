@@ -41,6 +41,7 @@ mod sasl;
 mod security;
 mod status;
 mod storage_tool;
+mod stuck_coordinator;
 mod tls;
 mod tool_runner;
 mod tools;

@@ -107,6 +107,7 @@ pub fn main_class(script: &str, release: &str) -> &'static str {
         "kafka-topics" => "org.apache.kafka.tools.TopicCommand",
         // The tests run these only in the newest release.
         "kafka-acls" => "org.apache.kafka.tools.AclCommand",
+        "kafka-consumer-groups" => "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
         "kafka-delegation-tokens" => "org.apache.kafka.tools.DelegationTokenCommand",
         "kafka-leader-election" => "org.apache.kafka.tools.LeaderElectionCommand",
         "kafka-reassign-partitions" => "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",

@@ -239,17 +239,26 @@ public final class Messages {
         if (positions.isEmpty()) {
             return;
         }
+        lookUp(client, consumer, positions.keySet());
         long start = now();
         KafkaException error = null;
         try {
-            var found = consumer.committed(positions.keySet());
-            printOffsets("lookup", client, found, call(start, "done", null));
-            start = now();
             consumer.commitSync(positions);
         } catch (KafkaException thrown) {
             error = thrown;
         }
         printOffsets("commit", client, positions, call(start, error == null ? "done" : "unknown", error));
+    }
+
+    /** A failure must not prevent the commit: a new coordinator may answer no lookup until somebody writes to its log. */
+    private static void lookUp(int client, KafkaConsumer<Long, Long> consumer, Set<TopicPartition> wanted) {
+        long start = now();
+        try {
+            var found = consumer.committed(wanted);
+            printOffsets("lookup", client, found, call(start, "done", null));
+        } catch (KafkaException error) {
+            error.printStackTrace();
+        }
     }
 
     private static void readAll() {
