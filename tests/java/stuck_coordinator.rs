@@ -1,5 +1,5 @@
 //! A group coordinator misses the high watermark if that rises just after it has loaded its log. It then answers no
-//! OffsetFetch until somebody writes to that log. This is a fault of the broker, so the controller here is Java's. The
+//! OffsetFetch until the next write to that log. This is a fault of the broker, so the controller here is Java's. The
 //! consumers of `kraftd chaos` must not wait for ever.
 
 use std::{fs, io::Write, time::Duration};
@@ -24,7 +24,7 @@ const BROKER_PROPERTIES: [&str; 4] = [
 const BREAKPOINT: &str =
     "org.apache.kafka.coordinator.common.runtime.CoordinatorLoader$LoadSummary.<init>";
 const CLIENTS_LOG: &str = "clients.log";
-/// Less than a member's session, because its end would write to the log.
+/// Shorter than the session timeout: the coordinator writes to its log when it removes a member.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
@@ -47,7 +47,7 @@ fn the_consumers_of_chaos_free_a_stuck_coordinator() {
     clients.signal(Signal::STOP);
     cluster.brokers[0].stop(START_TIMEOUT);
 
-    // The high watermark rises while the coordinator waits at the breakpoint. The debugger's end lets it go on.
+    // The high watermark rises while the coordinator waits at the breakpoint. It resumes when the debugger exits.
     let before = high_watermark(&cluster.brokers[0]).expect("a checkpoint");
     let debugger = start_until_breakpoint(&mut cluster.brokers[0]);
     cluster.brokers[1].start();

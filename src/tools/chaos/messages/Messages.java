@@ -250,7 +250,7 @@ public final class Messages {
         printOffsets("commit", client, positions, call(start, error == null ? "done" : "unknown", error));
     }
 
-    /** A failure must not prevent the commit: a new coordinator may answer no lookup until somebody writes to its log. */
+    /** A failure must not prevent the commit: a new coordinator may answer no lookup until the next write. */
     private static void lookUp(int client, KafkaConsumer<Long, Long> consumer, Set<TopicPartition> wanted) {
         long start = now();
         try {
