@@ -22,7 +22,7 @@ use super::{
     failover_under_load::complaints,
     kafka::RELEASE,
     live_quorum::Follower,
-    process::{run_to_end, tail, wait_for},
+    process::{run_to_end, tail, wait_for, wait_for_text},
     releases::RELEASES,
     requests,
 };
@@ -104,7 +104,8 @@ fn share_a_quorum(release: &'static str, voters_in_log: bool) {
     // kraftd leads.
     follower.wait_for_a_snapshot();
     cluster.controllers[JAVA].start();
-    wait_for_line(&cluster.controllers[JAVA], "after downloading snapshot");
+    let log = cluster.controllers[JAVA].log();
+    wait_for_text(&log, "after downloading snapshot", START_TIMEOUT);
     cluster.wait_until_caught_up(JAVA);
     // A log that begins with a snapshot lacks the earlier records. The check must have read them before that node
     // leads.
@@ -308,14 +309,6 @@ fn bring_back(node: &mut Node) {
         Kind::Java(_) => node.process().signal(Signal::CONT),
         _ => node.start(),
     }
-}
-
-#[track_caller]
-fn wait_for_line(node: &Node, part: &str) {
-    wait_for(part, START_TIMEOUT, || {
-        let is_there = node.log_text().contains(part);
-        is_there.then_some(()).ok_or_else(|| tail(&node.log()))
-    });
 }
 
 /// Runs every mixture of three at the same time, for `KRAFTD_MIXED_SECONDS`. Java alone is the reference.

@@ -10,7 +10,7 @@ use testing::repository;
 use super::{
     cluster::{Cluster, Kind, Node, SMALL_JVM, START_TIMEOUT, Settings, java, turn},
     kafka::RELEASE,
-    process::{Process, free_port, new_command, tail, wait_for},
+    process::{Process, free_port, new_command, tail, wait_for, wait_for_text},
     tool_runner::ToolRunner,
 };
 
@@ -105,24 +105,18 @@ fn high_watermark(broker: &Node) -> Option<i64> {
 
 /// Starts a broker under the JDK's debugger, and returns the debugger when one thread waits at the breakpoint.
 fn start_until_breakpoint(broker: &mut Node) -> Process {
-    let wait_for_text = |log: &_, text: &str| {
-        wait_for(text, START_TIMEOUT, || {
-            let found = fs::read_to_string(log).expect("a log").contains(text);
-            found.then_some(()).ok_or_else(|| tail(log))
-        });
-    };
     let address = format!("127.0.0.1:{}", free_port());
     broker.kafka_options = format!("-agentlib:jdwp=transport=dt_socket,server=y,address={address}");
     broker.start();
     let (broker_log, log) = (broker.log(), broker.folder.join("debugger.log"));
-    wait_for_text(&broker_log, "Listening for transport");
+    wait_for_text(&broker_log, "Listening for transport", START_TIMEOUT);
 
     let mut command = new_command("jdb");
     command.args(["-attach", &address]);
     let mut debugger = Process::start("the debugger", command, &log);
-    wait_for_text(&log, "VM Started");
+    wait_for_text(&log, "VM Started", START_TIMEOUT);
     let input = debugger.child().stdin.as_mut().expect("a pipe");
     writeln!(input, "stop thread in {BREAKPOINT}\ncont").expect("the debugger reads");
-    wait_for_text(&log, "Breakpoint hit");
+    wait_for_text(&log, "Breakpoint hit", START_TIMEOUT);
     debugger
 }

@@ -179,6 +179,16 @@ pub fn wait_for<T>(
     }
 }
 
+/// Waits until a log contains the text. Panics with the end of the log when the time is up.
+#[track_caller]
+pub fn wait_for_text(log: &Path, text: &str, timeout: Duration) {
+    wait_for(text, timeout, || {
+        let bytes = fs::read(log).unwrap_or_default();
+        let is_there = String::from_utf8_lossy(&bytes).contains(text);
+        is_there.then_some(()).ok_or_else(|| tail(log))
+    });
+}
+
 /// Runs a command and returns what it printed. Panics if it failed.
 #[track_caller]
 pub fn run_to_end(what: &str, mut command: Command) -> String {
