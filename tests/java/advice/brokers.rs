@@ -238,15 +238,17 @@ pub fn a_leader_advertises_the_wrong_address() -> Stage {
     stage
 }
 
-/// The first of the older copies lacks more messages.
-pub fn two_brokers_have_older_copies() -> Stage {
+/// Fills a cluster in which broker 101 is the last in sync. Broker 102 lacks more messages than broker 103.
+fn two_older_copies() -> Stage {
     let mut stage = Stage::brokers(3);
     stage.fill("orders", "101:102:103");
     stage.stop(&[102]);
     stage.produce("orders");
     stage.write_without(&[103], "orders");
-    stage.lose_broker(101);
-    stage.start(&[102, 103]);
+    stage
+}
+
+fn wait_for_a_refusal_to_guess(stage: &Stage) {
     wait_for("a refusal to guess", TIMEOUT, || {
         let said = stage
             .shell
@@ -254,6 +256,25 @@ pub fn two_brokers_have_older_copies() -> Stage {
         let has_refused = !said.has_succeeded && said.stdout.contains("Choose one with --leader");
         has_refused.then_some(()).ok_or(said.stdout)
     });
+}
+
+pub fn two_brokers_have_older_copies() -> Stage {
+    let mut stage = two_older_copies();
+    stage.lose_broker(101);
+    stage.start(&[102, 103]);
+    wait_for_a_refusal_to_guess(&stage);
+    stage
+}
+
+pub fn an_empty_broker_runs_beside_two_older_copies() -> Stage {
+    let mut stage = two_older_copies();
+    stage.kill(&[101]);
+    stage.mount_empty_disks(101);
+    stage.format(101, "");
+    stage.start(&[101, 102, 103]);
+    stage.knows(Code::BrokerDiskMissing, "lost for good");
+    // With only one running copy, the finding would have a command instead of the procedure.
+    wait_for_a_refusal_to_guess(&stage);
     stage
 }
 

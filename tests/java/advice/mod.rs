@@ -108,6 +108,7 @@ stories! {
         [brokers::a_disk_with_followers_is_lost,
         brokers::a_disk_with_the_newest_messages_is_lost,
         brokers::a_disk_has_another_id,
+        brokers::an_empty_broker_runs_beside_two_older_copies,
         brokers::an_empty_broker_runs_under_java,
         brokers::an_empty_broker_runs_under_java_while_the_other_is_stopped];
     LeaderStartedOver: brokers::a_volume_was_not_mounted;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use kraftd::{status::Code, words::joined};
+use kraftd::status::Code;
 use testing::{
     cluster::shared_turn,
     kafka::RELEASE,
@@ -110,9 +110,11 @@ impl Stage {
                 .for_each(|id| self.replace_disk(self.file_id(*id), 1)),
             "Give a broker an empty disk" => nodes.iter().for_each(|id| self.give_empty_disk(*id)),
             "Elect another replica" => {
+                let (before, _) = action.split_once(" for LOST").expect("the lost brokers");
+                let (_, lost) = before.rsplit_once(' ').expect("their ids");
                 let (_, partitions) = action.split_once("copy of ").expect("partitions");
                 let partitions = partitions.split([',', ' ']).filter(|it| it.contains('-'));
-                partitions.for_each(|it| self.elect_newest(it.trim_end_matches('.')));
+                partitions.for_each(|it| self.elect_newest(it.trim_end_matches('.'), lost));
             }
             _ => panic!("the operator does not know {heading}"),
         }
@@ -371,9 +373,9 @@ impl Stage {
         }
     }
 
-    fn elect_newest(&mut self, partition: &str) {
+    fn elect_newest(&mut self, partition: &str, lost: &str) {
         let (topic, index) = partition.rsplit_once('-').expect("a partition");
-        let (lost, mut copies) = (joined(&self.lost), Vec::new());
+        let mut copies = Vec::new();
         for step in &manual::procedure(TROUBLESHOOTING, "Elect another replica") {
             match step.title.as_str() {
                 "Compare the copies" => {
@@ -397,7 +399,7 @@ impl Stage {
                         1,
                         step,
                         &[
-                            ("LOST", &lost),
+                            ("LOST", lost),
                             ("NEWEST", &newest),
                             ("TOPIC", topic),
                             ("PARTITION", index),
