@@ -160,10 +160,11 @@ impl Offline<'_> {
     /// Returns the step for the partitions with several older copies, if there are any.
     pub fn choice(&self) -> Option<Step> {
         let several = self.with_running_copies(|count| count > 1);
-        let detail = format!(
-            ", with {} for LOST. Several brokers have an older copy of {several}",
-            joined(self.lost())
-        );
+        let lost = match &self.lost()[..] {
+            [] => "without --lost".to_owned(),
+            ids => format!("with {} for LOST", joined(ids)),
+        };
+        let detail = format!(", {lost}. Several brokers have an older copy of {several}");
         let choose = Step::follow("Elect another replica", &detail);
         (several.count > 0)
             .then(|| choose.losing("the messages of these partitions that the newest copy lacks"))
@@ -233,5 +234,51 @@ pub(super) fn lost_for_good(ids: &[NodeId]) -> String {
             "Only if brokers {} have all lost their disks for good",
             listed(ids)
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kraftd_metadata::{overview::BrokerView, partitions::offline::Holders};
+
+    use super::*;
+
+    #[test]
+    fn the_choice_of_a_copy_names_lost_brokers_only_if_there_are_any() {
+        let running = [NodeId(1), NodeId(2)];
+        let mut health = Health::default();
+        health.overview.brokers = Vec::from(running.map(|id| BrokerView {
+            id,
+            address: None,
+            is_secured: false,
+            rack: None,
+            state: BrokerState::Active,
+            mode: None,
+        }));
+        for (awaited, words) in [
+            (vec![NodeId(3)], ", with 3 for LOST. Several"),
+            (vec![], ", without --lost. Several"),
+        ] {
+            let group = OfflinePartitions {
+                partitions: Partitions {
+                    count: 1,
+                    names: vec!["orders-0".to_owned()],
+                },
+                holders: Holders {
+                    waits_for: None,
+                    awaited,
+                    without_directory: vec![],
+                    missing_directories: vec![],
+                    others: running.to_vec(),
+                    others_without_directory: vec![],
+                },
+            };
+            let offline = Offline {
+                groups: vec![&group],
+                health: &health,
+            };
+            let action = offline.choice().expect("two copies compete").action;
+            assert!(action.contains(words), "{action}");
+        }
     }
 }
