@@ -278,7 +278,9 @@ impl Controller {
                 return;
             }
             active.leader.sessions.on_contact((broker, epoch), at);
+            // Without `progress`, the heartbeat may have waited since before its connection was closed.
             if let Some(offset) = progress {
+                active.leader.sessions.confirm((broker, epoch));
                 active.leader.progress.on_applied(broker, offset);
             }
         } else {

@@ -83,9 +83,11 @@ pub fn broker_heartbeat(
     let id = request.broker_id;
     let broker = check_epoch(state, id, request.broker_epoch)?;
     if !has_stopped(cx, id, broker) {
-        cx.leader
-            .sessions
-            .on_contact((id, broker.epoch), cx.now.time);
+        let session = (id, broker.epoch);
+        cx.leader.sessions.on_contact(session, cx.now.time);
+        if !cx.leader.deaths.is_dead(session) {
+            cx.leader.sessions.confirm(session);
+        }
     }
     let is_caught_up = request.current_metadata_offset >= broker.registered_at;
     let current = match () {

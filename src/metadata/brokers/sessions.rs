@@ -23,7 +23,7 @@ pub struct Sessions {
     pub first: FirstSessions,
     /// When the last of those brokers has sent its first heartbeat.
     last_arrival: Option<Time>,
-    /// The registrations without a heartbeat since this activation, or since a sign that their process has ended.
+    /// The registrations not confirmed since this activation, or since a sign that their process has ended.
     unconfirmed: BTreeMap<NodeId, BrokerEpoch>,
     /// When this process last noted that it runs. If that was long ago, this process was paused, not the brokers.
     last_check: Option<Time>,
@@ -56,6 +56,11 @@ impl Sessions {
         if self.first.end(session) {
             self.last_arrival = self.last_arrival.max(Some(at));
         }
+    }
+
+    /// Records that the process of a session still runs. Not every contact shows that: a heartbeat may wait for longer
+    /// than its sender lives.
+    pub fn confirm(&mut self, session: Session) {
         if self.may_have_successor(session) {
             self.unconfirmed.remove(&session.0);
         }
@@ -67,7 +72,7 @@ impl Sessions {
         self.expect_successor(session);
     }
 
-    /// Records a sign that the process of a session has ended. Its next heartbeat refutes that.
+    /// Records a sign that the process of a session has ended. It holds until [`Sessions::confirm`].
     pub fn expect_successor(&mut self, (id, epoch): Session) {
         // A session may end after the next process has registered.
         let newest = self.unconfirmed.entry(id).or_insert(epoch);

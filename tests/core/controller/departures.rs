@@ -4,12 +4,13 @@
 use kraftd::{
     metadata::brokers::{listeners::ProbeResult, processes::ConnectionEvent},
     protocol::{
-        ErrorCode, NodeId,
+        ErrorCode, NodeId, Uuid,
         api::Response,
         messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse},
     },
     raft::Token,
 };
+use testing::requests::assign_dirs;
 
 use crate::{
     broker::{Broker, create_topic},
@@ -194,4 +195,28 @@ fn the_waiting_heartbeat_of_a_dead_broker_does_not_unfence_it() {
     assert!(is_fenced(&quorum, active, &broker));
     let token = quorum.send(active, 2, late);
     assert!(timed(&mut quorum, token).0.is_fenced);
+}
+
+#[test]
+fn only_a_new_heartbeat_shows_that_a_process_has_outlived_its_connection() {
+    let (mut quorum, [broker, ..]) = cluster();
+    let active = quorum.active();
+    let topics = &quorum.node(active).stable_state().topics;
+    let topic_id = topics.id("t").expect("it was created");
+    let offset = broker.heartbeat(&mut quorum).current_metadata_offset;
+    report(&mut quorum, &broker, ConnectionEvent::ClosedByPeer);
+    // The first contact is from a heartbeat that still waits. The connection has answered the second one itself.
+    for (progress, expected) in [
+        (None, ErrorCode::STALE_BROKER_EPOCH),
+        (Some(offset), ErrorCode::NONE),
+    ] {
+        quorum.give(active, |controller, now| {
+            controller.on_contact(broker.id, broker.epoch, now.time, progress);
+        });
+        let blank_disk = assign_dirs((broker.id.0, broker.epoch), Uuid([9; 16]), topic_id, 0);
+        match quorum.call(0, blank_disk) {
+            Response::AssignReplicasToDirs(response) => assert_eq!(response.error_code, expected),
+            other => panic!("{other:?}"),
+        }
+    }
 }

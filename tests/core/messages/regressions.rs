@@ -249,3 +249,23 @@ fn no_high_watermark_waits_for_a_dead_follower() {
     let is_active = cluster.world.state().brokers.is_active(NodeId(1));
     assert!(!is_active, "no early fencing\n{}", cluster.script);
 }
+
+/// The successor of broker 3 has a blank disk, and reports it with the epoch of the dead process.
+#[test]
+fn a_late_heartbeat_of_a_dead_process_does_not_vouch_for_its_successor() {
+    let events = vec![
+        Kill(1),
+        Reconnect,
+        Wait(4),
+        Wait(4),
+        FailDisk(2),
+        Kill(3),
+        TakeDisk {
+            broker: 3,
+            is_replaced: true,
+        },
+        Wait(2),
+        LateHeartbeat(3),
+    ];
+    play((Setup::with_probes(), events));
+}
