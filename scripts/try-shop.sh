@@ -2,6 +2,7 @@
 # Usage: scripts/try-shop.sh SEED...
 # Runs examples/shop with each seed, as a user without root. The correct code must always pass. Each mistake must be found, but
 # one run in five may miss it. Run this as root, after the tests with Java: it uses their binary and jars.
+# Nothing else should run meanwhile. On a busy machine, the blackout starts too late to outlast the producers' timeout.
 set -eu
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
