@@ -18,7 +18,7 @@ use super::{
     kafka::{RELEASE, main_class},
     load::Load,
     lost_majority::{copy_log, recover},
-    process::wait_for,
+    process::{run_to_end, wait_for},
     requests::{self, SET, TOPIC},
     tool_runner::ToolRunner,
 };
@@ -203,13 +203,18 @@ fn each_question_about_an_outage_takes_one_command() {
     let (_, said) = run(&cluster, "broker list");
     assert!(said.contains("add --command-config FILE"));
 
-    let mut command = new_command(testing::kraftd());
-    command
-        .args(["history", "--topic", "old", "-c"])
-        .arg(cluster.controllers[active].properties());
-    let said = String::from_utf8(command.output_in_time().expect("runs").stdout).expect("text");
+    // A thread of low priority stores the history, some time after the commit.
+    let deletion = "topic old was deleted; it had 1 partition and replication factor 3  \
+                    (by User:admin from 127.0.0.1)";
+    let said = wait_for("the deletion in the history", START_TIMEOUT, || {
+        let mut command = new_command(testing::kraftd());
+        command
+            .args(["history", "--topic", "old", "-c"])
+            .arg(cluster.controllers[active].properties());
+        let said = run_to_end("kraftd history", command);
+        said.contains(deletion).then(|| said.clone()).ok_or(said)
+    });
     println!("$ kraftd history --topic old -c FILE\n{said}");
-    assert!(said.contains("topic old was deleted; it had 1 partition and replication factor 3  (by User:admin from 127.0.0.1)"));
 }
 
 #[test]

@@ -277,8 +277,10 @@ fn the_password_in_a_url_is_printed_nowhere() {
         0,
         "https://[hidden]@localhost/keys",
     );
-    wait_until("the history", || {
-        text(&local(&cluster, "history").stdout).contains("/?[hidden]")
+    // Until the controller has begun its history, the command answers from the log.
+    wait_until("the last change in the stored history", || {
+        let json = text(&local(&cluster, "history --json").stdout);
+        json.contains(r#""source":"controller""#) && json.contains("/?[hidden]")
     });
     let of_file = |command, path| kraftd(&[command]).arg(path).output_in_time().expect("runs");
     for output in [
