@@ -14,7 +14,7 @@ use testing::{
 };
 
 use super::{
-    cluster::{Cluster, Kind, START_TIMEOUT, Settings, shared_turn},
+    cluster::{Cluster, Kind, START_TIMEOUT, Settings, kraftd, shared_turn},
     kafka::{RELEASE, main_class},
     load::Load,
     lost_majority::{copy_log, recover},
@@ -207,9 +207,9 @@ fn each_question_about_an_outage_takes_one_command() {
     let deletion = "topic old was deleted; it had 1 partition and replication factor 3  \
                     (by User:admin from 127.0.0.1)";
     let said = wait_for("the deletion in the history", START_TIMEOUT, || {
-        let mut command = new_command(testing::kraftd());
+        let mut command = kraftd("history");
         command
-            .args(["history", "--topic", "old", "-c"])
+            .args(["--topic", "old", "-c"])
             .arg(cluster.controllers[active].properties());
         let said = run_to_end("kraftd history", command);
         said.contains(deletion).then(|| said.clone()).ok_or(said)
