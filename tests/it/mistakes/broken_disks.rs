@@ -19,7 +19,7 @@ use super::site::{Site, TIMEOUT};
 use testing::{
     client::Client,
     needs,
-    process::{Process, wait_for},
+    process::{Process, wait_for, wait_for_text},
     requests,
 };
 
@@ -111,12 +111,12 @@ impl Fault {
     }
 
     /// Returns the command that starts a node in which call `number` of a thread fails. The node is the parent
-    /// of strace (`-D`), so that its end also ends strace. Without `-Z`, strace would print the file and the result of
-    /// a call on separate lines if another thread comes between.
+    /// of strace (`-D`), so that its end also ends strace. Each thread has its own trace (`-ff`): in a shared one,
+    /// another thread's call, signal or exit can separate the file of a call from its result.
     fn node(&self, site: &Site, number: usize) -> Command {
         let mut command = needs::strace();
-        command.args(["-D", "-f", "-y", "-Z", "--seccomp-bpf", "-o"]);
-        command.arg(trace(site));
+        command.args(["-D", "-ff", "-y", "-Z", "--seccomp-bpf", "-o"]);
+        command.arg(traces(site).join("thread"));
         for file in &self.files {
             command.arg("-P").arg(site.metadata().join(file));
         }
@@ -129,8 +129,20 @@ impl Fault {
     }
 }
 
-fn trace(site: &Site) -> PathBuf {
-    site.folder().join("trace")
+/// Returns the folder in which strace writes a file `thread.ID` for each thread.
+fn traces(site: &Site) -> PathBuf {
+    site.folder().join("traces")
+}
+
+/// Returns the calls of all threads that strace has made fail so far.
+fn failed_calls(site: &Site) -> Vec<String> {
+    let mut calls = Vec::new();
+    for file in fs::read_dir(traces(site)).expect("the traces") {
+        let trace = fs::read_to_string(file.expect("a trace").path()).expect("reads");
+        let failed = trace.lines().filter(|call| call.contains("(INJECTED)"));
+        calls.extend(failed.map(str::to_owned));
+    }
+    calls
 }
 
 /// One run of a node on a failing disk.
@@ -147,36 +159,26 @@ struct Life {
 impl Life {
     fn new(site: &Site, fault: &Fault, number: usize) -> Life {
         let log = site.folder().join("broken.log");
+        fs::create_dir(traces(site)).expect("a new folder");
         let mut node = Process::start("strace kraftd", fault.node(site, number), &log);
         let acknowledged = write_until_the_end(site, &mut node, fault.fillers);
         if fault.is_of_history() && number == 1 {
             // The thread of the history has the lowest priority, and a stop waits only a second for it.
             wait_for("the first failed call", TIMEOUT, || {
-                let calls = fs::read_to_string(trace(site)).unwrap_or_default();
-                calls.contains("(INJECTED)").then_some(()).ok_or(calls)
+                failed_calls(site).pop().ok_or("none so far".to_owned())
             });
         }
         if node.ended().is_none() {
             node.signal_to_end();
         }
         let ended = node.wait_for_end(TIMEOUT);
-        let calls = wait_for("the end of strace", TIMEOUT, || {
-            let calls = fs::read_to_string(trace(site)).unwrap_or_default();
-            match calls
-                .lines()
-                .last()
-                .is_some_and(|line| line.contains("+++"))
-            {
-                true => Ok(calls),
-                false => Err(calls),
-            }
-        });
-        let calls = calls.lines();
+        // strace learns the exit of the main thread last.
+        let main_thread = traces(site).join(format!("thread.{}", node.child().id()));
+        wait_for_text(&main_thread, "+++", TIMEOUT);
         Life {
-            struck: calls
-                .filter(|call| call.contains("/history") == fault.is_of_history())
-                .find(|call| call.contains("(INJECTED)"))
-                .map(str::to_owned),
+            struck: failed_calls(site)
+                .into_iter()
+                .find(|call| call.contains("/history") == fault.is_of_history()),
             acknowledged,
             ended,
             said: fs::read_to_string(&log).expect("what it said"),
