@@ -546,7 +546,7 @@ fn no_test_command_names_another_profile() {
 fn tests_start_and_await_processes_through_the_shared_functions() {
     let mut files = Vec::new();
     collect(&repository("tests"), &mut files);
-    let own = ["support/src/process.rs", "support/src/limit.rs"];
+    let own = ["support/src/process/mod.rs", "support/src/limit.rs"];
     files.retain(|file| !own.iter().any(|own| file.ends_with(own)));
     let plain = [" Command::new(", "::Command::new(", ".wait()", ".output()"];
     let breaches = lines_where(files, |line| {

@@ -1,16 +1,14 @@
 //! A process under test. Its output goes to a file, signals go to its own process id, and it ends with the test.
 
+mod ports;
+
 use std::{
     env,
     ffi::{OsStr, OsString},
     fs::{self, File},
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
-    sync::{
-        Once,
-        atomic::{AtomicU16, Ordering},
-    },
+    sync::Once,
     thread,
     time::{Duration, Instant},
 };
@@ -23,6 +21,8 @@ use tokio::{
 };
 
 use crate::limit::{RunInTime, WaitInTime};
+
+pub use ports::free_port;
 
 /// Number of lines of a log that a failure message shows.
 const TAIL_LINES: usize = 30;
@@ -203,17 +203,4 @@ pub fn run_to_end(what: &str, mut command: Command) -> String {
         output.status
     );
     stdout
-}
-
-/// Returns a free loopback port below the range that the system uses for outgoing connections. So the port is still
-/// free when a server restarts.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let start = 20_000 + (std::process::id() % 100) as u16 * 100;
-    loop {
-        let port = start + NEXT.fetch_add(1, Ordering::Relaxed) % 2_000;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
 }
