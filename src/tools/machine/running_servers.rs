@@ -85,12 +85,14 @@ pub fn process(pid: Pid) -> Option<Process> {
     let Stat {
         parent, started, ..
     } = procfs::stat(pid)?;
+    // The directory comes first. If the process exits meanwhile, it has no command line either. In the other order, its
+    // file would keep a relative name, and could be taken for a file in the directory of this process.
+    let directory = procfs::working_directory(pid);
     let command_line = procfs::command_line(pid);
     let mut words: Vec<&str> = command_line.iter().map(String::as_str).collect();
     if words.first() == Some(&LAUNCHED_NAME) {
         words.splice(..1, ["kraftd", LAUNCHER]);
     }
-    let directory = procfs::working_directory(pid);
     Some(Process {
         pid,
         started,

@@ -24,7 +24,7 @@ pub use crate::programs::{copy_program, write_program};
 pub const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 pub const START: &str = "bin/kafka-server-start.sh";
 pub const STOP: &str = "bin/kafka-server-stop.sh";
-const TIMEOUT: Duration = Duration::from_secs(20);
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Copies our scripts into the folder, and links this build's program there.
 pub fn install(home: &Path) {

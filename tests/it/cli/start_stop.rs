@@ -19,12 +19,12 @@ use testing::{
     kafka::RELEASE,
     limit::{RunInTime, WaitInTime, in_time},
     needs,
-    process::new_command,
+    process::{Process, new_command, tail, wait_for_text},
     users::{NOBODY, copy_kraftd, give_to_plain_user},
 };
 use tokio::signal::unix::SignalKind;
 
-use crate::cli::home::{self, JavaServer, Node, START, STOP, text};
+use crate::cli::home::{self, JavaServer, Node, START, STOP, TIMEOUT, text};
 
 const FILE: &str = "config/controller.properties";
 
@@ -639,6 +639,27 @@ fn stop_continues_after_a_node_of_another_user() {
     assert!(of_root.serves());
     assert_eq!(of_root.stop().status.code(), Some(0));
     roots.wait_in_time().expect("ends");
+}
+
+/// A process that has exited has no working directory, so the name of its file no longer says which file that is.
+#[test]
+fn stop_ignores_a_node_of_another_folder_that_exits_meanwhile() {
+    needs!(Strace);
+    let (here, other) = (controller(7_500), formatted(7_501));
+    let mut running = foreground(&other);
+    let directory = format!("/proc/{}/cwd", running.id());
+    let mut stop = needs::strace();
+    stop.args(["-P", &directory, "--trace=/readlink"])
+        .arg("--inject=/readlink:delay_enter=1000000")
+        .args(["libexec/kraftd", "stop", FILE])
+        .current_dir(here.home());
+    let log = here.home().join("stop.log");
+    let mut stop = Process::start("kraftd stop", stop, &log);
+    wait_for_text(&log, "readlink", TIMEOUT);
+    running.kill().expect("kills");
+    running.wait_in_time().expect("ends");
+    assert_eq!(stop.wait_for_end(TIMEOUT).code(), Some(1), "{}", tail(&log));
+    wait_for_text(&log, "No kafka server to stop", TIMEOUT);
 }
 
 #[test]
