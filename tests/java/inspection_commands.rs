@@ -203,7 +203,7 @@ fn each_question_about_an_outage_takes_one_command() {
     let (_, said) = run(&cluster, "broker list");
     assert!(said.contains("add --command-config FILE"));
 
-    // A thread of low priority stores the history, some time after the commit.
+    // A background thread stores the history, some time after the commit.
     let deletion = "topic old was deleted; it had 1 partition and replication factor 3  \
                     (by User:admin from 127.0.0.1)";
     let said = wait_for("the deletion in the history", START_TIMEOUT, || {

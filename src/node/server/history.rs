@@ -14,7 +14,7 @@ use kraftd_controller::Journal;
 use super::{
     inbox::Inbox,
     input::Input,
-    runtime::{SpawnError, spawn_thread, yield_to_other_threads},
+    runtime::{SpawnError, spawn_thread},
 };
 use crate::history::Recorder;
 
@@ -40,7 +40,6 @@ impl HistoryThread {
         let (journals, queue) = mpsc::channel();
         let (running, ended) = mpsc::channel();
         spawn_thread("history", move || {
-            yield_to_other_threads();
             let mut recorder = Recorder::new(&directory, retention_ms);
             while let Some(journal) = next_journal(&queue, &inbox) {
                 recorder.record(journal);

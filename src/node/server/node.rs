@@ -28,7 +28,7 @@ use super::{
     peers::{PeerAddress, Peers},
     prober::Prober,
     replies::Replies,
-    runtime::{spawn_thread, yield_to_other_threads},
+    runtime::spawn_thread,
     status::DiskWait,
 };
 use crate::driver::{Driver, Io, Tail, is_fetched_batch, perform};
@@ -272,7 +272,6 @@ impl Io for Node {
     fn plan(&mut self, job: Box<PlanJob>) {
         let inbox = self.inbox.clone();
         let spawned = spawn_thread("planner", move || {
-            yield_to_other_threads();
             inbox.push(Input::Planned(Box::new(job.run())));
         });
         if let Err(error) = spawned {

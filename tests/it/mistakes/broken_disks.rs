@@ -163,7 +163,7 @@ impl Life {
         let mut node = Process::start("strace kraftd", fault.node(site, number), &log);
         let acknowledged = write_until_the_end(site, &mut node, fault.fillers);
         if fault.is_of_history() && number == 1 {
-            // The thread of the history has the lowest priority, and a stop waits only a second for it.
+            // The history is written in the background, and a stop waits only a second for it.
             wait_for("the first failed call", TIMEOUT, || {
                 failed_calls(site).pop().ok_or("none so far".to_owned())
             });

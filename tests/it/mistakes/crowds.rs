@@ -2,6 +2,7 @@
 //! and failover must not take longer.
 
 use std::{
+    collections::BTreeSet,
     env, fs,
     sync::{
         Arc,
@@ -12,6 +13,7 @@ use std::{
 };
 
 use kraftd::protocol::{Uuid, api::Request, frame, messages::api_versions::ApiVersionsRequest};
+use rustix::process::{Pid, getpriority_process};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -215,6 +217,21 @@ fn clients_do_not_delay_the_next_leader() {
     let crowded = time_without_leader(clients.unwrap_or(600));
     let limit = 2 * alone + Duration::from_millis(300);
     assert!(crowded <= limit, "{crowded:?} instead of {alone:?}");
+}
+
+/// The connections of a killed leader close only when its last thread has exited. On a busy host, a thread of low
+/// priority would wait hundreds of milliseconds for a processor, and so would the election.
+#[test]
+fn all_threads_of_a_node_have_the_same_priority() {
+    let site = Site::formatted();
+    let mut node = site.start();
+    wait_for("the start of the history thread", TIMEOUT, || {
+        fs::read_dir(site.metadata().join("history")).map_err(|error| error.to_string())
+    });
+    let threads = fs::read_dir(format!("/proc/{}/task", node.child().id())).expect("its threads");
+    let ids = threads.filter_map(|it| Pid::from_raw(it.ok()?.file_name().to_str()?.parse().ok()?));
+    let priorities = BTreeSet::from_iter(ids.flat_map(|id| getpriority_process(Some(id))));
+    assert_eq!(priorities.len(), 1, "{priorities:?}");
 }
 
 /// Clients that connect to the nodes in turn, and stay connected until a node closes the connection. Dropping
