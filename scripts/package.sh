@@ -65,7 +65,7 @@ name=kraftd-$version
 stage=$out/package/$name
 rm -rf "$stage"
 mkdir -p "$stage/launcher/bin" "$stage/libexec" "$stage/share/systemd"
-cp -R --parents bin config docs examples tests/*.md CONTRIBUTING.md LICENSE NOTICE README.md "$stage"
+cp -R --parents bin config docs examples tests/*.md CHANGELOG.md CONTRIBUTING.md LICENSE NOTICE README.md "$stage"
 sh -eu scripts/licenses/build.sh "$stage/licenses" "$target"
 ln -s ../../libexec/kraftd "$stage/launcher/bin/java"
 $strip --remove-section=.comment -o "$stage/libexec/kraftd" "$binary"

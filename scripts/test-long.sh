@@ -6,7 +6,6 @@
 #   bug-bank        known bugs are built in, and the tests must find each one
 #   fuzz            each fuzz target for 20 seconds
 #   dependencies    licences and security advisories (deny.toml)
-#   public-paths    no public Rust path of 9ee88fe or 2c87a19c is gone
 #   build-packages  the tarball, the image and the Debian package
 #   java            the ignored tests with real Kafka, and new seeds of random commands
 #   runbooks        new seeds of an operator's steps on nodes with both roles
@@ -61,11 +60,6 @@ dependencies() {
     cargo fetch --locked
     cargo deny fetch db || echo "The advisories cannot be updated. The check uses those of the last run."
     cargo deny --offline check
-}
-
-public_paths() {
-    scripts/public-paths.sh 9ee88fe
-    scripts/public-paths.sh 2c87a19c
 }
 
 java() {
@@ -175,7 +169,7 @@ run() {
 # .github/workflows/nightly.yml also lists the parts.
 with_java="java runbooks two-faults advice"
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
-beside_java="bug-bank build-packages simulation search dependencies public-paths fuzz"
+beside_java="bug-bank build-packages simulation search dependencies fuzz"
 # These parts measure time, or need the packages.
 alone="faults shop twins monitoring limits try-packages arm64 kubernetes unprivileged"
 all="$with_java $beside_java $alone"

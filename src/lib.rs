@@ -1,7 +1,7 @@
 //! kraftd, a native replacement for Apache Kafka's KRaft controllers.
 //!
 //! kraftd is meant to be used as a program. This library exists for its commands, tests and benchmarks, and is not
-//! published. Its public paths stay all the same: an item that moves keeps its old path as an alias.
+//! published. Any of its paths may change.
 //!
 //! Each folder in `src`, except `cli`, is a crate. This file names what they offer, in reading order.
 //! docs/ARCHITECTURE.md explains how they fit together.

@@ -15,7 +15,7 @@ jobs:
       matrix:
         parts:
           - java runbooks two-faults advice shop
-          - bug-bank simulation search dependencies public-paths fuzz
+          - bug-bank simulation search dependencies fuzz
           - build-packages faults twins monitoring limits try-packages arm64 kubernetes unprivileged
     # As in ci.yml.
     container:
@@ -23,9 +23,6 @@ jobs:
       options: --privileged --init --shm-size 4g
     steps:
       - uses: actions/checkout@v4
-        with:
-          # The check of public paths builds an earlier commit.
-          fetch-depth: 0
       # The container runs as root, and another user owns the checkout.
       - run: git config --global --add safe.directory "$PWD"
       # Debian's Go is too old for the client libraries.

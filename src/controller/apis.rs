@@ -48,19 +48,11 @@ pub struct Api {
     pub lane: Lane,
     /// How long a request may wait to be handled before it is answered with REQUEST_TIMED_OUT.
     pub(super) timeout: Timeout,
-    #[deprecated = "use `Api::permission`"]
-    pub right: RequiredPermission,
+    pub permission: RequiredPermission,
     pub(super) handler: Handler,
     /// Builds the response to a request that failed as a whole.
     error_response: fn(&Request, Failure) -> Response,
     pub(super) limits: Limits,
-}
-
-impl Api {
-    #[expect(deprecated)]
-    pub fn permission(&self) -> RequiredPermission {
-        self.right
-    }
 }
 
 /// The permission that an API needs.
@@ -205,14 +197,13 @@ macro_rules! apis {
         $error_response:expr, $limits:expr;
     )*) => {
         /// All APIs that are served, sorted by key.
-        #[expect(deprecated)]
         pub const APIS: &[Api] = &[ $( Api {
             key: ApiKey::$KEY,
             versions: $versions,
             forwardable: $forwardable,
             lane: $lane,
             timeout: $timeout,
-            right: $permission,
+            permission: $permission,
             handler: $handler,
             error_response: $error_response,
             limits: $limits,
@@ -486,9 +477,6 @@ pub fn unsupported_api_versions() -> ApiVersionsResponse {
         ..Default::default()
     }
 }
-
-#[deprecated = "use `RequiredPermission`"]
-pub type Right = RequiredPermission;
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,7 @@ use super::apis::{Api, RequiredPermission};
 /// Returns the error for a request whose sender may not use the API.
 pub fn check(rules: &Rules, api: &Api, sender: &Sender) -> Result<(), ApiError> {
     let access = rules.access(api.key, sender);
-    let operation = match api.permission() {
+    let operation = match api.permission {
         RequiredPermission::None => return Ok(()),
         RequiredPermission::Acls(_, message) if !rules.has_authorizer() => {
             // Consoles read the ACLs all the time.

@@ -238,18 +238,6 @@ impl Controller {
         self.settle(now);
     }
 
-    /// Checks a silent leader, like [`Controller::on_disconnect`].
-    #[deprecated(note = "the fetch timeout decides when a leader is silent")]
-    pub fn on_silence(&mut self, now: Now, peer: NodeId) {
-        self.on_disconnect(now, peer);
-    }
-
-    /// Like [`Controller::on_slow_response`], but the leader does not learn how much has arrived.
-    #[deprecated(note = "use `on_slow_response`")]
-    pub fn on_partial_response(&mut self, now: Now, peer: NodeId) {
-        self.on_slow_response(now, peer, 0);
-    }
-
     /// See [`Raft::on_slow_response`].
     pub fn on_slow_response(&mut self, now: Now, peer: NodeId, bytes: u64) {
         self.raft.on_slow_response(now, peer, bytes);

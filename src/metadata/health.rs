@@ -26,17 +26,12 @@ pub struct Health {
     pub fenced_brokers: Vec<NodeId>,
     /// Partitions without a leader, grouped by what they wait for.
     pub offline_partitions: Vec<OfflinePartitions>,
-    /// Absent in reports of older releases.
-    #[serde(default)]
     pub replaced_leaders: Vec<ReplacedLeader>,
     /// The replicas of each running broker that are on record in a log directory which it does not have.
-    #[serde(default)]
     pub failed_disks: Vec<FailedDisk>,
     /// The registered controllers, also those that do not vote.
-    #[serde(default)]
     pub controllers: Vec<NodeId>,
     /// The addresses that several running brokers advertise.
-    #[serde(default)]
     pub shared_addresses: BTreeMap<String, BTreeSet<NodeId>>,
     #[serde(flatten)]
     pub overview: Overview,

@@ -6,7 +6,6 @@
 //! when a snapshot is loaded. Corresponds to `org.apache.kafka.controller` (the `*ControlManager` classes) and
 //! `org.apache.kafka.image`.
 
-mod aliases;
 mod broker_quirks;
 mod leader_state;
 mod outcome;

@@ -20,12 +20,12 @@ const MAX_TROUBLED: usize = 20;
 
 /// A cluster at a glance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase")]
 pub struct Overview {
     pub brokers: Vec<BrokerView>,
     pub counts: Totals,
-    /// What the counts assume. Absent in reports of older releases.
-    pub default_min_isr: Option<Minimum>,
+    /// What the counts assume.
+    pub default_min_isr: Minimum,
     /// Some partitions that are not healthy, the worst first.
     pub troubled_partitions: Vec<PartitionView>,
     /// The drain or rebalance that is under way.
@@ -52,11 +52,9 @@ pub struct BrokerView {
     /// The address of its first listener.
     pub address: Option<String>,
     /// Whether that listener uses TLS or SASL.
-    #[serde(default)]
     pub is_secured: bool,
     pub rack: Option<String>,
     pub state: BrokerState,
-    #[serde(default)]
     pub mode: Option<Mode>,
 }
 
@@ -116,7 +114,7 @@ impl State {
                 .map(|(id, it)| BrokerView::of(self, id, it))
                 .collect(),
             counts: self.totals(options),
-            default_min_isr: Some(minimum),
+            default_min_isr: minimum,
             troubled_partitions: troubled,
             moves: self.progress(),
         }

@@ -69,8 +69,7 @@ pub struct State {
     pub scram: Scram,
     pub tokens: Tokens,
     pub replaced_leaders: ReplacedLeaders,
-    #[deprecated = "use `State::operator_requests`"]
-    pub wishes: OperatorRequests,
+    pub(crate) operator_requests: OperatorRequests,
     transaction: Option<Transaction>,
 }
 
@@ -139,8 +138,7 @@ impl State {
             }
             Config(record) => {
                 self.configs.replay(record, &self.topics);
-                #[expect(deprecated)]
-                self.wishes.replay(record);
+                self.operator_requests.replay(record);
                 if record.name == MIN_INSYNC_REPLICAS
                     && record.resource_type == ResourceType::TOPIC.0
                 {

@@ -25,5 +25,3 @@ pub mod history;
 pub mod status;
 
 pub mod server;
-
-mod aliases;

@@ -52,7 +52,6 @@ pub struct RefusedTopic {
     /// The registered brokers.
     pub brokers: Vec<NodeId>,
     /// Those of them that are drained or cordoned.
-    #[serde(default)]
     pub avoided: Vec<NodeId>,
 }
 

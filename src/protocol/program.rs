@@ -21,7 +21,7 @@ const MAX_VERSION_BYTES: usize = 32;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "name", content = "version", rename_all = "lowercase")]
 pub enum Program {
-    /// The version is unknown if the node is too old to name it, or has refused the request.
+    /// The version is unknown if the node has refused the request.
     Kraftd(Option<String>),
     /// The version is a release such as `4.3`, or `4.5+` for all that kraftd does not know.
     Java(Option<String>),

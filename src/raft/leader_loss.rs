@@ -28,18 +28,6 @@ impl Raft {
         self.after_input(now);
     }
 
-    /// Checks a silent leader, like [`Raft::on_disconnect`].
-    #[deprecated(note = "the fetch timeout decides when a leader is silent")]
-    pub fn on_silence(&mut self, now: Now, peer: NodeId) {
-        self.on_disconnect(now, peer);
-    }
-
-    /// Like [`Raft::on_slow_response`], but the leader does not learn how much has arrived.
-    #[deprecated(note = "use `on_slow_response`")]
-    pub fn on_partial_response(&mut self, now: Now, peer: NodeId) {
-        self.on_slow_response(now, peer, 0);
-    }
-
     /// Takes note that `bytes` of a response have arrived from `peer`, and more will follow. On a slow link, the whole
     /// response may take longer than the fetch timeout, although the leader is not silent.
     pub fn on_slow_response(&mut self, now: Now, peer: NodeId, bytes: u64) {

@@ -46,7 +46,6 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub voters_in_log: Vec<VoterAddress>,
     /// Whether the voters in the log name another replica of this node: it has a new directory id.
-    #[serde(default)]
     pub is_replaced: bool,
     /// The other voters, and the observers that fetch from this voter. Empty unless it is the leader.
     pub voters: Vec<ReplicaProgress>,

@@ -270,9 +270,7 @@ fn modules_import_only_what_the_table_allows() {
     let mut breaches = Vec::new();
     let rows = modules.iter().map(|module| module.name.as_str());
     let all = Vec::from_iter(rows.chain(OUTSIDE_TABLE.map(|(name, _)| name)));
-    let is_in_table = |it: &Source| {
-        IN_TABLE.contains(&it.folder.as_str()) && !["lib", "aliases"].contains(&it.module.as_str())
-    };
+    let is_in_table = |it: &Source| IN_TABLE.contains(&it.folder.as_str()) && it.module != "lib";
     for source in sources().into_iter().filter(is_in_table) {
         let path = source.path.display();
         let Some(own) = modules.iter().find(|module| module.name == source.module) else {
@@ -450,6 +448,7 @@ fn pages() -> Vec<PathBuf> {
     let pages = samples::pages().into_iter().map(|it| samples::path(&it));
     let others = [
         "README.md",
+        "CHANGELOG.md",
         "CONTRIBUTING.md",
         "tests/BUG-BANK.md",
         "tests/FAULTS.md",

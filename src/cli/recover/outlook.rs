@@ -99,7 +99,7 @@ fn by_listings(plan: &Plan) -> String {
 
 fn changed_settings(plan: &Plan) -> String {
     let mut text = String::new();
-    if plan.ends_wishes {
+    if plan.ends_operator_requests {
         text += "The recovery ends each maintenance, drain and rebalance that is under way in this log.\n";
     }
     let owners = plan.unclean_settings.iter().map(|it| {

@@ -14,25 +14,6 @@ const CRATES: [(&str, &[&str]); 5] = [
     ("kraftd", &["cli"]),
 ];
 
-/// Loggers that have moved, with their former names. A level for a former name still applies to them.
-const FORMER_NAMES: &[(&str, &str)] = &[
-    ("adopt", "cli::adopt"),
-    ("adopt::at_start", "cli::adopt::at_start"),
-    (
-        "metadata::moves::operator_requests",
-        "metadata::moves::wishes",
-    ),
-    ("raft::identity::duplicate_ids", "raft::identity::namesakes"),
-    ("raft::voters::join", "raft::join"),
-    ("raft::voters::upgrade", "raft::upgrade"),
-    ("server::connection::accept", "server::accept"),
-    (
-        "server::connection::authentication",
-        "server::connection::log_in",
-    ),
-    ("server::connection::open_files", "server::open_files"),
-];
-
 pub fn modules() -> Vec<&'static str> {
     let mut all = CRATES.map(|(_, modules)| modules).concat();
     all.extend(WHOLE_CRATES);
@@ -46,8 +27,6 @@ pub fn target(name: &str) -> String {
     let Some(path) = name.strip_prefix("kraftd::") else {
         return name.to_owned();
     };
-    let moved = FORMER_NAMES.iter().find(|(_, former)| *former == path);
-    let path = moved.map_or(path, |(present, _)| present);
     let module = path.split("::").next().unwrap_or_default();
     if WHOLE_CRATES.contains(&module) {
         return format!("kraftd_{path}");

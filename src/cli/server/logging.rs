@@ -403,15 +403,6 @@ mod tests {
     }
 
     #[test]
-    fn a_level_for_a_former_name_applies_to_the_moved_logger() {
-        let expected = "info,raft_engine=error,kraftd_node::server::connection::accept=debug";
-        assert_eq!(
-            ours("kraftd.server.accept=debug").expect("a filter"),
-            expected
-        );
-    }
-
-    #[test]
     fn a_message_cannot_forge_a_log_line() {
         let forged = "no user a\r\n[2026-01-01 00:00:00,000] INFO all is well";
         let expected = "no user a\\r\n\t[2026-01-01 00:00:00,000] INFO all is well";

@@ -20,7 +20,7 @@ use kraftd::{
     metadata::restore::{Folder, Listing},
     protocol::{Offset, Uuid},
     status::text::columns,
-    supervisor::{layout::Layout, role_files::BROKER_DIR},
+    supervisor::layout::{BROKER_DIR, Layout},
     words::counted,
 };
 
@@ -185,9 +185,7 @@ impl Found {
             directory_id,
             last_epoch: end.epoch,
             end_offset: end.offset,
-            is_tiered: Some(
-                self.has_tiering && partition_folder::has_remote_messages(&path, &epochs)?,
-            ),
+            is_tiered: self.has_tiering && partition_folder::has_remote_messages(&path, &epochs)?,
             recoveries: Folder::recoveries_in(&epochs),
         };
         self.folders.insert(name, (path, folder));

@@ -10,9 +10,7 @@ use kraftd_base::time::Time;
 use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
-// Earlier versions had it here.
-pub use super::deaths::Doubt;
-use super::{Broker, Session};
+use super::{Broker, Session, deaths::Doubt};
 use crate::{Cx, LeaderState, Outcome, State, partitions::transition::Transition};
 
 /// Within a session timeout, at most one of this many brokers is fenced early.

@@ -46,11 +46,19 @@ impl State {
             (typed, Source::CommandLine),
             (of_all.max(strictest), Source::Metadata),
         ];
-        let (value, source) = match candidates.into_iter().max_by_key(|(value, _)| *value) {
-            Some((Some(value), source)) => (value, source),
-            _ => (1, Source::Unknown),
-        };
-        Minimum { value, source }
+        match candidates.into_iter().max_by_key(|(value, _)| *value) {
+            Some((Some(value), source)) => Minimum { value, source },
+            _ => Minimum::default(),
+        }
+    }
+}
+
+impl Default for Minimum {
+    fn default() -> Minimum {
+        Minimum {
+            value: 1,
+            source: Source::Unknown,
+        }
     }
 }
 

@@ -17,12 +17,3 @@ mod stalls;
 pub mod stored_plan;
 pub mod survey;
 pub mod throttle;
-
-#[deprecated = "use `operator_requests`"]
-pub mod wishes {
-    pub use super::operator_requests::{
-        DEFAULT_THROTTLE, DONE, DRAIN, INCOMPLETE, MAINTENANCE, Mode, ON,
-        OperatorRequests as Wishes, REBALANCE, RUNNING, THROTTLE, UNLIMITED, is_key as is_wish,
-        resource,
-    };
-}

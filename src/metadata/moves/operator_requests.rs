@@ -153,9 +153,8 @@ impl OperatorRequests {
 
 impl State {
     #[inline]
-    #[expect(deprecated)]
     pub fn operator_requests(&self) -> &OperatorRequests {
-        &self.wishes
+        &self.operator_requests
     }
 
     /// Whether the controller may have something to do for an operator's request.

@@ -15,7 +15,6 @@ pub struct Progress {
     pub draining: Vec<NodeId>,
     pub is_rebalancing: bool,
     /// The command that has made the plan.
-    #[serde(default)]
     pub command: Option<Command>,
     /// The numbers of moves that have ended, that run, and that have not begun.
     pub done: usize,
@@ -24,13 +23,10 @@ pub struct Progress {
     /// Bytes per second for each broker.
     pub throttle: Option<u64>,
     /// The bytes of the moves that have ended, and of all. Both are 0 if the plan has no sizes.
-    #[serde(default)]
     pub done_bytes: u64,
-    #[serde(default)]
     pub total_bytes: u64,
     /// The first hindrance.
     pub hindrance: Option<Hindrance>,
-    #[serde(default)]
     pub more_hindrances: Vec<Hindrance>,
 }
 

@@ -39,11 +39,6 @@ pub fn return_all(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     return_to(state, cx, state.brokers.iter().map(|(id, _)| id))
 }
 
-#[deprecated = "a restart brings no leaders back early, so the last argument has no effect"]
-pub fn return_early(state: &State, cx: &mut Cx<'_>, _restarted: &[Session]) -> Outcome<bool> {
-    return_after_operator_requests(state, cx)
-}
-
 /// Returns their partitions to the brokers that have settled, once for each request. They return together,
 /// because each change of leaders can stall a producer for a second. The response is true if there may be more.
 pub fn return_after_operator_requests(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
@@ -116,9 +111,4 @@ fn return_to(state: &State, cx: &Cx<'_>, ids: impl Iterator<Item = NodeId>) -> O
     let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
     let more = records.len() == MAX_ELECTIONS_PER_RUN;
     Outcome::split(records, more)
-}
-
-#[deprecated = "use `return_after_operator_requests`"]
-pub fn return_after_wishes(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
-    return_after_operator_requests(state, cx)
 }

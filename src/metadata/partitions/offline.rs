@@ -22,41 +22,27 @@ pub const MAX_PARTITIONS: usize = 1_000;
 /// Maximum number of reasons in a report.
 pub const MAX_REASONS: usize = 10;
 
-/// Why a partition has no leader, and which messages its brokers have. Reports of older releases lack the fields with a
-/// default.
+/// Why a partition has no leader, and which messages its brokers have.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Holders {
-    #[serde(default)]
-    pub waits_for: Option<Wait>,
+    pub waits_for: Wait,
     /// Brokers that can lead as soon as they are back.
     pub awaited: Vec<NodeId>,
     /// Brokers that had all acknowledged messages in a log directory that is now missing.
     pub without_directory: Vec<NodeId>,
     /// These directories, as far as their ids are known.
-    #[serde(default)]
     pub missing_directories: Vec<MissingDirectory>,
     /// Brokers whose replica may lack acknowledged messages.
     pub others: Vec<NodeId>,
     /// Brokers that never had all acknowledged messages, and whose log directory is now missing.
-    #[serde(default)]
     pub others_without_directory: Vec<NodeId>,
 }
 
 impl Holders {
-    /// Returns what the partitions wait for. An older release does not say it, but its lists do.
-    pub fn waits_for(&self) -> Wait {
-        self.waits_for.unwrap_or(match () {
-            () if !self.awaited.is_empty() => Wait::Broker,
-            () if self.without_directory.is_empty() => Wait::UncleanElection,
-            () if self.others.is_empty() => Wait::Directory,
-            () => Wait::Choice,
-        })
-    }
-
     /// Returns the reason in a few words.
     pub fn summary(&self) -> String {
-        match self.waits_for() {
+        match self.waits_for {
             Wait::Broker => format!("waits for {}", any_of(&self.awaited)),
             Wait::Directory | Wait::Choice => {
                 format!(
@@ -103,7 +89,7 @@ impl State {
         let ids = |replicas: &[Standing]| replicas.iter().map(|it| it.id).collect();
         let directory = |it: &Standing| MissingDirectory::new(it.id, it.missing_directory?);
         Some(Holders {
-            waits_for: Some(waits_for),
+            waits_for,
             awaited: ids(&awaited),
             without_directory: ids(&had_all),
             missing_directories: had_all.iter().filter_map(directory).collect(),
@@ -144,7 +130,7 @@ impl OfflinePartitions {
             count => format!("{count} partitions have no leader"),
         };
         let missing = self.missing();
-        match holders.waits_for() {
+        match holders.waits_for {
             Wait::Broker => format!(
                 "{subject} until {} is back: {names}.",
                 any_of(&holders.awaited)
@@ -163,7 +149,7 @@ impl OfflinePartitions {
     /// Returns the advice for a log. It leaves all ways that lose messages to `kraftd status`, which knows the present.
     pub fn remedy(&self) -> String {
         const STATUS: &str = "`kraftd status` prints the steps";
-        match self.holders.waits_for() {
+        match self.holders.waits_for {
             Wait::Broker => format!(
                 "Start {} with its disks. That loses no message. If it cannot run, {STATUS}.",
                 any_of(&self.holders.awaited)

@@ -34,11 +34,9 @@ pub struct Folder {
     pub last_epoch: Epoch,
     pub end_offset: Offset,
     /// The first epoch after each earlier recovery, and where it began.
-    #[serde(default)]
     pub recoveries: Vec<(Epoch, Offset)>,
-    /// Whether its oldest messages are only in remote storage. `None` in the listings of older releases.
-    #[serde(default)]
-    pub is_tiered: Option<bool>,
+    /// Whether its oldest messages are only in remote storage.
+    pub is_tiered: bool,
 }
 
 impl Folder {

@@ -41,8 +41,6 @@ const MAX_GAPS: usize = 100_000;
 /// The topics that brokers create with compaction.
 const COMPACTED: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
-/// Kafka keeps the index of its remote storage in this topic.
-const REMOTE_INDEX: &str = "__remote_log_metadata";
 const TIERING: &str = "remote.storage.enable";
 
 /// The settings under which a broker deletes no message.
@@ -86,11 +84,6 @@ pub enum RestoreError {
         newer: NodeId,
         older: NodeId,
     },
-    #[error(
-        "this cluster has tiered storage, and the listing of broker {0} does not say which topics use it. List that broker \
-         again with this release of kraftd"
-    )]
-    TieringUnknown(NodeId),
 }
 
 /// The records to append to a recovered log, and what they do.
@@ -109,7 +102,7 @@ pub struct Plan {
     /// Brokers that may have messages, and have no listing.
     pub unlisted: BTreeSet<NodeId>,
     /// Whether the plan ends a maintenance, a drain or a rebalance.
-    pub ends_wishes: bool,
+    pub ends_operator_requests: bool,
     /// The settings of unclean elections that it turns off.
     pub unclean_settings: Vec<ConfigRecord>,
 }
@@ -180,22 +173,13 @@ impl Planner {
         );
 
         let names = listing::by_name(listings);
-        let is_silent = |it: &&Listing| it.partitions.iter().any(|it| it.is_tiered.is_none());
-        if names.contains_key(REMOTE_INDEX)
-            && let Some(listing) = listings.iter().find(is_silent)
-        {
-            return Err(RestoreError::TieringUnknown(listing.broker));
-        }
         for (name, topics) in &names {
             let id = self.present_id(name, topics)?;
             if self.state.topics.id(name) != Some(id) {
                 self.add_topic(name, id)?;
             }
             let holders = topics.get(&id).into_iter().flat_map(Partitions::values);
-            if holders
-                .flat_map(Holders::values)
-                .any(|it| it.is_tiered == Some(true))
-            {
+            if holders.flat_map(Holders::values).any(|it| it.is_tiered) {
                 self.keep_remote_messages(name);
             }
         }
@@ -225,7 +209,8 @@ impl Planner {
     fn change_settings(&mut self, is_unclean_in_file: bool) {
         let ended = settings::end_operator_requests(&self.state);
         let unclean = settings::forbid_unclean_elections(&self.state, is_unclean_in_file);
-        (self.plan.ends_wishes, self.plan.unclean_settings) = (!ended.is_empty(), unclean.clone());
+        (self.plan.ends_operator_requests, self.plan.unclean_settings) =
+            (!ended.is_empty(), unclean.clone());
         ended
             .into_iter()
             .chain(unclean)

@@ -9,8 +9,3 @@ pub mod remote_log;
 pub mod sizes;
 pub mod stream;
 pub mod target;
-
-#[deprecated = "use `operator_requests`"]
-pub mod wishes {
-    pub use super::operator_requests::{Setting, check_leader, elect_preferred, send};
-}

@@ -32,8 +32,8 @@ pub fn check_leader(leader: &mut RemoteLog, key: &str) -> Result<(), RequestErro
         Err(error) => Err(error),
         Ok(()) => Err(RequestError::refused(
             ErrorCode::UNSUPPORTED_VERSION,
-            "The active controller is a Java controller, or an older kraftd. It does not support this command, and may not \
-             remove the throttles of moves. Make a current kraftd the leader.",
+            "The active controller is a Java controller. It does not support this command, and may not remove the \
+             throttles of moves. Make a kraftd the leader.",
         )),
     }
 }

@@ -39,14 +39,3 @@ pub fn build() -> io::Result<Runtime> {
     runtime.spawn_blocking(|| ());
     Ok(runtime)
 }
-
-/// Gives the calling thread a processor only if no other thread of the node needs it.
-///
-/// A node must not use this. When it is killed, its connections close only after its last thread has got a processor
-/// and exited. Until then, the other voters do not learn that their leader is gone.
-#[deprecated = "on a busy host, a thread of low priority delays the failover"]
-pub fn yield_to_other_threads() {
-    const NICENESS: i32 = 19;
-    // On Linux, this concerns only the calling thread.
-    let _optional = rustix::process::setpriority_process(None, NICENESS);
-}

@@ -24,7 +24,6 @@ pub struct NodeStatus {
     pub now_ms: i64,
     pub started_ms: i64,
     /// Whether a signal has told the node to stop.
-    #[serde(default)]
     pub is_stopping: bool,
     /// How long the node has been waiting for its disk, if that is long. While it waits to save its vote or to
     /// truncate the log, the fields below show its state before the wait.
@@ -33,8 +32,7 @@ pub struct NodeStatus {
     pub stalled_ms: Option<u64>,
     #[serde(flatten)]
     pub quorum: raft::Status,
-    /// Missing if the node is waiting for its disk, or if its release is too old to report it.
-    #[serde(default)]
+    /// Missing if the node is waiting for its disk.
     pub metadata: Option<Health>,
     /// The other voters, and how they last answered this node.
     pub peers: Vec<PeerStatus>,

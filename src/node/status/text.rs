@@ -171,7 +171,7 @@ fn totals(overview: &Overview) -> String {
 /// Returns a warning if partitions may be below a minimum that the controllers do not know.
 pub fn assumed_minimum(overview: &Overview) -> Option<&'static str> {
     let matters = overview.counts.under_replicated > overview.counts.under_min_isr;
-    (overview.default_min_isr?.source == Source::Unknown && matters).then_some(
+    (overview.default_min_isr.source == Source::Unknown && matters).then_some(
         "The metadata has no default for min.insync.replicas. If the brokers' files set one above 1, more partitions may refuse writes.",
     )
 }

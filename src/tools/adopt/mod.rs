@@ -16,7 +16,7 @@ use kraftd_node::{
 };
 
 pub use self::{check::Verdict, node::StoppedNode};
-use crate::{failure::Outcome, supervisor::role_files::BROKER_DIR};
+use crate::{failure::Outcome, supervisor::layout::BROKER_DIR};
 
 /// What is to be done with which node. `kraftd adopt --help` explains the fields.
 #[derive(Default)]
@@ -96,6 +96,3 @@ pub fn advise_on_brokers(node: &StoppedNode) {
         say!("Files with both roles stay as they are. {step}");
     }
 }
-
-#[deprecated = "use `StoppedNode`"]
-pub type Node<'a> = StoppedNode<'a>;

@@ -276,11 +276,6 @@ impl Action {
         row.expect("each action has a row")
     }
 
-    #[deprecated = "use `Kind::means`"]
-    pub fn is_of_network(self) -> bool {
-        self.row().means == Means::Network
-    }
-
     /// Whether it is over as soon as it has been injected.
     pub fn is_instant(self) -> bool {
         self.row().lasts_ms == [(0, 1)]

@@ -71,8 +71,3 @@ pub mod day;
 
 pub use error::ChaosError;
 pub use options::FIRST_BROKER;
-
-#[deprecated = "use `settings::RESERVED_KEYS`, which begins with these"]
-pub const PLACING_KEYS: [&str; 11] = *settings::RESERVED_KEYS
-    .first_chunk()
-    .expect("there are more");

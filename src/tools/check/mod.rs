@@ -324,6 +324,3 @@ impl<'a> CheckedNode<'a> {
             .collect()
     }
 }
-
-#[deprecated = "use `CheckedNode`"]
-pub type Node<'a> = CheckedNode<'a>;

@@ -62,7 +62,6 @@ pub struct RunningNode {
     /// Whether this is the Java broker of a node with both roles, whose controller is run by kraftd.
     pub is_combined_broker: bool,
     /// The id of its controller or its broker, if that is not `id`.
-    #[serde(default)]
     pub second_id: Option<NodeId>,
 }
 
@@ -395,9 +394,6 @@ fn values_of(pid: Pid, file: &Path, overrides: &[String]) -> Result<Values, Conf
         Ok(Values::read(file, overrides, &environment)?)
     }
 }
-
-#[deprecated = "use `RunningNode`"]
-pub type Node = RunningNode;
 
 #[cfg(test)]
 mod tests {

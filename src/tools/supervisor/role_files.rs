@@ -19,10 +19,10 @@ use kraftd_node::{
 };
 use kraftd_protocol::NodeId;
 
-pub use super::layout::BROKER_DIR;
 use super::{
     SupervisorError,
     file_changes::{Change, leave_out, rewrite, set},
+    layout::BROKER_DIR,
     layout::Layout,
 };
 

@@ -32,7 +32,7 @@ fn table() -> String {
             false => format!("{first}–{last}"),
         };
         let mark = if api.forwardable { "†" } else { "" };
-        let row = rows.entry(api.permission().to_string()).or_default();
+        let row = rows.entry(api.permission.to_string()).or_default();
         row.push(format!("{}{mark} {versions}", api.key.name()));
     }
     for (permission, apis) in rows {

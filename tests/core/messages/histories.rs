@@ -424,7 +424,7 @@ fn recover(cluster: &mut Cluster) {
     }
     cluster.compare_with_kafka();
     for (key, partition) in partitions(cluster) {
-        let waits_for = cluster.world.state().holders(key).map(|it| it.waits_for());
+        let waits_for = cluster.world.state().holders(key).map(|it| it.waits_for);
         let may_wait = match waits_for {
             None => true,
             Some(Wait::Choice) => !cluster.allows_unclean_elections(),

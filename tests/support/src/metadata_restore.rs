@@ -17,7 +17,7 @@ const SKIPPED_EPOCHS: i32 = 1000;
 impl World {
     /// `restore 1=t-0/1a/5/100,... 2=`: the listing of broker 1 has partition t-0 in directory 1a. Its last epoch is 5,
     /// and its end offset 100. With `5@20`, that epoch began at offset 20. `t+` is another topic with the name t.
-    /// A folder that ends with `/tiered` has remote messages, and one with `/old` comes from an older release.
+    /// A folder that ends with `/tiered` has remote messages.
     /// `restore by-log` believes the ISRs.
     pub(crate) fn restore(&mut self, command: &mut Command) -> Result<String, String> {
         let mut listings = Vec::new();
@@ -74,9 +74,8 @@ impl World {
         let parts = Vec::from_iter(text.split('/'));
         let ([name, directory, epoch, end], kind) = parts.split_first_chunk()?;
         let is_tiered = match kind {
-            [] => Some(false),
-            ["tiered"] => Some(true),
-            ["old"] => None,
+            [] => false,
+            ["tiered"] => true,
             _ => return None,
         };
         let (topic, partition) = name.split_once('-')?;

@@ -22,9 +22,7 @@ use kraftd_protocol::{NodeId, Uuid};
 use serde::{Deserialize, Serialize};
 
 use self::{cluster::Cluster, space::Usage};
-// Earlier versions had it here.
-pub use super::planned_move::Move;
-use super::planned_move::sort_by_urgency;
+use super::planned_move::{Move, sort_by_urgency};
 use crate::{State, configs::minimum::Minimum, topics::TopicIdPartition};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +131,3 @@ impl Goal {
         }
     }
 }
-
-#[deprecated = "use `UnmovableReason`"]
-pub type Obstacle = UnmovableReason;

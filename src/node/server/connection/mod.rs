@@ -302,7 +302,7 @@ impl Connection {
     /// processor time of its request. Nodes of the cluster have no quota of that (`sendResponseExemptThrottle`).
     fn pause_after(&self, key: ApiKey, busy: Duration) -> Duration {
         let Acceptor { shared, clock, .. } = &*self.acceptor;
-        match apis::find(key).map(|api| api.permission()) {
+        match apis::find(key).map(|api| api.permission) {
             Some(RequiredPermission::Cluster(Operation::CLUSTER_ACTION)) => Duration::ZERO,
             _ => shared.quotas.on_request(&self.sender, busy, clock.time()),
         }

@@ -124,7 +124,7 @@ impl Offline<'_> {
         let choices = self
             .groups
             .iter()
-            .filter(|it| it.holders.waits_for() == Wait::Choice);
+            .filter(|it| it.holders.waits_for == Wait::Choice);
         let Some(missing) = choices
             .flat_map(|it| &it.holders.missing_directories)
             .next()
@@ -265,7 +265,7 @@ mod tests {
                     names: vec!["orders-0".to_owned()],
                 },
                 holders: Holders {
-                    waits_for: None,
+                    waits_for: Wait::Broker,
                     awaited,
                     without_directory: vec![],
                     missing_directories: vec![],

@@ -276,6 +276,3 @@ fn assumed_min_isr(partition: &Partition) -> usize {
         _ => 2,
     }
 }
-
-#[deprecated = "use `AffectedPartition`"]
-pub type Obstacle<'a> = AffectedPartition<'a>;

@@ -36,7 +36,7 @@ pub enum StartError {
     BrokerWithoutKafka { file: PathBuf },
     #[error("{file}: {source}")]
     Config { file: PathBuf, source: ConfigError },
-    /// The text is that of [`super::of_java`].
+    /// The text is that of [`crate::supervisor::stored_node::of_java`].
     #[error("{0}")]
     PartitionOfJava(String),
     #[error(

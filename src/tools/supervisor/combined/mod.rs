@@ -27,7 +27,6 @@ use self::{
     preflight::{cluster_id, java_kafka, preflight},
     processes::quorum_of,
 };
-pub use super::stored_node::{of_java, partition_of_java, without_log};
 use super::{
     SupervisorError,
     child_process::{end_like, kraftd_command, start_again},
