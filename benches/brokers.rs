@@ -1,8 +1,9 @@
 //! What clients and an operator feel of the controllers when a broker dies, restarts or hangs. Three real brokers, a
-//! producer and a consumer group with default settings run first under Java's controllers, and then under kraftd.
+//! producer and a consumer group with default settings run under Java's controllers, under kraftd, and under kraftd
+//! with early fencing. The cluster's default `min.insync.replicas` is 2.
 //!
 //! `scripts/bench.sh brokers` needs a JDK and Maven (see scripts/setup.sh). Further words choose scenarios (`forward`,
-//! `kill`, `both`, `restart`, `roll`), one contender (`java`, `kraftd`), the number of rounds, and settings of the
+//! `kill`, `both`, `restart`, `roll`), contenders (`java`, `kraftd`, `early`), the number of rounds, and settings of the
 //! brokers (`key=value`).
 
 use std::{
@@ -59,11 +60,15 @@ fn main() {
         .unwrap_or(ROUNDS);
     let scenarios = chosen(&SCENARIOS, &words);
     let contenders = [
-        ("java", Kind::Java(kafka::RELEASE)),
-        ("kraftd", Kind::Kraftd),
+        ("java", (Kind::Java(kafka::RELEASE), "")),
+        ("kraftd", (Kind::Kraftd, "")),
+        ("early", (Kind::Kraftd, "kraftd.fence.dead.brokers=true")),
     ];
-    let measure = |(name, kind): (&'static str, Kind)| {
-        let mut settings = Settings::new(kind, 3, 3);
+    let measure = |(name, (kind, line)): (&'static str, (Kind, &str))| {
+        // The first active controller writes its minimum into the metadata.
+        let mut settings = Settings::new(kind, 3, 3)
+            .with("min.insync.replicas=2")
+            .with(line);
         settings.controller_jvm = DEFAULT_JVM;
         settings.broker_properties = words
             .iter()

@@ -40,7 +40,7 @@ simulation() {
     with_seeds 40 voters_in_the_log_survive
     with_seeds 2 under_overload same_seed
     with_seeds 1000 raft::scripts::random::
-    PROPTEST_RNG_SEED=$seed HISTORIES=5000 scripts/run-tests.sh --test core -- no_leader_lacks no_move_loses
+    PROPTEST_RNG_SEED=$seed HISTORIES=5000 scripts/run-tests.sh --test core -- no_leader_lacks no_second_fault no_move_loses
 }
 
 search() {
@@ -101,10 +101,9 @@ shop() {
 }
 
 twins() {
-    # shellcheck disable=SC2046 # a list of seeds
-    scripts/twins.sh $(seq "$seed" $((seed + 4)))
-    # shellcheck disable=SC2046 # a list of seeds
-    scripts/twins.sh --brokers $(seq "$seed" $((seed + 4)))
+    seeds=$(seq "$seed" $((seed + 4)))
+    # shellcheck disable=SC2086 # a list of seeds
+    scripts/twins.sh $seeds --brokers $seeds --power $seeds --early-fencing $seeds --brokers $seeds
 }
 
 monitoring() {

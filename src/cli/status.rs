@@ -14,7 +14,7 @@ use kraftd::{
     inspect::{ReadError, Replica, Start},
     log::meta_properties,
     machine::read_with_timeout,
-    metadata::{health::Health, partitions::Partition},
+    metadata::{brokers::lone_replicas, health::Health, partitions::Partition},
     protocol::{NodeId, program::Program},
     status::{Report, Reporter, Verdict, VoterReport, VoterState, text},
     supervisor::layout::Layout,
@@ -340,6 +340,8 @@ fn copy_health(mut cluster: Cluster, servers: Vec<(String, u16)>) -> Outcome<Hea
     cluster.target.servers = servers;
     let replica = cluster.read::<()>(Start::Newest)?;
     let mut health = replica.state().health(&cluster.options());
+    // The leader may fence early, whatever the settings of this command say.
+    health.lone_replica_topics = lone_replicas::topics(replica.state());
     // Only a controller knows whether these elections were recent.
     health.replaced_leaders.clear();
     Ok(health)

@@ -1,10 +1,8 @@
 //! Tells the sessions of brokers about elections and fetches, and has the brokers probed that are in their
 //! [first session](kraftd_metadata::brokers::first_sessions).
 
-use std::mem::take;
-
 use kraftd_base::time::Now;
-use kraftd_metadata::brokers::Session;
+use kraftd_metadata::brokers::{Session, first_sessions::FirstSessions};
 use kraftd_protocol::NodeId;
 
 use super::Controller;
@@ -16,34 +14,21 @@ impl Controller {
         let request_ms = self.options.raft.request_timeout_ms;
         if let Some(active) = &mut self.active {
             let brokers = &self.replayed.state().brokers;
-            active.leader.sessions.first = self
-                .missed_brokers
-                .next(brokers, now.time, session_ms, request_ms);
+            active.leader.sessions.first =
+                FirstSessions::new(brokers, now.time, session_ms, request_ms);
         }
-    }
-
-    /// Must be called at each change of the leader, before this controller drops its active state.
-    pub(super) fn remember_missed_brokers(&mut self, now: Now) {
-        if let Some(active) = &mut self.active {
-            self.missed_brokers = take(&mut active.leader.sessions.first);
-        }
-        let brokers = &self.replayed.state().brokers;
-        self.missed_brokers.on_leader_change(brokers, now.time);
     }
 
     /// Must be called for each Fetch of an authorized sender.
     pub(super) fn note_fetch(&mut self, now: Now, id: NodeId) {
         let brokers = &self.replayed.state().brokers;
-        let session = || Some((id, brokers.get(id)?.epoch));
         if let Some(sessions) = self.active.as_mut().map(|it| &mut it.leader.sessions) {
             sessions.on_fetch(now.time, self.raft.is_only_voter());
             if sessions.first.awaits_any()
-                && let Some(session) = session()
+                && let Some(broker) = brokers.get(id)
             {
-                sessions.first.on_fetch(session, now.time);
+                sessions.first.on_sign_of_life((id, broker.epoch), now.time);
             }
-        } else if let Some(session) = session() {
-            self.missed_brokers.on_sign_of_life(session, now.time);
         }
     }
 

@@ -10,6 +10,7 @@ use kraftd_metadata::brokers::{
     detection::{self, Detection, Detections},
     fencing::{self, BROKERS_PER_EARLY_FENCING},
     listeners::{Probe, ProbeResult},
+    lone_replicas,
     processes::{ConnectionEvent, Verdict},
 };
 use kraftd_protocol::{api::Response, program::Program};
@@ -43,17 +44,27 @@ impl Controller {
     /// Returns whether this controller would fence each unfenced broker at once if it crashed. A standby returns no
     /// entries.
     pub(super) fn crash_detections(&self, now: Now) -> Detections {
-        let brokers = self.stable_state().brokers.iter();
-        let unfenced = brokers.filter(|(_, it)| self.is_active() && !it.fenced);
-        let probed = self.processes.detections(now.time);
-        let detection = |id| match probed.get(&id) {
-            None => Detection::TurnedOff,
-            Some(Detection::Immediate) if probed.len() < BROKERS_PER_EARLY_FENCING => {
-                Detection::TooFewBrokers
-            }
-            Some(detection) => *detection,
-        };
-        unfenced.map(|(id, _)| (id, detection(id))).collect()
+        if !self.is_active() {
+            return Detections::new();
+        }
+        let state = self.stable_state();
+        if !self.options.metadata.fence_dead_brokers {
+            let unfenced = state.brokers.iter().filter(|(_, it)| !it.fenced);
+            return unfenced.map(|(id, _)| (id, Detection::TurnedOff)).collect();
+        }
+
+        let mut detections = self.processes.detections(now.time);
+        let (count, lone) = (detections.len(), lone_replicas::topics(state));
+        for (id, detection) in &mut detections {
+            *detection = match *detection {
+                Detection::Immediate if count < BROKERS_PER_EARLY_FENCING => {
+                    Detection::TooFewBrokers
+                }
+                Detection::Immediate if lone.contains_key(id) => Detection::LoneReplica,
+                other => other,
+            };
+        }
+        detections
     }
 
     /// Adds the crash detections, the colocated broker, the program and the remarks to the response that raft has just
@@ -104,7 +115,7 @@ impl Controller {
 
     /// Asks for the probes that are due.
     pub(super) fn probe_brokers(&mut self, now: Now) {
-        if self.options.metadata.fence_dead_brokers {
+        if self.options.metadata.probe_brokers {
             let (brokers, is_active) = (&self.replayed.state().stable().brokers, self.is_active());
             self.processes.follow(now.time, brokers, is_active);
             let probes = self.processes.take_probes(now.time);
@@ -114,13 +125,15 @@ impl Controller {
 
     fn on_verdict(&mut self, now: Now, session: Session, verdict: Option<Verdict>) {
         match verdict {
-            Some(Verdict::Dead) => self.on_dead(now, session),
+            Some(Verdict::Dead) if self.options.metadata.fence_dead_brokers => {
+                self.on_dead(now, session)
+            }
             Some(Verdict::Alive) => {
                 self.note_sign_of_life(now, session);
                 self.refute_death(now, session);
             }
             Some(Verdict::MayBeAlive) => self.refute_death(now, session),
-            None => {}
+            Some(Verdict::Dead) | None => {}
         }
         self.settle(now);
     }
@@ -137,7 +150,7 @@ impl Controller {
             // The timer fences a broker whose session has ended, as in Kafka.
             _ if !has_session => return,
             Some(Death::Fenced { .. } | Death::Mistaken { .. }) => return,
-            Some(Death::Doubted(doubt)) => Some(discriminant(&doubt)),
+            Some(Death::Doubted(doubt)) => Some(discriminant(doubt)),
             None => None,
         };
         let doubt = match () {
@@ -146,11 +159,11 @@ impl Controller {
             () => self.fence_dead(now, session),
         };
         if let (Some(doubt), Some(active)) = (doubt, &mut self.active) {
-            active.leader.deaths.set(session, Death::Doubted(doubt));
             if previous != Some(discriminant(&doubt)) {
                 let id = session.0;
                 tracing::info!("Broker {id} seems dead, but is not fenced yet: {doubt}.");
             }
+            active.leader.deaths.set(session, Death::Doubted(doubt));
         }
     }
 
@@ -212,8 +225,8 @@ impl Controller {
         };
         tracing::warn!(
             "Broker {} is alive, although it had no connection and a listener refused connections.{removed} For ten minutes, \
-             it is fenced only if its session times out. If a proxy causes this regularly, set \
-             {FENCE_DEAD_BROKERS}=false.",
+             it is fenced only if its session times out. If a proxy causes this regularly, remove \
+             {FENCE_DEAD_BROKERS} from the controllers' settings.",
             session.0
         );
     }

@@ -50,7 +50,7 @@ use kraftd_base::time::{Now, Time};
 use kraftd_metadata::{
     self as metadata, State,
     access::Rules,
-    brokers::{first_sessions::FirstSessions, heartbeats::KnownBrokers, processes::Processes},
+    brokers::{heartbeats::KnownBrokers, processes::Processes},
     health::Health,
 };
 use kraftd_protocol::{
@@ -116,8 +116,6 @@ pub struct Controller {
     registration: Registration,
     rules: Rules,
     processes: Processes,
-    /// The first sessions that this controller continues if it becomes active again.
-    missed_brokers: FirstSessions,
     /// What only the active controller has. It is dropped at the end of the epoch.
     active: Option<Active>,
     early_writes: EarlyWrites,
@@ -165,7 +163,6 @@ impl Controller {
             registration,
             rules,
             processes: Processes::default(),
-            missed_brokers: FirstSessions::default(),
             active: None,
             early_writes: EarlyWrites::default(),
             leader: None,
@@ -271,8 +268,6 @@ impl Controller {
                 active.leader.sessions.confirm((broker, epoch));
                 active.leader.progress.on_applied(broker, offset);
             }
-        } else {
-            self.missed_brokers.end((broker, epoch));
         }
     }
 
@@ -554,7 +549,6 @@ impl Controller {
     }
 
     fn on_leader_change(&mut self, now: Now, leader: Option<NodeId>, epoch: Epoch) {
-        self.remember_missed_brokers(now);
         let was_active = self.active.take();
         if let Some(active) = was_active {
             let message = wrong_controller(leader);

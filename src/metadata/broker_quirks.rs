@@ -9,10 +9,10 @@ use kraftd_protocol::{
 };
 
 use super::{
-    State,
-    brokers::{Broker, sessions::Sessions},
+    LeaderState, State,
+    brokers::Broker,
     outcome::begin_transaction,
-    partitions::{ASKED, MIGRATING, UNASSIGNED},
+    partitions::{ASKED, LOST, MIGRATING, UNASSIGNED},
     topics::{Mark, TopicIdPartition},
 };
 
@@ -38,31 +38,40 @@ pub(super) fn asking(directory: Uuid) -> Uuid {
     }
 }
 
-/// Whether a report would change a directory on record, although its sender may not be the registered process.
+/// Whether a report of directories may come from another process than the registered one.
 ///
-/// A new process creates and reports its replicas while it waits for its registration, even before it has asked for
-/// that. It takes the epoch from the metadata log, so it names that of the old process (`AssignmentsManager`). Once on
-/// record, its empty logs would count as the old ones. It repeats a report that is refused. A replacement in a
-/// registered directory need not wait, because it never counts as the old log.
-pub(super) fn may_precede_registration(
+/// A new process creates and reports its replicas while it waits for its registration, even if that is refused for
+/// good. It takes the epoch from the metadata log, so it names that of the registered process (`AssignmentsManager`).
+/// Once on record, its empty logs would count as the old ones. It repeats a report that is refused.
+///
+/// A process never gains a directory, so an unknown one reveals another process. But the next process of a broker with
+/// several disks may report only those that it has kept. So while there is a sign of such a process, a report must not
+/// change a directory that is online. A replacement need not wait, because it never counts as the old log.
+pub(super) fn may_be_of_other_process(
     state: &State,
-    sessions: &Sessions,
+    leader: &LeaderState,
     broker: &Broker,
     report: &AssignReplicasToDirsRequest,
 ) -> bool {
     let id = report.broker_id;
+    let is_known = |directory: Uuid| {
+        directory == LOST
+            || broker.has_online(directory)
+            || leader.progress.has_failed(id, directory)
+    };
     let changes = |directory: Uuid, topic: &RequestTopicData| {
         let keys = topic.partitions.iter().map(|it| TopicIdPartition {
             topic_id: topic.topic_id,
             partition_id: it.partition_index,
         });
         keys.filter_map(|key| state.topics.partition(key)?.directory(id))
-            .filter(|on_record| *on_record != directory)
-            .any(|on_record| broker.has_online(on_record) || !broker.has_online(directory))
+            .any(|on_record| on_record != directory && broker.has_online(on_record))
     };
-    let mut directories = report.directories.iter();
-    sessions.may_have_successor((id, report.broker_epoch))
-        && directories.any(|it| it.topics.iter().any(|topic| changes(it.id, topic)))
+    let may_have_successor = leader.sessions.may_have_successor((id, broker.epoch));
+    report.directories.iter().any(|it| {
+        !is_known(it.id)
+            || may_have_successor && it.topics.iter().any(|topic| changes(it.id, topic))
+    })
 }
 
 /// Returns the records that make brokers report the replacements in partitions without a leader.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Options, State,
+    brokers::lone_replicas,
     overview::Overview,
     partitions::offline::{MAX_PARTITIONS, OfflinePartitions},
     replaced_leaders::ReplacedLeader,
@@ -33,6 +34,9 @@ pub struct Health {
     pub controllers: Vec<NodeId>,
     /// The addresses that several running brokers advertise.
     pub shared_addresses: BTreeMap<String, BTreeSet<NodeId>>,
+    /// For each broker, a topic that would keep it from being fenced early. Empty if early fencing is off.
+    #[serde(default)]
+    pub lone_replica_topics: BTreeMap<NodeId, String>,
     #[serde(flatten)]
     pub overview: Overview,
 }
@@ -47,6 +51,10 @@ impl State {
             failed_disks: self.failed_disks(),
             controllers: self.controllers.iter().map(|it| it.controller_id).collect(),
             shared_addresses: self.shared_addresses(),
+            lone_replica_topics: match options.fence_dead_brokers {
+                true => lone_replicas::topics(self),
+                false => BTreeMap::new(),
+            },
             overview: self.overview(options),
         }
     }

@@ -48,8 +48,10 @@ pub struct Options {
     /// `kraftd.elect.replaced.replicas`: whether a partition gets a leader although the directories of all replicas are
     /// missing.
     pub elect_replaced_replicas: bool,
-    /// `kraftd.fence.dead.brokers`: whether a broker whose process is provably dead is fenced before its session ends.
+    /// Whether a broker whose process is dead is fenced before its session ends: `kraftd.fence.dead.brokers` is `true`.
     pub fence_dead_brokers: bool,
+    /// Whether the controller connects to the listeners of brokers: that key is not `false`.
+    pub probe_brokers: bool,
     /// `kraftd.colocated.broker.id`: the broker that stops together with this controller.
     pub colocated_broker: Option<NodeId>,
     /// `unstable.feature.versions.enable`: whether to support feature levels that the release marks as unstable.
@@ -86,7 +88,8 @@ impl Default for Options {
             default_replication_factor: 1,
             delete_topic_enable: true,
             elect_replaced_replicas: true,
-            fence_dead_brokers: true,
+            fence_dead_brokers: false,
+            probe_brokers: true,
             colocated_broker: None,
             unstable_feature_versions_enable: false,
             static_configs: Arc::default(),

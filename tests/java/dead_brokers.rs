@@ -1,4 +1,5 @@
-//! Real brokers that die are fenced at once, and those that live are not, whatever happens to their connections.
+//! With early fencing on, real brokers that die are fenced at once. Those that live are not, whatever happens to their
+//! connections.
 
 use std::{
     collections::BTreeMap,
@@ -21,6 +22,7 @@ use super::{
     process::{free_port, wait_for},
 };
 
+const TURNED_ON: &str = "kraftd.fence.dead.brokers=true";
 const EARLY: &str = "has ended: it has no connection";
 /// Far longer than the test, so that only a proof can fence a broker.
 const LONG_SESSION: &str = "broker.session.timeout.ms=3600000";
@@ -62,6 +64,7 @@ fn a_killed_broker_is_fenced_at_once_and_probes_leave_no_trace() {
     let _turn = turn();
     let mut settings = Settings::new(Kind::Kraftd, 3, 3)
         .with(LONG_SESSION)
+        .with(TURNED_ON)
         .at_version("3.9");
     settings.brokers[2] = "3.9.2";
     let mut cluster = Cluster::format(&settings);
@@ -171,7 +174,7 @@ fn no_live_broker_is_fenced_early() {
 
 impl Proxied {
     fn start() -> Proxied {
-        let mut cluster = Cluster::format(&Settings::new(Kind::Kraftd, 3, 3));
+        let mut cluster = Cluster::format(&Settings::new(Kind::Kraftd, 3, 3).with(TURNED_ON));
         let mut ports: Vec<_> = cluster
             .controllers
             .iter()

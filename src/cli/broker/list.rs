@@ -11,7 +11,7 @@ use kraftd::{
     machine::now_ms,
     metadata::brokers::detection::Detection,
     protocol::ErrorCode,
-    status::text::columns,
+    status::text::{columns, late_detections},
     words::{counted, escaped},
 };
 use serde_json::json;
@@ -70,7 +70,17 @@ pub fn run(arguments: &Arguments) -> Outcome {
         rows.iter()
             .map(|row| cells(row, output::age(now_ms, row.since_ms, snapshot_ms))),
     );
-    output::print(|out| out.write_all(columns(&table).as_bytes()))
+    let detections = rows
+        .iter()
+        .filter_map(|it| Some((it.view.id, it.crash_detection?)));
+    let topics = rows
+        .iter()
+        .filter_map(|it| Some((it.view.id, it.lone_replica_topic.clone()?)));
+    let obstacles = late_detections(&detections.collect(), &topics.collect());
+    output::print(|out| out.write_all(columns(&table).as_bytes()))?;
+    // Scripts read each line of the output as a broker.
+    obstacles.lines().for_each(|line| complain!("{line}"));
+    Ok(())
 }
 
 fn cells(row: &BrokerRow, since: String) -> [String; 11] {

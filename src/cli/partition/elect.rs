@@ -76,7 +76,13 @@ pub fn run(arguments: &Arguments) -> Outcome {
                         new_order,
                     },
                 ));
-                id.to_string()
+                match state
+                    .holders(key)
+                    .is_some_and(|it| it.being_added.contains(&id))
+                {
+                    true => format!("{id}, which is still being added, and may be empty"),
+                    false => id.to_string(),
+                }
             }
             Some(Choice::NoCopy) => "none: no running broker has a copy".to_owned(),
             Some(Choice::Refuse(why)) => {
@@ -132,12 +138,13 @@ fn choose(state: &State, key: TopicIdPartition, arguments: &Arguments) -> Option
         partition,
         ..
     } = arguments;
+    let holders = state.holders(key)?;
+    let mut others = holders.candidates();
     let Holders {
         awaited,
         without_directory,
-        mut others,
         ..
-    } = state.holders(key)?;
+    } = holders;
     let (topic, needed) = (
         state.topics.name(key.topic_id)?,
         [&awaited[..], &without_directory].concat(),
@@ -155,7 +162,7 @@ fn choose(state: &State, key: TopicIdPartition, arguments: &Arguments) -> Option
         .filter(|id| !runs(id) && state.brokers.get(**id).is_some());
     if let Some(id) = needed.iter().chain(stopped).find(|id| !lost.contains(id)) {
         return Some(Choice::Refuse(format!(
-            "broker {id} has a copy. Bring it back, or add it to --lost"
+            "broker {id} may have a copy. Bring it back, or add it to --lost"
         )));
     }
     others.retain(|id| runs(&id));
@@ -172,7 +179,7 @@ fn choose(state: &State, key: TopicIdPartition, arguments: &Arguments) -> Option
         ([only], ..) => Choice::Elect(*only, None),
         (_, Some(id), _) => among_several(state, &state.topics.partition(key)?, &others, id),
         (_, None, _) => Choice::Refuse(format!(
-            "{} have copies. Choose one with --leader",
+            "{} may have copies. Choose one with --leader",
             brokers(&others)
         )),
     })

@@ -1,5 +1,7 @@
 //! The processes that the active controller has [found dead](super::processes) before their session has ended.
 
+use std::sync::Arc;
+
 use imbl::OrdMap;
 use kraftd_base::time::Time;
 use kraftd_protocol::NodeId;
@@ -11,7 +13,7 @@ use super::Session;
 pub struct Deaths(OrdMap<Session, Death>);
 
 /// What has come of the proof that a process is dead.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Death {
     /// The broker is not fenced yet, for this reason.
     Doubted(Doubt),
@@ -22,7 +24,7 @@ pub enum Death {
 }
 
 /// Why a broker that seems dead is not fenced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Doubt {
     #[error("this controller is still changing the partitions of a broker")]
     Busy,
@@ -32,14 +34,16 @@ pub enum Doubt {
     Paused,
     #[error("this controller does not hear from broker {0} either")]
     NotAlone(NodeId),
+    #[error("one replica of topic {0} would then acknowledge messages alone")]
+    LoneReplica(Arc<str>),
     /// This is checked last, so none of the other reasons applies.
     #[error("more than a third of the brokers would be fenced early")]
     TooMany,
 }
 
 impl Deaths {
-    pub fn get(&self, session: Session) -> Option<Death> {
-        self.0.get(&session).copied()
+    pub fn get(&self, session: Session) -> Option<&Death> {
+        self.0.get(&session)
     }
 
     /// Returns the previous entry.
@@ -57,7 +61,7 @@ impl Deaths {
 
     /// Records a sign of life. Returns the death that it refutes.
     pub fn on_life(&mut self, session: Session) -> Option<Death> {
-        match self.get(session)? {
+        match *self.get(session)? {
             Death::Doubted(_) => self.0.remove(&session),
             Death::Fenced { session_end } => self.set(session, Death::Mistaken { session_end }),
             Death::Mistaken { .. } => None,
@@ -87,8 +91,8 @@ impl Deaths {
 }
 
 impl Death {
-    fn session_end(self) -> Option<Time> {
-        match self {
+    fn session_end(&self) -> Option<Time> {
+        match *self {
             Death::Doubted(_) => None,
             Death::Fenced { session_end } | Death::Mistaken { session_end } => Some(session_end),
         }

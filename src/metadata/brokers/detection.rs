@@ -29,6 +29,8 @@ pub enum Detection {
     Distrusted,
     TooFewBrokers,
     BehindProxy,
+    /// The name of the topic is not sent, because the reader may lack the permission to know it.
+    LoneReplica,
 }
 
 impl Detection {
@@ -41,14 +43,14 @@ impl Detection {
             Detection::Distrusted => "distrusted",
             Detection::TooFewBrokers => "too-few-brokers",
             Detection::BehindProxy => "behind-proxy",
+            Detection::LoneReplica => "lone-replica",
         }
     }
 
-    /// Returns why the controller would wait, or `None` if it would not.
+    /// Returns what prevents the early fencing that the operator has turned on, if anything does.
     pub fn obstacle(self) -> Option<&'static str> {
         Some(match self {
-            Detection::Immediate => return None,
-            Detection::TurnedOff => "kraftd.fence.dead.brokers is false",
+            Detection::Immediate | Detection::TurnedOff => return None,
             Detection::Unreachable => {
                 "the active controller has not reached the advertised listeners. Its log names them; check firewalls and DNS"
             }
@@ -62,6 +64,7 @@ impl Detection {
             Detection::BehindProxy => {
                 "heartbeats arrive through a proxy on the host of the active controller"
             }
+            Detection::LoneReplica => "one replica of a partition would acknowledge messages alone",
         })
     }
 }

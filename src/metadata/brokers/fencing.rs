@@ -1,5 +1,5 @@
 //! Fences brokers that do not ask for it: when their session times out, or earlier if their process is
-//! [provably dead](super::processes).
+//! [dead](super::processes) and the operator has turned early fencing on.
 //!
 //! A broker that is fenced by mistake cuts its logs, and loses what it has acknowledged with `acks=1`. So the
 //! controller acts early only if it has no reason to suspect itself, and if the cluster can spare the broker.
@@ -10,7 +10,7 @@ use kraftd_base::time::Time;
 use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::{Broker, Session, deaths::Doubt};
+use super::{Broker, Session, deaths::Doubt, lone_replicas};
 use crate::{Cx, LeaderState, Outcome, State, partitions::transition::Transition};
 
 /// Within a session timeout, at most one of this many brokers is fenced early.
@@ -109,6 +109,9 @@ pub fn doubt(
     let mut missing = unfenced().filter(|(other, it)| *other != id && !is_alive(*other, it));
     if let Some((other, _)) = missing.find(|(other, it)| !died_with_rack(*other, it)) {
         return Some(Doubt::NotAlone(other));
+    }
+    if let Some(topic) = lone_replicas::topic_without(state, deaths, id) {
+        return Some(Doubt::LoneReplica(topic.clone()));
     }
     // Only early fencings can be mistakes, so brokers that are down for other reasons do not count.
     let is_out = |id: &NodeId| state.brokers.get(*id).is_some_and(|it| it.fenced);

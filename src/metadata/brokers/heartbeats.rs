@@ -65,9 +65,9 @@ pub fn steady(
     let lives = broker.epoch == request.broker_epoch && broker.is_active();
     let stays = !request.want_fence && !request.want_shut_down;
     let is_caught_up = request.current_metadata_offset >= broker.registered_at;
-    let mut online = broker.directories.iter();
-    let disks_are_as_known = !online.any(|online| request.offline_log_dirs.contains(online))
-        && !cordons_others(broker, request);
+    // A failed directory is not in the metadata, so each new active controller must learn of it.
+    let disks_are_as_known =
+        request.offline_log_dirs.is_empty() && !cordons_others(broker, request);
     (lives && stays && is_caught_up && disks_are_as_known).then(|| BrokerHeartbeatResponse {
         is_caught_up,
         is_fenced: false,
@@ -99,9 +99,9 @@ pub fn broker_heartbeat(
     };
     let next = next_control(state, cx, request, current, broker);
     let is_fenced = matches!(next, Control::Fenced | Control::ShutdownNow);
-    cx.leader
-        .progress
-        .on_applied(id, request.current_metadata_offset);
+    let progress = &mut cx.leader.progress;
+    progress.on_applied(id, request.current_metadata_offset);
+    progress.on_failed_directories(id, &request.offline_log_dirs);
     let mut transition = Transition::new(state.clone(), cx.leader, id);
     report_directories(state, request, broker, &mut transition);
     match next {

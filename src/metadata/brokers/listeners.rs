@@ -155,8 +155,7 @@ impl Listener {
         let is_long = self.retry_ms > FORGET_AFTER_RETRY_MS.1;
         if is_long && !was_long {
             tracing::info!(
-                "Listener {name:?} of broker {id} does not answer this controller at {:?}, port {}. If none of its listeners \
-                 does, this controller notices a crash of the broker only after broker.session.timeout.ms.",
+                "Listener {name:?} of broker {id} does not answer this controller at {:?}, port {}.",
                 probe.host,
                 probe.port
             );

@@ -8,6 +8,7 @@ pub mod fencing;
 pub mod first_sessions;
 pub mod heartbeats;
 pub mod listeners;
+pub mod lone_replicas;
 pub mod processes;
 pub mod progress;
 pub(crate) mod refusals;

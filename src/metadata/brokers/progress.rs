@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_base::time::Time;
-use kraftd_protocol::{NodeId, Offset};
+use kraftd_protocol::{NodeId, Offset, Uuid};
 
 use super::Brokers;
 
@@ -19,6 +19,8 @@ const PARTITIONS_PER_GRACE_MS: u64 = 5;
 pub struct Progress {
     /// The offset of the newest record that each broker has applied.
     applied: BTreeMap<NodeId, Offset>,
+    /// The log directories that have failed since each broker started.
+    failed_directories: BTreeMap<NodeId, Vec<Uuid>>,
     shutdowns: BTreeMap<NodeId, Shutdown>,
 }
 
@@ -39,6 +41,19 @@ impl Progress {
     /// Records the offset in a heartbeat.
     pub fn on_applied(&mut self, id: NodeId, offset: Offset) {
         self.applied.insert(id, offset);
+    }
+
+    /// Records the failed directories in a heartbeat. A failed directory stays failed until the broker restarts.
+    pub(super) fn on_failed_directories(&mut self, id: NodeId, directories: &[Uuid]) {
+        if !directories.is_empty() {
+            self.failed_directories.insert(id, directories.to_vec());
+        }
+    }
+
+    pub(crate) fn has_failed(&self, id: NodeId, directory: Uuid) -> bool {
+        self.failed_directories
+            .get(&id)
+            .is_some_and(|it| it.contains(&directory))
     }
 
     /// Whether a broker has reported that it applied the record at this offset.
@@ -115,6 +130,7 @@ impl Progress {
 
     pub fn forget(&mut self, id: NodeId) {
         self.applied.remove(&id);
+        self.failed_directories.remove(&id);
         self.shutdowns.remove(&id);
     }
 }

@@ -18,6 +18,7 @@ use kraftd_protocol::{
 use super::{
     Broker,
     deaths::{Death, Doubt},
+    lone_replicas,
 };
 use crate::{ApiError, Cx, Outcome, State, partitions::transition::Transition};
 
@@ -90,12 +91,10 @@ fn replace_process(
 ) -> Transition {
     let id = request.broker_id;
     let existing = state.brokers.get(id).map(|known| &**known);
-    // The broker names its previous epoch only after an orderly stop. Nothing is on record to compare it with if the
-    // broker was unregistered.
-    let previous = request.previous_broker_epoch;
+    // The broker names its previous epoch only after an orderly stop, but so does an old copy of its disk. If the broker
+    // was unregistered, nothing tells the two apart, so it counts as crashed.
     let was_orderly = cx.api_version >= 3
-        && previous != BrokerEpoch::NONE
-        && existing.is_none_or(|known| known.epoch == previous);
+        && existing.is_some_and(|known| known.epoch == request.previous_broker_epoch);
     cx.leader.forget_reports(id);
     let timeout_ms = cx.options.session_timeout_ms;
     if let Some(session) = existing.filter(|it| !it.fenced).map(|it| (id, it.epoch))
@@ -145,7 +144,7 @@ fn check(state: &State, cx: &Cx<'_>, request: &BrokerRegistrationRequest) -> Res
                 .leader
                 .sessions
                 .is_valid((id, known.epoch), cx.now.time, timeout_ms)
-            && !is_gone(cx, request, known)
+            && !is_gone(state, cx, request, known)
     });
     if alive_elsewhere {
         return Err(ApiError::new(
@@ -179,12 +178,20 @@ fn check(state: &State, cx: &Cx<'_>, request: &BrokerRegistrationRequest) -> Res
 /// Whether the `known` process of a broker may be replaced before its session has ended. That takes it out of its ISRs,
 /// so the doubts against an early fencing apply. The limit of a third does not apply if the new process has the old
 /// directories.
-fn is_gone(cx: &Cx<'_>, request: &BrokerRegistrationRequest, known: &Broker) -> bool {
-    match cx.leader.deaths.get((request.broker_id, known.epoch)) {
+fn is_gone(
+    state: &State,
+    cx: &Cx<'_>,
+    request: &BrokerRegistrationRequest,
+    known: &Broker,
+) -> bool {
+    let (id, deaths) = (request.broker_id, &cx.leader.deaths);
+    match deaths.get((id, known.epoch)) {
         Some(Death::Fenced { .. }) => true,
         Some(Death::Doubted(Doubt::TooMany)) => {
             let mut directories = request.log_dirs.iter();
-            directories.any(|it| known.directories.contains(it))
+            let has_disk = directories.any(|it| known.directories.contains(it));
+            // The checks have ended when the new process connected, and an ISR may have shrunk since.
+            has_disk && lone_replicas::topic_without(state, deaths, id).is_none()
         }
         Some(Death::Doubted(_) | Death::Mistaken { .. }) | None => false,
     }

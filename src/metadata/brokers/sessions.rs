@@ -13,7 +13,7 @@ pub const CHECKS_PER_SESSION: u64 = 8;
 const PAUSE_MS: u64 = 1_000;
 /// Voters and brokers fetch twice a second. In a longer gap between requests, this controller may have been out of
 /// reach.
-pub(super) const MAX_GAP: Duration = Duration::from_secs(1);
+const MAX_GAP: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub struct Sessions {
@@ -52,7 +52,6 @@ impl Sessions {
     pub fn on_contact(&mut self, session: Session, at: Time) {
         let last = self.contacts.entry(session).or_insert(at);
         *last = (*last).max(at);
-        self.first.on_request(at);
         if self.first.end(session) {
             self.last_arrival = self.last_arrival.max(Some(at));
         }
@@ -133,10 +132,9 @@ impl Sessions {
             .last_arrival
             .is_some_and(|at| now.ms_since(at) < timeout_ms / CHECKS_PER_SESSION);
         let expired = self.contacts.iter().filter(|(session, last)| {
-            let has_timed_out = now.ms_since(**last) >= timeout_ms;
-            self.first
-                .is_over(**session, (now, timeout_ms), has_timed_out && !are_arriving)
-                .unwrap_or(has_timed_out)
+            now.ms_since(**last) >= timeout_ms
+                && !self.first.extends(**session, now, timeout_ms)
+                && !(are_arriving && self.first.awaits(**session))
         });
         expired.min_by_key(|(_, last)| **last).map(|(it, _)| *it)
     }

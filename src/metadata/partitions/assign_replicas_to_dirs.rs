@@ -30,7 +30,7 @@ pub fn assign_replicas_to_dirs(
     }
     let id = request.broker_id;
     let broker = heartbeats::check_epoch(state, id, request.broker_epoch)?;
-    if broker_quirks::may_precede_registration(state, &cx.leader.sessions, broker, request) {
+    if broker_quirks::may_be_of_other_process(state, cx.leader, broker, request) {
         let message = format!("Broker {id} must first send a heartbeat, or register again.");
         return Err(ApiError::new(ErrorCode::STALE_BROKER_EPOCH, message));
     }

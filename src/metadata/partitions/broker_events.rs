@@ -87,8 +87,7 @@ impl Transition {
         let gone: Vec<Uuid> = old.iter().copied().filter(|it| !new.contains(it)).collect();
         let is_renamed = was_orderly && broker_quirks::are_renamed(old, new);
         // Nothing is known of the directories of a broker that was unregistered.
-        let is_unknown = previous.is_none();
-        let has_lost = !is_renamed && (is_unknown && !was_orderly || !gone.is_empty());
+        let has_lost = !is_renamed && (previous.is_none() || !gone.is_empty());
         if is_renamed {
             tracing::warn!(
                 "Broker {id} has stopped in order with the directories {}, and now has {}. Its replicas count as intact.",
@@ -100,11 +99,10 @@ impl Transition {
             was_orderly,
             renamed: if is_renamed { gone } else { Vec::new() },
             has_lost,
-            is_unknown,
         });
         match () {
             () if is_renamed => self.edit([Mark::InIsr(id), Mark::OutOfSync(id)], edit),
-            () if has_lost || is_unknown => self.edit_dependent(edit),
+            () if has_lost => self.edit_dependent(edit),
             () if was_orderly => self.edit([Mark::InIsr(id)], edit),
             () => self.edit([Mark::InIsr(id), Mark::InElr(id)], edit),
         }

@@ -44,9 +44,6 @@ pub(super) struct Restart {
     pub renamed: Vec<Uuid>,
     /// Whether a directory is lost. The replicas whose directory was never reported may have been there.
     pub has_lost: bool,
-    /// Whether the old directories are unknown. An orderly stop then says nothing about a replica whose directory was
-    /// never reported, so that replica counts as crashed, as in Kafka.
-    pub is_unknown: bool,
 }
 
 impl Edit {
@@ -133,7 +130,6 @@ impl Restart {
         match change.before.directory(id) {
             Some(it) if self.renamed.contains(&it) => change.set_directory(id, UNASSIGNED),
             Some(it) if self.has_lost && is_unreported(it) => change.set_directory(id, LOST),
-            Some(it) if self.is_unknown && is_unreported(it) => change.start_over(id),
             _ => {}
         }
     }

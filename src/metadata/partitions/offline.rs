@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use kraftd_base::words::listed;
+use kraftd_base::words::{brokers, listed};
 use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -35,11 +35,19 @@ pub struct Holders {
     pub missing_directories: Vec<MissingDirectory>,
     /// Brokers whose replica may lack acknowledged messages.
     pub others: Vec<NodeId>,
+    /// Brokers that a reassignment adds. They have no message if the partition has had no leader since then.
+    #[serde(default)]
+    pub being_added: Vec<NodeId>,
     /// Brokers that never had all acknowledged messages, and whose log directory is now missing.
     pub others_without_directory: Vec<NodeId>,
 }
 
 impl Holders {
+    /// Returns the brokers that an unclean election can choose, if they run.
+    pub fn candidates(&self) -> Vec<NodeId> {
+        [&self.others[..], &self.being_added].concat()
+    }
+
     /// Returns the reason in a few words.
     pub fn summary(&self) -> String {
         match self.waits_for {
@@ -84,6 +92,9 @@ impl State {
             .iter()
             .partition(|it| it.missing_directory.is_some());
         let (awaited, others): (Vec<Standing>, _) = present.into_iter().partition(is_awaited);
+        let (being_added, others): (Vec<Standing>, _) = others
+            .into_iter()
+            .partition(|it| it.rank == Rank::BeingAdded);
         let (had_all, had_some): (Vec<Standing>, _) =
             missing.into_iter().partition(Standing::had_all);
         let ids = |replicas: &[Standing]| replicas.iter().map(|it| it.id).collect();
@@ -94,6 +105,7 @@ impl State {
             without_directory: ids(&had_all),
             missing_directories: had_all.iter().filter_map(directory).collect(),
             others: ids(&others),
+            being_added: ids(&being_added),
             others_without_directory: ids(&had_some),
         })
     }
@@ -130,18 +142,28 @@ impl OfflinePartitions {
             count => format!("{count} partitions have no leader"),
         };
         let missing = self.missing();
+        let older = match &holders.others[..] {
+            [] => String::new(),
+            ids => format!(" The copy on {} may lack some.", any_of(ids)),
+        };
+        let added = match &holders.being_added[..] {
+            [] => String::new(),
+            ids => format!(
+                " A reassignment is adding {}, which may have no message at all.",
+                brokers(ids)
+            ),
+        };
         match holders.waits_for {
             Wait::Broker => format!(
                 "{subject} until {} is back: {names}.",
                 any_of(&holders.awaited)
             ),
             Wait::Directory => format!("{subject}: {names}. The messages were in {missing}."),
-            Wait::Choice => format!(
-                "{subject}: {names}. The messages were in {missing}. The copy on {} may lack some.",
-                any_of(&holders.others)
-            ),
+            Wait::Choice => {
+                format!("{subject}: {names}. The messages were in {missing}.{older}{added}")
+            }
             Wait::UncleanElection => format!(
-                "{subject}: {names}. No running broker is known to have all acknowledged messages."
+                "{subject}: {names}. No running broker is known to have all acknowledged messages.{added}"
             ),
         }
     }

@@ -249,6 +249,16 @@ impl Topics {
     }
 
     /// Tells a topic its own `min.insync.replicas`, which it needs to count the partitions below it.
+    /// Returns the partitions whose `min.insync.replicas` is 1, each with the name of its topic.
+    pub(super) fn with_minimum_of_one(
+        &self,
+        default: usize,
+    ) -> impl Iterator<Item = (&str, Partition<'_>)> {
+        let topics = self.topics.values();
+        let topics = topics.filter(move |it| it.min_isr().unwrap_or(default) <= 1);
+        topics.flat_map(|topic| topic.partitions().map(|(_, it)| (&*topic.name, it)))
+    }
+
     pub(super) fn set_min_isr(&mut self, name: &str, value: Option<&str>) {
         let min_isr = value.map(|text| text.trim().parse().unwrap_or(1).max(1));
         if let Some(id) = self.id(name)

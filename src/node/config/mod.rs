@@ -351,7 +351,8 @@ impl Config {
                 default_replication_factor: values.number("default.replication.factor", 1)?,
                 delete_topic_enable: values.boolean("delete.topic.enable")?,
                 elect_replaced_replicas: values.own_boolean(ELECT_REPLACED_REPLICAS, true)?,
-                fence_dead_brokers: values.own_boolean(FENCE_DEAD_BROKERS, true)?,
+                fence_dead_brokers: values.own_boolean(FENCE_DEAD_BROKERS, false)?,
+                probe_brokers: values.own_boolean(FENCE_DEAD_BROKERS, true)?,
                 colocated_broker: values.own_id(COLOCATED_BROKER)?,
                 unstable_feature_versions_enable: values
                     .boolean("unstable.feature.versions.enable")?,

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt::Write};
 
 use kraftd_base::words::{brokers, counted, escaped, listed};
 use kraftd_metadata::{
-    brokers::detection::Detections,
+    brokers::detection::{Detection, Detections},
     configs::minimum::Source,
     overview::{BrokerView, Overview},
 };
@@ -33,12 +33,10 @@ pub fn format(report: &Report) -> String {
         text.extend(assumed_minimum(&health.overview).map(|it| format!("{it}\n")));
         text.extend(health.overview.moves.as_ref().map(|it| format!("{it}\n")));
     }
-    text.extend(
-        report
-            .leader
-            .as_ref()
-            .map(|it| late_detections(&it.crash_detection)),
-    );
+    if let Some(leader) = &report.leader {
+        let topics = report.metadata.as_ref().map(|it| &it.lone_replica_topics);
+        text += &late_detections(&leader.crash_detection, topics.unwrap_or(&BTreeMap::new()));
+    }
     if let Some(node) = &report.node {
         let _ = write!(text, "\n{}", local_node(node));
     }
@@ -176,8 +174,8 @@ pub fn assumed_minimum(overview: &Overview) -> Option<&'static str> {
     )
 }
 
-/// Returns a line for each reason why the active controller would not fence a crashed broker at once.
-fn late_detections(detections: &Detections) -> String {
+/// Returns a line for each obstacle to early fencing. `topics` has those that would be left with a lone replica.
+pub fn late_detections(detections: &Detections, topics: &BTreeMap<NodeId, String>) -> String {
     let mut by_reason: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
     for (id, reason) in detections
         .iter()
@@ -187,11 +185,21 @@ fn late_detections(detections: &Detections) -> String {
     }
     let line = |(reason, ids): (&str, Vec<NodeId>)| {
         format!(
-            "A crash of {} would be noticed only at the session timeout, as in Kafka: {reason}.\n",
+            "After a crash, {} would be fenced only at the session timeout, as in Kafka: {reason}.\n",
             brokers(ids)
         )
     };
-    by_reason.into_iter().map(line).collect()
+    let lone = detections
+        .iter()
+        .filter(|(_, it)| **it == Detection::LoneReplica);
+    let cure = lone.filter_map(|(id, _)| topics.get(id)).min().map(|topic| {
+        format!(
+            "Topic {topic} has a partition with only two replicas in sync, and no min.insync.replicas above 1 in the \
+             metadata. Keep three in sync, or set that minimum to 2 with kafka-configs.sh. Writes with acks=all then \
+             fail while only one is in sync.\n"
+        )
+    });
+    by_reason.into_iter().map(line).chain(cure).collect()
 }
 
 /// Aligns the columns of a table: each is as wide as its longest cell.

@@ -37,7 +37,7 @@ pub struct NodeUnderTest {
     pub is_stopping: bool,
     /// Where the lines of the newest process begin in the log.
     pub log_start: u64,
-    /// The last segments of a broker when its newest process started.
+    /// The last segments of a broker when they were last flushed, as at the start of its newest process.
     pub synced: disk::Sizes,
 }
 

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_metadata::{
     State,
-    brokers::detection::{self, Detection},
+    brokers::{
+        detection::{self, Detection},
+        lone_replicas,
+    },
     overview::BrokerView,
 };
 use kraftd_protocol::{NodeId, messages::describe_quorum::ResponsePartitionData};
@@ -29,6 +32,8 @@ pub struct BrokerRow {
     pub replicas_in_failed_directories: usize,
     /// `None` if it is fenced, or if the leader has not said so.
     pub crash_detection: Option<Detection>,
+    /// A topic that is the reason for [`Detection::LoneReplica`].
+    pub lone_replica_topic: Option<String>,
 }
 
 /// Returns the registered brokers. `quorum` is what the leader knows about its replicas.
@@ -38,6 +43,8 @@ pub fn list(
     quorum: Option<&ResponsePartitionData>,
 ) -> Vec<BrokerRow> {
     let detections = quorum.map(detection::read).unwrap_or_default();
+    let mut lone_topics = lone_replicas::topics(state);
+    lone_topics.retain(|id, _| detections.get(id) == Some(&Detection::LoneReplica));
     let row = |(id, broker): (NodeId, &std::sync::Arc<_>)| BrokerRow {
         view: BrokerView::of(state, id, broker),
         since_ms: since.broker(id),
@@ -48,6 +55,7 @@ pub fn list(
         failed_directories: BTreeSet::new(),
         replicas_in_failed_directories: 0,
         crash_detection: detections.get(&id).copied(),
+        lone_replica_topic: lone_topics.get(&id).cloned(),
     };
     let rows = state.brokers.iter().map(|it| (it.0, (row(it), it.1)));
     let mut rows: BTreeMap<NodeId, _> = rows.collect();

@@ -10,16 +10,16 @@ use kraftd::{
     },
     raft::Token,
 };
-use testing::requests::assign_dirs;
+use testing::{ask, requests::assign_dirs};
 
 use crate::{
     broker::{Broker, create_topic},
     quorum::Quorum,
 };
 
-/// Returns three controllers and three brokers, whose listeners have answered all controllers.
+/// Returns three controllers and three brokers, whose listeners have answered all controllers. Early fencing is on.
 fn cluster() -> (Quorum, [Broker; 3]) {
-    let mut quorum = Quorum::of(3);
+    let mut quorum = Quorum::with(3, |it| it.metadata.fence_dead_brokers = true);
     let brokers = [11, 12, 13].map(|id| Broker::start(id, &mut quorum));
     create_topic(&mut quorum, "t", 3, 3);
     for broker in &brokers {
@@ -199,7 +199,12 @@ fn the_waiting_heartbeat_of_a_dead_broker_does_not_unfence_it() {
 
 #[test]
 fn only_a_new_heartbeat_shows_that_a_process_has_outlived_its_connection() {
-    let (mut quorum, [broker, ..]) = cluster();
+    let (mut quorum, mut broker, second_disk) = (Quorum::of(3), Broker::new(11), Uuid([9; 16]));
+    let mut registration = broker.registration();
+    registration.log_dirs.push(second_disk);
+    broker.epoch = ask!(quorum, BrokerRegistration 4 registration).broker_epoch;
+    broker.unfence(&mut quorum);
+    create_topic(&mut quorum, "t", 1, 1);
     let active = quorum.active();
     let topics = &quorum.node(active).stable_state().topics;
     let topic_id = topics.id("t").expect("it was created");
@@ -213,8 +218,8 @@ fn only_a_new_heartbeat_shows_that_a_process_has_outlived_its_connection() {
         quorum.give(active, |controller, now| {
             controller.on_contact(broker.id, broker.epoch, now.time, progress);
         });
-        let blank_disk = assign_dirs((broker.id.0, broker.epoch), Uuid([9; 16]), topic_id, 0);
-        match quorum.call(0, blank_disk) {
+        let assignment = assign_dirs((broker.id.0, broker.epoch), second_disk, topic_id, 0);
+        match quorum.call(0, assignment) {
             Response::AssignReplicasToDirs(response) => assert_eq!(response.error_code, expected),
             other => panic!("{other:?}"),
         }

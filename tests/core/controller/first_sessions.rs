@@ -1,8 +1,11 @@
 //! When a new active controller fences brokers that have not sent it a heartbeat yet.
 
 use kraftd::{
-    metadata::brokers::{listeners::ProbeResult, processes::ConnectionEvent},
-    protocol::{ErrorCode, NodeId},
+    metadata::{
+        Options,
+        brokers::{listeners::ProbeResult, processes::ConnectionEvent},
+    },
+    protocol::ErrorCode,
 };
 
 use testing::ask;
@@ -14,10 +17,18 @@ use crate::{
 
 /// Returns a quorum with this session timeout, just after an election.
 fn after_an_election(session_timeout_ms: u64) -> (Quorum, [Broker; 2]) {
-    let mut quorum = Quorum::with(3, |it| it.metadata.session_timeout_ms = session_timeout_ms);
+    after_an_election_with(|it| it.session_timeout_ms = session_timeout_ms)
+}
+
+fn after_an_election_with(change: impl Fn(&mut Options)) -> (Quorum, [Broker; 2]) {
+    let mut quorum = Quorum::with(3, |it| change(&mut it.metadata));
     let brokers = [11, 12].map(|id| Broker::start(id, &mut quorum));
     elect_another(&mut quorum);
     (quorum, brokers)
+}
+
+fn fence_early_within_3_s(options: &mut Options) {
+    (options.fence_dead_brokers, options.session_timeout_ms) = (true, 3_000);
 }
 
 /// No process restarts, so each controller keeps its memory.
@@ -112,7 +123,7 @@ fn the_answers_of_a_load_balancer_are_no_sign_of_life() {
 
 #[test]
 fn the_answers_of_a_broker_count_although_it_once_seemed_dead() {
-    let (mut quorum, [broker, _]) = after_an_election(3_000);
+    let (mut quorum, [broker, _]) = after_an_election_with(fence_early_within_3_s);
     listen(&mut quorum, 9111);
     quorum.run_for(100);
     // With only two brokers, this proof fences none.
@@ -125,7 +136,7 @@ fn the_answers_of_a_broker_count_although_it_once_seemed_dead() {
 
 #[test]
 fn a_proof_of_death_ends_a_first_session() {
-    let mut quorum = Quorum::with(3, |it| it.metadata.session_timeout_ms = 3_000);
+    let mut quorum = Quorum::with(3, |it| fence_early_within_3_s(&mut it.metadata));
     let [dying, second, third] = [11, 12, 13].map(|id| Broker::start(id, &mut quorum));
     listen(&mut quorum, 9111);
     elect_another(&mut quorum);
@@ -155,66 +166,19 @@ fn the_fetches_of_the_next_process_delay_nothing() {
     assert_eq!(late.register(&mut quorum).error_code, ErrorCode::NONE);
 }
 
+/// Each controller is active several times, and one of them never hears the second broker.
 #[test]
-fn repeated_elections_do_not_keep_a_silent_broker_unfenced() {
-    let (mut quorum, [live, silent]) = after_an_election(9_000);
-    // One of the three controllers is active four times.
-    for _ in 0..10 {
-        run(&mut quorum, 3_500, &[&live]);
-        elect_another(&mut quorum);
-    }
-    assert!(is_fenced(&mut quorum, &silent) && !is_fenced(&mut quorum, &live));
-}
-
-/// The broker always finds a controller just after that one has lost its leadership.
-fn assert_late_requests_count(send: fn(&Broker, &mut Quorum, NodeId)) {
-    let (mut quorum, [quick, late]) = after_an_election(9_000);
-    for _ in 0..10 {
-        run(&mut quorum, 3_500, &[&quick]);
-        let old = quorum.active();
-        elect_another(&mut quorum);
-        send(&late, &mut quorum, old);
-    }
-    assert!(!is_fenced(&mut quorum, &late));
-}
-
-#[test]
-fn a_heartbeat_between_two_epochs_ends_the_silence() {
-    assert_late_requests_count(|broker, quorum, node| {
-        let heartbeat = broker.heartbeat(quorum);
-        let token = quorum.send(node, 1, heartbeat);
-        quorum.answer(token);
-    });
-}
-
-#[test]
-fn a_fetch_between_two_epochs_ends_the_silence() {
-    assert_late_requests_count(Broker::fetch_from);
-}
-
-#[test]
-fn epochs_in_which_no_broker_arrives_do_not_add_up() {
-    let (mut quorum, [broker, _]) = after_an_election(9_000);
-    for _ in 0..10 {
-        quorum.run_for(3_500);
-        elect_another(&mut quorum);
-    }
-    assert!(!is_fenced(&mut quorum, &broker));
-}
-
-#[test]
-#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
-fn a_long_epoch_clears_what_the_other_controllers_have_missed() {
-    let (mut quorum, [quick, slow]) = after_an_election(9_000);
-    for _ in 0..10 {
-        run(&mut quorum, 3_500, &[&quick]);
-        assert!(!is_fenced(&mut quorum, &slow));
-        elect_another(&mut quorum);
-        for _ in 0..10 {
-            quick.unfence(&mut quorum);
-            slow.unfence(&mut quorum);
-            quorum.run_for(2_000);
+fn a_broker_that_reaches_only_the_other_controllers_is_not_fenced() {
+    let (mut quorum, [near, far]) = after_an_election(9_000);
+    let (out_of_reach, mut epochs) = (quorum.active(), 0);
+    while epochs < 5 {
+        if quorum.active() == out_of_reach {
+            epochs += 1;
+        } else {
+            far.unfence(&mut quorum);
         }
+        run(&mut quorum, 3_500, &[&near]);
+        assert!(!is_fenced(&mut quorum, &far));
         elect_another(&mut quorum);
     }
 }

@@ -10,7 +10,9 @@ use proptest::{
     test_runner::{RngAlgorithm, TestRng, TestRunner},
 };
 
-use crate::messages::histories::{Event, History, history, plain_history, play};
+use crate::messages::histories::{
+    Event, History, USUAL_HISTORIES, history, history_with_two_faults, plain_history, play,
+};
 
 /// At most so many histories until a rule is found.
 const MAX_HISTORIES: u64 = 20_000;
@@ -37,9 +39,17 @@ fn attempt(name: &str, history: History) -> Result<(), String> {
 
 /// Finds a rule by a failure with these words. The same history passes without the rule.
 fn finds_in(histories: impl Strategy<Value = History>, rule: &str, words: &str) {
+    finds_among(MAX_HISTORIES, histories, rule, words);
+}
+
+/// The usual run draws other histories for each commit. So the rule must show in a fraction of their number.
+fn finds_in_the_usual_run(rule: &str, words: &str) {
+    finds_among(USUAL_HISTORIES / 3, history_with_two_faults(), rule, words);
+}
+
+fn finds_among(count: u64, histories: impl Strategy<Value = History>, rule: &str, words: &str) {
     let attempt = |name, seed| attempt(name, history_of(&histories, seed));
-    let mut failures =
-        (0..MAX_HISTORIES).filter_map(|seed| Some((seed, attempt(rule, seed).err()?)));
+    let mut failures = (0..count).filter_map(|seed| Some((seed, attempt(rule, seed).err()?)));
     let found = failures.find(|(_, why)| why.contains(words));
     let (seed, why) = found.unwrap_or_else(|| panic!("{rule} was not found"));
     let why = why.lines().next().unwrap_or_default();
@@ -160,7 +170,7 @@ fn finds_a_rack_that_counts_as_dead_without_proof() {
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_dead_rack_without_a_witness() {
     let with_one_dead_rack = history().prop_map(|(mut setup, events)| {
-        (setup.has_probes, setup.has_racks) = (true, true);
+        (setup.has_probes, setup.fences_early, setup.has_racks) = (true, true, true);
         let first = vec![
             Event::Stop(2),
             Event::Stop(4),
@@ -216,4 +226,28 @@ fn finds_a_forgotten_permission_to_stop() {
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_forgotten_controlled_shutdown() {
     finds_in(history(), "UnfencedAfterShutdown", "after its controlled");
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_an_early_fencing_that_is_not_turned_on() {
+    finds_in_the_usual_run("EarlyByDefault", "early fencing is off");
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_replica_that_acknowledges_alone() {
+    finds_in_the_usual_run("LoneReplicaAcknowledges", LACKS);
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_an_old_copy_that_counts_as_complete() {
+    finds_in_the_usual_run("UncheckedStopBelieved", LACKS);
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_report_of_a_second_process_that_counts() {
+    finds("UnknownDirectoryTrusted", "of a second process");
 }

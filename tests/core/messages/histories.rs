@@ -47,6 +47,9 @@ pub enum Event {
         is_replaced: bool,
     },
     RetireDisk(i32),
+    RestoreOldCopy(i32),
+    /// Another process has the id of this broker, and a blank disk.
+    SecondProcess(i32),
     FormatDisk {
         broker: i32,
         keeps_marker: bool,
@@ -86,6 +89,8 @@ fn event() -> impl Strategy<Value = Event> {
         3 => (broker(), any::<bool>())
             .prop_map(|(broker, is_replaced)| Event::TakeDisk { broker, is_replaced }),
         2 => (1..3i32).prop_map(Event::RetireDisk),
+        1 => broker().prop_map(Event::RestoreOldCopy),
+        1 => broker().prop_map(Event::SecondProcess),
         3 => (broker(), any::<bool>())
             .prop_map(|(broker, keeps_marker)| Event::FormatDisk { broker, keeps_marker }),
         1 => any::<(bool, bool)>()
@@ -130,13 +135,22 @@ fn first_command() -> impl Strategy<Value = &'static str> {
 }
 
 fn setup() -> impl Strategy<Value = Setup> {
-    let drawn = (first_command(), weighted(0.8), weighted(0.3), weighted(0.5));
-    drawn.prop_map(|(command, has_probes, has_racks, is_dynamic)| Setup {
-        command,
-        has_probes,
-        has_racks,
-        is_dynamic,
-    })
+    let drawn = (
+        first_command(),
+        weighted(0.8),
+        weighted(0.7),
+        weighted(0.3),
+        weighted(0.5),
+    );
+    drawn.prop_map(
+        |(command, has_probes, fences_early, has_racks, is_dynamic)| Setup {
+            command,
+            has_probes,
+            fences_early,
+            has_racks,
+            is_dynamic,
+        },
+    )
 }
 
 /// The setup, and all that happens then.
@@ -156,6 +170,17 @@ pub fn plain_history() -> impl Strategy<Value = History> {
     (
         first_command().prop_map(Setup::plain),
         events.prop_map(|events| events.concat()),
+    )
+}
+
+/// A cluster that is still fairly healthy has two faults in a row, the second of which loses messages on one disk.
+pub fn history_with_two_faults() -> impl Strategy<Value = History> {
+    let events = |count| prop::collection::vec(event(), 0..count);
+    let faults = prop_oneof![2 => power_cut_after_a_fault(), 1 => old_copy_after_a_stop()];
+    let all = (events(4), faults, events(20));
+    (
+        setup(),
+        all.prop_map(|(before, faults, after)| [before, faults, after].concat()),
     )
 }
 
@@ -300,6 +325,56 @@ fn death() -> impl Strategy<Value = Vec<Event>> {
     })
 }
 
+/// Returns the brokers that have replicas at first, in any order.
+fn first_replicas() -> impl Strategy<Value = [i32; 3]> {
+    Just([1, 2, 3]).prop_shuffle()
+}
+
+/// A host loses its power and its unflushed messages seconds after another broker has had a fault.
+fn power_cut_after_a_fault() -> impl Strategy<Value = Vec<Event>> {
+    use Event::*;
+    first_replicas().prop_flat_map(|[first, second, third]| {
+        let minimum = sample::select(vec![
+            Command("alter-config topic/a min.insync.replicas=1"),
+            Command("alter-config topic/a min.insync.replicas=2"),
+        ]);
+        let shrink = sample::select(vec![
+            vec![],
+            vec![Stop(third)],
+            vec![Stop(third), Start(third)],
+        ]);
+        let fault = sample::select(vec![
+            vec![Kill(first)],
+            vec![Kill(first), Start(first)],
+            vec![RestartProxy(first, Connection::Closed)],
+            vec![CutOff(first)],
+            vec![Stop(first)],
+        ]);
+        let drawn = (minimum, shrink, fault, 0..3u32, 1..8usize);
+        drawn.prop_map(move |(minimum, shrink, fault, waits, lost)| {
+            let cut = vec![
+                Wait(2 * waits),
+                CutPower {
+                    broker: second,
+                    lost,
+                },
+            ];
+            [vec![minimum], shrink, fault, cut].concat()
+        })
+    })
+}
+
+/// The brokers of a partition stop. One returns from an old copy of its disks, and may have been unregistered.
+fn old_copy_after_a_stop() -> impl Strategy<Value = Vec<Event>> {
+    use Event::*;
+    (first_replicas(), any::<bool>()).prop_map(|(order, is_unregistered)| {
+        let mut events = Vec::from(order.map(Stop));
+        events.extend(is_unregistered.then_some(Command("unregister 1")));
+        events.extend([RestoreOldCopy(1), Start(1)]);
+        events
+    })
+}
+
 fn apply_event(cluster: &mut Cluster, event: Event) {
     match event {
         Event::Kill(id) => cluster.kill(id),
@@ -320,6 +395,8 @@ fn apply_event(cluster: &mut Cluster, event: Event) {
             is_replaced,
         } => cluster.take_disk(broker, is_replaced),
         Event::RetireDisk(id) => cluster.retire_disk(id),
+        Event::RestoreOldCopy(id) => cluster.restore_old_copy(id),
+        Event::SecondProcess(id) => cluster.report_from_second_process(id),
         Event::FormatDisk {
             broker,
             keeps_marker,
@@ -468,13 +545,17 @@ pub fn play((setup, events): History) {
     if cluster.world.state().has_open_operator_requests() {
         fulfil_requests(&mut cluster);
     }
+    cluster.check_no_replica_acknowledged_alone();
 }
+
+/// The number of histories that each test plays, unless `HISTORIES` is set.
+pub const USUAL_HISTORIES: u64 = 300;
 
 fn wanted() -> u32 {
     let wanted = env::var("HISTORIES").ok();
     wanted
         .and_then(|count| count.parse().ok())
-        .unwrap_or(crate::case_count(300) as u32)
+        .unwrap_or(crate::case_count(USUAL_HISTORIES) as u32)
 }
 
 proptest! {
@@ -487,6 +568,11 @@ proptest! {
     /// `HISTORIES=100000 cargo test-optimised --test core no_leader_lacks` plays more of them.
     #[test]
     fn no_leader_lacks_an_acknowledged_message(history in history()) {
+        play(history);
+    }
+
+    #[test]
+    fn no_second_fault_loses_what_kafka_keeps(history in history_with_two_faults()) {
         play(history);
     }
 

@@ -116,7 +116,7 @@ fn a_failover_renews_the_session_of_a_dead_leader() {
         Command("restart-controller"),
         Wait(12),
     ];
-    play((Setup::with_probes(), events));
+    play((Setup::with_early_fencing(), events));
 }
 
 /// The last doubt about the death of broker 3 ends just after its session. No unclean election may wait for that
@@ -142,7 +142,7 @@ fn a_broker_whose_session_has_ended_is_not_fenced_early() {
         Start(1),
         Start(3),
     ];
-    play((Setup::with_probes(), events));
+    play((Setup::with_early_fencing(), events));
 }
 
 /// A Fetch extends the first session of broker 1. The controller finds it dead after Kafka's session would have ended.
@@ -163,7 +163,7 @@ fn no_unclean_election_waits_for_a_long_first_session() {
         Kill(1),
         Stop(2),
     ];
-    play((Setup::with_probes(), events));
+    play((Setup::with_early_fencing(), events));
 }
 
 /// Within one command, the session of broker 1 ends, the postponed election follows, and broker 3 is fenced early.
@@ -188,7 +188,7 @@ fn an_election_that_is_due_may_precede_the_early_fencing_of_the_last_leader() {
         },
         Start(3),
     ];
-    play((Setup::with_probes(), events));
+    play((Setup::with_early_fencing(), events));
 }
 
 /// Within one command, the session of broker 2 ends, an unclean election chooses broker 1, and that is fenced, too.
@@ -214,6 +214,7 @@ fn a_postponed_unclean_election_counts_even_if_its_leader_is_fenced_at_once() {
     ];
     let setup = Setup {
         has_probes: true,
+        fences_early: true,
         ..Setup::plain("update-feature eligible.leader.replicas.version=0 downgrade")
     };
     play((setup, events));
@@ -236,13 +237,13 @@ fn a_postponed_unclean_election_follows_a_pause_of_the_controller() {
         PauseController,
         Advance(50),
     ];
-    play((Setup::with_probes(), events));
+    play((Setup::with_early_fencing(), events));
 }
 
 /// The dead broker is the last replica in sync of one partition, and a follower of another.
 #[test]
 fn no_high_watermark_waits_for_a_dead_follower() {
-    let mut cluster = Cluster::new(BROKERS, Setup::with_probes());
+    let mut cluster = Cluster::new(BROKERS, Setup::with_early_fencing());
     cluster.play("create-topic a replicas=1,2,3;2,3,1");
     cluster.propose_isr(0, |_| false);
     cluster.kill(1);
@@ -267,5 +268,5 @@ fn a_late_heartbeat_of_a_dead_process_does_not_vouch_for_its_successor() {
         Wait(2),
         LateHeartbeat(3),
     ];
-    play((Setup::with_probes(), events));
+    play((Setup::with_early_fencing(), events));
 }

@@ -104,6 +104,8 @@ pub struct Plan {
     pub metadata_version: MetadataVersion,
     /// Number of records that a new cluster begins with, besides its features.
     pub more_bootstrap: usize,
+    /// Whether `kraftd.fence.dead.brokers` is `true`. Otherwise it is not set.
+    pub fences_early: bool,
     /// Some topics allow unclean leader election.
     pub unclean_topics: bool,
     /// One node speaks the versions of Kafka 3.9, which has no pre-votes.
@@ -195,6 +197,7 @@ impl Plan {
                 false => any_metadata_version(&mut rng),
             },
             more_bootstrap: 0,
+            fences_early: seed % 3 != 2,
             unclean_topics: rng.random_bool(0.3),
             moves: false,
             planned_moves: false,

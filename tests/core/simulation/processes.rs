@@ -96,20 +96,6 @@ impl World {
             .max(4 * self.plan.request_timeout_ms.min(2_000))
     }
 
-    /// Whether a node has been active for a whole first session since it `heard` a broker. `silent_ms` of that are in
-    /// the current epoch.
-    pub fn was_missed_in_several_epochs(
-        &self,
-        node: NodeId,
-        heard: Option<Time>,
-        silent_ms: u64,
-    ) -> bool {
-        let epochs = self.nodes[&node].watch.earlier_epochs.iter();
-        let missed = epochs.filter(|(begun, _)| heard <= Some(*begun));
-        let earlier_ms: u64 = missed.map(|(begun, ended)| ended.ms_since(*begun)).sum();
-        earlier_ms + silent_ms >= self.first_session_ms()
-    }
-
     /// Whether a node has had an answer for another broker that is not fenced.
     fn has_other_answer(&self, node: NodeId, life: u64, session: Session) -> bool {
         let state = self.nodes[&node].core.as_ref().and_then(Core::stable_state);

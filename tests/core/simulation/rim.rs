@@ -140,6 +140,7 @@ impl World {
                 session_timeout_ms: plan.session_timeout_ms,
                 bootstrap: bootstrap.into(),
                 partitions_per_step: plan.partitions_per_step,
+                fence_dead_brokers: plan.fences_early,
                 ..Default::default()
             },
             listeners: vec![Listener {
@@ -630,8 +631,6 @@ impl Io for NodeIo<'_> {
         let (time, world) = (self.world.now, &mut *self.world);
         let node = world.node(self.id);
         let is_active = leader == Some(self.id);
-        let ended = node.watch.active_since.zip(Some(node.now(time).time));
-        node.watch.earlier_epochs.extend(ended);
         node.watch.active_since = is_active.then(|| node.now(time).time);
         node.watch.leaving = Default::default();
         node.watch.ended.clear();

@@ -62,8 +62,6 @@ pub struct Watch {
     pub was_asked_to_resign: bool,
     /// Since when it is the active controller.
     pub active_since: Option<Time>,
-    /// When each earlier time as the active controller began and ended.
-    pub earlier_epochs: Vec<(Time, Time)>,
     /// When each broker has last answered a probe.
     pub probe_answers: BTreeMap<Session, Time>,
     /// When it has last answered a heartbeat of each broker, and how many milliseconds that had waited.

@@ -267,12 +267,7 @@ impl World {
             let since = heard.copied().max(node.watch.active_since);
             let silent_ms = since.map_or(0, |since| now.ms_since(since));
             let timeout_ms = self.plan.session_timeout_ms;
-            if self.was_missed_in_several_epochs(id, heard.copied(), silent_ms)
-                && silent_ms < timeout_ms
-            {
-                continue;
-            }
-            if self.has_died(id, session) {
+            if self.plan.fences_early && self.has_died(id, session) {
                 if silent_ms < timeout_ms {
                     self.coverage.reach(early);
                     let alone_ms = self.majority_silence_ms(id, lingers_since.unwrap_or(now));

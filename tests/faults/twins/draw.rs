@@ -58,6 +58,15 @@ const OUTAGES: [Timed; 9] = [
     Timed("throttle-active-controller", 18_000),
     Timed("wrong-mtu-active-controller", 18_000),
 ];
+/// A power cut on another host follows each of these faults of a broker. The second is a crash with a restart at once.
+const BEFORE_POWER_CUTS: [Timed; 6] = [
+    Timed("kill-broker", 8_000),
+    Timed("kill-broker", 0),
+    Timed("kill-broker", 20_000),
+    Timed("stop-broker", 8_000),
+    Timed("reject-broker", 5_000),
+    Timed("pause-broker", 15_000),
+];
 /// The probability that an outage follows the hiccups, and not an episode of brokers.
 const OUTAGE: f64 = 0.7;
 
@@ -68,6 +77,8 @@ pub enum Theme {
     Brokers,
     /// Four hiccups, and then an outage or an episode of brokers.
     Network,
+    /// A fault of a broker, and seconds later a power cut on the host of another one.
+    Power,
 }
 
 /// The name of a fault, and its duration in milliseconds.
@@ -81,6 +92,8 @@ pub struct Scenario {
     pub brokers: Vec<NodeId>,
     /// The number of racks, or 0.
     pub racks: i32,
+    /// Whether kraftd has `kraftd.fence.dead.brokers=true`. Otherwise it has its defaults.
+    pub fences_early: bool,
     pub episodes: Vec<Episode>,
     pub day: Day,
 }
@@ -99,6 +112,7 @@ pub enum Episode {
     FullStop,
     BlankDisk,
     Single(Timed),
+    PowerCutAfter(Timed),
 }
 
 impl Episode {
@@ -177,6 +191,15 @@ impl Episode {
             ],
             Episode::BlankDisk => restart("blank-disk", victim, 1),
             Episode::Single(fault) => fault.steps(victim),
+            // Either controller would lose the pages from before the first fault, so they count as flushed.
+            Episode::PowerCutAfter(fault) => vec![
+                fault.begin(victim),
+                Step::Flush,
+                wait(rng.random_range(3..=5)),
+                hit("vanish", other, 12),
+                hit("kill", other, 12),
+                Step::LoseUnflushed(other),
+            ],
         }
     }
 }
@@ -184,16 +207,18 @@ impl Episode {
 impl Timed {
     /// Returns the fault, and a wait until it has ended and a fetch timeout has passed.
     pub fn steps(self, victim: NodeId) -> Vec<Step> {
-        let kind: Kind = self.0.parse().expect("a fault");
-        let subject = kind.target.is_broker().then(|| victim.to_string());
         let lasts = Duration::from_millis(self.1);
-        let fault = Fault {
+        vec![self.begin(victim), Step::Wait(lasts), wait(2)]
+    }
+
+    fn begin(self, victim: NodeId) -> Step {
+        let kind: Kind = self.0.parse().expect("a fault");
+        Step::Begin(Fault {
             kind,
-            subject,
+            subject: kind.target.is_broker().then(|| victim.to_string()),
             dice: 0,
-            lasts,
-        };
-        vec![Step::Begin(fault), Step::Wait(lasts), wait(2)]
+            lasts: Duration::from_millis(self.1),
+        })
     }
 }
 
@@ -204,6 +229,8 @@ impl Scenario {
             Theme::Brokers => pick(rng, &[2, 3, 3, 3, 4, 4, 5]),
             // These days need three controllers, and starting JVMs takes much of a day's time.
             Theme::Network => pick(rng, &[2, 3, 3]),
+            // Early fencing needs three.
+            Theme::Power => pick(rng, &[3, 3, 3, 4]),
         };
         let mut brokers: Vec<NodeId> = (FIRST_BROKER..).take(count).map(NodeId).collect();
         let mut live = brokers.clone();
@@ -212,6 +239,7 @@ impl Scenario {
         let (episodes, steps) = match theme {
             Theme::Brokers => day_of_brokers(rng, &live),
             Theme::Network => day_of_network(rng, &live),
+            Theme::Power => day_of_power(rng, &live),
         };
         // `kraftd chaos` destroys a broker's disk only in a cluster of three or more.
         if count == 2 && episodes.contains(&Episode::BlankDisk) {
@@ -225,6 +253,7 @@ impl Scenario {
                 1
             },
             racks: pick(rng, &[0, 0, 2, 3]),
+            fences_early: false,
             day: Day {
                 topics: topics(rng, &brokers, long_dead),
                 long_dead,
@@ -269,6 +298,14 @@ fn day_of_network(rng: &mut ChaCha8Rng, live: &[NodeId]) -> (Vec<Episode>, Vec<S
     steps.extend(last.steps(rng, live));
     let episodes = hiccups.into_iter().map(Episode::Single).chain([last]);
     (episodes.collect(), steps)
+}
+
+fn day_of_power(rng: &mut ChaCha8Rng, live: &[NodeId]) -> (Vec<Episode>, Vec<Step>) {
+    let episode = Episode::PowerCutAfter(pick(rng, &BEFORE_POWER_CUTS));
+    (
+        vec![episode],
+        [vec![wait(1)], episode.steps(rng, live)].concat(),
+    )
 }
 
 /// Returns topics with one, two and three replicas, and that of the group's offsets. Each broker leads a partition of
@@ -354,10 +391,15 @@ impl fmt::Display for Scenario {
         let (release, brokers) = (self.release.0, self.brokers.len());
         let dead = self.day.long_dead.map_or("", |_| " (one long dead)");
         let (racks, voters) = (counted(self.racks, "rack"), counted(self.voters, "voter"));
+        let early = if self.fences_early {
+            ", early fencing"
+        } else {
+            ""
+        };
         let episodes = listed(&self.episodes);
         write!(
             f,
-            "Kafka {release}, {brokers} brokers{dead}, {racks}, {voters}: {episodes}"
+            "Kafka {release}, {brokers} brokers{dead}, {racks}, {voters}{early}: {episodes}"
         )
     }
 }
@@ -367,6 +409,9 @@ impl fmt::Display for Episode {
         match self {
             Episode::Single(Timed(name, 0)) => f.write_str(name),
             Episode::Single(Timed(name, ms)) => write!(f, "{name} {}s", *ms as f64 / 1e3),
+            Episode::PowerCutAfter(fault) => {
+                write!(f, "{}, then a power cut", Episode::Single(*fault))
+            }
             other => write!(f, "{other:?}"),
         }
     }
@@ -385,7 +430,7 @@ fn seeds_draw_every_hiccup_and_outage() {
 #[test]
 fn every_cluster_is_large_enough_for_its_faults() {
     for seed in [1_581_128_737].into_iter().chain(0..1000) {
-        for theme in [Theme::Brokers, Theme::Network] {
+        for theme in [Theme::Brokers, Theme::Network, Theme::Power] {
             let scenario = Scenario::of(seed, theme);
             let options = Options {
                 voters: scenario.voters,

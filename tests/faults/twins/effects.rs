@@ -58,6 +58,7 @@ fn documented_outages_are_felt_and_counted() {
         voters: 3,
         brokers: BROKERS.into(),
         racks: 0,
+        fences_early: false,
         episodes: Vec::new(),
         day: Day {
             topics: BROKERS.map(topic).into(),

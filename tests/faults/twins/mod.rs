@@ -22,6 +22,7 @@ use kraftd::{
         options::{Controllers, Options, Property},
         sandbox::Sandbox,
     },
+    keys::own_keys::FENCE_DEAD_BROKERS,
     protocol::NodeId,
     status::text::columns,
     words::listed,
@@ -34,9 +35,9 @@ use self::{
 };
 use crate::sandbox;
 
-/// Arguments of `scripts/twins.sh`, with a seed for each release. They have a crash beside a topic with one replica, a
-/// crash loop, and a late listener.
-const USUAL_SEEDS: &str = "--brokers 32 33";
+/// Arguments of `scripts/twins.sh`. The first two seeds have a release each, a crash beside a topic with one replica, a
+/// crash loop, and a late listener. The last has a crash and a power cut on the two replicas of a topic with minimum 1.
+const USUAL_SEEDS: &str = "--brokers 32 33 --power 1 --early-fencing 1";
 
 /// How the day of a seed has ended.
 #[derive(Default)]
@@ -49,14 +50,7 @@ struct Outcome {
 #[test]
 fn kraftd_is_never_worse_than_java() {
     needs!(Namespaces);
-    let seeds = env::var("KRAFTD_TWINS").unwrap_or(USUAL_SEEDS.to_owned());
-    let (theme, seeds) = match seeds.strip_prefix("--brokers") {
-        Some(rest) => (Theme::Brokers, rest),
-        None => (Theme::Network, &*seeds),
-    };
-    let seeds = seeds
-        .split_whitespace()
-        .map(|it| it.parse().expect("a seed is a number"));
+    let days = days(&env::var("KRAFTD_TWINS").unwrap_or(USUAL_SEEDS.to_owned()));
     let _turn = turn();
     let titles = [
         "SEED",
@@ -68,21 +62,42 @@ fn kraftd_is_never_worse_than_java() {
         "FAULTS",
     ];
     let (mut table, mut failed) = (vec![titles.map(str::to_owned)], Vec::new());
-    for seed in seeds {
-        let scenario = Scenario::of(seed, theme);
-        let outcome = judge(seed, &scenario);
-        table.push(row(seed, &scenario, &outcome));
-        failed.extend((!outcome.has_passed).then_some(seed));
+    for (name, scenario) in days {
+        let outcome = judge(&name, &scenario);
+        table.push(row(&name, &scenario, &outcome));
+        failed.extend((!outcome.has_passed).then_some(name));
     }
     println!("Java / kraftd. A plus separates the hiccups from the rest of a day.");
     print!("{}", columns(&table));
-    assert!(
-        failed.is_empty(),
-        "these seeds of the theme {theme:?} have failed: {failed:?}"
-    );
+    assert!(failed.is_empty(), "these seeds have failed: {failed:?}");
 }
 
-fn row(seed: u64, scenario: &Scenario, outcome: &Outcome) -> [String; 7] {
+/// Returns the name and the scenario of each seed. An option applies to the seeds that follow it.
+fn days(arguments: &str) -> Vec<(String, Scenario)> {
+    let (mut theme, mut fences_early, mut days) = (Theme::Network, false, Vec::new());
+    for word in arguments.split_whitespace() {
+        match word {
+            "--brokers" => theme = Theme::Brokers,
+            "--power" => theme = Theme::Power,
+            "--early-fencing" => fences_early = true,
+            seed => {
+                let drawn = Scenario::of(seed.parse().expect("a seed is a number"), theme);
+                let early = if fences_early { "-early" } else { "" };
+                let name = format!("{theme:?}-{seed}{early}").to_lowercase();
+                days.push((
+                    name,
+                    Scenario {
+                        fences_early,
+                        ..drawn
+                    },
+                ));
+            }
+        }
+    }
+    days
+}
+
+fn row(name: &str, scenario: &Scenario, outcome: &Outcome) -> [String; 7] {
     let [elections, fenced, lost] = [0, 1, 2].map(|column| {
         Vec::from_iter(outcome.attempts.iter().map(|it| &*it[column])).join(", then ")
     });
@@ -92,7 +107,7 @@ fn row(seed: u64, scenario: &Scenario, outcome: &Outcome) -> [String; 7] {
         "FAILED"
     };
     [
-        seed.to_string(),
+        name.to_owned(),
         elections,
         fenced,
         lost,
@@ -103,11 +118,11 @@ fn row(seed: u64, scenario: &Scenario, outcome: &Outcome) -> [String; 7] {
 }
 
 /// A seed fails if the same deficit shows twice in a row, and no price explains it.
-fn judge(seed: u64, scenario: &Scenario) -> Outcome {
+fn judge(name: &str, scenario: &Scenario) -> Outcome {
     let mut outcome = Outcome::default();
-    let folder = kafka::target_dir().join(format!("twins/seed-{seed}"));
+    let folder = kafka::target_dir().join(format!("twins/{name}"));
     let _nothing_there = fs::remove_dir_all(&folder);
-    println!("Seed {seed}. {scenario}");
+    println!("Seed {name}. {scenario}");
     let mut suspected = Vec::new();
     for attempt in 1..=2 {
         let Some(twins) = play_twins(scenario, &folder.join(attempt.to_string())) else {
@@ -178,7 +193,10 @@ fn play(scenario: &Scenario, dir: &Path, has_java_controllers: bool) -> Option<F
 fn options(scenario: &Scenario, dir: &Path, has_java_controllers: bool) -> Options {
     let (release, metadata_version) = scenario.release;
     let brokers = scenario.brokers.iter();
+    let early_fencing = (scenario.fences_early && !has_java_controllers)
+        .then(|| (FENCE_DEAD_BROKERS.to_owned(), "true".to_owned()));
     Options {
+        controller_properties: early_fencing.into_iter().collect(),
         controllers: if has_java_controllers {
             Controllers::Java
         } else {

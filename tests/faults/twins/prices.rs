@@ -1,4 +1,4 @@
-//! The deficits that kraftd accepts. Each has a row with its name in docs/DIFFERENCES.md.
+//! The deficits that kraftd accepts. With its defaults, none is a loss. Each has a row with its name in docs/DIFFERENCES.md.
 
 use std::fs;
 
@@ -18,8 +18,10 @@ use super::{
 
 type Explains = fn(&Scenario, &Topic, Measure) -> bool;
 
-const PRICES: [(&str, Explains); 2] =
-    [("two-deaths", two_deaths), ("replaced-disk", replaced_disk)];
+const PRICES: [(&str, Explains); 2] = [
+    ("early-fencing", early_fencing),
+    ("replaced-disk", replaced_disk),
+];
 
 /// Returns the name of the price that explains a deficit.
 pub fn name(scenario: &Scenario, deficit: &Deficit) -> Option<&'static str> {
@@ -33,13 +35,14 @@ pub fn name(scenario: &Scenario, deficit: &Deficit) -> Option<&'static str> {
     price.map(|(name, _)| *name)
 }
 
-/// The second broker acknowledges messages alone before it dies, and an unclean election drops them.
-fn two_deaths(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
-    scenario.episodes.contains(&Episode::TwoCrashes)
+/// A new leader acknowledges messages with `acks=1` in the time that early fencing has saved, and loses them.
+fn early_fencing(scenario: &Scenario, topic: &Topic, measure: Measure) -> bool {
+    let has_second_fault =
+        |it: &Episode| matches!(it, Episode::TwoCrashes | Episode::PowerCutAfter(_));
+    scenario.fences_early
         && measure == Measure::Lost
-        && topic.is_unclean
-        && topic.min_isr == 1
-        && has_partition_only_on(scenario, topic, Action::Kill)
+        && topic.acks == "1"
+        && scenario.episodes.iter().any(has_second_fault)
 }
 
 /// The only running replica gets a blank disk, and the partition waits for the broker that has an older copy.

@@ -40,6 +40,23 @@ fn after_a_loss(
     (cluster, epochs)
 }
 
+fn reassign_to_103(cluster: &Cluster) {
+    let partition = ReassignablePartition {
+        replicas: Some(vec![NodeId(101), NodeId(103)]),
+        ..Default::default()
+    };
+    let topic = ReassignableTopic {
+        name: "topic0".to_owned(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
+    let request = AlterPartitionReassignmentsRequest {
+        topics: vec![topic],
+        ..Default::default()
+    };
+    send(cluster, 0, &request.into());
+}
+
 fn leaders(cluster: &Cluster) -> Vec<Option<i32>> {
     let state = cluster.metadata();
     state
@@ -80,6 +97,20 @@ fn no_partition_with_a_copy_is_skipped_in_silence() {
 }
 
 #[test]
+fn a_replica_that_was_added_in_the_outage_is_not_called_a_copy() {
+    let (cluster, _) = after_a_loss(&[&[101]], |_| ());
+    reassign_to_103(&cluster);
+    let loss = "perhaps all messages of topic0-0";
+    says(&remote(&cluster, "status --json"), 0, loss);
+    let preview = remote(&cluster, "partition elect --lost 101");
+    says(
+        &preview,
+        0,
+        "103, which is still being added, and may be empty",
+    );
+}
+
+#[test]
 fn a_broker_in_maintenance_must_be_resumed_first() {
     let (cluster, _) = after_a_loss(&[&[101, 102, 103]], |_| ());
     says(&remote(&cluster, "broker maintain 102 --no-wait"), 0, "");
@@ -89,22 +120,7 @@ fn a_broker_in_maintenance_must_be_resumed_first() {
 
 #[test]
 fn rivals_must_stop_if_the_order_cannot_decide() {
-    let reassigned = after_a_loss(&[&[101, 102]], |cluster| {
-        let partition = ReassignablePartition {
-            replicas: Some(vec![NodeId(101), NodeId(103)]),
-            ..Default::default()
-        };
-        let topic = ReassignableTopic {
-            name: "topic0".to_owned(),
-            partitions: vec![partition],
-            ..Default::default()
-        };
-        let request = AlterPartitionReassignmentsRequest {
-            topics: vec![topic],
-            ..Default::default()
-        };
-        send(cluster, 0, &request.into());
-    });
+    let reassigned = after_a_loss(&[&[101, 102]], reassign_to_103);
     let unregistered = after_a_loss(&[&[101, 102, 103]], |_| ());
     let request = UnregisterBrokerRequest {
         broker_id: NodeId(101),
@@ -123,7 +139,7 @@ fn rivals_must_stop_if_the_order_cannot_decide() {
             &cluster,
             "--lost 101 --leader 103",
             1,
-            "broker 102 has a copy",
+            "broker 102 may have a copy",
         );
         elect(
             &cluster,

@@ -50,6 +50,18 @@ pub const CASES: &[(&str, Case)] = &[
         }),
     ),
     (
+        "a directory that it has not registered",
+        ("directory of another", 0, |w| {
+            assign_dirs((102, w.epoch(102)), directory(103), w.topic("a"), 0)
+        }),
+    ),
+    (
+        "a directory that it has not registered",
+        ("directory, unknown", 0, |w| {
+            assign_dirs((102, w.epoch(102)), directory(5), w.topic("a"), 0)
+        }),
+    ),
+    (
         "was allowed to stop and starts again",
         ("another life after a shutdown", 4, |w| {
             broker_registration::BrokerRegistrationRequest {

@@ -233,7 +233,8 @@ impl World {
         *self = World::with(|settings| {
             settings.metadata_version = version.map_or(settings.metadata_version, MetadataVersion);
             settings.metadata.elect_replaced_replicas = elects_replacements.unwrap_or(true);
-            settings.metadata.fence_dead_brokers = fences_dead.unwrap_or(true);
+            settings.metadata.fence_dead_brokers = fences_dead.unwrap_or(false);
+            settings.metadata.probe_brokers = fences_dead.unwrap_or(true);
             settings.periodic.auto_leader_rebalance_enable = balances.unwrap_or(true);
             settings.periodic.leader_imbalance_check_interval_ms = seconds.map(|it| it * 1000);
             settings.metadata.static_configs = Arc::new(properties);
@@ -242,8 +243,9 @@ impl World {
         Ok(String::new())
     }
 
-    /// `register 1 rack=a dirs=1a,1b [clean|same]`: registers the next process of a broker. With `clean`, the
-    /// previous process shut down cleanly. With `same`, the same process registers again.
+    /// `register 1 rack=a dirs=1a,1b [clean|old-copy|same]`: registers the next process of a broker. With `clean`, the
+    /// previous process shut down cleanly. With `old-copy`, an earlier one did, and the disk is a copy from that time.
+    /// With `same`, the same process registers again.
     fn register(&mut self, command: &mut Command) -> Result<String, String> {
         let id: i32 = command.word()?;
         let known = self.brokers.get(&id);
@@ -280,6 +282,9 @@ impl World {
         }
         if is_clean {
             request.previous_broker_epoch = previous;
+        }
+        if command.flag("old-copy") {
+            request.previous_broker_epoch = BrokerEpoch(0);
         }
         if let Some(range) = command.value::<String>("metadata.version")? {
             let (min, max) = range.split_once("..").ok_or("a range is 3.9..4.1")?;

@@ -47,7 +47,7 @@ pub fn options() -> Options {
             default_replication_factor: 1,
             delete_topic_enable: true,
             elect_replaced_replicas: true,
-            fence_dead_brokers: false,
+            probe_brokers: false,
             unstable_feature_versions_enable: false,
             static_configs: Default::default(),
             bootstrap: default_bootstrap(MetadataVersion::LATEST_PRODUCTION).into(),

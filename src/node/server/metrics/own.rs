@@ -71,7 +71,7 @@ fn add_fencings(text: &mut Text, measured: &Measurements) {
     for (id, detection) in &measured.crash_detections {
         text.gauge(
             "kraftd_broker_crash_detection",
-            "1 for each unfenced broker. The state is immediate, or the reason why a crash would be noticed late.",
+            "1 for each unfenced broker. The state is immediate, or the reason why a crashed broker would keep its session.",
             &[("broker", &id.to_string()), ("state", detection.name())],
             1.0,
         );

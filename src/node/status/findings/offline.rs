@@ -26,18 +26,9 @@ pub(super) struct Offline<'a> {
 
 /// Returns the brokers that have a copy of these partitions in a directory that is not missing, and that may return.
 pub(super) fn holders(group: &OfflinePartitions, health: &Health) -> Vec<NodeId> {
-    let others = group
-        .holders
-        .others
-        .iter()
-        .filter(|id| is_registered(**id, health));
-    group
-        .holders
-        .awaited
-        .iter()
-        .chain(others)
-        .copied()
-        .collect()
+    let mut candidates = group.holders.candidates();
+    candidates.retain(|id| is_registered(*id, health));
+    [group.holders.awaited.clone(), candidates].concat()
 }
 
 pub(super) fn is_registered(id: NodeId, health: &Health) -> bool {
@@ -164,7 +155,7 @@ impl Offline<'_> {
             [] => "without --lost".to_owned(),
             ids => format!("with {} for LOST", joined(ids)),
         };
-        let detail = format!(", {lost}. Several brokers have an older copy of {several}");
+        let detail = format!(", {lost}. Several brokers may have an older copy of {several}");
         let choose = Step::follow("Elect another replica", &detail);
         (several.count > 0)
             .then(|| choose.losing("the messages of these partitions that the newest copy lacks"))
@@ -172,10 +163,28 @@ impl Offline<'_> {
 
     /// Returns the step for the partitions with one older copy.
     pub fn election(&self, commands: &Commands) -> Step {
-        let only = self.with_running_copies(|count| count == 1);
-        let loss = match only.count {
-            0 => "the messages that the older copies lack".to_owned(),
-            _ => format!("the messages of {only} that the older copy lacks"),
+        let (mut older, mut added) = (Partitions::default(), Partitions::default());
+        for group in &self.groups {
+            let running =
+                |ids: &[NodeId]| ids.iter().filter(|id| is_active(**id, self.health)).count();
+            match (
+                running(&group.holders.others),
+                running(&group.holders.being_added),
+            ) {
+                (1, 0) => add(&mut older, &group.partitions),
+                (0, 1) => add(&mut added, &group.partitions),
+                _ => {}
+            }
+        }
+        let of_older = format!("the messages of {older} that the older copy lacks");
+        let of_added = format!(
+            "perhaps all messages of {added}, whose only running replica is still being added, and may be empty"
+        );
+        let loss = match (older.count, added.count) {
+            (0, 0) => "the messages that the older copies lack".to_owned(),
+            (_, 0) => of_older,
+            (0, _) => of_added,
+            _ => format!("{of_older}, and {of_added}"),
         };
         Step::new("Let the older copies lead. Continue only if this unclean election succeeds.")
             .run(self.elect("", commands))
@@ -207,8 +216,9 @@ impl Offline<'_> {
     fn with_running_copies(&self, is_wanted: impl Fn(usize) -> bool) -> Partitions {
         let mut all = Partitions::default();
         for group in &self.groups {
-            let others = group.holders.others.iter();
-            if is_wanted(others.filter(|id| is_active(**id, self.health)).count()) {
+            let mut running = group.holders.candidates();
+            running.retain(|id| is_active(*id, self.health));
+            if is_wanted(running.len()) {
                 add(&mut all, &group.partitions);
             }
         }
@@ -270,6 +280,7 @@ mod tests {
                     without_directory: vec![],
                     missing_directories: vec![],
                     others: running.to_vec(),
+                    being_added: vec![],
                     others_without_directory: vec![],
                 },
             };

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use self::{clients::Clients, counter::Counter};
 use super::{
     cluster::{Cluster, Shared, TIMEOUT},
+    disk,
     error::{Result, wait_for},
     fault::Fault,
     finder::{Active, Ending},
@@ -59,6 +60,10 @@ pub enum Step {
     EndAll,
     /// Waits until this broker runs and has logged its start.
     AwaitStart(NodeId),
+    /// All that the brokers have written so far counts as flushed.
+    Flush,
+    /// This broker must not run. It loses what it has written since the last flush, as in a power cut.
+    LoseUnflushed(NodeId),
     /// Begins the next part of the day, which has its own [`Counts`].
     NextPart,
 }
@@ -166,6 +171,16 @@ impl Player<'_> {
                 let node = it.cluster.node(*id);
                 node.child.is_some() && node.has_started()
             }),
+            Step::Flush => {
+                for node in nemesis.cluster.nodes.iter_mut().filter(|it| it.is_broker) {
+                    node.synced = disk::last_segments(&node.disk(), |_| true);
+                }
+                Ok(())
+            }
+            Step::LoseUnflushed(id) => {
+                let node = nemesis.cluster.node(*id);
+                disk::cut(&disk::last_segments(&node.disk(), |_| true), &node.synced)
+            }
             Step::NextPart => self.end_part(),
         }
     }

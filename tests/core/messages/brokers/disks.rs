@@ -38,11 +38,22 @@ impl Cluster {
         }
     }
 
+    /// A broker that is down gets a copy of its disks from an earlier orderly stop, which lacks the newest messages.
+    pub fn restore_old_copy(&mut self, id: i32) {
+        const NEWER_MESSAGES: usize = 20;
+        if !self.broker(id).is_running {
+            self.note(&format!("{id} is restored from an old copy"));
+            let broker = self.broker(id);
+            (broker.marked_disks, broker.is_old_copy) = (broker.disks.clone(), true);
+            broker.lose_messages(NEWER_MESSAGES);
+        }
+    }
+
     /// Takes the last disk out of a broker that is down, and returns it. An empty one takes its place if `is_replaced`.
     fn pop_disk(&mut self, id: i32, is_replaced: bool) -> Option<char> {
         let knows_disks = self.knows_disks(id);
         let broker = self.broker(id);
-        let next = (broker.newest_disk..='z').nth(1)?;
+        let next = (broker.newest_disk..'z').nth(1)?;
         if broker.is_running || !knows_disks || (broker.disks.len() == 1 && !is_replaced) {
             return None;
         }
@@ -85,7 +96,7 @@ impl Cluster {
     }
 
     /// Whether the controller knows which disks a broker has. Before metadata.version 3.7 it cannot notice a lost one.
-    fn knows_disks(&self, id: i32) -> bool {
+    pub(super) fn knows_disks(&self, id: i32) -> bool {
         let state = self.world.state();
         let version = state.metadata_version();
         let registered = state.brokers.get(NodeId(id));

@@ -133,6 +133,7 @@ impl Cluster {
             );
         }
         self.broker(id.0).seen.is_fenced_early = true;
+        self.note_early_end(id);
     }
 
     fn on_registered(&mut self, state: &State, new: &RegisterBrokerRecord, began: Time) {
@@ -150,8 +151,14 @@ impl Cluster {
                 );
             }
             self.await_session(id, began);
+            self.note_early_end(id);
         }
         self.broker(id.0).seen = Seen::default();
+    }
+
+    fn note_early_end(&mut self, id: NodeId) {
+        let session_end = self.brokers[&id.0].seen.session_end;
+        self.lone_replicas.left_early.push((id, session_end));
     }
 
     /// Returns a reason why the controller must not rely on the death of a broker.
@@ -161,6 +168,7 @@ impl Cluster {
             .paused_at
             .is_some_and(|at| now.ms_since(at) < SESSION_MS);
         match seen.connection {
+            _ if !self.setup.fences_early => Some("early fencing is off"),
             Connection::Open => Some("it is connected"),
             Connection::ClosedByController => Some("the controller closed its connection"),
             Connection::Closed if !self.seems_dead(id) => Some("its listener does not refuse"),
@@ -210,7 +218,7 @@ impl Cluster {
     /// Notes when Kafka would fence a broker at the latest, if it may have left its ISRs early.
     fn await_session(&mut self, id: NodeId, began: Time) {
         let end = self.brokers[&id.0].seen.session_end;
-        if self.seems_dead(id) && began < end {
+        if self.setup.fences_early && self.seems_dead(id) && began < end {
             self.awaited_sessions
                 .insert(id, end.plus_ms(SESSION_CHECK_MS));
         }

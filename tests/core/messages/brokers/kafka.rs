@@ -50,9 +50,7 @@ impl KafkaPartition {
         let is_gone = |id: &NodeId| [update.removed, update.crashed].contains(&Some(*id));
         isr.retain(|id| !is_gone(id));
         let has_elr = state.features.is_elr_enabled();
-        let minimum = state
-            .replication_of(&Default::default(), "a")
-            .min_insync_replicas as usize;
+        let minimum = Cluster::minimum(state);
         if has_elr {
             self.elr.extend(&self.isr);
             self.elr

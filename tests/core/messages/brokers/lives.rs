@@ -33,6 +33,7 @@ impl Cluster {
     }
 
     pub fn start(&mut self, id: i32) {
+        let is_registered = self.world.state().brokers.contains(NodeId(id));
         let broker = self.broker(id);
         if broker.is_running {
             return;
@@ -40,12 +41,17 @@ impl Cluster {
         broker.failed_disk = None;
         broker.known.clear();
         broker.first_steps.clear();
-        let is_orderly = broker.proves_orderly_stop();
+        // Only a registration shows that the stop was that of the last process.
+        let is_orderly = broker.proves_orderly_stop() && is_registered;
         for replica in broker.replicas.values_mut() {
             replica.is_uncertain |= !is_orderly;
         }
         broker.is_recovering = !is_orderly;
-        let how = if is_orderly { "clean" } else { "" };
+        let how = match broker.reports_orderly_stop() {
+            true if broker.is_old_copy => "old-copy",
+            true => "clean",
+            false => "",
+        };
         let disks: Vec<String> = broker
             .disks
             .iter()
@@ -54,7 +60,7 @@ impl Cluster {
         let rack = self.setup.rack_option(id);
         let register = format!("register {id} dirs={}{rack} {how}", disks.join(","));
         // If the host was down, the controller learns only now that the old process has ended.
-        if self.world.state().brokers.contains(NodeId(id)) {
+        if is_registered {
             self.refuse(id, Connection::Closed);
             // The first attempt to register may be slow. Only setups with probes tell the controller of connections.
             if self.setup.has_probes {
@@ -66,6 +72,7 @@ impl Cluster {
             if self.play(&register).starts_with("epoch") {
                 self.check_orderly_stop_is_believed(id, &before);
                 self.broker(id).marked_disks.clear();
+                self.broker(id).is_old_copy = false;
                 self.broker(id).is_running = true;
                 self.connect(id);
                 self.heartbeat(id, "");
@@ -105,13 +112,7 @@ impl Cluster {
         self.note(&format!(
             "{id} has lost power, and its last {lost} messages"
         ));
-        for replica in self.broker(id).replicas.values_mut() {
-            for _ in 0..lost {
-                let last = replica.messages.get_max().copied();
-                replica.has_lost_messages |= last.is_some();
-                last.and_then(|last| replica.messages.remove(&last));
-            }
-        }
+        self.broker(id).lose_messages(lost);
     }
 
     pub fn stop(&mut self, id: i32) {

@@ -7,6 +7,7 @@ mod elections;
 mod fencing;
 mod kafka;
 mod lives;
+mod lone_replicas;
 mod replicas;
 mod sockets;
 
@@ -14,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use imbl::OrdSet;
 use kraftd::{
-    keys::own_keys::ELECT_REPLACED_REPLICAS,
+    keys::own_keys::{ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS},
     metadata::{
         State,
         partitions::{MIGRATING, Partition},
@@ -26,7 +27,7 @@ use kraftd::{
 use testing::kept_partition::KeptPartition;
 
 pub use self::sockets::Connection;
-use self::{fencing::Seen, kafka::KafkaPartition, sockets::Port};
+use self::{fencing::Seen, kafka::KafkaPartition, lone_replicas::LoneReplicas, sockets::Port};
 use crate::messages::{metadata_world::World, script::Command};
 
 /// Messages by number. Followers share what they copy.
@@ -37,8 +38,10 @@ type Messages = OrdSet<u32>;
 pub struct Setup {
     /// The first command, which sets versions or options. It may be empty.
     pub command: &'static str,
-    /// The controller sees the connections and fetches of brokers, and reaches their listeners. So it can fence early.
+    /// The controller sees the connections and fetches of brokers, and reaches their listeners.
     pub has_probes: bool,
+    /// Whether `kraftd.fence.dead.brokers` is `true`. Otherwise it is not set.
+    pub fences_early: bool,
     /// Brokers with odd and even ids are in different racks.
     pub has_racks: bool,
     /// The quorum keeps its voters in the log, if its metadata.version allows that.
@@ -54,9 +57,10 @@ impl Setup {
         }
     }
 
-    pub fn with_probes() -> Setup {
+    pub fn with_early_fencing() -> Setup {
         Setup {
             has_probes: true,
+            fences_early: true,
             ..Setup::default()
         }
     }
@@ -97,6 +101,8 @@ pub struct Broker {
     seen: Seen,
     /// The disks that have the marker of an orderly stop.
     marked_disks: Vec<char>,
+    /// Those disks are a copy from an earlier orderly stop.
+    is_old_copy: bool,
     /// It has started without the proof of an orderly stop, and has not read the metadata yet.
     is_recovering: bool,
     /// Letters of the disks that it is to start with.
@@ -126,11 +132,24 @@ impl Broker {
         self.old_metadata.is_some()
     }
 
-    /// Whether it will report an orderly stop when it starts.
+    /// Whether it can show that its last process has stopped in order.
     fn proves_orderly_stop(&self) -> bool {
+        self.reports_orderly_stop() && !self.is_old_copy
+    }
+
+    fn reports_orderly_stop(&self) -> bool {
         self.disks
             .iter()
             .all(|disk| self.marked_disks.contains(disk))
+    }
+
+    /// Each replica loses this many of its newest messages.
+    fn lose_messages(&mut self, count: usize) {
+        for replica in self.replicas.values_mut() {
+            for _ in 0..count {
+                replica.has_lost_messages |= replica.messages.remove_max().is_some();
+            }
+        }
     }
 
     fn reads_metadata(&self) -> bool {
@@ -172,6 +191,7 @@ pub struct Cluster {
     lossy_epochs: BTreeMap<TopicIdPartition, Epoch>,
     /// The brokers that may have left their ISRs early, and when Kafka would fence them at the latest.
     awaited_sessions: BTreeMap<NodeId, Time>,
+    lone_replicas: LoneReplicas,
     /// When a new controller first checks for missing leaders.
     first_check_at: Option<Time>,
     /// When the controller last continued after a pause.
@@ -197,11 +217,21 @@ impl Cluster {
             losses: BTreeSet::new(),
             lossy_epochs: BTreeMap::new(),
             awaited_sessions: BTreeMap::new(),
+            lone_replicas: LoneReplicas::default(),
             first_check_at: None,
             paused_at: None,
             script: String::new(),
         };
-        if !setup.command.is_empty() {
+        let file = setup.command.strip_prefix("cluster ");
+        let fencing = setup
+            .fences_early
+            .then(|| format!("{FENCE_DEAD_BROKERS}=true"));
+        cluster.play(&format!(
+            "cluster {} {}",
+            file.unwrap_or_default(),
+            fencing.unwrap_or_default()
+        ));
+        if file.is_none() && !setup.command.is_empty() {
             cluster.play(setup.command);
         }
         if setup.is_dynamic && !setup.command.contains("metadata.version=3.6") {
@@ -244,6 +274,7 @@ impl Cluster {
         let answer = answer.unwrap_or_else(|mistake| mistake);
         assert!(!answer.contains("UNKNOWN_SERVER_ERROR"), "{}", self.script);
         self.on_records(before.clone(), end, began);
+        self.note_lone_replicas(&before);
         self.check_unclean_elections_wait(&before);
         self.check_high_watermarks(&before, line);
         self.judge_elections(&before);
@@ -356,6 +387,13 @@ impl Cluster {
         let acknowledged = self.acknowledged.get(&key).cloned().unwrap_or_default();
         let replica = self.brokers[&id].replicas.get(&key);
         acknowledged.intersection(replica.map(|it| it.messages.clone()).unwrap_or_default())
+    }
+
+    /// Returns the topic's `min.insync.replicas` in a state.
+    fn minimum(state: &State) -> usize {
+        state
+            .replication_of(&Default::default(), "a")
+            .min_insync_replicas as usize
     }
 
     pub fn allows_unclean_elections(&self) -> bool {

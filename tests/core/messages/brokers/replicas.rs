@@ -99,6 +99,19 @@ impl Cluster {
         }
     }
 
+    /// A second process with the id of a running broker reports its blank disk, just after a heartbeat of that broker.
+    pub fn report_from_second_process(&mut self, id: i32) {
+        if self.brokers[&id].reads_metadata() && self.knows_disks(id) {
+            self.heartbeat(id, "");
+            let answer = self.play(&format!("assign-dirs {id} a-0={id}z a-1={id}z"));
+            assert!(
+                answer.starts_with("STALE_BROKER_EPOCH"),
+                "the report of a second process counts\n{}",
+                self.script
+            );
+        }
+    }
+
     fn report_directory(&mut self, id: i32, key: TopicIdPartition, disk: char) {
         let command = format!("assign-dirs {id} a-{}={id}{disk}", key.partition_id);
         if self.play(&command).starts_with("STALE_BROKER_EPOCH") {
@@ -146,7 +159,9 @@ impl Cluster {
             let held = replica.messages.clone();
             let acknowledged = self.acknowledged.entry(key).or_default();
             if self.losses.remove(&key) {
-                *acknowledged = acknowledged.clone().intersection(held.clone());
+                let unexcused = self.lone_replicas.messages.get(&key).cloned();
+                let kept = held.clone().union(unexcused.unwrap_or_default());
+                *acknowledged = acknowledged.clone().intersection(kept);
             }
             let lost = acknowledged.clone().relative_complement(held.clone());
             assert!(
@@ -173,9 +188,7 @@ impl Cluster {
             .filter(|id| followers.contains(id))
             .collect();
         self.copy(leader, key, &reachable);
-        let minimum = state
-            .replication_of(&Default::default(), "a")
-            .min_insync_replicas as usize;
+        let minimum = Cluster::minimum(state);
         let is_enough = in_sync.len() >= minimum.min(partition.replicas.len());
         let is_deposed = self
             .lossy_epochs
@@ -183,6 +196,7 @@ impl Cluster {
             .is_some_and(|lossy| epoch < *lossy);
         if reachable.len() + 1 == in_sync.len() && is_enough && !is_deposed {
             self.acknowledged.entry(key).or_default().insert(message);
+            self.note_acknowledgement(key, partition, message);
         }
     }
 

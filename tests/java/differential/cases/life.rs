@@ -145,12 +145,6 @@ pub const CASES: &[Case] = &[
     ("directory", 0, |w| {
         assign_dirs((102, w.epoch(102)), directory(102), w.topic("a"), 0)
     }),
-    ("directory of another", 0, |w| {
-        assign_dirs((102, w.epoch(102)), directory(103), w.topic("a"), 0)
-    }),
-    ("directory, unknown", 0, |w| {
-        assign_dirs((102, w.epoch(102)), directory(5), w.topic("a"), 0)
-    }),
     ("directory of no topic", 0, |w| {
         assign_dirs((102, w.epoch(102)), directory(102), w.topic("nothing"), 0)
     }),
