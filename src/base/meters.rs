@@ -6,7 +6,7 @@ use std::{collections::VecDeque, time::Duration};
 use crate::time::Time;
 
 /// The length of a [`Slot`].
-pub const SLOT: Duration = Duration::from_secs(10);
+pub(crate) const SLOT: Duration = Duration::from_secs(10);
 /// The number of slots that are kept: five minutes.
 const SLOTS: u64 = 30;
 /// The number of slots in a minute.
@@ -183,7 +183,7 @@ fn quantile(buckets: impl Iterator<Item = u64> + Clone, max: u64, fraction: f64)
 }
 
 /// The upper bounds of the buckets of a [`Histogram`], in microseconds.
-pub const BOUNDS_US: [u64; 16] = [
+pub(crate) const BOUNDS_US: [u64; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 2_500_000, 5_000_000, 10_000_000,
 ];

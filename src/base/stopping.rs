@@ -26,7 +26,7 @@ pub const SAME_SIGNAL: Duration = Duration::from_secs(1);
 const TIME_TO_ANNOUNCE: Duration = Duration::from_millis(500);
 
 /// How long a stopping controller continues to serve at most while brokers shut down.
-pub const TIME_FOR_BROKERS: Duration = Duration::from_secs(10);
+pub(crate) const TIME_FOR_BROKERS: Duration = Duration::from_secs(10);
 
 /// How long a stopping controller continues to serve after the number of active brokers has changed. Other
 /// stopping controllers wait for the same brokers, and must learn of the change from the leader.
@@ -37,7 +37,7 @@ const TIME_TO_SPREAD: Duration = Duration::from_millis(200);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long a stopping leader waits for the election of another one, since its vote may be needed.
-pub const HAND_OVER_TIME: Duration = Duration::from_millis(500);
+pub(crate) const HAND_OVER_TIME: Duration = Duration::from_millis(500);
 
 /// How long a stopping process waits for a stalled disk. Everything that was acknowledged is already durable.
 pub const DISK_TIMEOUT: Duration = Duration::from_secs(10);

@@ -27,7 +27,12 @@ pub(super) struct Batcher {
 }
 
 impl Batcher {
-    pub fn new(limits: Limits, base_offset: Offset, epoch: Epoch, timestamp_ms: i64) -> Batcher {
+    pub(crate) fn new(
+        limits: Limits,
+        base_offset: Offset,
+        epoch: Epoch,
+        timestamp_ms: i64,
+    ) -> Batcher {
         Batcher {
             limits,
             base_offset,
@@ -38,13 +43,13 @@ impl Batcher {
     }
 
     /// Returns the offset of the next record.
-    pub fn next_offset(&self) -> Offset {
+    pub(crate) fn next_offset(&self) -> Offset {
         self.base_offset.plus(self.builder.count() as i64)
     }
 
     /// Adds a record. If the current batch has no room for it, the record begins a new one, and the full one is
     /// returned.
-    pub fn push(
+    pub(crate) fn push(
         &mut self,
         record: &MetadataRecord,
         version: i16,
@@ -64,7 +69,7 @@ impl Batcher {
     }
 
     /// Ends the current batch, and returns it unless it is empty.
-    pub fn finish(&mut self) -> Option<RecordBatch> {
+    pub(crate) fn finish(&mut self) -> Option<RecordBatch> {
         let builder = (self.builder.count() > 0).then(|| mem::take(&mut self.builder))?;
         let batch = builder.finish(self.base_offset, self.epoch, self.timestamp_ms);
         self.base_offset = batch.end_offset();

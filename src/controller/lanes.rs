@@ -130,7 +130,7 @@ impl<T> Lanes<T> {
             .for_each(|lane| lane.retain(|(_, input)| fits(input)));
     }
 
-    pub fn into_inputs(self) -> impl Iterator<Item = T> {
+    pub(crate) fn into_inputs(self) -> impl Iterator<Item = T> {
         self.queues.into_iter().flatten().map(|(_, input)| input)
     }
 

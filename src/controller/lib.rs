@@ -10,6 +10,8 @@
 //! responds when they are committed (`active`, `accumulator`, `deferred`, `steps`). This matches
 //! `org.apache.kafka.controller.QuorumController` and `kafka.server.ControllerApis`.
 
+#![warn(unreachable_pub)]
+
 mod accumulator;
 mod active;
 pub mod apis;

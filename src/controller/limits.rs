@@ -52,14 +52,14 @@ impl Limits {
         }
     }
 
-    pub const fn items(self, most: usize, count: Size) -> Limits {
+    pub(crate) const fn items(self, most: usize, count: Size) -> Limits {
         Limits {
             items: Some((most, count)),
             ..self
         }
     }
 
-    pub const fn listeners(self, bytes: Size) -> Limits {
+    pub(crate) const fn listeners(self, bytes: Size) -> Limits {
         Limits {
             listener_bytes: Some(bytes),
             ..self

@@ -193,7 +193,7 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    pub fn new(now: Now, has_snapshot: bool) -> Recorder {
+    pub(crate) fn new(now: Now, has_snapshot: bool) -> Recorder {
         let recent = Recent::new(now.time);
         Recorder {
             arrived: None,
@@ -231,16 +231,16 @@ impl Recorder {
     }
 
     /// Records when a request arrived. The batch that it leads to is measured from there.
-    pub fn begin(&mut self, arrived: Time) {
+    pub(crate) fn begin(&mut self, arrived: Time) {
         self.arrived.get_or_insert(arrived);
     }
 
-    pub fn expired(&mut self, request: &Request) {
+    pub(crate) fn expired(&mut self, request: &Request) {
         self.expired_requests += 1;
         self.expired_heartbeats += u64::from(matches!(request, Request::BrokerHeartbeat(_)));
     }
 
-    pub fn fenced(&mut self, now: Now, broker: NodeId, cause: FencingCause) {
+    pub(crate) fn fenced(&mut self, now: Now, broker: NodeId, cause: FencingCause) {
         let counted = self
             .fencings
             .iter_mut()
@@ -255,7 +255,7 @@ impl Recorder {
         self.last_fencings.truncate(MAX_FENCINGS);
     }
 
-    pub fn appended(&mut self, now: Now, batch: &RecordBatch, is_leader: bool) {
+    pub(crate) fn appended(&mut self, now: Now, batch: &RecordBatch, is_leader: bool) {
         let (end, records) = (batch.end_offset(), batch.count() as u64);
         self.unwritten.push_back((end, now.time));
         if !is_leader {
@@ -271,7 +271,7 @@ impl Recorder {
         });
     }
 
-    pub fn written(&mut self, now: Now, end: Offset) {
+    pub(crate) fn written(&mut self, now: Now, end: Offset) {
         while self
             .unwritten
             .pop_front_if(|(next, _)| *next <= end)
@@ -284,12 +284,12 @@ impl Recorder {
         }
     }
 
-    pub fn truncated(&mut self, end: Offset) {
+    pub(crate) fn truncated(&mut self, end: Offset) {
         self.unwritten.retain(|(next, _)| *next <= end);
         self.uncommitted.retain(|batch| batch.end <= end);
     }
 
-    pub fn installed(&mut self) {
+    pub(crate) fn installed(&mut self) {
         self.truncated(Offset(0));
         self.loaded_snapshots += 1;
         // The new state counts from zero.
@@ -297,7 +297,7 @@ impl Recorder {
     }
 
     /// `elections` is what the committed state has counted.
-    pub fn committed(&mut self, now: Now, end: Offset, elections: Elections) {
+    pub(crate) fn committed(&mut self, now: Now, end: Offset, elections: Elections) {
         if let Some(counted) = self.counted {
             let since = |now: u64, then: u64| now.saturating_sub(then);
             self.partition_elections.unclean += since(elections.unclean, counted.unclean);
@@ -317,12 +317,12 @@ impl Recorder {
         }
     }
 
-    pub fn new_active_controller(&mut self) {
+    pub(crate) fn new_active_controller(&mut self) {
         self.new_active_controllers += 1;
     }
 
     /// Looks at the outcome of an input. `lingers` says whether records wait to be appended together with later ones.
-    pub fn settled(&mut self, now: Now, raft: &Raft, lingers: bool) {
+    pub(crate) fn settled(&mut self, now: Now, raft: &Raft, lingers: bool) {
         if !lingers {
             self.arrived = None;
         }

@@ -6,6 +6,8 @@
 //! when a snapshot is loaded. Corresponds to `org.apache.kafka.controller` (the `*ControlManager` classes) and
 //! `org.apache.kafka.image`.
 
+#![warn(unreachable_pub)]
+
 mod broker_quirks;
 mod leader_state;
 mod outcome;

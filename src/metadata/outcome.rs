@@ -188,7 +188,7 @@ impl<R> Outcome<R> {
     }
 
     /// The records of a transition.
-    pub fn in_steps(transition: Transition, response: R) -> Self {
+    pub(crate) fn in_steps(transition: Transition, response: R) -> Self {
         Outcome {
             transition: Some(transition),
             ..Outcome::split(Vec::new(), response)

@@ -29,7 +29,7 @@ pub fn read_json<T: DeserializeOwned>(path: &Path, max_bytes: u64) -> io::Result
 }
 
 /// Reads a file of up to 1 MiB in UTF-8.
-pub fn read_text(path: &Path) -> io::Result<String> {
+pub(crate) fn read_text(path: &Path) -> io::Result<String> {
     String::from_utf8(read(path)?)
         .map_err(|_| io::Error::new(ErrorKind::InvalidData, "it is not saved as UTF-8"))
 }

@@ -156,7 +156,7 @@ impl ApiKey {
     }
 
     /// Returns the version of the header that precedes a request of this API and version.
-    pub fn request_header_version(self, version: i16) -> i16 {
+    pub(crate) fn request_header_version(self, version: i16) -> i16 {
         if self.is_flexible(version) { 2 } else { 1 }
     }
 

@@ -59,7 +59,7 @@ pub fn frame(message: &[u8]) -> Bytes {
 
 /// Turns a message in parts into a frame. The first part is copied behind the length. It is always
 /// short, because only long fields are parts of their own.
-pub fn of_parts(mut parts: Vec<Bytes>) -> Result<Vec<Bytes>> {
+pub(crate) fn of_parts(mut parts: Vec<Bytes>) -> Result<Vec<Bytes>> {
     let length: usize = parts.iter().map(Bytes::len).sum();
     let prefix = i32::try_from(length)
         .map_err(|_| Malformed::new(format!("a message of {length} bytes fits in no frame")))?;

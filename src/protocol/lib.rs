@@ -15,6 +15,8 @@
 //! version of an API needs a line in its file in [`messages`]. A new API needs a file there, and a line
 //! in [`api`]. A new record needs a table and a line in [`records`].
 
+#![warn(unreachable_pub)]
+
 pub mod api;
 pub mod control_records;
 pub mod error_code;

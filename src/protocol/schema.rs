@@ -123,7 +123,7 @@ impl Field {
 
     /// Reads the field if it has this tag, and returns whether it does.
     #[inline]
-    pub fn read_tagged<T: Wire>(
+    pub(crate) fn read_tagged<T: Wire>(
         &self,
         tag: u32,
         value: &mut T,
@@ -165,7 +165,7 @@ impl Field {
 
     /// Writes the value of the field if it has this tag.
     #[inline]
-    pub fn write_tagged<T: Wire>(
+    pub(crate) fn write_tagged<T: Wire>(
         &self,
         tag: u32,
         value: &T,

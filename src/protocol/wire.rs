@@ -43,7 +43,7 @@ impl Malformed {
 
     /// Returns the error for a field that has a value and must not be dropped, but does not exist in this version.
     #[cold]
-    pub fn not_in_version(version: i16) -> Malformed {
+    pub(crate) fn not_in_version(version: i16) -> Malformed {
         let what = format!("has a value, but version {version} has no such field");
         Malformed::of_version(what)
     }
@@ -246,13 +246,13 @@ impl<'a> Reader<'a> {
 
     /// Reads a signed (zigzag) varint of at most 32 bits.
     #[inline]
-    pub fn varint(&mut self) -> Result<i32> {
+    pub(crate) fn varint(&mut self) -> Result<i32> {
         let raw = self.uvarint()?;
         Ok((raw >> 1) as i32 ^ -((raw & 1) as i32))
     }
 
     /// Reads a signed (zigzag) varint of at most 64 bits.
-    pub fn varlong(&mut self) -> Result<i64> {
+    pub(crate) fn varlong(&mut self) -> Result<i64> {
         let raw = self.uvarlong_of(10)?;
         Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
     }
@@ -331,7 +331,7 @@ impl Writer {
 
     /// Creates an empty writer that does not copy long, shared bytes. The result must be
     /// taken with [`Writer::into_parts`].
-    pub fn sharing() -> Writer {
+    pub(crate) fn sharing() -> Writer {
         Writer {
             shares: true,
             ..Writer::default()
@@ -384,7 +384,7 @@ impl Writer {
     }
 
     /// Like [`Writer::put`], but long bytes are not copied if this writer shares them.
-    pub fn put_shared(&mut self, bytes: &Bytes) {
+    pub(crate) fn put_shared(&mut self, bytes: &Bytes) {
         match self.shares && bytes.len() >= SHARE_BYTES {
             true => self.shared.push((self.bytes.len(), bytes.clone())),
             false => self.put(bytes),
@@ -399,13 +399,13 @@ impl Writer {
 
     /// Writes a signed (zigzag) varint of 32 bits.
     #[inline]
-    pub fn varint(&mut self, value: i32) {
+    pub(crate) fn varint(&mut self, value: i32) {
         self.uvarint(((value << 1) ^ (value >> 31)) as u32);
     }
 
     /// Writes a signed (zigzag) varint of 64 bits.
     #[inline]
-    pub fn varlong(&mut self, value: i64) {
+    pub(crate) fn varlong(&mut self, value: i64) {
         self.uvarlong(((value << 1) ^ (value >> 63)) as u64);
     }
 

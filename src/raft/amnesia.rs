@@ -168,7 +168,7 @@ pub(super) struct PeerEpochs {
 }
 
 impl PeerEpochs {
-    pub fn new(now: Now) -> PeerEpochs {
+    pub(crate) fn new(now: Now) -> PeerEpochs {
         PeerEpochs {
             told: BTreeMap::new(),
             without_pre_vote: BTreeSet::new(),
@@ -177,11 +177,11 @@ impl PeerEpochs {
     }
 
     /// Records that the voter does not support pre-votes.
-    pub fn note_no_pre_vote_support(&mut self, voter: NodeId) {
+    pub(crate) fn note_no_pre_vote_support(&mut self, voter: NodeId) {
         self.without_pre_vote.insert(voter);
     }
 
-    pub fn fingerprint(&self, hasher: &mut impl Hasher) {
+    pub(crate) fn fingerprint(&self, hasher: &mut impl Hasher) {
         (&self.told, &self.without_pre_vote).hash(hasher);
     }
 }

@@ -47,7 +47,7 @@ impl LogStatus {
     ///
     /// If the log does not have `epoch`, this must be an older epoch. Answering with `epoch` itself, as krabka
     /// does, lets two voters commit different records.
-    pub fn end_of_epoch(&self, epoch: Epoch) -> OffsetAndEpoch {
+    pub(crate) fn end_of_epoch(&self, epoch: Epoch) -> OffsetAndEpoch {
         let later = self.epochs.partition_point(|(other, _)| *other <= epoch);
         let end = self.epochs.get(later).map_or(self.end, |(_, start)| *start);
         let found = match later {
@@ -62,7 +62,7 @@ impl LogStatus {
 
     /// Returns whether the leader can send the next records to a replica whose log ends at `offset` with a
     /// record of `epoch` (`RaftLog.validateOffsetAndEpoch`). `latest` is the newest snapshot.
-    pub fn check_position(
+    pub(crate) fn check_position(
         &self,
         offset: Offset,
         epoch: Epoch,
@@ -92,7 +92,7 @@ impl LogStatus {
 
     /// Returns where a follower must truncate its log if the leader says that `diverging.epoch` ends at
     /// `diverging.offset` (`RaftLog.truncateToEndOffset`).
-    pub fn truncation_point(&self, diverging: OffsetAndEpoch) -> Offset {
+    pub(crate) fn truncation_point(&self, diverging: OffsetAndEpoch) -> Offset {
         let ours = self.end_of_epoch(diverging.epoch);
         match ours.epoch == diverging.epoch {
             true => ours.offset.min(diverging.offset),

@@ -57,7 +57,7 @@ pub(super) struct ReplicaFetch {
 
 impl ReplicaFetch {
     /// Returns the replica, its fetch offset, and the high watermark that it knows.
-    pub fn position(&self) -> (ReplicaKey, Offset, Offset) {
+    pub(crate) fn position(&self) -> (ReplicaKey, Offset, Offset) {
         (self.replica, self.offset, self.high_watermark)
     }
 }

@@ -18,7 +18,7 @@ pub(super) struct Inbound {
 impl Inbound {
     /// Returns the top-level error if the sender is refused. A Java broker would stop if the partition had
     /// INVALID_REQUEST.
-    pub fn refusal(self) -> Option<ErrorCode> {
+    pub(crate) fn refusal(self) -> Option<ErrorCode> {
         match self.verdict {
             Verdict::Accept | Verdict::DoNotCount(_) => None,
             Verdict::Refuse(Refusal::OtherCluster) => Some(ErrorCode::INCONSISTENT_CLUSTER_ID),

@@ -43,6 +43,8 @@
 //! - [`requests`] (requests in flight), [`amnesia`] (voters that have lost data),
 //!   [`status`] (for `kraftd status`), [`invariants`]
 
+#![warn(unreachable_pub)]
+
 use std::{
     collections::{BTreeMap, VecDeque},
     iter,

@@ -28,13 +28,13 @@ pub(super) struct Parked {
 }
 
 impl Parked {
-    pub fn insert(&mut self, token: Token, fetch: ReplicaFetch) {
+    pub(crate) fn insert(&mut self, token: Token, fetch: ReplicaFetch) {
         self.deadlines.insert((fetch.deadline, token));
         self.listening.insert(token);
         self.fetches.insert(token, fetch);
     }
 
-    pub fn hasten(&mut self, token: Token, due: Time) {
+    pub(crate) fn hasten(&mut self, token: Token, due: Time) {
         if let Some(fetch) = self.fetches.get_mut(&token).filter(|it| due < it.deadline) {
             self.deadlines.remove(&(fetch.deadline, token));
             self.deadlines.insert((due, token));
@@ -43,7 +43,7 @@ impl Parked {
     }
 
     /// Gives an observer the next turn. If its fetch expires before, it uses none.
-    pub fn take_turn(&mut self, token: Token, now: Time) {
+    pub(crate) fn take_turn(&mut self, token: Token, now: Time) {
         let end = Time(self.turns_end.max(now).0 + TURN_US);
         let start_us = end.0.saturating_sub(BURST * TURN_US);
         let turn = Time(start_us - start_us % TIMER_US).max(now);
@@ -53,19 +53,19 @@ impl Parked {
         }
     }
 
-    pub fn listening(&self) -> Vec<(Token, ReplicaFetch)> {
+    pub(crate) fn listening(&self) -> Vec<(Token, ReplicaFetch)> {
         self.listening
             .iter()
             .map(|token| (*token, self.fetches[token]))
             .collect()
     }
 
-    pub fn deadline(&self) -> Option<Time> {
+    pub(crate) fn deadline(&self) -> Option<Time> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
     /// Returns the fetches whose deadline has passed, in the order of their arrival.
-    pub fn due(&self, now: Time) -> BTreeSet<Token> {
+    pub(crate) fn due(&self, now: Time) -> BTreeSet<Token> {
         self.deadlines
             .iter()
             .take_while(|(deadline, _)| *deadline <= now)
@@ -73,7 +73,7 @@ impl Parked {
             .collect()
     }
 
-    pub fn take_if_due(&mut self, token: Token, now: Time) -> Option<ReplicaFetch> {
+    pub(crate) fn take_if_due(&mut self, token: Token, now: Time) -> Option<ReplicaFetch> {
         let deadline = self
             .fetches
             .get(&token)
@@ -84,7 +84,7 @@ impl Parked {
         self.fetches.remove(&token)
     }
 
-    pub fn all(&self) -> &BTreeMap<Token, ReplicaFetch> {
+    pub(crate) fn all(&self) -> &BTreeMap<Token, ReplicaFetch> {
         &self.fetches
     }
 }

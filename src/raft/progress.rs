@@ -95,7 +95,7 @@ impl Replica {
     }
 
     /// Returns whether it had all records of the leader within the last `ms` milliseconds.
-    pub fn has_kept_up(&self, now: Now, ms: u64) -> bool {
+    pub(crate) fn has_kept_up(&self, now: Now, ms: u64) -> bool {
         let caught_up = self.last_caught_up;
         caught_up.is_some_and(|at| now.time.ms_since(at) < ms)
     }
@@ -126,7 +126,7 @@ pub(super) struct Progress {
 
 impl Progress {
     /// Returns the view of a leader that was just elected, and knows nothing of its replicas yet.
-    pub fn new(voters: &VoterSet, own: ReplicaKey, now: Now) -> Progress {
+    pub(crate) fn new(voters: &VoterSet, own: ReplicaKey, now: Now) -> Progress {
         let mut progress = Progress {
             own,
             voter_set: VoterSet::default(),
@@ -141,7 +141,7 @@ impl Progress {
     }
 
     /// Counts these voters from now on. What is known of a replica stays known when it becomes a voter or an observer.
-    pub fn count(&mut self, voters: &VoterSet) {
+    pub(crate) fn count(&mut self, voters: &VoterSet) {
         if self.voter_set == *voters {
             return;
         }
@@ -167,28 +167,28 @@ impl Progress {
     }
 
     /// Returns whether an observer has had all records of this leader at some time, and still fetches.
-    pub fn has_caught_up(&self, now: Now, key: ReplicaKey) -> bool {
+    pub(crate) fn has_caught_up(&self, now: Now, key: ReplicaKey) -> bool {
         self.observers.get(&key).is_some_and(|replica| {
             let is_alive = |at| now.time.ms_since(at) < JOINING_SESSION_MS;
             replica.last_caught_up_ms > 0 && replica.last_fetch.is_some_and(is_alive)
         })
     }
 
-    pub fn high_watermark(&self) -> Option<Offset> {
+    pub(crate) fn high_watermark(&self) -> Option<Offset> {
         self.high_watermark
     }
 
-    pub fn voters(&self) -> impl Iterator<Item = (NodeId, &Replica)> {
+    pub(crate) fn voters(&self) -> impl Iterator<Item = (NodeId, &Replica)> {
         self.voters.iter().map(|(id, replica)| (*id, replica))
     }
 
-    pub fn observers(&self) -> impl Iterator<Item = (ReplicaKey, &Replica)> {
+    pub(crate) fn observers(&self) -> impl Iterator<Item = (ReplicaKey, &Replica)> {
         self.observers.iter().map(|(key, replica)| (*key, replica))
     }
 
     /// Returns the replica with this id that has fetched last. Others had another directory. A Java node with both
     /// roles fetches as a voter.
-    pub fn newest_replica(&self, id: NodeId) -> Option<&Replica> {
+    pub(crate) fn newest_replica(&self, id: NodeId) -> Option<&Replica> {
         let directory_id = Uuid::ZERO;
         let from_id = self.observers.range(ReplicaKey { id, directory_id }..);
         let with_id = from_id.take_while(|(key, _)| key.id == id);
@@ -199,7 +199,13 @@ impl Progress {
     }
 
     /// Records a Fetch from offset `end`, which shows that all records below it are durable on the replica.
-    pub fn on_fetch(&mut self, now: Now, replica: ReplicaKey, end: Offset, leader_end: Offset) {
+    pub(crate) fn on_fetch(
+        &mut self,
+        now: Now,
+        replica: ReplicaKey,
+        end: Offset,
+        leader_end: Offset,
+    ) {
         if let Some(known) = self.replica_mut(now, replica) {
             known.fetched(now, replica.directory_id, end, leader_end);
         }
@@ -211,7 +217,7 @@ impl Progress {
     }
 
     /// Records that a replica fetches the snapshot that ends at `end`, and so will need the log from there.
-    pub fn begin_catch_up(&mut self, now: Now, replica: ReplicaKey, end: Offset) {
+    pub(crate) fn begin_catch_up(&mut self, now: Now, replica: ReplicaKey, end: Offset) {
         self.catching_up
             .retain(|key, it| *key != replica && now.time < it.expires);
         if self.catching_up.len() < MAX_OBSERVERS {
@@ -220,20 +226,20 @@ impl Progress {
     }
 
     /// Returns the offsets from which replicas need the log, if they catch up from a snapshot.
-    pub fn catch_up_offsets(&self, now: Now) -> Vec<Offset> {
+    pub(crate) fn catch_up_offsets(&self, now: Now) -> Vec<Offset> {
         let current = self.catching_up.values().filter(|it| now.time < it.expires);
         current.map(|it| it.needs).collect()
     }
 
     /// Stops counting a voter for the records from `end` on, until it acknowledges them again.
-    pub fn forget_from(&mut self, voter: NodeId, end: Offset) {
+    pub(crate) fn forget_from(&mut self, voter: NodeId, end: Offset) {
         if let Some(known) = self.voters.get_mut(&voter) {
             known.end = known.end.min(end);
         }
     }
 
     /// Records a FetchSnapshot request of a voter. That for the first chunk is no progress: only the offer has arrived.
-    pub fn on_fetch_snapshot(&mut self, now: Now, voter: ReplicaKey, position: u64) {
+    pub(crate) fn on_fetch_snapshot(&mut self, now: Now, voter: ReplicaKey, position: u64) {
         if let Some(replica) = self.voter_mut(voter) {
             replica.seen(now);
             if mem::replace(&mut replica.snapshot_position, position) < position {
@@ -243,7 +249,7 @@ impl Progress {
     }
 
     /// Records that a voter has got this much of a response. Bytes that it had before do not count again.
-    pub fn on_receiving(&mut self, now: Now, voter: NodeId, bytes: u64) {
+    pub(crate) fn on_receiving(&mut self, now: Now, voter: NodeId, bytes: u64) {
         if let Some(replica) = self.voters.get_mut(&voter)
             && bytes > replica.receiving.map_or(0, |(before, _)| before)
         {
@@ -253,7 +259,7 @@ impl Progress {
 
     /// Returns the best speed at which a voter receives an incomplete response, if any has reported one since a
     /// majority last made progress.
-    pub fn slow_bytes_per_s(&self) -> Option<u64> {
+    pub(crate) fn slow_bytes_per_s(&self) -> Option<u64> {
         let speed = |replica: &Replica| {
             let (bytes, at) = replica.receiving?;
             // A voter may have died during an earlier response.
@@ -265,7 +271,7 @@ impl Progress {
     }
 
     /// Returns how many replicas share the leader's link: they lack records, and were alive when the progress ended.
-    pub fn waiting_replicas(&self, leader_end: Offset) -> usize {
+    pub(crate) fn waiting_replicas(&self, leader_end: Offset) -> usize {
         let stalled_since = self.majority_progress_at();
         let waits = |replica: &&Replica| {
             let silent_at = replica
@@ -284,14 +290,14 @@ impl Progress {
     }
 
     /// Returns the last high watermark that was sent to the replica, or `None` if the replica is not tracked.
-    pub fn told_high_watermark(&self, replica: ReplicaKey) -> Option<Offset> {
+    pub(crate) fn told_high_watermark(&self, replica: ReplicaKey) -> Option<Offset> {
         let known = self.voters.get(&replica.id);
         let known = known.filter(|_| self.voter_set.has(replica));
         let known = known.or_else(|| self.observers.get(&replica))?;
         Some(known.told_high_watermark)
     }
 
-    pub fn tell_high_watermark(&mut self, replica: ReplicaKey) {
+    pub(crate) fn tell_high_watermark(&mut self, replica: ReplicaKey) {
         let told = self.high_watermark.unwrap_or(Offset::NONE);
         if let Some(voter) = self.voter_mut(replica) {
             voter.told_high_watermark = told;
@@ -315,7 +321,7 @@ impl Progress {
     }
 
     /// Removes observers that have not fetched for [`OBSERVER_SESSION_MS`].
-    pub fn forget_silent_observers(&mut self, now: Time) {
+    pub(crate) fn forget_silent_observers(&mut self, now: Time) {
         self.observers.retain(|_, replica| {
             let last_fetch = replica.last_fetch;
             last_fetch.is_some_and(|at| now.ms_since(at) < OBSERVER_SESSION_MS)
@@ -328,7 +334,11 @@ impl Progress {
     /// The high watermark rises only once a majority has a record of the leader's own epoch. Records of earlier
     /// epochs are never committed by counting replicas, but only together with a later record (Raft, section
     /// 5.4.2; `LeaderState.maybeUpdateHighWatermark`).
-    pub fn raise_high_watermark(&mut self, durable_end: Offset, epoch_start: Offset) -> bool {
+    pub(crate) fn raise_high_watermark(
+        &mut self,
+        durable_end: Offset,
+        epoch_start: Offset,
+    ) -> bool {
         let mut ends: Vec<Offset> = self.voters.values().map(|replica| replica.end).collect();
         if self.counts_leader() {
             ends.push(durable_end);
@@ -348,16 +358,16 @@ impl Progress {
     }
 
     /// Returns when a majority will have got nothing new for `timeout_ms`. Java counts any Fetch (KAFKA-15489).
-    pub fn quorum_lost_at(&self, timeout_ms: u64) -> Option<Time> {
+    pub(crate) fn quorum_lost_at(&self, timeout_ms: u64) -> Option<Time> {
         let last = self.of_majority(|it| it.last_progress.max(it.receiving.map(|(_, at)| at)))?;
         Some(last.plus_ms(timeout_ms))
     }
 
-    pub fn majority_progress_at(&self) -> Option<Time> {
+    pub(crate) fn majority_progress_at(&self) -> Option<Time> {
         self.of_majority(|replica| replica.last_progress)
     }
 
-    pub fn majority_fetched_at(&self) -> Option<Time> {
+    pub(crate) fn majority_fetched_at(&self) -> Option<Time> {
         self.of_majority(|replica| replica.last_fetch)
     }
 
@@ -375,7 +385,7 @@ impl Progress {
     }
 
     /// Returns the other voters, the most complete log first.
-    pub fn successors(&self) -> Vec<NodeId> {
+    pub(crate) fn successors(&self) -> Vec<NodeId> {
         let mut voters: Vec<(NodeId, &Replica)> = self.voters().collect();
         voters.sort_by_key(|(_, replica)| std::cmp::Reverse(replica.end));
         voters.into_iter().map(|(id, _)| id).collect()

@@ -99,7 +99,7 @@ struct Link {
 }
 
 impl Requests {
-    pub fn new(retry_backoff_ms: u64, max_backoff_ms: u64) -> Requests {
+    pub(crate) fn new(retry_backoff_ms: u64, max_backoff_ms: u64) -> Requests {
         Requests {
             next_id: 0,
             peers: BTreeMap::new(),
@@ -109,12 +109,12 @@ impl Requests {
     }
 
     /// Returns whether a request can be sent to the peer now.
-    pub fn ready(&self, peer: impl Into<Peer>, now: Time) -> bool {
+    pub(crate) fn ready(&self, peer: impl Into<Peer>, now: Time) -> bool {
         self.ready_at(peer).is_some_and(|at| at <= now)
     }
 
     /// Returns when a request can be sent to the peer, or `None` while one is in flight.
-    pub fn ready_at(&self, peer: impl Into<Peer>) -> Option<Time> {
+    pub(crate) fn ready_at(&self, peer: impl Into<Peer>) -> Option<Time> {
         match self.peers.get(&peer.into()) {
             None => Some(Time::default()),
             Some(peer) => peer.in_flight.is_none().then_some(peer.retry_at),
@@ -122,7 +122,7 @@ impl Requests {
     }
 
     /// Registers a new request to the peer and returns its id.
-    pub fn sent(&mut self, peer: impl Into<Peer>, purpose: Purpose) -> RequestId {
+    pub(crate) fn sent(&mut self, peer: impl Into<Peer>, purpose: Purpose) -> RequestId {
         let id = RequestId {
             number: self.next_id,
             purpose,
@@ -133,13 +133,13 @@ impl Requests {
     }
 
     /// Returns whether the present role waits for the response to this request.
-    pub fn awaits(&self, peer: impl Into<Peer>, id: RequestId) -> bool {
+    pub(crate) fn awaits(&self, peer: impl Into<Peer>, id: RequestId) -> bool {
         let peer = self.peers.get(&peer.into());
         peer.is_some_and(|peer| peer.in_flight == Some(id))
     }
 
     /// Removes a request that got a response or failed. Returns whether the present role was waiting for it.
-    pub fn finished(&mut self, peer: impl Into<Peer>, id: RequestId) -> bool {
+    pub(crate) fn finished(&mut self, peer: impl Into<Peer>, id: RequestId) -> bool {
         let Some(peer) = self.peers.get_mut(&peer.into()) else {
             return false;
         };
@@ -151,25 +151,25 @@ impl Requests {
     }
 
     /// Returns whether the last request to the peer failed, or got no useful response.
-    pub fn is_failing(&self, peer: impl Into<Peer>) -> bool {
+    pub(crate) fn is_failing(&self, peer: impl Into<Peer>) -> bool {
         self.peers
             .get(&peer.into())
             .is_some_and(|peer| peer.failures > 0)
     }
 
     /// Resets the backoff after a good response.
-    pub fn succeeded(&mut self, peer: impl Into<Peer>) {
+    pub(crate) fn succeeded(&mut self, peer: impl Into<Peer>) {
         self.peers.entry(peer.into()).or_default().failures = 0;
     }
 
     /// Delays the next request to the peer because it did not answer, or not usefully. The delay grows with
     /// each failure.
-    pub fn back_off(&mut self, peer: impl Into<Peer>, now: Now) {
+    pub(crate) fn back_off(&mut self, peer: impl Into<Peer>, now: Now) {
         self.back_off_within((self.retry_backoff_ms, self.max_backoff_ms), peer, now);
     }
 
     /// Like [`Requests::back_off`], with another first and longest delay.
-    pub fn back_off_within(
+    pub(crate) fn back_off_within(
         &mut self,
         (first_ms, max_ms): (u64, u64),
         peer: impl Into<Peer>,
@@ -182,12 +182,12 @@ impl Requests {
     }
 
     /// Forgets the request to the peer and its backoff, so that the peer can be asked again at once.
-    pub fn forget_one(&mut self, peer: impl Into<Peer>) {
+    pub(crate) fn forget_one(&mut self, peer: impl Into<Peer>) {
         self.peers.remove(&peer.into());
     }
 
     /// Forgets all requests and backoffs, because the role has changed.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         // The request to its old address stays in flight. That address may lead to this node, which would mistake a
         // repeated request for one from a copy of its disk.
         self.peers.retain(|peer, _| *peer == Peer::OldAddress);

@@ -232,7 +232,7 @@ pub(super) struct Ballots {
 
 impl Ballots {
     /// `own` is this node, if it is one of the `voters`.
-    pub fn new(own: Option<NodeId>, voters: usize) -> Ballots {
+    pub(crate) fn new(own: Option<NodeId>, voters: usize) -> Ballots {
         Ballots {
             answers: own.into_iter().map(|own| (own, true)).collect(),
             without_pre_vote: BTreeSet::new(),
@@ -241,66 +241,66 @@ impl Ballots {
         }
     }
 
-    pub fn record(&mut self, voter: NodeId, granted: bool) {
+    pub(crate) fn record(&mut self, voter: NodeId, granted: bool) {
         // A granted vote stays granted: answers may arrive twice and out of order.
         let answer = self.answers.entry(voter).or_insert(granted);
         *answer |= granted;
     }
 
     /// Records that the voter does not support pre-votes.
-    pub fn record_no_pre_vote_support(&mut self, voter: NodeId) {
+    pub(crate) fn record_no_pre_vote_support(&mut self, voter: NodeId) {
         self.without_pre_vote.insert(voter);
     }
 
     /// Discards a refusal, so that the voter is asked again.
-    pub fn ask_again(&mut self, voter: NodeId) {
+    pub(crate) fn ask_again(&mut self, voter: NodeId) {
         self.answers.retain(|id, granted| *id != voter || *granted);
     }
 
     /// Makes the round wait until one more request to each of these voters has ended.
-    pub fn await_again(&mut self, voters: BTreeSet<NodeId>) {
+    pub(crate) fn await_again(&mut self, voters: BTreeSet<NodeId>) {
         self.awaited.extend(voters);
     }
 
-    pub fn on_request_ended(&mut self, voter: NodeId) {
+    pub(crate) fn on_request_ended(&mut self, voter: NodeId) {
         self.awaited.remove(&voter);
     }
 
-    pub fn awaits_any(&self) -> bool {
+    pub(crate) fn awaits_any(&self) -> bool {
         !self.awaited.is_empty()
     }
 
-    pub fn answered(&self, voter: NodeId) -> bool {
+    pub(crate) fn answered(&self, voter: NodeId) -> bool {
         let has_answered =
             self.answers.contains_key(&voter) || self.without_pre_vote.contains(&voter);
         has_answered && !self.awaited.contains(&voter)
     }
 
-    pub fn all_granted(&self) -> bool {
+    pub(crate) fn all_granted(&self) -> bool {
         self.granted().count() == self.voters
     }
 
-    pub fn granted(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn granted(&self) -> impl Iterator<Item = NodeId> + '_ {
         let granted = self.answers.iter().filter(|(_, granted)| **granted);
         granted.map(|(voter, _)| *voter)
     }
 
-    pub fn refused(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn refused(&self) -> impl Iterator<Item = NodeId> + '_ {
         let refused = self.answers.iter().filter(|(_, granted)| !**granted);
         refused.map(|(voter, _)| *voter)
     }
 
-    pub fn won(&self) -> bool {
+    pub(crate) fn won(&self) -> bool {
         self.granted().count() >= majority(self.voters)
     }
 
     /// Returns whether this voter wins if all voters without pre-votes vote for it.
-    pub fn may_win(&self) -> bool {
+    pub(crate) fn may_win(&self) -> bool {
         self.granted().count() + self.without_pre_vote.len() >= majority(self.voters)
     }
 
     /// Returns whether so many voters refused that this voter cannot win any more.
-    pub fn lost(&self) -> bool {
+    pub(crate) fn lost(&self) -> bool {
         self.voters - self.refused().count() < majority(self.voters)
     }
 }

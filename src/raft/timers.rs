@@ -44,7 +44,7 @@ pub(super) struct Failures {
 }
 
 impl Failures {
-    pub fn any(self) -> bool {
+    pub(crate) fn any(self) -> bool {
         self.rounds > 0 || self.elections > 0
     }
 }

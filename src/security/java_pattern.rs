@@ -14,7 +14,7 @@ const ASCII_CLASSES: &[&str] = &[
 ];
 
 /// Returns the translation, or what cannot be translated.
-pub fn translate(pattern: &str) -> Result<String, String> {
+pub(crate) fn translate(pattern: &str) -> Result<String, String> {
     let unquoted = unquote(pattern);
     let mut translator = Translator {
         rest: unquoted.chars().peekable(),
@@ -29,7 +29,7 @@ pub fn translate(pattern: &str) -> Result<String, String> {
 }
 
 /// Like [`translate`], for texts without line ends. There, `$` needs no slow lookahead.
-pub fn translate_for_line(pattern: &str) -> Result<String, String> {
+pub(crate) fn translate_for_line(pattern: &str) -> Result<String, String> {
     Ok(translate(pattern)?.replace(&end_of_last_line(), r"\z"))
 }
 

@@ -2,6 +2,8 @@
 //! SCRAM credentials and delegation tokens. Also what certificates and their stores contain. The entries of a cluster
 //! and the rules that apply them are in `metadata/access`.
 
+#![warn(unreachable_pub)]
+
 pub mod acl;
 pub mod authorizer;
 pub mod certificate;

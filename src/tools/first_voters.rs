@@ -93,7 +93,7 @@ impl FirstVoters {
     }
 
     /// Returns the records with which the only voter begins an epoch in an existing log.
-    pub fn with_leader(&self, id: NodeId) -> Vec<ControlRecord> {
+    pub(crate) fn with_leader(&self, id: NodeId) -> Vec<ControlRecord> {
         let voter = LeaderChangeVoter {
             voter_id: id,
             ..Default::default()

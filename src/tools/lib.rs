@@ -2,6 +2,8 @@
 //!
 //! The modules are listed in reading order.
 
+#![warn(unreachable_pub)]
+
 pub mod inspect;
 
 pub mod failure;

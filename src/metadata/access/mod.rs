@@ -8,7 +8,7 @@ pub mod create_acls;
 pub mod delegation_tokens;
 pub mod delete_acls;
 pub mod describe_acls;
-pub mod mutation_quota;
+pub(crate) mod mutation_quota;
 pub mod quotas;
 pub mod rights;
 pub mod scram;

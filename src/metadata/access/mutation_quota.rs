@@ -14,10 +14,10 @@ use crate::{ApiError, Cx, State};
 const KEY: &str = "controller_mutation_rate";
 
 /// What clients with a quota have done lately.
-pub type MutationCounts = Buckets<SharedBy>;
+pub(crate) type MutationCounts = Buckets<SharedBy>;
 
 /// The quota of the client that has sent a request.
-pub struct MutationQuota {
+pub(crate) struct MutationQuota {
     /// `None` if there is no limit.
     quota: Option<(SharedBy, Rate)>,
     is_strict: bool,
@@ -28,7 +28,7 @@ pub struct MutationQuota {
 impl MutationQuota {
     /// From API version `strict_since` on, a client that has used up its quota gets errors. Older clients do not know
     /// the error, and only have to pause.
-    pub fn of_sender(state: &State, cx: &Cx, strict_since: i16) -> MutationQuota {
+    pub(crate) fn of_sender(state: &State, cx: &Cx, strict_since: i16) -> MutationQuota {
         let sender = cx.access.sender().filter(|_| cx.options.has_client_quotas);
         let quota = sender.and_then(|sender| state.quotas.of_sender(sender, KEY));
         let burst_seconds = cx.options.mutation_burst_seconds;
@@ -44,7 +44,7 @@ impl MutationQuota {
     }
 
     /// Counts partitions that are about to be created or deleted, or refuses that.
-    pub fn count(&mut self, cx: &mut Cx, partitions: usize) -> Result<(), ApiError> {
+    pub(crate) fn count(&mut self, cx: &mut Cx, partitions: usize) -> Result<(), ApiError> {
         let Some((client, rate)) = &self.quota else {
             return Ok(());
         };

@@ -11,7 +11,7 @@ use kraftd_security::{Sender, sender};
 
 /// The entity that a quota applies to: pairs of entity type and name. Without a name, the quota is the default for
 /// that type.
-pub type Entity = Arc<[(String, Option<String>)]>;
+pub(crate) type Entity = Arc<[(String, Option<String>)]>;
 
 /// The clients that share a quota: those of a user, those with a client id, or those with both.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

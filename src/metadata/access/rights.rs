@@ -96,7 +96,7 @@ impl<'a> Access<'a> {
     }
 
     /// Like [`Access::allows_quietly`], for the cluster.
-    pub fn allows_on_cluster_quietly(self, operation: Operation) -> bool {
+    pub(crate) fn allows_on_cluster_quietly(self, operation: Operation) -> bool {
         self.allows_quietly(operation, ResourceType::CLUSTER, CLUSTER_NAME)
     }
 

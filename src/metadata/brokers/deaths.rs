@@ -69,7 +69,7 @@ impl Deaths {
     }
 
     /// Returns the brokers that were fenced early, and that Kafka would not have fenced yet. An id may repeat.
-    pub fn fenced_early(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn fenced_early(&self) -> impl Iterator<Item = NodeId> {
         let fenced = self.0.iter().filter(|(_, it)| it.session_end().is_some());
         fenced.map(|((id, _), _)| *id)
     }
@@ -83,7 +83,7 @@ impl Deaths {
     }
 
     /// Forgets a death that has had no effect.
-    pub fn on_session_end(&mut self, session: Session) {
+    pub(crate) fn on_session_end(&mut self, session: Session) {
         if let Some(Death::Doubted(_)) = self.get(session) {
             self.0.remove(&session);
         }

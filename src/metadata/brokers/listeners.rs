@@ -76,7 +76,7 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    pub fn new(endpoint: &BrokerEndpoint) -> Listener {
+    pub(super) fn new(endpoint: &BrokerEndpoint) -> Listener {
         Listener {
             endpoint: endpoint.clone(),
             last_address: None,
@@ -89,11 +89,11 @@ impl Listener {
     }
 
     /// Returns the address whose refusal is evidence.
-    pub fn address(&self) -> Option<SocketAddr> {
+    pub(super) fn address(&self) -> Option<SocketAddr> {
         self.last_address.filter(|_| self.is_current)
     }
 
-    pub fn reach(&self) -> Reach {
+    pub(super) fn reach(&self) -> Reach {
         match self.is_current {
             _ if self.retry_ms > SILENT_AFTER_RETRY_MS => Reach::Silent,
             true => Reach::Answers,
@@ -102,19 +102,19 @@ impl Listener {
     }
 
     /// Whether it has answered, or has failed a probe that began at `since` or later.
-    pub fn is_known_since(&self, since: Time) -> bool {
+    pub(crate) fn is_known_since(&self, since: Time) -> bool {
         self.is_current || self.concluded_at >= Some(since)
     }
 
     /// Brings the next greeting forward if the listener is not [known](Listener::is_known_since), and none is in
     /// flight.
-    pub fn greet_unless_known(&mut self, now: Time, since: Time) {
+    pub(crate) fn greet_unless_known(&mut self, now: Time, since: Time) {
         if !self.is_known_since(since) {
             self.due = self.due.map(|due| due.min(now));
         }
     }
 
-    pub fn probe(&self, session: Session, kind: ProbeKind, number: u64) -> Probe {
+    pub(super) fn probe(&self, session: Session, kind: ProbeKind, number: u64) -> Probe {
         Probe {
             session,
             host: self.endpoint.host.clone(),
@@ -126,7 +126,7 @@ impl Listener {
     }
 
     /// Returns the greeting or the visit that is due. `index` is that of this listener.
-    pub fn take_due(&mut self, now: Time, session: Session, index: usize) -> Option<Probe> {
+    pub(crate) fn take_due(&mut self, now: Time, session: Session, index: usize) -> Option<Probe> {
         self.due.take_if(|due| *due <= now)?;
         self.asked_at = now;
         let kind = self.address().map_or(ProbeKind::Greeting, ProbeKind::Visit);
@@ -135,7 +135,13 @@ impl Listener {
 
     /// Handles the result of a greeting or a visit. If the broker `may_be_dead`, a failure says nothing about the
     /// address.
-    pub fn on_result(&mut self, now: Time, probe: &Probe, result: ProbeResult, may_be_dead: bool) {
+    pub(crate) fn on_result(
+        &mut self,
+        now: Time,
+        probe: &Probe,
+        result: ProbeResult,
+        may_be_dead: bool,
+    ) {
         self.concluded_at = Some(self.asked_at);
         let (name, id) = (&self.endpoint.name, probe.session.0);
         if let ProbeResult::Answered(address) = result {

@@ -76,7 +76,7 @@ impl Broker {
 
     /// Returns the directory to record for a new replica. It is unassigned if the broker has several, since such a
     /// broker chooses one itself (`ClusterControlManager.defaultDir`).
-    pub fn default_directory(&self) -> Uuid {
+    pub(crate) fn default_directory(&self) -> Uuid {
         match self.directories[..] {
             [] => MIGRATING,
             [only] => only,
@@ -130,7 +130,7 @@ impl Brokers {
     }
 
     /// Returns [`Broker::default_directory`], or unassigned if the broker is not registered.
-    pub fn default_directory(&self, id: NodeId) -> Uuid {
+    pub(crate) fn default_directory(&self, id: NodeId) -> Uuid {
         self.get(id)
             .map_or(UNASSIGNED, |broker| broker.default_directory())
     }

@@ -57,7 +57,7 @@ impl Progress {
     }
 
     /// Whether a broker has reported that it applied the record at this offset.
-    pub fn has_applied(&self, id: NodeId, offset: Offset) -> bool {
+    pub(crate) fn has_applied(&self, id: NodeId, offset: Offset) -> bool {
         self.applied.get(&id).is_some_and(|it| *it >= offset)
     }
 
@@ -80,7 +80,7 @@ impl Progress {
 
     /// Starts the controlled shutdown of a broker, whose records end at `offset` and change this many partitions. Later
     /// calls do not change the offset (KAFKA-14292).
-    pub fn on_controlled_shutdown(&mut self, id: NodeId, offset: Offset, partitions: usize) {
+    pub(crate) fn on_controlled_shutdown(&mut self, id: NodeId, offset: Offset, partitions: usize) {
         let grace_ms = GRACE_MS.0 + partitions as u64 / PARTITIONS_PER_GRACE_MS;
         self.shutdowns.entry(id).or_insert(Shutdown::Waiting {
             offset,

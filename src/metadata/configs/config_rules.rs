@@ -25,7 +25,7 @@ use super::{Alteration, ConfigResource, ResourceType, Values};
 use crate::{ApiError, Options, State, topics::topic_names};
 
 /// Log directories that get no new partitions (KIP-1066).
-pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
+pub(crate) const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 
 /// The assignor of a streams group.
 pub(super) const STREAMS_ASSIGNOR_NAME: &str = "streams.assignor.name";

@@ -116,7 +116,7 @@ pub(super) fn topic_synonyms(name: &str) -> &'static [(&'static str, i64)] {
 
 impl Options {
     /// Returns the value of a key in the file. `node.id` and `broker.id` are the same key.
-    pub fn static_config(&self, name: &str) -> Option<&str> {
+    pub(crate) fn static_config(&self, name: &str) -> Option<&str> {
         let direct = self.static_configs.get(name);
         let other = match name {
             "broker.id" => self.static_configs.get("node.id"),
@@ -152,7 +152,7 @@ impl Options {
     }
 
     /// Returns min.insync.replicas from the file, or Kafka's default.
-    pub fn static_min_insync_replicas(&self) -> i32 {
+    pub(crate) fn static_min_insync_replicas(&self) -> i32 {
         let value = self.static_config(MIN_INSYNC_REPLICAS);
         value.and_then(|text| text.trim().parse().ok()).unwrap_or(1)
     }
@@ -221,7 +221,7 @@ impl State {
     }
 
     /// Returns the settings of topics that have none of their own.
-    pub fn default_replication(&self, options: &Options) -> Replication {
+    pub(crate) fn default_replication(&self, options: &Options) -> Replication {
         let layers = self.layers(options);
         Replication::DEFAULT.with(|name| layers.below(find(TOPIC_KEYS, name)?).value)
     }

@@ -41,7 +41,7 @@ pub struct ResourceType(pub i8);
 impl ResourceType {
     pub const TOPIC: ResourceType = ResourceType(2);
     pub const BROKER: ResourceType = ResourceType(4);
-    pub const BROKER_LOGGER: ResourceType = ResourceType(8);
+    pub(crate) const BROKER_LOGGER: ResourceType = ResourceType(8);
     pub const CLIENT_METRICS: ResourceType = ResourceType(16);
     pub const GROUP: ResourceType = ResourceType(32);
 

@@ -105,7 +105,7 @@ impl Configs {
     }
 
     /// Returns the individual brokers that have a value for this key.
-    pub fn brokers_with(&self, key: &str) -> impl Iterator<Item = ConfigResource> {
+    pub(crate) fn brokers_with(&self, key: &str) -> impl Iterator<Item = ConfigResource> {
         let brokers = self
             .by_type
             .get(&ResourceType::BROKER)

@@ -87,7 +87,7 @@ pub(super) struct Throttled {
 }
 
 impl Ledger {
-    pub fn read(state: &State) -> Ledger {
+    pub(super) fn read(state: &State) -> Ledger {
         let resource = state
             .operator_requests()
             .ledger
@@ -98,13 +98,13 @@ impl Ledger {
     }
 
     /// Returns the record that stores a ledger, or removes the stored one. `own` is the id of this controller.
-    pub fn record(ledger: Option<&Ledger>, state: &State, own: NodeId) -> MetadataRecord {
+    pub(super) fn record(ledger: Option<&Ledger>, state: &State, own: NodeId) -> MetadataRecord {
         let text = ledger.map(|it| serde_json::to_string(it).expect("a ledger has no maps"));
         operator_requests::set(state.operator_requests().ledger.or(Some(own)), LEDGER, text)
     }
 
     /// Removes the moves that are no longer under way, and returns them.
-    pub fn forget_ended(&mut self, state: &State) -> Vec<Begun> {
+    pub(crate) fn forget_ended(&mut self, state: &State) -> Vec<Begun> {
         let runs = |begun: &Begun| {
             state
                 .topics
@@ -121,7 +121,7 @@ impl Ledger {
     }
 
     /// Returns how many partitions other tools are reassigning. No move begins meanwhile.
-    pub fn other_reassignments(&self, state: &State) -> u64 {
+    pub(super) fn other_reassignments(&self, state: &State) -> u64 {
         state
             .topics
             .counts()
@@ -130,7 +130,7 @@ impl Ledger {
     }
 
     /// An offline partition is not being copied, so it keeps no other one waiting.
-    pub fn slots<'a>(&self, state: &'a State) -> Slots<'a> {
+    pub(super) fn slots<'a>(&self, state: &'a State) -> Slots<'a> {
         let copied = Vec::from_iter(self.moves.iter().filter(|it| it.has_leader(state)));
         let mut incoming = BTreeMap::new();
         for id in copied.iter().flat_map(|it| it.new_brokers()) {
@@ -153,7 +153,7 @@ impl Ledger {
     }
 
     /// Adds a move, or gives a running one another target.
-    pub fn add(&mut self, begun: &Move) {
+    pub(super) fn add(&mut self, begun: &Move) {
         match self.moves.iter_mut().find(|it| it.key() == begun.key) {
             Some(running) => running.to = begun.to.to_vec(),
             None => self.moves.push(Begun {
@@ -169,16 +169,16 @@ impl Ledger {
 
 impl Slots<'_> {
     /// Whether a broker can copy one more partition.
-    pub fn is_open(&self, id: NodeId) -> bool {
+    pub(super) fn is_open(&self, id: NodeId) -> bool {
         self.state.can_take_replicas(id) && self.incoming.get(&id) < Some(&MAX_INCOMING)
     }
 
     /// Whether no further partition can move.
-    pub fn is_full(&self) -> bool {
+    pub(super) fn is_full(&self) -> bool {
         self.free_bytes < max_bytes_of(1)
     }
 
-    pub fn admit(&self, wanted: &Move) -> bool {
+    pub(super) fn admit(&self, wanted: &Move) -> bool {
         let free_bytes = || self.free_bytes + self.running.get(&wanted.key).unwrap_or(&0);
         wanted.new_brokers().all(|id| self.is_open(id)) && max_bytes(wanted) <= free_bytes()
     }
@@ -198,18 +198,18 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 impl Begun {
-    pub fn key(&self) -> TopicIdPartition {
+    pub(super) fn key(&self) -> TopicIdPartition {
         TopicIdPartition {
             topic_id: self.topic,
             partition_id: self.partition,
         }
     }
 
-    pub fn new_brokers(&self) -> impl Iterator<Item = NodeId> {
+    pub(super) fn new_brokers(&self) -> impl Iterator<Item = NodeId> {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
 
-    pub fn as_move(&self) -> Move {
+    pub(crate) fn as_move(&self) -> Move {
         Move {
             key: self.key(),
             from: self.from[..].into(),
@@ -218,7 +218,7 @@ impl Begun {
         }
     }
 
-    pub fn has_leader(&self, state: &State) -> bool {
+    pub(super) fn has_leader(&self, state: &State) -> bool {
         state
             .topics
             .partition(self.key())
@@ -227,7 +227,7 @@ impl Begun {
 
     /// Returns the brokers for which the move waits: the new ones until they are in sync, and then the others that are
     /// not.
-    pub fn awaited(&self, state: &State) -> impl Iterator<Item = NodeId> {
+    pub(super) fn awaited(&self, state: &State) -> impl Iterator<Item = NodeId> {
         let isr = state
             .topics
             .partition(self.key())

@@ -40,7 +40,7 @@ pub const DONE: &str = "done";
 pub const INCOMPLETE: &str = "incomplete";
 pub const UNLIMITED: &str = "none";
 /// Less than half of a gigabit link.
-pub const DEFAULT_THROTTLE: u64 = 50_000_000;
+pub(crate) const DEFAULT_THROTTLE: u64 = 50_000_000;
 
 /// A copy of those settings, because every election looks at them.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -146,7 +146,7 @@ impl OperatorRequests {
     }
 
     /// Whether moves are under way, or their throttles are not removed yet.
-    pub fn has_ledger(&self) -> bool {
+    pub(crate) fn has_ledger(&self) -> bool {
         self.ledger.is_some()
     }
 }
@@ -175,7 +175,7 @@ impl State {
     }
 
     /// Whether a broker may be the target of a move, now or when it is back.
-    pub fn may_get_replicas(&self, id: NodeId) -> bool {
+    pub(crate) fn may_get_replicas(&self, id: NodeId) -> bool {
         self.brokers
             .get(id)
             .is_some_and(|it| it.has_uncordoned_directory())

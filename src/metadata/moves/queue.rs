@@ -26,7 +26,7 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub fn of(state: &State, survey: Survey) -> Queue {
+    pub(super) fn of(state: &State, survey: Survey) -> Queue {
         let mut queue = Queue {
             unplanned: survey.unplanned,
             offline: survey.offline,
@@ -42,12 +42,12 @@ impl Queue {
         queue
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.moves.is_empty()
     }
 
     /// Returns the first move from this position on that the slots admit, with its position.
-    pub fn next(&self, from: usize, slots: &Slots) -> Option<(usize, &Move)> {
+    pub(super) fn next(&self, from: usize, slots: &Slots) -> Option<(usize, &Move)> {
         let has_open_target = self
             .targets
             .keys()
@@ -60,7 +60,7 @@ impl Queue {
             .find(|(_, it)| slots.admit(it))
     }
 
-    pub fn remove(&mut self, position: usize) {
+    pub(super) fn remove(&mut self, position: usize) {
         let Some(removed) = self.moves.remove(position) else {
             return;
         };
@@ -73,7 +73,7 @@ impl Queue {
         }
     }
 
-    pub fn rest(&self, state: &State) -> Rest {
+    pub(super) fn rest(&self, state: &State) -> Rest {
         let is_unready = |id: &NodeId| state.may_get_replicas(*id) && !state.can_take_replicas(*id);
         let targets = self.targets.keys().flatten().copied();
         Rest {

@@ -24,7 +24,7 @@ pub(super) struct Stalls {
 
 impl Stalls {
     /// Returns the running brokers that have ended no move for too long.
-    pub fn find(
+    pub(super) fn find(
         &mut self,
         state: &State,
         ledger: &Ledger,

@@ -27,7 +27,7 @@ use crate::{
 
 pub const PLAN: &str = "kraftd.plan";
 
-pub const MAX_MOVES: usize = 100_000;
+pub(crate) const MAX_MOVES: usize = 100_000;
 /// A setting has at most 32,767 bytes, and all pieces must fit into one batch of 8 MiB.
 const PIECE_BYTES: usize = 32_000;
 const MAX_PIECES: usize = 250;

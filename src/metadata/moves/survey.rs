@@ -63,7 +63,7 @@ impl Survey {
     }
 
     /// Whether each move has ended or is stale.
-    pub fn is_exhausted(&self) -> bool {
+    pub(crate) fn is_exhausted(&self) -> bool {
         self.pending.is_empty() && self.under_way == 0
     }
 }

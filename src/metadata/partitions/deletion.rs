@@ -20,7 +20,7 @@ pub(super) enum Risk {
 
 impl Standings {
     /// Whether the replicas in `deleted` may leave the partition.
-    pub fn may_delete(&self, deleted: &[NodeId], accepted: Risk) -> bool {
+    pub(crate) fn may_delete(&self, deleted: &[NodeId], accepted: Risk) -> bool {
         let staying = || self.iter().filter(|it| !deleted.contains(&it.id));
         let leaving = || self.iter().filter(|it| deleted.contains(&it.id));
         let has_no_messages = leaving().all(|it| it.rank == Rank::NeverCopied);

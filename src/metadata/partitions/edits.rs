@@ -48,7 +48,7 @@ pub(super) struct Restart {
 
 impl Edit {
     /// Calls `write` with the record of each partition that changes.
-    pub fn apply<'a, E>(
+    pub(super) fn apply<'a, E>(
         &self,
         changes: &Changes,
         id: NodeId,

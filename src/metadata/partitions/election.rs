@@ -38,7 +38,11 @@ pub enum Wait {
 impl Standings {
     /// Returns the replica that should lead. If it is not [complete](Standing::is_complete), the election is unclean.
     /// `elects_replacements` is `kraftd.elect.replaced.replicas`.
-    pub fn elect(&self, election: Election, elects_replacements: bool) -> Result<Standing, Wait> {
+    pub(super) fn elect(
+        &self,
+        election: Election,
+        elects_replacements: bool,
+    ) -> Result<Standing, Wait> {
         let preferred = self
             .iter()
             .next()

@@ -23,7 +23,7 @@ pub(super) struct FastPath<'a> {
 }
 
 impl<'a> FastPath<'a> {
-    pub fn new(state: &'a State, leaving: NodeId) -> FastPath<'a> {
+    pub(super) fn new(state: &'a State, leaving: NodeId) -> FastPath<'a> {
         let version = state.metadata_version();
         FastPath {
             state,
@@ -35,7 +35,7 @@ impl<'a> FastPath<'a> {
 
     /// Returns the record for a partition, or `None` if the fast path does not apply.
     #[inline]
-    pub fn change(
+    pub(super) fn change(
         &mut self,
         min_isr: usize,
         key: TopicIdPartition,

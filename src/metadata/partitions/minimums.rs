@@ -49,7 +49,7 @@ impl MinimumChanges {
         self.of_all_topics.max(*own)
     }
 
-    pub fn forget_deleted(&mut self, state: &State) {
+    pub(crate) fn forget_deleted(&mut self, state: &State) {
         self.of_topic
             .retain(|id, _| state.topics.name(*id).is_some());
     }

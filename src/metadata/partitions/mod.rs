@@ -6,12 +6,12 @@
 pub mod alter_partition;
 pub mod assign_replicas_to_dirs;
 pub mod balance;
-pub mod broker_events;
+pub(crate) mod broker_events;
 mod deletion;
 mod edits;
 pub mod elect_leaders;
 pub mod election;
-pub mod eligibility;
+pub(crate) mod eligibility;
 mod fast_path;
 pub mod maintenance;
 pub(super) mod minimums;
@@ -51,7 +51,7 @@ pub const LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]);
 pub const LOST_AGAIN: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3]);
 
 /// Whether this stands for a directory that the replica's broker has not reported yet.
-pub fn is_unreported(directory: Uuid) -> bool {
+pub(crate) fn is_unreported(directory: Uuid) -> bool {
     matches!(directory, UNASSIGNED | MIGRATING | ASKED)
 }
 
@@ -246,7 +246,7 @@ impl<'a> Partition<'a> {
         self.leader.or(known.copied())
     }
 
-    pub fn has_preferred_leader(&self) -> bool {
+    pub(crate) fn has_preferred_leader(&self) -> bool {
         self.leader == self.replicas.first().copied()
     }
 

@@ -14,7 +14,7 @@ type Replica = (NodeId, TopicIdPartition);
 
 /// A clone takes constant time.
 #[derive(Clone, Debug, Default)]
-pub struct Notes {
+pub(crate) struct Notes {
     /// The directories of the replacements that brokers have reported. Until the partition has a leader, the missing
     /// directory stays on record: it marks the replacement as one, and it may come back.
     pub(super) replacements: OrdMap<Replica, Uuid>,
@@ -64,12 +64,12 @@ impl Notes {
     }
 
     /// Forgets the reports of a broker whose process has ended.
-    pub fn forget_reports(&mut self, broker: NodeId) {
+    pub(crate) fn forget_reports(&mut self, broker: NodeId) {
         retain(&mut self.replacements, |(id, _)| id != broker);
     }
 
     /// Forgets the notes on partitions that have a leader, or are deleted.
-    pub fn forget_outdated(&mut self, state: &State) {
+    pub(crate) fn forget_outdated(&mut self, state: &State) {
         let is_offline = |(_, key)| {
             state
                 .topics

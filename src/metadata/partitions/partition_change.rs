@@ -48,11 +48,11 @@ pub(super) struct Changes<'a> {
 }
 
 impl<'a> Changes<'a> {
-    pub fn new(state: &'a State, cx: &'a Cx<'_>) -> Changes<'a> {
+    pub(super) fn new(state: &'a State, cx: &'a Cx<'_>) -> Changes<'a> {
         Changes::with(state, cx.options, &cx.leader.notes, &cx.leader.deaths)
     }
 
-    pub fn with(
+    pub(super) fn with(
         state: &'a State,
         options: &'a Options,
         notes: &'a Notes,
@@ -69,7 +69,7 @@ impl<'a> Changes<'a> {
     }
 
     #[inline]
-    pub fn rules(&self, topic_id: Uuid) -> Rules {
+    pub(super) fn rules(&self, topic_id: Uuid) -> Rules {
         if let Some((last, rules)) = self.last_rules.get()
             && last == topic_id
         {
@@ -89,7 +89,11 @@ impl<'a> Changes<'a> {
     }
 
     /// Returns a change that leaves a partition as it is.
-    pub fn of(&'a self, key: TopicIdPartition, before: &'a Partition<'a>) -> PartitionChange<'a> {
+    pub(super) fn of(
+        &'a self,
+        key: TopicIdPartition,
+        before: &'a Partition<'a>,
+    ) -> PartitionChange<'a> {
         let is_elr_enabled = self.state.features.is_elr_enabled();
         // While the feature is off, the ELR is not updated as the leader acknowledges messages (rule 1).
         let mut eligible = match is_elr_enabled || before.leader.is_none() {
@@ -151,28 +155,28 @@ pub(super) struct PartitionChange<'a> {
 
 impl PartitionChange<'_> {
     /// Lets the replica of a broker lead that is being unfenced.
-    pub fn join(&mut self, id: NodeId) {
+    pub(super) fn join(&mut self, id: NodeId) {
         self.activity = Some((id, true));
     }
 
     /// Takes a replica out of the ISR, and does not let it lead.
-    pub fn leave(&mut self, id: NodeId) {
+    pub(super) fn leave(&mut self, id: NodeId) {
         self.activity = Some((id, false));
         self.isr.retain(|member| *member != id);
     }
 
     /// Notes that a replica may lack acknowledged messages (rule 2).
-    pub fn start_over(&mut self, id: NodeId) {
+    pub(crate) fn start_over(&mut self, id: NodeId) {
         self.isr.retain(|member| *member != id);
         self.eligible.retain(|member| *member != id);
     }
 
-    pub fn set_directory(&mut self, id: NodeId, directory: Uuid) {
+    pub(crate) fn set_directory(&mut self, id: NodeId, directory: Uuid) {
         self.new_directories.push((id, directory));
     }
 
     /// Judges the replicas as they are after the changes so far.
-    pub fn standings(&self) -> Standings {
+    pub(crate) fn standings(&self) -> Standings {
         let last_leader = self.before.last_leader();
         let partition = Partition {
             replicas: &self.replicas,
@@ -197,7 +201,7 @@ impl PartitionChange<'_> {
     }
 
     /// Returns the record, or `None` if nothing changes.
-    pub fn build(mut self) -> Option<PartitionChangeRecord> {
+    pub(super) fn build(mut self) -> Option<PartitionChangeRecord> {
         let proposed_isr = self.isr.clone();
         self.elect();
         // After an unclean election, the old replicas stay: they may have more messages.
@@ -214,7 +218,7 @@ impl PartitionChange<'_> {
 
     /// Returns the record if it gives the partition a new leader. Kafka counts any record as a successful election,
     /// even one that only updates the lists of replicas.
-    pub fn build_if_elected(self) -> Option<PartitionChangeRecord> {
+    pub(crate) fn build_if_elected(self) -> Option<PartitionChangeRecord> {
         let before = self.before.leader;
         let is_new = |leader: NodeId| leader.0 >= 0 && Some(leader) != before;
         self.build().filter(|record| is_new(record.leader))

@@ -130,7 +130,7 @@ pub(crate) struct Reassigner<'a> {
 
 impl Reassigner<'_> {
     /// Returns the record that reassigns a partition. `target` must be a valid list of replicas.
-    pub fn reassign(
+    pub(crate) fn reassign(
         &mut self,
         state: &State,
         key: TopicIdPartition,

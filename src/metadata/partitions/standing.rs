@@ -54,24 +54,24 @@ pub(super) struct Standing {
 
 impl Standing {
     /// Whether the log in the directory on record had all acknowledged messages when its broker last ran.
-    pub fn had_all(&self) -> bool {
+    pub(super) fn had_all(&self) -> bool {
         self.rank <= Rank::LastLeader
     }
 
     /// Whether the replica is known to have all acknowledged messages.
-    pub fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.rank <= Rank::Eligible
             && self.missing_directory.is_none()
             && self.presence != Presence::Gone
     }
 
     /// Whether the replica is complete, and serves.
-    pub fn is_reliable(&self) -> bool {
+    pub(crate) fn is_reliable(&self) -> bool {
         self.is_complete() && self.presence == Presence::Serving
     }
 
     /// Returns a key that sorts better replicas first.
-    pub fn order(&self) -> (bool, Rank) {
+    pub(super) fn order(&self) -> (bool, Rank) {
         let may_have_none = self.missing_directory.is_some() || self.rank == Rank::NeverCopied;
         (may_have_none, self.rank)
     }
@@ -82,7 +82,7 @@ pub(super) struct Standings(SmallVec<[Standing; 4]>);
 
 impl Standings {
     /// Judges the replicas of a partition. `is_active` says which brokers may lead.
-    pub fn of(
+    pub(super) fn of(
         state: &State,
         notes: &Notes,
         (key, partition): (TopicIdPartition, &Partition),
@@ -127,12 +127,12 @@ impl Standings {
         )
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = Standing> + Clone {
+    pub(super) fn iter(&self) -> impl Iterator<Item = Standing> + Clone {
         self.0.iter().copied()
     }
 
     /// Whether a replica is in the ISR, and [reliable](Standing::is_reliable).
-    pub fn is_in_sync(&self, id: NodeId) -> bool {
+    pub(super) fn is_in_sync(&self, id: NodeId) -> bool {
         self.iter()
             .any(|it| it.id == id && it.rank == Rank::InSync && it.is_reliable())
     }

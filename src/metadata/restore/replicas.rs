@@ -17,7 +17,7 @@ pub(super) struct Choice {
 impl Choice {
     /// Every broker with a folder keeps it, and the newest log leads. Old replicas fill up the replication factor.
     /// Returns `None` if there is no folder.
-    pub fn by_folders(
+    pub(crate) fn by_folders(
         old: &Partition,
         holders: &Holders,
         listed: &BTreeSet<NodeId>,
@@ -49,7 +49,7 @@ impl Choice {
     }
 
     /// The old replicas stay. The last leader leads, unless its listing proves that it has lost the partition.
-    pub fn by_metadata(old: &Partition, listed: &BTreeSet<NodeId>) -> Option<Choice> {
+    pub(crate) fn by_metadata(old: &Partition, listed: &BTreeSet<NodeId>) -> Option<Choice> {
         let rank = |id: &&NodeId| {
             let was_complete = old.isr.contains(id) || old.elr.contains(id);
             (

@@ -53,7 +53,7 @@ pub(super) struct Leader {
 }
 
 impl Leader {
-    pub fn of(partition: &Partition) -> Leader {
+    pub(super) fn of(partition: &Partition) -> Leader {
         Leader {
             id: partition.leader.unwrap_or(NodeId::NONE),
             recovery_state: partition.leader_recovery_state,
@@ -66,7 +66,7 @@ impl Leader {
 impl Chunk {
     /// Returns an empty chunk with room for all its partitions, if they are like this one. Vectors that grow step by
     /// step leave many small holes in the heap, which slow down later allocations.
-    pub fn with_room_for(partition: &Partition) -> Chunk {
+    pub(crate) fn with_room_for(partition: &Partition) -> Chunk {
         let replicas = partition.replicas.len().min(USUAL_REPLICAS);
         Chunk {
             assignments: Arc::new(Assignments {
@@ -83,13 +83,13 @@ impl Chunk {
     }
 
     /// Returns the highest index of a partition plus one.
-    pub fn end(&self) -> usize {
+    pub(super) fn end(&self) -> usize {
         self.leadership.leaders.len()
     }
 
     // A caller that has this inlined reads only the columns that it needs, and does not copy the result.
     #[inline(always)]
-    pub fn get(&self, index: usize) -> Option<Partition<'_>> {
+    pub(super) fn get(&self, index: usize) -> Option<Partition<'_>> {
         let (assignments, leadership) = (&*self.assignments, &*self.leadership);
         let replicas = assignments.replicas.get(index);
         let leader = leadership.leaders.get(index)?;
@@ -112,7 +112,7 @@ impl Chunk {
     }
 
     /// Returns the indexes of the partitions with this mark, in order.
-    pub fn marked(&self, mark: Mark) -> impl Iterator<Item = usize> + use<> {
+    pub(super) fn marked(&self, mark: Mark) -> impl Iterator<Item = usize> + use<> {
         let add = |bits: u64, index: usize| bits | (1 << index);
         let is_marked = |index: &usize| self.get(*index).is_some_and(|it| mark.is_on(&it));
         let mut bits = match mark {
@@ -139,7 +139,7 @@ impl Chunk {
     }
 
     /// Stores a whole partition.
-    pub fn set(&mut self, index: usize, partition: &Partition) {
+    pub(super) fn set(&mut self, index: usize, partition: &Partition) {
         let all = Arc::make_mut(&mut self.assignments);
         all.replicas.set(index, partition.replicas);
         all.directories.set(index, partition.directories);
@@ -158,7 +158,7 @@ impl Chunk {
     }
 
     /// Stores the lists that a record changes, and the other values that the partition has after it.
-    pub fn change(&mut self, index: usize, record: &PartitionChangeRecord, leader: Leader) {
+    pub(super) fn change(&mut self, index: usize, record: &PartitionChangeRecord, leader: Leader) {
         if changes_assignment(record) {
             let all = Arc::make_mut(&mut self.assignments);
             all.replicas.change(index, &record.replicas);

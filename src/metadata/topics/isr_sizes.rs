@@ -10,29 +10,29 @@ pub(super) struct IsrSizes([u32; LARGEST + 1]);
 impl IsrSizes {
     /// Returns the sizes of one partition.
     #[inline]
-    pub fn one(size: usize) -> IsrSizes {
+    pub(super) fn one(size: usize) -> IsrSizes {
         let mut sizes = IsrSizes::default();
         sizes.0[size.min(LARGEST)] = 1;
         sizes
     }
 
     #[inline]
-    pub fn add(&mut self, other: IsrSizes) {
+    pub(super) fn add(&mut self, other: IsrSizes) {
         self.0.iter_mut().zip(other.0).for_each(|(a, b)| *a += b);
     }
 
     #[inline]
-    pub fn subtract(&mut self, other: IsrSizes) {
+    pub(super) fn subtract(&mut self, other: IsrSizes) {
         self.0.iter_mut().zip(other.0).for_each(|(a, b)| *a -= b);
     }
 
     /// Returns the number of partitions with fewer replicas in sync.
     #[inline]
-    pub fn below(&self, size: usize) -> u64 {
+    pub(super) fn below(&self, size: usize) -> u64 {
         self.0.iter().take(size).copied().map(u64::from).sum()
     }
 
-    pub fn total(&self) -> u64 {
+    pub(super) fn total(&self) -> u64 {
         self.below(usize::MAX)
     }
 }

@@ -22,7 +22,7 @@ pub(super) struct Marked {
 
 impl Marked {
     /// The topic must not have the mark yet.
-    pub fn insert(&mut self, mark: Mark, topic_id: Uuid) {
+    pub(super) fn insert(&mut self, mark: Mark, topic_id: Uuid) {
         let prefix = prefix_of(topic_id);
         match self
             .prefixes
@@ -36,7 +36,7 @@ impl Marked {
     }
 
     /// The topic must have the mark.
-    pub fn remove(&mut self, mark: Mark, topic_id: Uuid) {
+    pub(super) fn remove(&mut self, mark: Mark, topic_id: Uuid) {
         let prefix = prefix_of(topic_id);
         match self.shared.get(&(mark, prefix)).copied() {
             Some(1) => _ = self.shared.remove(&(mark, prefix)),
@@ -51,19 +51,23 @@ impl Marked {
         }
     }
 
-    pub fn contains(&self, mark: Mark) -> bool {
+    pub(super) fn contains(&self, mark: Mark) -> bool {
         self.prefixes.contains_key(&mark)
     }
 
     /// Returns the marks of one kind that any partition has, such as [`Mark::InElr`] for each broker.
-    pub fn of_kind(&self, kind: fn(NodeId) -> Mark) -> impl Iterator<Item = Mark> {
+    pub(crate) fn of_kind(&self, kind: fn(NodeId) -> Mark) -> impl Iterator<Item = Mark> {
         self.prefixes
             .range(kind(NodeId(i32::MIN))..=kind(NodeId(i32::MAX)))
             .map(|(mark, _)| *mark)
     }
 
     /// Returns narrow ranges of ids that contain the topics with a mark, in order. Leaves out the ids before `first`.
-    pub fn ranges(&self, mark: Mark, first: Uuid) -> impl Iterator<Item = RangeInclusive<Uuid>> {
+    pub(crate) fn ranges(
+        &self,
+        mark: Mark,
+        first: Uuid,
+    ) -> impl Iterator<Item = RangeInclusive<Uuid>> {
         let prefixes = self
             .prefixes
             .get(&mark)

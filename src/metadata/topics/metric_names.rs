@@ -9,18 +9,18 @@ use imbl::OrdSet;
 pub(super) struct MetricNames(OrdSet<ByMetricName>);
 
 impl MetricNames {
-    pub fn insert(&mut self, name: &Arc<str>) {
+    pub(super) fn insert(&mut self, name: &Arc<str>) {
         if name.contains(['.', '_']) {
             self.0.insert(ByMetricName(name.clone()));
         }
     }
 
-    pub fn remove(&mut self, name: &Arc<str>) {
+    pub(super) fn remove(&mut self, name: &Arc<str>) {
         self.0.remove(&ByMetricName(name.clone()));
     }
 
     /// Returns another topic with the same metric name.
-    pub fn colliding(&self, name: &str) -> Option<&Arc<str>> {
+    pub(crate) fn colliding(&self, name: &str) -> Option<&Arc<str>> {
         // A dot sorts before an underscore.
         let first = ByMetricName(name.replace('_', ".").into());
         let ByMetricName(topic) = self.0.range(first..).next()?;

@@ -15,7 +15,7 @@ mod isr_sizes;
 mod mark;
 mod marked;
 mod metric_names;
-pub mod placement;
+pub(crate) mod placement;
 pub mod refused_topics;
 pub mod topic;
 pub mod topic_names;
@@ -214,12 +214,12 @@ impl Topics {
     }
 
     /// Returns another topic with the same metric name as `name`.
-    pub fn colliding(&self, name: &str) -> Option<&Arc<str>> {
+    pub(crate) fn colliding(&self, name: &str) -> Option<&Arc<str>> {
         self.indexes().metric_names.colliding(name)
     }
 
     /// Returns the partitions with at least one eligible leader replica.
-    pub fn with_eligible_replicas(&self) -> impl Iterator<Item = TopicIdPartition> {
+    pub(crate) fn with_eligible_replicas(&self) -> impl Iterator<Item = TopicIdPartition> {
         let marks = self.indexes().marked.of_kind(Mark::InElr);
         let topics: BTreeSet<Uuid> = marks
             .flat_map(|mark| self.candidates(mark, Uuid::ZERO))

@@ -34,7 +34,7 @@ pub(super) struct Topic {
 }
 
 impl Topic {
-    pub fn new(name: Arc<str>) -> Topic {
+    pub(super) fn new(name: Arc<str>) -> Topic {
         Topic {
             name,
             chunks: SmallVec::new(),
@@ -43,7 +43,7 @@ impl Topic {
         }
     }
 
-    pub fn partition(&self, id: i32) -> Option<Partition<'_>> {
+    pub(super) fn partition(&self, id: i32) -> Option<Partition<'_>> {
         let (first, index) = locate(id);
         self.chunks[self.find(first).ok()?].1.get(index)
     }
@@ -55,7 +55,7 @@ impl Topic {
     }
 
     /// Returns the partitions, ordered by number.
-    pub fn partitions(&self) -> impl Iterator<Item = (i32, Partition<'_>)> {
+    pub(super) fn partitions(&self) -> impl Iterator<Item = (i32, Partition<'_>)> {
         self.chunks.iter().flat_map(|(first, chunk)| {
             (0..chunk.end())
                 .filter_map(move |index| Some((first + index as i32, chunk.get(index)?)))
@@ -63,7 +63,7 @@ impl Topic {
     }
 
     /// Returns the records that recreate the partitions as they are now. See [`Partition::record`].
-    pub fn records(
+    pub(super) fn records(
         &self,
         topic_id: Uuid,
         version: MetadataVersion,
@@ -83,7 +83,7 @@ impl Topic {
     }
 
     /// Returns the partitions with a mark, in order, and leaves out those below `first_id`.
-    pub fn marked_from(
+    pub(crate) fn marked_from(
         &self,
         mark: Mark,
         first_id: i32,
@@ -98,13 +98,13 @@ impl Topic {
     }
 
     /// Returns the highest partition number plus one.
-    pub fn end(&self) -> i32 {
+    pub(super) fn end(&self) -> i32 {
         let last = self.chunks.last();
         last.map_or(0, |(first, chunk)| first + chunk.end() as i32)
     }
 
     /// Returns the marks of its partitions, with the number of partitions that have each.
-    pub fn marks(&self) -> Vec<(Mark, u32)> {
+    pub(super) fn marks(&self) -> Vec<(Mark, u32)> {
         let mut marks = self.marks.clone();
         if marks.is_empty() {
             self.partitions()
@@ -113,24 +113,24 @@ impl Topic {
         marks
     }
 
-    pub fn min_isr(&self) -> Option<usize> {
+    pub(super) fn min_isr(&self) -> Option<usize> {
         self.short.min_isr.map(|it| it as usize)
     }
 
-    pub fn set_min_isr(&mut self, min_isr: Option<usize>, counts: &mut Counts) {
+    pub(crate) fn set_min_isr(&mut self, min_isr: Option<usize>, counts: &mut Counts) {
         counts.subtract_short(self.short);
         self.short.min_isr = min_isr.map(|it| it.try_into().unwrap_or(u32::MAX));
         counts.add_short(self.short);
     }
 
     /// Subtracts its partitions from the numbers of all topics.
-    pub fn uncount(&self, counts: &mut Counts) {
+    pub(crate) fn uncount(&self, counts: &mut Counts) {
         counts.remove(self.marks().into_iter());
         counts.subtract_short(self.short);
     }
 
     /// Stores a whole partition.
-    pub fn set(&mut self, id: i32, after: &Partition, index: &mut Index) {
+    pub(super) fn set(&mut self, id: i32, after: &Partition, index: &mut Index) {
         let (first, place) = locate(id);
         let at = self.find(first).unwrap_or_else(|at| {
             // Most topics have few partitions.
@@ -155,7 +155,7 @@ impl Topic {
     }
 
     /// Changes a partition. After an error, the topic is as before.
-    pub fn change(
+    pub(super) fn change(
         &mut self,
         record: &PartitionChangeRecord,
         index: &mut Index,

@@ -23,7 +23,7 @@ const HTTP_SERVER: &str = "httpServer";
 const UNSUPPORTED: [&str; 2] = ["metricCustomizers", "openTelemetry"];
 
 #[derive(Debug, Error)]
-pub enum FileError {
+pub(crate) enum FileError {
     #[error("it is saved as UTF-16, not as UTF-8")]
     Utf16,
     #[error("it is not valid YAML: {0}")]
@@ -32,12 +32,12 @@ pub enum FileError {
     NoKeys,
 }
 
-pub struct ExporterFile(Keys);
+pub(crate) struct ExporterFile(Keys);
 
 type Keys = Map<String, Value>;
 
 impl ExporterFile {
-    pub fn parse(bytes: &[u8]) -> Result<ExporterFile, FileError> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<ExporterFile, FileError> {
         if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, ..] | [_, 0, ..] = bytes {
             return Err(FileError::Utf16);
         }
@@ -63,7 +63,7 @@ impl ExporterFile {
     }
 
     /// Whether a file asks for a password or for TLS. A broken one may, unless it does not mention the server.
-    pub fn may_protect_port(bytes: &[u8]) -> bool {
+    pub(crate) fn may_protect_port(bytes: &[u8]) -> bool {
         match ExporterFile::parse(bytes) {
             Ok(ExporterFile(keys)) => match keys.get(HTTP_SERVER) {
                 None | Some(Value::Null) => false,
@@ -80,7 +80,7 @@ impl ExporterFile {
     }
 
     /// Returns the rules, and a sentence for each part of the file that they lack.
-    pub fn rules(&self) -> (Rules, Vec<String>) {
+    pub(crate) fn rules(&self) -> (Rules, Vec<String>) {
         let mut reader = Reader {
             keys: &self.0,
             omissions: Vec::new(),

@@ -3,7 +3,7 @@
 use super::BeanName;
 
 #[derive(Debug)]
-pub struct ObjectName {
+pub(crate) struct ObjectName {
     domain: String,
     properties: Vec<(String, String)>,
     /// Whether a bean may have further properties.
@@ -11,7 +11,7 @@ pub struct ObjectName {
 }
 
 impl ObjectName {
-    pub fn parse(text: &str) -> Option<ObjectName> {
+    pub(super) fn parse(text: &str) -> Option<ObjectName> {
         let text = if text.is_empty() { "*:*" } else { text };
         let (domain, list) = text.split_once(':')?;
         let mut is_quoted = false;
@@ -30,12 +30,12 @@ impl ObjectName {
         })
     }
 
-    pub fn matches(&self, bean: &BeanName) -> bool {
+    pub(super) fn matches(&self, bean: &BeanName) -> bool {
         self.compare(bean, matches_wildcards)
     }
 
     /// Whether this is the bean's name itself, and no pattern for it.
-    pub fn equals(&self, bean: &BeanName) -> bool {
+    pub(super) fn equals(&self, bean: &BeanName) -> bool {
         !self.is_open && self.compare(bean, str::eq)
     }
 

@@ -10,7 +10,7 @@ use super::{
 };
 
 #[derive(Debug, Default)]
-pub struct Rules {
+pub(crate) struct Rules {
     pub(super) lowercases_names: bool,
     pub(super) lowercases_labels: bool,
     /// Whether every name that ends with `_total` is that of a counter.
@@ -43,7 +43,7 @@ pub(super) struct Rule {
 
 /// The position of a rule whose pattern needs too many steps.
 #[derive(Debug, PartialEq, Eq)]
-pub struct SlowRule(pub usize);
+pub(crate) struct SlowRule(pub usize);
 
 /// An attribute, and the rule that has matched it.
 struct Match<'a> {
@@ -56,7 +56,7 @@ struct Match<'a> {
 }
 
 impl Rules {
-    pub fn apply(&self, beans: &[Bean]) -> Result<Vec<Sample>, SlowRule> {
+    pub(crate) fn apply(&self, beans: &[Bean]) -> Result<Vec<Sample>, SlowRule> {
         let mut samples = Vec::new();
         for Bean { name, attributes } in beans.iter().filter(|it| self.selects(&it.name)) {
             for (attribute, value) in attributes {
@@ -68,7 +68,7 @@ impl Rules {
         Ok(samples)
     }
 
-    pub fn remove(&mut self, SlowRule(position): SlowRule) {
+    pub(crate) fn remove(&mut self, SlowRule(position): SlowRule) {
         self.list.retain(|rule| rule.position != position);
     }
 

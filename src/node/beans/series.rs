@@ -13,20 +13,20 @@ const RESERVED_ENDINGS: [&str; 4] = ["_total", "_created", "_bucket", "_info"];
 
 /// The same rules give other names since release 1.0 of the exporter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Release {
+pub(crate) enum Release {
     Before1,
     Since1,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Type {
+pub(crate) enum Type {
     Counter,
     Gauge,
     Untyped,
 }
 
 #[derive(Debug)]
-pub struct Sample {
+pub(crate) struct Sample {
     pub name: String,
     pub labels: Vec<(String, String)>,
     pub value: f64,
@@ -38,13 +38,13 @@ pub struct Sample {
 
 /// Metrics in the text format of Prometheus.
 #[derive(Default)]
-pub struct Series {
+pub(crate) struct Series {
     pub text: String,
     pub names: BTreeSet<String>,
 }
 
 impl Series {
-    pub fn of(samples: Vec<Sample>, release: Release) -> Series {
+    pub(crate) fn of(samples: Vec<Sample>, release: Release) -> Series {
         let mut families: BTreeMap<String, Vec<Sample>> = BTreeMap::new();
         for sample in samples {
             let name = match release {

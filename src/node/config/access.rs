@@ -4,14 +4,14 @@ use kraftd_security::{Authorizer, Principal, TokenOptions};
 
 use super::{Problem, Warning, sasl::inter_broker_login, values::Values};
 
-pub const AUTHORIZER: &str = "authorizer.class.name";
-pub const QUOTA_CLASS: &str = "client.quota.callback.class";
-pub const STRIMZI_QUOTAS: &str = "io.strimzi.kafka.quotas.StaticQuotaCallback";
+pub(super) const AUTHORIZER: &str = "authorizer.class.name";
+pub(crate) const QUOTA_CLASS: &str = "client.quota.callback.class";
+pub(crate) const STRIMZI_QUOTAS: &str = "io.strimzi.kafka.quotas.StaticQuotaCallback";
 const SUPER_USERS: &str = "super.users";
 const EARLY_START: &str = "early.start.listeners";
 
 /// Returns the settings of the authorizer, or `None` if everyone may do everything.
-pub fn authorizer(values: &Values) -> Result<Option<Authorizer>, Problem> {
+pub(super) fn authorizer(values: &Values) -> Result<Option<Authorizer>, Problem> {
     if values.text(AUTHORIZER).is_none() {
         return Ok(None);
     }
@@ -31,7 +31,7 @@ pub fn authorizer(values: &Values) -> Result<Option<Authorizer>, Problem> {
 }
 
 /// Returns the time over which quotas are measured. `quotas` is the beginning of the keys for them.
-pub fn quota_seconds(values: &Values, quotas: &str) -> Result<f64, Problem> {
+pub(crate) fn quota_seconds(values: &Values, quotas: &str) -> Result<f64, Problem> {
     let windows = values.number::<i32>(&format!("{quotas}.window.num"), 1)?;
     let size = values.number::<i32>(&format!("{quotas}.window.size.seconds"), 1)?;
     Ok(f64::from(windows) * f64::from(size))
@@ -39,7 +39,7 @@ pub fn quota_seconds(values: &Values, quotas: &str) -> Result<f64, Problem> {
 
 /// Strimzi's class ignores the quotas in the metadata. Of its own limits, only the one for requests concerns a
 /// controller.
-pub fn has_client_quotas(values: &Values) -> Result<bool, Problem> {
+pub(super) fn has_client_quotas(values: &Values) -> Result<bool, Problem> {
     const REQUESTS: &str = "client.quota.callback.static.request";
     let is_replaced = values.text(QUOTA_CLASS) == Some(STRIMZI_QUOTAS);
     if is_replaced && values.is_set(REQUESTS) {
@@ -50,7 +50,7 @@ pub fn has_client_quotas(values: &Values) -> Result<bool, Problem> {
 }
 
 /// Returns the settings of delegation tokens, or `None` if the cluster has none.
-pub fn tokens(values: &Values) -> Result<Option<TokenOptions>, Problem> {
+pub(super) fn tokens(values: &Values) -> Result<Option<TokenOptions>, Problem> {
     let Some(secret_key) = values.text("delegation.token.secret.key") else {
         return Ok(None);
     };
@@ -63,7 +63,7 @@ pub fn tokens(values: &Values) -> Result<Option<TokenOptions>, Problem> {
 
 /// Returns warnings about settings of the authorizer that would keep the quorum from working. `node` is the principal
 /// of other controllers and brokers on the first of these listeners.
-pub fn warnings(
+pub(super) fn warnings(
     values: &Values,
     listeners: &[&str],
     node: Option<&Principal>,

@@ -58,7 +58,7 @@ fn of_listener(values: &Values, listener: &str) -> Result<Option<usize>, Problem
 }
 
 /// Returns what is wrong with the limits for addresses, if anything.
-pub fn check(values: &Values) -> Option<Problem> {
+pub(super) fn check(values: &Values) -> Option<Problem> {
     overrides(values).err()
 }
 

@@ -114,7 +114,7 @@ impl ControllerListener {
 
     /// Returns the name that other nodes have on this listener, if it is known. With TLS alone, this reads the
     /// keystore.
-    pub fn principal_of_nodes(&self) -> Option<Principal> {
+    pub(crate) fn principal_of_nodes(&self) -> Option<Principal> {
         match (&self.sasl, &self.tls) {
             (Some(sasl), _) => Some(Principal::user(&sasl.login.name)),
             (None, Some(tls)) => tls.own_principal(),
@@ -145,7 +145,7 @@ impl Identity {
 
     /// Returns the host that the voters in the log have for a listener of this node. It is better than a guess, because
     /// other nodes may not know the name of this machine. A local host counts only if the whole quorum is local.
-    pub fn host_in_log<'a>(
+    pub(crate) fn host_in_log<'a>(
         &self,
         voters: &'a [control_records::Voter],
         listener_name: &str,

@@ -27,7 +27,7 @@ const MAX_REDIRECTS: usize = 10;
 
 /// No message shows the URL, because it may be a secret.
 #[derive(Debug, Error)]
-pub enum DownloadError {
+pub(crate) enum DownloadError {
     #[error("the URL, or one to which it redirects, is malformed")]
     Malformed,
     #[error(transparent)]
@@ -56,7 +56,7 @@ pub enum DownloadError {
     Redirects,
 }
 
-pub struct Downloader {
+pub(crate) struct Downloader {
     /// `None` for an http URL. As in Java, that cannot redirect to https.
     pub tls: Option<Arc<ClientConfig>>,
     /// `None` if the usual variables count, such as `https_proxy`.
@@ -74,7 +74,7 @@ trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
 impl Downloader {
-    pub async fn get(&self, url: &str) -> Result<Bytes, DownloadError> {
+    pub(crate) async fn get(&self, url: &str) -> Result<Bytes, DownloadError> {
         let mut url: Uri = url.parse().map_err(|_| DownloadError::Malformed)?;
         for _ in 0..=MAX_REDIRECTS {
             let response = self.request(&url, None).await?;
@@ -98,7 +98,11 @@ impl Downloader {
     }
 
     /// Follows no redirect, so only this server gets the token.
-    pub async fn get_with_token(&self, url: &str, token: &str) -> Result<Bytes, DownloadError> {
+    pub(crate) async fn get_with_token(
+        &self,
+        url: &str,
+        token: &str,
+    ) -> Result<Bytes, DownloadError> {
         let url = url.parse().map_err(|_| DownloadError::Malformed)?;
         let token = format!("Bearer {token}")
             .parse()

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_base::{keys::broker_keys::BrokerKey, properties, words::without_credentials};
 
 /// Some editors write this character at the beginning of a file.
-pub const BYTE_ORDER_MARK: char = '\u{feff}';
+pub(crate) const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Returns the keys whose values contain raw non-ASCII bytes, as opposed to escapes such as `\u00e9`.
-pub fn non_ascii_keys(text: &str, set: &BTreeMap<String, String>) -> BTreeSet<String> {
+pub(crate) fn non_ascii_keys(text: &str, set: &BTreeMap<String, String>) -> BTreeSet<String> {
     if text.is_ascii() {
         return BTreeSet::new();
     }
@@ -26,7 +26,7 @@ pub fn non_ascii_keys(text: &str, set: &BTreeMap<String, String>) -> BTreeSet<St
 }
 
 /// Returns the warning for a value with non-ASCII bytes: how Java reads it, and how to write the intended value.
-pub fn encoding_warning(key: &str, value: &str) -> String {
+pub(crate) fn encoding_warning(key: &str, value: &str) -> String {
     let typed = as_typed(value);
     let is_shown = BrokerKey::named(key).is_some_and(|it| !it.key.config_type.is_sensitive())
         && without_credentials(key, value) == value;
@@ -60,7 +60,7 @@ pub fn encoding_warning(key: &str, value: &str) -> String {
 }
 
 /// Returns the text as an editor displays it: decoded by [`as_typed`], and without invisible characters.
-pub fn as_seen(text: &str) -> String {
+pub(crate) fn as_seen(text: &str) -> String {
     let typed = as_typed(text);
     typed
         .chars()
@@ -69,7 +69,7 @@ pub fn as_seen(text: &str) -> String {
 }
 
 /// Returns the name of a character that is invisible or looks like a space, and `None` for any other.
-pub fn invisible(character: char) -> Option<&'static str> {
+pub(crate) fn invisible(character: char) -> Option<&'static str> {
     match character {
         '\u{a0}' | '\u{202f}' => Some("no-break space"),
         BYTE_ORDER_MARK => Some("byte order mark"),
@@ -87,7 +87,7 @@ pub fn invisible(character: char) -> Option<&'static str> {
 }
 
 /// Returns the ASCII character for which a Chinese or Japanese keyboard types this one.
-pub fn half_width(character: char) -> Option<char> {
+pub(crate) fn half_width(character: char) -> Option<char> {
     /// The distance from ASCII to Unicode's full-width forms.
     const DISTANCE: u32 = 0xfee0;
     match character {
@@ -99,7 +99,7 @@ pub fn half_width(character: char) -> Option<char> {
 }
 
 /// Returns advice such as `replace ， with ,`, or `None` if the text has no full-width character.
-pub fn replace_full_width(typed: &str) -> Option<String> {
+pub(crate) fn replace_full_width(typed: &str) -> Option<String> {
     let pairs = typed
         .chars()
         .filter_map(|wide| Some((wide, half_width(wide)?)));
@@ -113,7 +113,7 @@ pub fn replace_full_width(typed: &str) -> Option<String> {
 
 /// Decodes text again as UTF-8 after it was read as ISO-8859-1. Returns it unchanged if it is not valid UTF-8.
 /// Text in another encoding is very unlikely to be valid UTF-8 by chance.
-pub fn as_typed(text: &str) -> String {
+pub(super) fn as_typed(text: &str) -> String {
     let bytes: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
     let decoded = bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok());
     decoded.unwrap_or_else(|| text.to_owned())

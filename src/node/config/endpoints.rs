@@ -46,7 +46,7 @@ impl Endpoints {
     }
 
     /// Returns the name and the security protocol of the listener on which other nodes reach the controllers.
-    pub fn listener_for_peers(&self) -> Option<(&str, &str)> {
+    pub(crate) fn listener_for_peers(&self) -> Option<(&str, &str)> {
         let name = self.controllers.first()?;
         let protocol = self.protocols.get(name);
         let protocol = protocol.or_else(|| self.protocols.get(&name.to_uppercase()))?;

@@ -138,7 +138,7 @@ impl Environment {
     }
 
     /// Returns a hint for a missing file, if there are variables that would set keys in container mode.
-    pub fn hint_without_file(&self, error: &io::Error) -> Option<String> {
+    pub(crate) fn hint_without_file(&self, error: &io::Error) -> Option<String> {
         let names = [ROLES, "KAFKA_CFG_PROCESS_ROLES"];
         let name = names.iter().find(|name| self.0.contains_key(**name))?;
         (error.kind() == io::ErrorKind::NotFound)
@@ -213,7 +213,7 @@ fn resolve_secrets(keys: &mut BTreeMap<String, String>, folder: &Path) {
 }
 
 /// Explains a key such as `ssl.key.credentials`, which [`resolve_secrets`] has left.
-pub fn unread_password(key: &str) -> Option<String> {
+pub(crate) fn unread_password(key: &str) -> Option<String> {
     let owner = key.strip_prefix("ssl.")?.strip_suffix(".credentials")?;
     OWNERS.contains(&owner).then(|| {
         format!(
@@ -229,7 +229,7 @@ pub(super) fn own_variable(key: &str) -> String {
 }
 
 /// Returns the variable that sets a key. This is the inverse of [`key`].
-pub fn variable(key: &str) -> String {
+pub(super) fn variable(key: &str) -> String {
     let key = key.replace('_', "__").replace('-', "___");
     format!("KAFKA_{}", key.replace('.', "_").to_uppercase())
 }

@@ -128,12 +128,12 @@ fn names_in_jar(jar: &str) -> io::Result<String> {
 }
 
 /// Whether a broker runs with the same options for Java, and so has their ports.
-pub fn has_broker(values: &Values) -> bool {
+pub(super) fn has_broker(values: &Values) -> bool {
     values.list("process.roles").unwrap_or_default() != ["controller"] || values.java.is_shared
 }
 
 /// Returns the address of the exporter that a controller without a broker stands in for.
-pub fn listener(values: &Values) -> Option<HttpListener> {
+pub(super) fn listener(values: &Values) -> Option<HttpListener> {
     if !values.java.is_launched || has_broker(values) {
         return None;
     }
@@ -142,12 +142,12 @@ pub fn listener(values: &Values) -> Option<HttpListener> {
 }
 
 /// Whether kraftd stands in for Strimzi's reporter.
-pub fn is_reporter(values: &Values) -> bool {
+pub(crate) fn is_reporter(values: &Values) -> bool {
     listener(values).is_some_and(|it| Some(it) == of_reporter(values))
 }
 
 /// Returns the address of Strimzi's reporter.
-pub fn of_reporter(values: &Values) -> Option<HttpListener> {
+pub(crate) fn of_reporter(values: &Values) -> Option<HttpListener> {
     let is_on = values
         .own_boolean(&format!("{REPORTER_LISTENER}.enable"), true)
         .ok()?;

@@ -23,9 +23,9 @@ const VARIABLES: &[&str] = &[
     "_JAVA_OPTIONS",
 ];
 
-pub const JMX_PORT: &str = "com.sun.management.jmxremote.port";
+pub(super) const JMX_PORT: &str = "com.sun.management.jmxremote.port";
 /// Names a file with more options for JMX, which may have the port.
-pub const JMX_FILE: &str = "com.sun.management.config.file";
+pub(crate) const JMX_FILE: &str = "com.sun.management.config.file";
 
 /// A supervisor sets this variable for its controller if its broker runs with the same options.
 pub const SHARED_OPTIONS: &str = "KRAFTD_SHARED_OPTIONS";
@@ -90,7 +90,7 @@ const MET: &[&str] = &[
     "rsa_pkcs1_sha1 usage*",
 ];
 
-pub const OF_TLS: Guards = Guards {
+pub(crate) const OF_TLS: Guards = Guards {
     system: &[
         ("com.sun.net.ssl.checkRevocation", NO_REVOCATION),
         ("jdk.tls.client.cipherSuites", USE_SUITES),
@@ -111,7 +111,7 @@ pub const OF_TLS: Guards = Guards {
     ],
 };
 
-pub const OF_SASL: Guards = Guards {
+pub(crate) const OF_SASL: Guards = Guards {
     system: &[],
     security: &[
         "jdk.sasl.disabledMechanisms",
@@ -120,7 +120,7 @@ pub const OF_SASL: Guards = Guards {
     ],
 };
 
-pub const OF_PROXIES: Guards = Guards {
+pub(crate) const OF_PROXIES: Guards = Guards {
     system: &[(
         "socksProxyHost",
         "kraftd supports only HTTP proxies: set https.proxyHost",
@@ -271,7 +271,7 @@ impl JavaOptions {
 }
 
 /// Returns the file that a property names. A second `=` tells Java to read no other file, and a URL is allowed.
-pub fn path(value: &str) -> &str {
+pub(super) fn path(value: &str) -> &str {
     let path = value.trim_start_matches('=');
     path.strip_prefix("file:").unwrap_or(path)
 }

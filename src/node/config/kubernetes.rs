@@ -31,7 +31,7 @@ use super::{
 };
 use crate::files;
 
-pub const CLASS: &str = "io.strimzi.kafka.KubernetesSecretConfigProvider";
+pub(super) const CLASS: &str = "io.strimzi.kafka.KubernetesSecretConfigProvider";
 
 /// Where Kubernetes mounts the account of a pod.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -41,7 +41,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How much a caller depends on the Secrets.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Need {
+pub(super) enum Need {
     /// It cannot work without them, and waits for an API server that is down.
     Required,
     /// It asks once, and does what it can without them.
@@ -59,7 +59,7 @@ impl Need {
 }
 
 #[derive(Debug, Error)]
-pub enum SecretError {
+pub(crate) enum SecretError {
     #[error("write the variable as ${{PROVIDER:NAMESPACE/SECRET:KEY}}")]
     Form,
     #[error("KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set. Run this in a pod")]
@@ -113,7 +113,7 @@ impl From<DownloadError> for SecretError {
 /// The values of a Secret, by key.
 type Data = BTreeMap<String, String>;
 
-pub struct Secrets<'a> {
+pub(super) struct Secrets<'a> {
     environment: &'a Environment,
     separator: String,
     pub need: Need,
@@ -122,7 +122,11 @@ pub struct Secrets<'a> {
 }
 
 impl<'a> Secrets<'a> {
-    pub fn new(environment: &'a Environment, separator: Option<&str>, need: Need) -> Secrets<'a> {
+    pub(super) fn new(
+        environment: &'a Environment,
+        separator: Option<&str>,
+        need: Need,
+    ) -> Secrets<'a> {
         Secrets {
             environment,
             separator: separator.unwrap_or("\n").to_owned(),
@@ -132,7 +136,7 @@ impl<'a> Secrets<'a> {
     }
 
     /// Returns the values of the keys that match `glob`, ordered by key. `path` is `NAMESPACE/NAME` or `NAME`.
-    pub fn get(&self, path: &str, glob: &str) -> Result<String, Arc<SecretError>> {
+    pub(super) fn get(&self, path: &str, glob: &str) -> Result<String, Arc<SecretError>> {
         let pattern = pattern(glob).ok_or(SecretError::Form)?;
         let mut known = self.known.borrow_mut();
         let data = known

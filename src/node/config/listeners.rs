@@ -24,7 +24,7 @@ pub struct Listener {
 
 impl Listener {
     /// Returns the number of the security protocol in registrations (`SecurityProtocol.id`).
-    pub fn security_protocol_id(&self) -> i16 {
+    pub(crate) fn security_protocol_id(&self) -> i16 {
         let at = PROTOCOLS
             .iter()
             .position(|name| *name == self.security_protocol);
@@ -48,7 +48,7 @@ pub fn in_order<'a>(
 }
 
 /// A host to which other nodes cannot connect (`QuorumConfig.NON_ROUTABLE_HOST`).
-pub const NON_ROUTABLE: &str = "0.0.0.0";
+pub(crate) const NON_ROUTABLE: &str = "0.0.0.0";
 
 /// Splits `HOST:PORT`, and removes the brackets around an IPv6 address.
 pub(super) fn split_host_port(address: &str) -> Option<(&str, &str)> {
@@ -60,7 +60,7 @@ pub(super) fn split_host_port(address: &str) -> Option<(&str, &str)> {
 
 /// Returns the entries of a value that Kafka parses as a map (`Csv.parseCsvMap`). In a valid
 /// entry, a colon separates key and value.
-pub fn map_entries(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn map_entries(text: &str) -> impl Iterator<Item = &str> {
     // Java ignores commas at the end of the value. Two commas in the middle make an empty entry.
     let entries = text.trim_end_matches([',', ' ']).split(',').map(str::trim);
     entries.filter(|_| !text.is_empty())
@@ -232,7 +232,8 @@ fn parse(text: &str, protocols: &Protocols) -> Result<Listener, Problem> {
     })
 }
 
-pub const HOST_LETTERS: &str = "a host may contain only letters, digits, '-', '.', '_' and ':'";
+pub(crate) const HOST_LETTERS: &str =
+    "a host may contain only letters, digits, '-', '.', '_' and ':'";
 
 /// Returns whether a text has only the characters that Kafka allows in a host (`Utils.validHostPattern`).
 pub fn is_host(text: &str) -> bool {

@@ -14,8 +14,8 @@ use kraftd_security::{
 
 use super::{Problem, Proxies, Store, Warning, tls::Tls, values::Values};
 
-pub const HANDLER: &str = "sasl.server.callback.handler.class";
-pub const SIGNED: &str =
+pub(crate) const HANDLER: &str = "sasl.server.callback.handler.class";
+pub(crate) const SIGNED: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
@@ -49,12 +49,12 @@ pub enum KeyLocation {
 }
 
 /// Returns whether tokens must be signed. `values` are those of the mechanism, here and below.
-pub fn is_signed(values: &Values) -> bool {
+pub(crate) fn is_signed(values: &Values) -> bool {
     values.text(HANDLER) == Some(SIGNED)
 }
 
 /// `options` are those of the login module.
-pub fn unsigned(
+pub(super) fn unsigned(
     options: &BTreeMap<String, String>,
     warnings: &mut Vec<Warning>,
 ) -> Result<Validator, Problem> {
@@ -84,7 +84,7 @@ pub fn unsigned(
     }))
 }
 
-pub fn signed(values: &Values, warnings: &mut Vec<Warning>) -> Result<Validator, Problem> {
+pub(super) fn signed(values: &Values, warnings: &mut Vec<Warning>) -> Result<Validator, Problem> {
     let audience = values.list(AUDIENCE)?;
     let issuer = values.text(ISSUER).map(str::to_owned);
     let has_any_audience = audience.is_empty() && values.boolean(ANY_AUDIENCE)?;

@@ -8,7 +8,7 @@ use std::{
 use super::encoding;
 
 /// How many wrong entries of one list are reported. Each problem may quote the whole list.
-pub const MAX_MISTAKES: usize = 10;
+pub(crate) const MAX_MISTAKES: usize = 10;
 
 /// An error in a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl Problem {
     }
 
     /// Notes that this system property would solve the problem.
-    pub fn for_lack_of(self, option: &'static str) -> Problem {
+    pub(crate) fn for_lack_of(self, option: &'static str) -> Problem {
         Problem {
             missing_option: Some(option),
             ..self
@@ -50,7 +50,7 @@ impl Problem {
     }
 
     /// Returns a warning if a system property would solve the problem.
-    pub fn as_missing_option(&self) -> Option<Warning> {
+    pub(crate) fn as_missing_option(&self) -> Option<Warning> {
         let text = format!(
             "the node would not start from this shell: {}",
             self.on_one_line()
@@ -80,7 +80,7 @@ impl Problem {
     }
 
     /// Like [`Problem::hint`], unless there already is a hint.
-    pub fn or_hint(self, hint: impl Into<String>) -> Problem {
+    pub(crate) fn or_hint(self, hint: impl Into<String>) -> Problem {
         match self.hint {
             Some(_) => self,
             None => self.hint(hint),
@@ -89,7 +89,7 @@ impl Problem {
 
     /// Adds a hint if the value contains something that was probably typed or pasted by mistake: a comment,
     /// quotation marks, an invisible character or one outside ASCII, or a blank where a line was broken.
-    pub fn hint_at_typo_in(self, value: &str) -> Problem {
+    pub(crate) fn hint_at_typo_in(self, value: &str) -> Problem {
         if has_comment(value) {
             return self.hint(COMMENT_HINT);
         }
@@ -118,25 +118,25 @@ impl Problem {
 }
 
 /// Returns whether a value is followed by a comment, which Java's properties files do not support.
-pub fn has_comment(value: &str) -> bool {
+pub(crate) fn has_comment(value: &str) -> bool {
     let mut words = value.split_whitespace();
     words.any(|word| word.starts_with(['#', '!']))
 }
 
-pub const COMMENT_HINT: &str =
+pub(crate) const COMMENT_HINT: &str =
     "a comment needs a line of its own: after a value, it is read as part of the value";
 
 /// Returns whether a value begins with a quotation mark, including the curly ones of word processors.
-pub fn is_quoted(value: &str) -> bool {
+pub(crate) fn is_quoted(value: &str) -> bool {
     encoding::as_typed(value).starts_with(QUOTES)
 }
 
-pub const QUOTES: [char; 4] = ['"', '\'', '“', '‘'];
+pub(crate) const QUOTES: [char; 4] = ['"', '\'', '“', '‘'];
 
-pub const QUOTES_HINT: &str = "the quotes are read as part of the value; remove them";
+pub(crate) const QUOTES_HINT: &str = "the quotes are read as part of the value; remove them";
 
 /// Returns a problem in the form that Scala's `require` gives to Kafka's messages.
-pub fn requirement(what: impl AsRef<str>) -> Problem {
+pub(super) fn requirement(what: impl AsRef<str>) -> Problem {
     Problem::new(format!("requirement failed: {}", what.as_ref()))
 }
 

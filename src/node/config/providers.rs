@@ -56,7 +56,7 @@ enum Unresolved {
 
 /// Replaces the variables in all values. Returns the keys whose values now contain secrets,
 /// and must not be printed.
-pub fn resolve(
+pub(super) fn resolve(
     values: &mut BTreeMap<String, String>,
     environment: &Environment,
     need: Need,

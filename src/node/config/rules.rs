@@ -41,7 +41,7 @@ const BUILT_IN: [(&str, &str); 3] = [
 ];
 
 /// Checks the rules that apply to brokers and controllers alike.
-pub fn of_every_node(identity: &Identity) -> Result<Vec<Problem>, ConfigError> {
+pub(crate) fn of_every_node(identity: &Identity) -> Result<Vec<Problem>, ConfigError> {
     let values = &identity.values;
     let mut problems = numbers(values)?;
     let (node_id, broker_id) = ("node.id", "broker.id");
@@ -72,7 +72,7 @@ pub fn of_every_node(identity: &Identity) -> Result<Vec<Problem>, ConfigError> {
 }
 
 /// Returns what keeps kraftd from running a controller that Java could run.
-pub fn of_controller(identity: &Identity) -> Vec<Problem> {
+pub(super) fn of_controller(identity: &Identity) -> Vec<Problem> {
     if !identity.is_controller {
         return Vec::new();
     }
@@ -82,7 +82,7 @@ pub fn of_controller(identity: &Identity) -> Vec<Problem> {
 }
 
 /// Returns the mistakes that can be found whatever else is wrong with a configuration.
-pub fn of_single_keys(values: &Values) -> Vec<Problem> {
+pub(crate) fn of_single_keys(values: &Values) -> Vec<Problem> {
     let mut problems = super::voters::mistakes(values);
     problems.extend(super::listeners::mistakes(values));
     problems.extend(Monitoring::of(values).err());
@@ -272,7 +272,7 @@ fn java_class(name: &str, key: &str, class: &str) -> Problem {
 
 /// Returns warnings about settings that work, but probably not as intended. `listeners` are the names of the controller
 /// listeners. `node` is the principal of other nodes on the first one, if it is known.
-pub fn warnings(
+pub(super) fn warnings(
     identity: &Identity,
     listeners: &[&str],
     node: Option<&Principal>,
@@ -313,7 +313,7 @@ pub fn warnings(
 }
 
 /// Returns warnings about values that Kafka accepts, although they are hardly ever intended.
-pub fn odd_values(values: &Values) -> Vec<Warning> {
+pub(crate) fn odd_values(values: &Values) -> Vec<Warning> {
     let mut warnings = odd_directories(values);
     // For the other keys, there are rules that refuse such a value.
     let is_free_text = |known: &&BrokerKey| {

@@ -58,7 +58,7 @@ impl Values {
     }
 
     /// Returns these values with some that were set while the node runs. Those may name config providers of the file.
-    pub fn with_changes(
+    pub(crate) fn with_changes(
         &self,
         changes: &BTreeMap<String, String>,
         environment: &Environment,

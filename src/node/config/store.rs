@@ -12,7 +12,7 @@ use kraftd_security::{
 use super::{Problem, environment::unread_password, tls::invalid, values::Values};
 use crate::files;
 
-pub fn keystore(values: &Values) -> Result<Option<Store>, Problem> {
+pub(super) fn keystore(values: &Values) -> Result<Option<Store>, Problem> {
     let text = |end: &str| values.text(&format!("ssl.keystore.{end}"));
     let (location, password) = (text("location"), text("password"));
     let (key, chain) = (text("key"), text("certificate.chain"));
@@ -62,7 +62,7 @@ pub fn keystore(values: &Values) -> Result<Option<Store>, Problem> {
     Err(Problem::new(problem))
 }
 
-pub fn truststore(values: &Values) -> Result<Option<Store>, Problem> {
+pub(super) fn truststore(values: &Values) -> Result<Option<Store>, Problem> {
     let text = |end: &str| values.text(&format!("ssl.truststore.{end}"));
     let (location, password) = (text("location"), text("password"));
     let certificates = text("certificates");

@@ -42,7 +42,7 @@ const JAVA_COMPONENTS: &[(&str, &[&str])] = &[
 ];
 
 /// The keys that Java applies to a listener while the node runs (`SslConfigs.RECONFIGURABLE_CONFIGS`).
-pub const RECONFIGURABLE: &[&str] = &[
+pub(crate) const RECONFIGURABLE: &[&str] = &[
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
     "ssl.keystore.key",
@@ -151,7 +151,7 @@ impl Tls {
     }
 
     /// Returns the principal under which other nodes see this node, if its certificate can be read.
-    pub fn own_principal(&self) -> Option<Principal> {
+    pub(crate) fn own_principal(&self) -> Option<Principal> {
         if self.client_auth == ClientAuth::None {
             return Some(Principal::anonymous());
         }

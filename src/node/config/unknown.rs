@@ -78,7 +78,7 @@ const REMOVED_PREFIXES: &[&str] = &["zookeeper.", "password.encoder."];
 const MAX_WARNINGS: usize = 50;
 
 /// Returns a warning for each key that has no effect in any program.
-pub fn unknown_keys(values: &BTreeMap<String, String>) -> Vec<Warning> {
+pub(crate) fn unknown_keys(values: &BTreeMap<String, String>) -> Vec<Warning> {
     let plugins = [
         "remote.log.metadata.manager.impl.prefix",
         "remote.log.storage.manager.impl.prefix",
@@ -122,7 +122,7 @@ pub fn unknown_keys(values: &BTreeMap<String, String>) -> Vec<Warning> {
 }
 
 /// If a key only looks like another one, returns that other key, and why this one is different.
-pub fn lookalike_key(key: &str) -> Option<(String, String)> {
+pub(crate) fn lookalike_key(key: &str) -> Option<(String, String)> {
     let typed = encoding::as_typed(key);
     let seen = encoding::as_seen(key);
     if typed.starts_with(encoding::BYTE_ORDER_MARK) {
@@ -163,7 +163,7 @@ fn is_pem(line: &str) -> bool {
 }
 
 /// Returns warnings about keys that seem to be meant for this listener, but have no effect on it, with Java either.
-pub fn of_listener(values: &BTreeMap<String, String>, listener: &str) -> Vec<Warning> {
+pub(crate) fn of_listener(values: &BTreeMap<String, String>, listener: &str) -> Vec<Warning> {
     let prefix = own_key(listener, "");
     let warning = |key: &String| {
         let lower = key.to_lowercase();

@@ -96,7 +96,7 @@ impl Values {
     }
 
     /// Checks the values of the keys with this prefix like those without it.
-    pub fn check_prefixed(&self, prefix: &str) -> Vec<Problem> {
+    pub(crate) fn check_prefixed(&self, prefix: &str) -> Vec<Problem> {
         let own = self.with_prefix(prefix);
         let wrong = self.set.keys().filter_map(|prefixed| {
             let known = BrokerKey::named(prefixed.strip_prefix(prefix)?)?;
@@ -148,7 +148,7 @@ impl Values {
     }
 
     /// Returns a number, if the key has a value.
-    pub fn optional_number(&self, key: &str) -> Result<Option<i64>, Problem> {
+    pub(crate) fn optional_number(&self, key: &str) -> Result<Option<i64>, Problem> {
         match self.value(key)? {
             Some(Value::Whole(number)) => Ok(Some(number)),
             Some(_) | None => Ok(None),
@@ -306,7 +306,7 @@ impl Values {
     }
 
     /// Returns why a key counts as missing although the file seems to set it.
-    pub fn why_missing(&self, key: &str) -> Option<String> {
+    pub(crate) fn why_missing(&self, key: &str) -> Option<String> {
         let mut disguised = self
             .set
             .keys()

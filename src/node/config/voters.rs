@@ -84,7 +84,7 @@ pub fn mistakes(values: &Values) -> Vec<Problem> {
 
 /// Refuses addresses to which other nodes cannot connect. Kafka can parse such an address, but refuses to
 /// start with it (`QuorumConfig.parseVoterConnections`).
-pub fn refuse_unroutable(voters: &[Voter]) -> Result<(), Problem> {
+pub(crate) fn refuse_unroutable(voters: &[Voter]) -> Result<(), Problem> {
     match voters.iter().find(|voter| voter.host == NON_ROUTABLE) {
         None => Ok(()),
         Some(Voter { id, host, .. }) => Err(Problem::new(format!(

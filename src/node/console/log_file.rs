@@ -10,7 +10,7 @@ use std::{
 /// How many full files are kept, as `NAME.1` and so on.
 const OLD_FILES: u32 = 3;
 
-pub struct LogFile {
+pub(crate) struct LogFile {
     path: PathBuf,
     max_bytes: u64,
     /// It stays open, so that lines are not lost at the limit of open files.
@@ -18,7 +18,7 @@ pub struct LogFile {
 }
 
 impl LogFile {
-    pub fn open(path: PathBuf, max_bytes: u64) -> io::Result<LogFile> {
+    pub(super) fn open(path: PathBuf, max_bytes: u64) -> io::Result<LogFile> {
         Ok(LogFile {
             file: open(&path)?,
             path,
@@ -26,7 +26,7 @@ impl LogFile {
         })
     }
 
-    pub fn append(&mut self, lines: &[u8]) -> io::Result<()> {
+    pub(super) fn append(&mut self, lines: &[u8]) -> io::Result<()> {
         if fs::metadata(&self.path).is_ok_and(|it| it.len() >= self.max_bytes) {
             self.rotate()?;
         }

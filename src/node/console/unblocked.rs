@@ -16,10 +16,10 @@ const MAX_WAITING_BYTES: usize = 1 << 20;
 /// The lines of a burst share a write. Otherwise each would wake the thread.
 const WRITE_INTERVAL: Duration = Duration::from_millis(1);
 /// How long a process that is about to end waits for its last lines to be written.
-pub const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
+pub(crate) const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// An output, with a thread that writes to it.
-pub struct NonBlockingOutput {
+pub(crate) struct NonBlockingOutput {
     name: &'static str,
     write: fn(&[u8]),
     queue: Mutex<Queue>,
@@ -36,7 +36,7 @@ struct Queue {
 
 impl NonBlockingOutput {
     /// Creates an output. `write` may block, and may be called by any thread.
-    pub const fn new(name: &'static str, write: fn(&[u8])) -> NonBlockingOutput {
+    pub(super) const fn new(name: &'static str, write: fn(&[u8])) -> NonBlockingOutput {
         NonBlockingOutput {
             name,
             write,
@@ -51,7 +51,7 @@ impl NonBlockingOutput {
     }
 
     /// Starts the thread that writes.
-    pub fn start(&'static self) -> io::Result<()> {
+    pub(super) fn start(&'static self) -> io::Result<()> {
         let thread = thread::Builder::new().name(self.name.to_owned());
         thread.spawn(|| self.run())?;
         self.queue().has_thread = true;
@@ -59,7 +59,7 @@ impl NonBlockingOutput {
     }
 
     /// Writes whole lines, or drops them if the buffer is full.
-    pub fn write(&self, lines: &[u8]) {
+    pub(super) fn write(&self, lines: &[u8]) {
         let mut queue = self.queue();
         if !queue.has_thread {
             drop(queue);
@@ -80,7 +80,7 @@ impl NonBlockingOutput {
     }
 
     /// Waits for a short time until everything is written, and returns whether it is.
-    pub fn flush(&self) -> bool {
+    pub(super) fn flush(&self) -> bool {
         let queue = self.queue();
         if !queue.has_thread {
             return true;

@@ -50,7 +50,7 @@ impl RestoredAccounts {
     }
 
     /// Returns whether the state of the controller, which has all records below `stable_end`, has newer credentials.
-    pub fn are_outdated(&self, stable_end: Offset) -> bool {
+    pub(crate) fn are_outdated(&self, stable_end: Offset) -> bool {
         stable_end > self.end
     }
 }

@@ -70,7 +70,7 @@ impl Recorder {
     }
 
     /// Saves the end, and deletes old segments. Must also be called before the process ends.
-    pub fn keep_up(&mut self) {
+    pub(crate) fn keep_up(&mut self) {
         if let Some(end) = self.end {
             self.last_upkeep = Some(Instant::now());
             let done = self.store.save_end(end).and_then(|()| self.store.trim());

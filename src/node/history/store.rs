@@ -43,7 +43,7 @@ struct Segment {
 }
 
 impl Store {
-    pub fn open(dir: PathBuf, retention: Option<Duration>) -> Store {
+    pub(super) fn open(dir: PathBuf, retention: Option<Duration>) -> Store {
         let segments = segments(&dir).unwrap_or_default().into_iter().rev();
         let mut newest = segments.filter_map(|(_, path)| read_segment(&path).ok()?.pop());
         Store {
@@ -54,11 +54,11 @@ impl Store {
         }
     }
 
-    pub fn dir(&self) -> &Path {
+    pub(super) fn dir(&self) -> &Path {
         &self.dir
     }
 
-    pub fn append(&mut self, changes: &[Change]) -> io::Result<()> {
+    pub(super) fn append(&mut self, changes: &[Change]) -> io::Result<()> {
         for some in changes.chunks(256) {
             let mut lines = Vec::new();
             for change in some {
@@ -101,7 +101,7 @@ impl Store {
     }
 
     /// Deletes the segments that are too old, and makes room for one more.
-    pub fn trim(&self) -> io::Result<()> {
+    pub(super) fn trim(&self) -> io::Result<()> {
         let mut total = SEGMENT_BYTES;
         for (_, path) in segments(&self.dir)?.into_iter().rev() {
             let metadata = fs::metadata(&path)?;
@@ -114,12 +114,12 @@ impl Store {
         Ok(())
     }
 
-    pub fn saved_end(&self) -> Option<Offset> {
+    pub(crate) fn saved_end(&self) -> Option<Offset> {
         let text = fs::read_to_string(self.dir.join(END)).ok()?;
         text.trim().parse().ok().map(Offset)
     }
 
-    pub fn save_end(&self, end: Offset) -> io::Result<()> {
+    pub(crate) fn save_end(&self, end: Offset) -> io::Result<()> {
         self.create_directory()?;
         let file = private_file().create(true).open(self.dir.join(END))?;
         file.write_all_at(format!("{:020}\n", end.0).as_bytes(), 0)

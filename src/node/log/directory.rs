@@ -265,7 +265,7 @@ pub fn in_use(dir: &Path) -> LogError {
 
 /// Returns whether `path` is a log segment of a Java controller. Its segments are files; ours
 /// is a directory with such a name.
-pub fn is_java_segment(path: &Path) -> bool {
+pub(crate) fn is_java_segment(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending == "log") && path.is_file()
 }
 

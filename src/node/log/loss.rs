@@ -96,7 +96,7 @@ pub(super) enum Restart {
 }
 
 impl Loss<'_> {
-    pub fn restart(&self) -> Restart {
+    pub(super) fn restart(&self) -> Restart {
         let saved = &self.saved.voters[..];
         // Those in the log may not be the newest ones, or not be committed.
         let voters = if saved.is_empty() {

@@ -96,7 +96,7 @@ fn remedy(error: &io::Error) -> &'static str {
 
 impl LogError {
     /// Returns whether the disk, or the quota of this user, is full.
-    pub fn is_out_of_space(&self) -> bool {
+    pub(crate) fn is_out_of_space(&self) -> bool {
         let full = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
         matches!(self, LogError::Io { source, .. } if full.contains(&source.kind()))
     }
@@ -124,7 +124,7 @@ pub fn part_sizes<'a>(
 }
 
 /// The epochs in a log, each with the offset at which it began, in ascending order.
-pub type Epochs = Vec<(Epoch, Offset)>;
+pub(crate) type Epochs = Vec<(Epoch, Offset)>;
 
 /// The metadata log of a node. All calls come from one thread, in order.
 pub trait Log {

@@ -157,7 +157,7 @@ pub fn delete_first_voters(metadata_log_dir: &Path) -> Result<(), LogError> {
 }
 
 /// Deletes the files that a crash left behind: incomplete snapshots, and those that were being deleted.
-pub fn delete_leftovers(dir: &Path) -> Result<(), LogError> {
+pub(crate) fn delete_leftovers(dir: &Path) -> Result<(), LogError> {
     delete_ending(dir, &[PART_SUFFIX, FETCHED_SUFFIX, DELETED_SUFFIX])
 }
 
@@ -233,7 +233,7 @@ impl Write for SyncingWriter<'_> {
 
 /// Writes a chunk of a snapshot that is being fetched. The first chunk deletes the files of earlier downloads that
 /// were given up, because each of them may be large.
-pub fn write_chunk(
+pub(crate) fn write_chunk(
     dir: &Path,
     id: OffsetAndEpoch,
     position: u64,
@@ -325,7 +325,7 @@ pub fn batches(dir: &Path, id: OffsetAndEpoch) -> Result<Batches, LogError> {
 }
 
 /// Opens a completely fetched snapshot, before [`finish`] gives it its final name.
-pub fn fetched_batches(dir: &Path, id: OffsetAndEpoch) -> Result<Batches, LogError> {
+pub(crate) fn fetched_batches(dir: &Path, id: OffsetAndEpoch) -> Result<Batches, LogError> {
     batches_of(&fetched_path(dir, id))
 }
 

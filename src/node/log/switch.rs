@@ -22,7 +22,7 @@ const LOST_MAJORITY: &str = "lost-majority";
 
 /// Whose log is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Replaced {
+pub(super) enum Replaced {
     /// That of a Java controller, when kraftd takes it over.
     Java,
     /// That of kraftd, when it is exported.
@@ -71,14 +71,14 @@ impl Replaced {
 }
 
 /// The replacement of one directory.
-pub struct Switch {
+pub(super) struct Switch {
     log: PathBuf,
     replaced: Replaced,
 }
 
 impl Switch {
     /// `log` is `__cluster_metadata-0`. If it is a link to another disk, the new directory is written there, too.
-    pub fn new(log: &Path, replaced: Replaced) -> Result<Switch, LogError> {
+    pub(super) fn new(log: &Path, replaced: Replaced) -> Result<Switch, LogError> {
         let log = fs::canonicalize(log).map_err(LogError::io("cannot open", log))?;
         Ok(Switch { log, replaced })
     }
@@ -107,7 +107,7 @@ impl Switch {
     }
 
     /// Lets `fill` write the new directory, and puts it in place. Returns the path under which the old one is kept.
-    pub fn replace(
+    pub(super) fn replace(
         &self,
         fill: impl FnOnce(&Path) -> Result<(), LogError>,
     ) -> Result<PathBuf, LogError> {
@@ -146,7 +146,7 @@ impl Switch {
 }
 
 /// Exchanges the names of `new` and `log` in one step. Does not sync them.
-pub fn exchange(new: &Path, log: &Path) -> Result<(), LogError> {
+pub(super) fn exchange(new: &Path, log: &Path) -> Result<(), LogError> {
     let exchanged = renameat_with(CWD, new, CWD, log, RenameFlags::EXCHANGE);
     exchanged.map_err(|error| match error {
         Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP => LogError::Refused(format!(
@@ -160,7 +160,7 @@ pub fn exchange(new: &Path, log: &Path) -> Result<(), LogError> {
 }
 
 /// Gives the new directory the first voters of the old one, if it has any.
-pub fn share_first_voters(old: &Path, new: &Path) -> Result<(), LogError> {
+pub(crate) fn share_first_voters(old: &Path, new: &Path) -> Result<(), LogError> {
     let first = OffsetAndEpoch::default();
     match snapshot_file::path(old, first).exists() {
         true => share_snapshots(old, new, [&first]),
@@ -169,7 +169,7 @@ pub fn share_first_voters(old: &Path, new: &Path) -> Result<(), LogError> {
 }
 
 /// Finishes earlier replacements of `log` that a crash has interrupted, or deletes what they have left.
-pub fn finish_interrupted(log: &Path) -> Result<(), LogError> {
+pub(crate) fn finish_interrupted(log: &Path) -> Result<(), LogError> {
     let mut switch = Switch::new(log, Replaced::Java)?;
     for replaced in [Replaced::Java, Replaced::Kraftd, Replaced::WithoutMajority] {
         switch.replaced = replaced;
@@ -180,7 +180,7 @@ pub fn finish_interrupted(log: &Path) -> Result<(), LogError> {
 }
 
 /// Gives the new directory these snapshots of the old one. Snapshots never change, so both can share the files.
-pub fn share_snapshots<'a>(
+pub(crate) fn share_snapshots<'a>(
     old: &Path,
     new: &Path,
     ids: impl IntoIterator<Item = &'a OffsetAndEpoch>,

@@ -28,7 +28,7 @@ impl Clock {
         self.time_at(Instant::now())
     }
 
-    pub fn time_at(&self, instant: Instant) -> Time {
+    pub(crate) fn time_at(&self, instant: Instant) -> Time {
         Time((instant - self.start).as_micros() as u64)
     }
 

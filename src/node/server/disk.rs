@@ -33,7 +33,7 @@ enum Message {
 }
 
 /// The handle of the disk thread.
-pub struct DiskThread {
+pub(crate) struct DiskThread {
     queue: Sender<Message>,
     jobs: Vec<DiskJob>,
     /// Receives a message when a job is durable for which the controller thread waits.
@@ -48,7 +48,7 @@ pub struct DiskThread {
 impl DiskThread {
     /// Starts the thread, and returns what it has restored from the log. The thread opens and reads the log
     /// itself: raft-engine caches what a thread has read, so only one thread may ever read a log.
-    pub fn start(
+    pub(super) fn start(
         directory: PathBuf,
         open: impl FnOnce() -> Result<(EngineLog, Recovered), LogError> + Send + 'static,
         clock: Clock,
@@ -97,11 +97,11 @@ impl DiskThread {
     }
 
     /// Adds a job. The thread gets it with the next [`DiskThread::flush`].
-    pub fn push(&mut self, job: DiskJob) {
+    pub(super) fn push(&mut self, job: DiskJob) {
         self.jobs.push(job);
     }
 
-    pub fn flush(&mut self) {
+    pub(super) fn flush(&mut self) {
         if !self.jobs.is_empty() {
             let jobs = mem::take(&mut self.jobs);
             self.send_message(Message::Jobs(jobs));
@@ -113,12 +113,12 @@ impl DiskThread {
         let _ending = self.queue.send(message);
     }
 
-    pub fn note_committed(&self, end: Offset) {
+    pub(super) fn note_committed(&self, end: Offset) {
         self.committed_end.store(end.0, Ordering::Relaxed);
     }
 
     /// Waits until the last job is durable, which must be one for which the core waits.
-    pub fn wait(&self) {
+    pub(super) fn wait(&self) {
         // If the job fails, the disk thread ends the process. A missing answer therefore never means success.
         if self.saved.recv().is_err() {
             die("the disk thread exited unexpectedly");
@@ -127,7 +127,7 @@ impl DiskThread {
 
     /// Ends the thread after its remaining jobs. Returns whether it has ended: it has not if the disk stalls
     /// for longer than [`DISK_TIMEOUT`].
-    pub fn stop(&self) -> bool {
+    pub(super) fn stop(&self) -> bool {
         let (working, ended) = mpsc::channel();
         self.send_message(Message::Stop(working));
         let is_stalled = ended.recv_timeout(DISK_TIMEOUT) == Err(RecvTimeoutError::Timeout);
@@ -139,7 +139,7 @@ impl DiskThread {
 }
 
 /// Logs that a stopping node no longer waits for its stalled disk.
-pub fn report_stall(directory: &Path) {
+pub(crate) fn report_stall(directory: &Path) {
     error!(
         "the disk of {} has been stalled for {} s: exiting without waiting for it. All acknowledged records are durable",
         directory.display(),

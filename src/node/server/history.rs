@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The handle of the history thread.
-pub struct HistoryThread {
+pub(crate) struct HistoryThread {
     /// `None` ends the thread.
     journals: Sender<Option<Journal>>,
     /// Is disconnected when the thread has ended.
@@ -32,7 +32,7 @@ pub struct HistoryThread {
 
 impl HistoryThread {
     /// `directory` is `__cluster_metadata-0`.
-    pub fn start(
+    pub(super) fn start(
         directory: PathBuf,
         retention_ms: i64,
         inbox: Arc<Inbox>,
@@ -50,12 +50,12 @@ impl HistoryThread {
         Ok(HistoryThread { journals, ended })
     }
 
-    pub fn send(&self, journal: Journal) {
+    pub(super) fn send(&self, journal: Journal) {
         let _ending = self.journals.send(Some(journal));
     }
 
     /// Ends the thread after its last journal.
-    pub fn stop(&self, last: Journal) {
+    pub(super) fn stop(&self, last: Journal) {
         self.send(last);
         let _ending = self.journals.send(None);
         let _may_be_stalled = self.ended.recv_timeout(STOP_TIMEOUT);

@@ -104,7 +104,7 @@ impl Input {
     /// Whether to process this input. Queries, administrative requests and fetches are pointless if their
     /// client has disconnected. Votes, messages from leaders and heartbeats always count, because they say
     /// something about their sender.
-    pub fn must_process(&self) -> bool {
+    pub(crate) fn must_process(&self) -> bool {
         match self {
             Input::Request {
                 request:

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use kraftd_base::{meters::Recent, time::Time};
 
 /// The quantiles that Kafka's histograms report (`com.yammer.metrics.core.Histogram`).
-pub const QUANTILES: [f64; 6] = [0.5, 0.75, 0.95, 0.98, 0.99, 0.999];
+pub(crate) const QUANTILES: [f64; 6] = [0.5, 0.75, 0.95, 0.98, 0.99, 0.999];
 
-pub struct Load {
+pub(super) struct Load {
     started: Instant,
     /// Since when the thread has been working. `None` while it waits for inputs.
     busy_since: Option<Instant>,
@@ -58,7 +58,7 @@ impl Default for Load {
 
 impl Load {
     /// Records that the thread begins to wait for an input.
-    pub fn rest(&mut self) {
+    pub(super) fn rest(&mut self) {
         if let Some(since) = self.busy_since.take() {
             let now = Instant::now();
             let (time, busy_us) = (self.time(now), (now - since).as_micros() as u64);
@@ -70,7 +70,7 @@ impl Load {
     }
 
     /// Records that the thread resumes work. `arrived` is the arrival time of its input, if it has one.
-    pub fn work(&mut self, arrived: Option<Instant>) {
+    pub(super) fn work(&mut self, arrived: Option<Instant>) {
         let now = Instant::now();
         self.busy_since = Some(now);
         self.has_input = arrived.is_some();
@@ -80,7 +80,7 @@ impl Load {
         }
     }
 
-    pub fn numbers(&self) -> LoadNumbers {
+    pub(super) fn numbers(&self) -> LoadNumbers {
         let busy_for = self.busy_since.map_or(Duration::ZERO, |it| it.elapsed());
         let now = self.time(Instant::now());
         let minute = self.busy_us.last_minute(now);

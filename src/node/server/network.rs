@@ -45,14 +45,14 @@ use crate::{
 };
 
 /// The runtime of the network thread.
-pub struct Reactor {
+pub(crate) struct Reactor {
     runtime: Runtime,
     /// SIGQUIT, which requests the status. It is answered once the network thread runs.
     asked: Signal,
 }
 
 impl Reactor {
-    pub fn build() -> Result<Reactor, StartError> {
+    pub(super) fn build() -> Result<Reactor, StartError> {
         let runtime = runtime::build().map_err(StartError::Runtime)?;
         let asked = {
             let _context = runtime.enter();
@@ -63,7 +63,7 @@ impl Reactor {
 }
 
 /// Everything that the network thread takes over from the start, or shares with the controller thread.
-pub struct NetworkSetup<'a> {
+pub(crate) struct NetworkSetup<'a> {
     pub config: &'a Config,
     pub cluster_id: String,
     /// In the order of the configuration.
@@ -77,7 +77,7 @@ pub struct NetworkSetup<'a> {
 }
 
 /// The controller thread's handles to the running network thread.
-pub struct Network {
+pub(super) struct Network {
     pub peers: Peers,
     pub prober: Arc<Prober>,
     pub disk_wait: Arc<DiskWait>,
@@ -92,7 +92,7 @@ pub struct Network {
 }
 
 /// Starts the network thread: connections to the peers, the status socket and the listener.
-pub fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
+pub(crate) fn start_network(setup: NetworkSetup) -> Result<Network, StartError> {
     let NetworkSetup {
         config,
         cluster_id,

@@ -34,7 +34,7 @@ use super::{
 use crate::driver::{Driver, Io, Tail, is_fetched_batch, perform};
 
 /// A running node, except for its network thread.
-pub struct Node {
+pub(super) struct Node {
     pub driver: Driver,
     pub clock: Clock,
     pub inbox: Arc<Inbox>,
@@ -55,7 +55,7 @@ pub struct Node {
 impl Node {
     /// Runs until the node has been told to stop and has handed over leadership. Returns whether the disk
     /// thread has finished its work.
-    pub fn run(self) -> bool {
+    pub(super) fn run(self) -> bool {
         let (inbox, clock) = (self.inbox.clone(), self.clock);
         let shared = Arc::new(Mutex::new(self));
         let lent = Arc::downgrade(&shared);

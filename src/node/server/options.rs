@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Returns the options of the controller, from the configuration and from what the start has read from the disk.
-pub fn controller_options(
+pub(crate) fn controller_options(
     config: &Config,
     properties: &MetaProperties,
     directory_id: Uuid,

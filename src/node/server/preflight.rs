@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// What a start reads and reserves before it writes anything.
-pub struct Preflight {
+pub(crate) struct Preflight {
     pub ensemble: Ensemble,
     pub properties: MetaProperties,
     pub bootstrap: Vec<MetadataRecord>,
@@ -27,7 +27,7 @@ pub struct Preflight {
 }
 
 /// A controller listener that does not accept connections yet.
-pub struct BoundListener {
+pub(crate) struct BoundListener {
     /// One for each address of its host.
     pub sockets: Vec<TcpListener>,
     /// `None` if the listener does not use TLS.
@@ -37,7 +37,7 @@ pub struct BoundListener {
 }
 
 /// Verifies the directories, reads the keystores, and binds the ports.
-pub fn preflight(config: &Config) -> Result<Preflight, StartError> {
+pub(super) fn preflight(config: &Config) -> Result<Preflight, StartError> {
     let identity = &config.identity;
     let metadata_log_dir = &identity.metadata_log_dir;
     let ensemble = Ensemble::load(metadata_log_dir, &identity.log_dirs);

@@ -37,7 +37,7 @@ use crate::transport::tls::server_name;
 
 /// The most sockets of probes that are open at once. Greetings and visits have a quarter, so that they never delay a
 /// check.
-pub const MAX_OPEN_PROBES: usize = 64;
+pub(crate) const MAX_OPEN_PROBES: usize = 64;
 /// How long a probe waits for its connection and its answer. A killed process accepts until the kernel has freed its
 /// memory, and the connection then ends at once.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ const CLIENT_ID: &str = "kraftd-probe";
 /// A host, a port, and where to send the addresses.
 type Lookup = (String, u16, oneshot::Sender<Vec<SocketAddr>>);
 
-pub struct Prober {
+pub(crate) struct Prober {
     network_thread: Handle,
     inbox: Arc<Inbox>,
     /// The queue of the thread that looks up names. A name that does not resolve here can take seconds.
@@ -63,7 +63,7 @@ pub struct Prober {
 }
 
 impl Prober {
-    pub fn new(
+    pub(super) fn new(
         network_thread: Handle,
         inbox: Arc<Inbox>,
         own: Vec<SocketAddr>,
@@ -93,7 +93,7 @@ impl Prober {
     }
 
     /// Starts a probe. Its result arrives in the inbox.
-    pub fn start(self: &Arc<Prober>, probe: Probe) {
+    pub(super) fn start(self: &Arc<Prober>, probe: Probe) {
         let prober = self.clone();
         self.network_thread.spawn(async move {
             let result = match probe.kind {

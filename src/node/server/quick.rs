@@ -12,7 +12,7 @@ const FEW_CHANGES: usize = 16;
 /// The longest value of a setting in a quick request.
 const SHORT_VALUE_BYTES: usize = 256;
 
-pub fn is_quick(input: &Input) -> bool {
+pub(super) fn is_quick(input: &Input) -> bool {
     match input {
         Input::Request { request, .. } => is_quick_request(request),
         Input::Response {

@@ -16,7 +16,7 @@ use super::{
 };
 
 #[derive(Default)]
-pub struct Replies {
+pub(crate) struct Replies {
     waiting: Mutex<BTreeMap<Token, Waiting>>,
     in_flight: InFlightBytes,
 }
@@ -27,14 +27,14 @@ struct Waiting {
 }
 
 impl Replies {
-    pub fn add(&self, token: Token, reply: oneshot::Sender<Answer>) {
+    pub(super) fn add(&self, token: Token, reply: oneshot::Sender<Answer>) {
         let permit = None;
         self.lock().insert(token, Waiting { reply, permit });
     }
 
     /// Reserves memory for a response with up to `max_bytes` of the log or of a snapshot. Returns how many it may
     /// have.
-    pub fn reserve(&self, token: Token, max_bytes: usize) -> usize {
+    pub(super) fn reserve(&self, token: Token, max_bytes: usize) -> usize {
         let permit = self.in_flight.permit(max_bytes);
         let max_bytes = permit.max_bytes();
         if let Some(waiting) = self.lock().get_mut(&token) {
@@ -44,7 +44,7 @@ impl Replies {
     }
 
     /// Returns whether the client still waits for this response. If not, forgets it.
-    pub fn is_awaited(&self, token: Token) -> bool {
+    pub(super) fn is_awaited(&self, token: Token) -> bool {
         let mut all = self.lock();
         let is_awaited = all
             .get(&token)
@@ -55,7 +55,7 @@ impl Replies {
         is_awaited
     }
 
-    pub fn send(&self, token: Token, response: Response) {
+    pub(super) fn send(&self, token: Token, response: Response) {
         let waiting = self.lock().remove(&token);
         let Some(Waiting { reply, mut permit }) = waiting else {
             return;
@@ -68,7 +68,7 @@ impl Replies {
     }
 
     /// Closes the connections that still wait for a response.
-    pub fn clear(&self) {
+    pub(super) fn clear(&self) {
         self.lock().clear();
     }
 
@@ -78,7 +78,7 @@ impl Replies {
 }
 
 /// Returns the size of what a response contains of the log or of a snapshot.
-pub fn read_bytes(response: &Response) -> usize {
+pub(crate) fn read_bytes(response: &Response) -> usize {
     match response {
         Response::Fetch(fetch) => {
             let topics = fetch.responses.iter();

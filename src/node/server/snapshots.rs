@@ -28,14 +28,14 @@ use crate::{
 };
 
 /// The handle of these threads.
-pub struct SnapshotThreads {
+pub(crate) struct SnapshotThreads {
     reads: Sender<SnapshotRead>,
     writes: Sender<(OffsetAndEpoch, SnapshotBatches)>,
 }
 
 impl SnapshotThreads {
     /// `directory` is `__cluster_metadata-0`.
-    pub fn start(
+    pub(super) fn start(
         directory: PathBuf,
         inbox: Arc<Inbox>,
         replies: Arc<Replies>,
@@ -52,13 +52,13 @@ impl SnapshotThreads {
 
     /// Queues a read. The queue needs no limit: a connection has one request in flight, so there are never more
     /// reads than connections.
-    pub fn read(&self, read: SnapshotRead) {
+    pub(super) fn read(&self, read: SnapshotRead) {
         // The thread only ends with the process.
         let _ending = self.reads.send(read);
     }
 
     /// Queues a snapshot to be written.
-    pub fn write(&self, id: OffsetAndEpoch, batches: SnapshotBatches) {
+    pub(super) fn write(&self, id: OffsetAndEpoch, batches: SnapshotBatches) {
         // The thread only ends with the process.
         let _ending = self.writes.send((id, batches));
     }

@@ -193,7 +193,7 @@ async fn send_status(source: Arc<Source>, mut stream: UnixStream) {
 
 /// Logs the status of the node at each SIGQUIT, and the node continues to run. Java prints a thread dump
 /// instead.
-pub async fn log_when_asked(mut asked: Signal, source: Arc<Source>) {
+pub(crate) async fn log_when_asked(mut asked: Signal, source: Arc<Source>) {
     const TIMEOUT: Duration = Duration::from_secs(1);
     while asked.recv().await.is_some() {
         let status = timeout(TIMEOUT, source.status()).await;

@@ -39,7 +39,7 @@ pub(super) struct Watches {
 }
 
 impl Watches {
-    pub fn new(max_sockets: usize) -> Arc<Watches> {
+    pub(super) fn new(max_sockets: usize) -> Arc<Watches> {
         Arc::new(Watches {
             sockets: Semaphore::new(max_sockets),
             closed: Mutex::default(),
@@ -47,16 +47,16 @@ impl Watches {
     }
 
     /// Whether the address has closed a watch with a FIN, and has shown no life since.
-    pub fn has_closed(&self, target: Target) -> bool {
+    pub(crate) fn has_closed(&self, target: Target) -> bool {
         self.closed().contains(&target)
     }
 
-    pub fn forget(&self, target: Target) {
+    pub(super) fn forget(&self, target: Target) {
         self.closed().remove(&target);
     }
 
     /// Uses a new connection as a watch, unless too many are open.
-    pub async fn hold(self: Arc<Watches>, target: Target, socket: TcpStream) {
+    pub(super) async fn hold(self: Arc<Watches>, target: Target, socket: TcpStream) {
         let Ok(permit) = self.sockets.try_acquire() else {
             return;
         };

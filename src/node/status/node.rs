@@ -50,7 +50,7 @@ impl NodeStatus {
     }
 
     /// Returns how long this node has been waiting for its disk, if the disk counts as slow.
-    pub fn slow_disk_ms(&self) -> Option<u64> {
+    pub(crate) fn slow_disk_ms(&self) -> Option<u64> {
         self.waits_for_disk_ms.filter(|ms| *ms >= SLOW_DISK_MS)
     }
 
@@ -114,7 +114,7 @@ pub struct PeerFailure {
 
 impl PeerStatus {
     /// Returns the newest response and its API.
-    pub fn last_response(&self) -> Option<(&str, &PeerAnswer)> {
+    pub(crate) fn last_response(&self) -> Option<(&str, &PeerAnswer)> {
         let answers = self.last_answers.iter();
         let newest = answers.max_by_key(|(_, answer)| answer.at_ms);
         newest.map(|(api, answer)| (api.as_str(), answer))

@@ -230,7 +230,7 @@ pub enum VoterState {
 
 impl Report {
     /// Returns the voters that count towards a majority.
-    pub fn usable_voters(&self) -> impl Iterator<Item = &VoterReport> {
+    pub(crate) fn usable_voters(&self) -> impl Iterator<Item = &VoterReport> {
         let cannot_acknowledge =
             |node: &&NodeStatus| node.must_not_vote() || node.has_stalled_disk();
         let impaired = self.node.as_ref().filter(cannot_acknowledge);

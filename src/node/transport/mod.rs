@@ -12,7 +12,7 @@ use uuid::Uuid;
 pub use peer_error::PeerError;
 
 /// Returns 64 random characters, for nonces.
-pub fn random_text() -> String {
+pub(crate) fn random_text() -> String {
     let part = || Uuid::new_v4().simple();
     format!("{}{}", part(), part())
 }

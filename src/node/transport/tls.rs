@@ -14,7 +14,7 @@ use super::{tls_error, trust::Trust};
 use crate::config::{Problem, Store, tls::Tls as Settings};
 
 /// The TLS configurations of a controller, which both accepts and opens connections.
-pub struct NodeConfigs {
+pub(crate) struct NodeConfigs {
     /// The certificate of this node.
     pub certificate: CertificateDer<'static>,
     /// That certificate, and those of its authorities in the keystore.
@@ -25,7 +25,7 @@ pub struct NodeConfigs {
 
 impl NodeConfigs {
     /// Reads the keystore and the truststore.
-    pub fn read(settings: &Settings) -> Result<NodeConfigs, Problem> {
+    pub(crate) fn read(settings: &Settings) -> Result<NodeConfigs, Problem> {
         let stores = Stores::read(settings)?;
         let own = stores.own.clone().ok_or_else(|| {
             Problem::new("ssl.keystore.location is not set")

@@ -24,7 +24,7 @@ const MAX_CHAIN: usize = 10;
 
 /// Verifies the certificates of both clients and servers.
 #[derive(Debug)]
-pub struct Trust {
+pub(crate) struct Trust {
     entries: Vec<Entry>,
     /// The names of the entries, by which a client chooses its certificate.
     hints: Vec<DistinguishedName>,
@@ -45,7 +45,7 @@ struct Entry {
 }
 
 impl Trust {
-    pub fn new(
+    pub(super) fn new(
         settings: &Tls,
         trusted: Certificates,
         algorithms: WebPkiSupportedAlgorithms,

@@ -42,11 +42,11 @@ impl Directories {
 }
 
 impl DuplicateIds {
-    pub fn has_doubts(&self, voter: NodeId) -> bool {
+    pub(crate) fn has_doubts(&self, voter: NodeId) -> bool {
         self.0.get(&voter).is_some_and(|it| it.doubted.is_some())
     }
 
-    pub fn fingerprint(&self, now: Now, hasher: &mut impl Hasher) {
+    pub(crate) fn fingerprint(&self, now: Now, hasher: &mut impl Hasher) {
         for (id, it) in &self.0 {
             let fetching = it
                 .fetching

@@ -47,7 +47,7 @@ pub(crate) enum Kind {
 impl Message<'_> {
     /// Reads the first partition of a request to node `own`. The handler refuses a request that has another number of
     /// them.
-    pub fn of_request(request: &Request, own: NodeId) -> Message<'_> {
+    pub(crate) fn of_request(request: &Request, own: NodeId) -> Message<'_> {
         let key = |id, directory_id| ReplicaKey { id, directory_id };
         let at = |offset, epoch| OffsetAndEpoch { offset, epoch };
 
@@ -112,7 +112,7 @@ impl Message<'_> {
     }
 
     /// Returns the voter that answers a request for its vote or pre-vote, unless the claim is that of another node.
-    pub fn answering_voter(&self) -> Option<NodeId> {
+    pub(crate) fn answering_voter(&self) -> Option<NodeId> {
         let is_ballot = matches!(
             self.kind,
             Kind::Answer {
@@ -133,7 +133,7 @@ impl Message<'_> {
     }
 
     /// `response` is `None` if the peer supports no version that can express the request.
-    pub fn of_answer(
+    pub(crate) fn of_answer(
         from: Peer,
         purpose: Purpose,
         response: Option<&Response>,

@@ -11,7 +11,7 @@
 //! - [`moved`]: voters at new addresses, and copies of voters
 //! - [`report`]: what the log and `kraftd status` say about refused peers
 
-pub mod claim;
+pub(crate) mod claim;
 mod duplicate_ids;
 mod founder;
 mod judge;
@@ -19,7 +19,7 @@ mod message;
 mod moved;
 mod newer_logs;
 mod origin;
-pub mod report;
+pub(crate) mod report;
 
 use std::collections::BTreeMap;
 

@@ -202,7 +202,7 @@ impl Raft {
 }
 
 impl Moved {
-    pub fn fingerprint(&self, hasher: &mut impl Hasher) {
+    pub(crate) fn fingerprint(&self, hasher: &mut impl Hasher) {
         (
             &self.asked,
             &self.found,

@@ -15,7 +15,7 @@ pub(crate) struct Membership {
 
 impl Membership {
     /// Returns the voters if they are in the log.
-    pub fn in_log(&self) -> impl Iterator<Item = ReplicaKey> + '_ {
+    pub(crate) fn in_log(&self) -> impl Iterator<Item = ReplicaKey> + '_ {
         let voters = self.voters.keys();
         voters.filter(|_| self.kraft_version > 0)
     }
@@ -34,7 +34,7 @@ pub(crate) struct History {
 impl History {
     /// Creates the history of a log that has these records about its voters. Those with which the directory was
     /// formatted have no offset.
-    pub fn new(configured: VoterSet, records: &[(Offset, ControlRecord)]) -> History {
+    pub(crate) fn new(configured: VoterSet, records: &[(Offset, ControlRecord)]) -> History {
         let base = Membership {
             kraft_version: 0,
             voters: configured,
@@ -50,7 +50,7 @@ impl History {
     }
 
     /// Adds a record that was appended to the log. Ignores those that are not about the voters.
-    pub fn add(&mut self, offset: Offset, record: &ControlRecord) {
+    pub(crate) fn add(&mut self, offset: Offset, record: &ControlRecord) {
         let mut next = self.newest().clone();
         match record {
             ControlRecord::KRaftVersion(record) if record.kraft_version > 0 => {
@@ -69,24 +69,24 @@ impl History {
         }
     }
 
-    pub fn newest(&self) -> &Membership {
+    pub(crate) fn newest(&self) -> &Membership {
         self.changes.last().map_or(&self.base, |(_, newest)| newest)
     }
 
     /// Returns the offset of the newest record, or `Offset::NONE` if there is none in the log.
-    pub fn newest_offset(&self) -> Offset {
+    pub(crate) fn newest_offset(&self) -> Offset {
         self.changes
             .last()
             .map_or(Offset::NONE, |(offset, _)| *offset)
     }
 
     /// Returns what counts before the first record.
-    pub fn base(&self) -> &Membership {
+    pub(crate) fn base(&self) -> &Membership {
         &self.base
     }
 
     /// Returns the membership that a snapshot of the log up to `end` contains, or `None` if its voters are static.
-    pub fn at(&self, end: Offset) -> Option<&Membership> {
+    pub(crate) fn at(&self, end: Offset) -> Option<&Membership> {
         let mut changes = self.changes.iter().rev();
         let last = changes.find(|(offset, _)| *offset < end);
         let found = last.map_or(&self.base, |(_, membership)| membership);
@@ -95,7 +95,7 @@ impl History {
 
     /// Returns whether the replica is a voter, or was one before a change that may not be committed. All records below
     /// `committed` are committed.
-    pub fn may_need(&self, replica: ReplicaKey, committed: Offset) -> bool {
+    pub(crate) fn may_need(&self, replica: ReplicaKey, committed: Offset) -> bool {
         let first_open = self
             .changes
             .partition_point(|(offset, _)| *offset < committed);
@@ -110,19 +110,19 @@ impl History {
     }
 
     /// Forgets the records from `end` on, because the log was truncated.
-    pub fn truncate(&mut self, end: Offset) {
+    pub(crate) fn truncate(&mut self, end: Offset) {
         self.changes.retain(|(offset, _)| *offset < end);
     }
 
     /// Restarts from what the snapshot `id` contains, because it has replaced the log.
-    pub fn install(&mut self, id: OffsetAndEpoch, records: &[ControlRecord]) {
+    pub(crate) fn install(&mut self, id: OffsetAndEpoch, records: &[ControlRecord]) {
         self.changes.clear();
         let offset = id.offset.plus(-1);
         records.iter().for_each(|record| self.add(offset, record));
     }
 
     /// Forgets what no longer matters because the log now begins at `start`.
-    pub fn advance_start(&mut self, start: Offset) {
+    pub(crate) fn advance_start(&mut self, start: Offset) {
         let earlier = self.changes.partition_point(|(offset, _)| *offset < start);
         self.changes.drain(..earlier.saturating_sub(1));
     }

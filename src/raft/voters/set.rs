@@ -146,7 +146,7 @@ impl VoterSet {
     }
 
     /// Returns a voter other than `id` that has one of these addresses.
-    pub fn other_at(&self, id: NodeId, endpoints: &[Endpoint]) -> Option<NodeId> {
+    pub(crate) fn other_at(&self, id: NodeId, endpoints: &[Endpoint]) -> Option<NodeId> {
         let is_same = |one: &Endpoint| {
             endpoints
                 .iter()

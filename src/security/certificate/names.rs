@@ -21,7 +21,7 @@ const KEYWORDS: &[(&str, &str)] = &[
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-pub fn alternative(name: &GeneralName) -> String {
+pub(super) fn alternative(name: &GeneralName) -> String {
     match name {
         GeneralName::DNSName(host) => format!("DNS:{host}"),
         GeneralName::IPAddress(bytes) => {
@@ -39,7 +39,7 @@ pub fn alternative(name: &GeneralName) -> String {
 }
 
 /// Leaves out what does not count when names are compared: the types of strings, the case of letters, and blanks.
-pub fn canonical(name: &X509Name) -> String {
+pub(super) fn canonical(name: &X509Name) -> String {
     let values = name
         .iter_attributes()
         .map(|it| decoded(it.attr_value()).unwrap_or_default());
@@ -48,7 +48,7 @@ pub fn canonical(name: &X509Name) -> String {
 }
 
 /// Returns a string in the encoding that its type says. To print a name, Java takes all of them for UTF-8.
-pub fn decoded(value: &Any) -> Option<String> {
+pub(super) fn decoded(value: &Any) -> Option<String> {
     match value.tag() {
         Tag::BmpString => {
             let (units, _) = value.data.as_chunks();
@@ -60,7 +60,7 @@ pub fn decoded(value: &Any) -> Option<String> {
     }
 }
 
-pub fn print(name: &X509Name) -> String {
+pub(super) fn print(name: &X509Name) -> String {
     let mut names: Vec<String> = name.iter_rdn().map(relative).collect();
     names.reverse();
     names.join(",")

@@ -3,10 +3,10 @@
 
 use x509_parser::asn1_rs::{Any, FromBer};
 
-pub const OCTETS: u8 = 0x04;
-pub const SEQUENCE: u8 = 0x30;
+pub(crate) const OCTETS: u8 = 0x04;
+pub(crate) const SEQUENCE: u8 = 0x30;
 /// The tag of the content of a `ContentInfo`.
-pub const VALUE: u8 = 0xa0;
+pub(super) const VALUE: u8 = 0xa0;
 /// The bit of a tag which says that an element consists of others.
 const CONSTRUCTED: u8 = 0x20;
 
@@ -14,18 +14,18 @@ const CONSTRUCTED: u8 = 0x20;
 const MAX_DEPTH: usize = 32;
 
 /// Returns whether a store leaves its length open.
-pub fn is_open(store: &[u8]) -> bool {
+pub(super) fn is_open(store: &[u8]) -> bool {
     store.starts_with(&[SEQUENCE, 0x80])
 }
 
 /// Converts an element, but not what its strings contain.
-pub fn to_der(bytes: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn to_der(bytes: &[u8]) -> Option<Vec<u8>> {
     let (tag, content) = *parts(bytes)?.first()?;
     convert(tag, content, MAX_DEPTH)
 }
 
 /// Converts a store with its content, and leaves out the MAC.
-pub fn without_mac(store: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn without_mac(store: &[u8]) -> Option<Vec<u8>> {
     let store = to_der(store)?;
     let first = |bytes| Some(parts(bytes)?.first()?.1);
     let [(version_tag, version), (_, safe), ..] = parts(first(&store)?)?[..] else {
@@ -43,7 +43,7 @@ pub fn without_mac(store: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Returns an element in DER.
-pub fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+pub(super) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let length = content.len().to_be_bytes();
     let length = &length[length.iter().take_while(|byte| **byte == 0).count()..];

@@ -20,11 +20,11 @@ enum Entry {
     Trusted(CertificateDer<'static>),
 }
 
-pub fn is_jks(bytes: &[u8]) -> bool {
+pub(crate) fn is_jks(bytes: &[u8]) -> bool {
     bytes.starts_with(&MAGIC)
 }
 
-pub fn key_entries(
+pub(crate) fn key_entries(
     bytes: &[u8],
     password: &str,
     key_password: Option<&str>,
@@ -44,7 +44,10 @@ pub fn key_entries(
 }
 
 /// The certificates of keys are trusted, too. Without a password, damage is not noticed.
-pub fn trusted_certificates(bytes: &[u8], password: Option<&str>) -> Result<Certificates, String> {
+pub(super) fn trusted_certificates(
+    bytes: &[u8],
+    password: Option<&str>,
+) -> Result<Certificates, String> {
     let entries = entries(bytes, password)?.into_iter();
     let trusted = entries.filter_map(|entry| match entry {
         Entry::Key { chain, .. } => chain.into_iter().next(),

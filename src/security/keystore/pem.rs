@@ -11,7 +11,7 @@ struct Section {
     content: Vec<u8>,
 }
 
-pub fn key_entry(bytes: &[u8], key_password: Option<&str>) -> Result<KeyEntry, String> {
+pub(super) fn key_entry(bytes: &[u8], key_password: Option<&str>) -> Result<KeyEntry, String> {
     let mut keys = sections(bytes)?;
     keys.retain(|section| section.label.ends_with("PRIVATE KEY"));
     let [Section { label, content }] = &keys[..] else {
@@ -31,7 +31,7 @@ pub fn key_entry(bytes: &[u8], key_password: Option<&str>) -> Result<KeyEntry, S
     }
 }
 
-pub fn certificates(bytes: &[u8]) -> Result<Certificates, String> {
+pub(super) fn certificates(bytes: &[u8]) -> Result<Certificates, String> {
     let sections = sections(bytes)?.into_iter();
     let certificates = sections.filter(|section| section.label.ends_with("CERTIFICATE"));
     Ok(certificates.map(|section| section.content.into()).collect())

@@ -8,7 +8,7 @@ use super::{
     ber::{self, OCTETS, SEQUENCE, VALUE, element},
 };
 
-pub fn key_entries(
+pub(crate) fn key_entries(
     bytes: &[u8],
     password: &str,
     key_password: Option<&str>,
@@ -42,7 +42,10 @@ pub fn key_entries(
 
 /// The certificates of keys are trusted, too, but no others without Java's mark. A store that is not encrypted can be
 /// read without a password. Then damage is not noticed.
-pub fn trusted_certificates(bytes: &[u8], password: Option<&str>) -> Result<Certificates, String> {
+pub(super) fn trusted_certificates(
+    bytes: &[u8],
+    password: Option<&str>,
+) -> Result<Certificates, String> {
     let archive = match password {
         Some(password) => read(bytes, password)?,
         None => read(&ber::without_mac(bytes).ok_or(DAMAGED)?, "").map_err(|error| match error
@@ -59,7 +62,10 @@ pub fn trusted_certificates(bytes: &[u8], password: Option<&str>) -> Result<Cert
 
 /// Decrypts a private key from a PEM file. It is encrypted like those in a store, so this reads a store that has
 /// nothing but this key.
-pub fn decrypt_key(encrypted: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String> {
+pub(crate) fn decrypt_key(
+    encrypted: &[u8],
+    password: &str,
+) -> Result<PrivateKeyDer<'static>, String> {
     /// `pkcs8ShroudedKeyBag` and `data` (RFC 7292).
     const KEY: &[u8] = b"\x06\x0b\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x02";
     const DATA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";

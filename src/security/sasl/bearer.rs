@@ -3,16 +3,16 @@
 use super::Refusal;
 
 /// Stands between the fields of a message. A client sends it alone after it has got an error.
-pub const SEPARATOR: char = '\x01';
+pub(crate) const SEPARATOR: char = '\x01';
 
 /// The message of a client.
-pub struct ClientMessage<'a> {
+pub(crate) struct ClientMessage<'a> {
     pub token: &'a str,
     pub authorization_id: Option<&'a str>,
 }
 
 impl ClientMessage<'_> {
-    pub fn parse(message: &[u8]) -> Result<ClientMessage<'_>, Refusal> {
+    pub(super) fn parse(message: &[u8]) -> Result<ClientMessage<'_>, Refusal> {
         let text = std::str::from_utf8(message).ok();
         let parsed = text.and_then(ClientMessage::parse_text);
         parsed.ok_or_else(|| Refusal::untold("Invalid OAUTHBEARER client first message"))

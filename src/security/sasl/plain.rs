@@ -6,12 +6,12 @@ use super::{Identity, Refusal};
 use crate::Secret;
 
 /// Returns the message with which a client authenticates.
-pub fn message(user: &str, password: &Secret) -> Vec<u8> {
+pub(super) fn message(user: &str, password: &Secret) -> Vec<u8> {
     format!("\0{user}\0{}", password.reveal()).into_bytes()
 }
 
 /// Checks the message of a client. Refusals have Kafka's texts.
-pub fn check(message: &[u8], users: &BTreeMap<String, Secret>) -> Result<Identity, Refusal> {
+pub(super) fn check(message: &[u8], users: &BTreeMap<String, Secret>) -> Result<Identity, Refusal> {
     let message = String::from_utf8_lossy(message);
     let parts: Vec<&str> = message.splitn(5, '\0').take(4).collect();
     let [authorization_id, user, password] = parts[..] else {

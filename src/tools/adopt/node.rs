@@ -237,7 +237,7 @@ impl<'a> StoppedNode<'a> {
     }
 
     /// Fails if the node has run on kraftd from its beginning.
-    pub fn check_is_of_java(&self) -> Outcome {
+    pub(crate) fn check_is_of_java(&self) -> Outcome {
         if let NodeKind::OwnBroker(id) = StoredNode::of(self.identity())?.kind {
             return fail!(
                 "kraftd has run this node with a broker of its own, {id}, so it cannot be adopted or given back. If it is a new node or disk of an \
@@ -249,7 +249,7 @@ impl<'a> StoppedNode<'a> {
     }
 
     /// Fails if kraftd could not run the node after its adoption.
-    pub fn check_adoptable(&self) -> Outcome {
+    pub(crate) fn check_adoptable(&self) -> Outcome {
         self.check_is_of_java()?;
         self.refuse_partitions_without_log()?;
         let kafka =
@@ -292,7 +292,7 @@ impl<'a> StoppedNode<'a> {
     }
 
     /// An empty log is safe only if a leader will fill it. Otherwise the broker would drop its partitions.
-    pub fn refuse_partitions_without_log(&self) -> Outcome {
+    pub(crate) fn refuse_partitions_without_log(&self) -> Outcome {
         let dirs = self.identity().all_dirs();
         let partition = dirs.iter().find_map(|dir| kafka::partition_of_java(dir));
         let Some(partition) = partition.filter(|_| !self.log.has_records()) else {
@@ -313,7 +313,7 @@ impl<'a> StoppedNode<'a> {
     }
 
     /// Fails if `--undo` would refuse the log. With static voters, it would do so only after the others have stopped.
-    pub fn check_exportable(&self) -> Outcome {
+    pub(crate) fn check_exportable(&self) -> Outcome {
         if !self.task.undo || self.noted != Some(Stage::Adopted) {
             return Ok(());
         }
@@ -329,7 +329,7 @@ impl<'a> StoppedNode<'a> {
 
     /// Returns a manual step if the running node was started with settings that this command lacks, and so might the
     /// next start.
-    pub fn step_for_start(&self) -> Option<String> {
+    pub(crate) fn step_for_start(&self) -> Option<String> {
         let server = running_servers::using(self.dir())
             .find(|it| it.kind == Kind::Java && !self.task.undo)?;
         let (own, theirs) = (
@@ -422,7 +422,7 @@ impl<'a> StoppedNode<'a> {
     }
 
     /// Returns how a broker without a controller must name the static voters.
-    pub fn setting_for_brokers(&self) -> String {
+    pub(crate) fn setting_for_brokers(&self) -> String {
         let voters: Vec<String> = self
             .static_voters()
             .1
@@ -433,7 +433,7 @@ impl<'a> StoppedNode<'a> {
     }
 
     /// Returns the brokers without a controller, if the voters are static.
-    pub fn brokers_to_change(&self) -> Vec<NodeId> {
+    pub(crate) fn brokers_to_change(&self) -> Vec<NodeId> {
         let is_alone = |id: &NodeId| self.identity().voters.iter().all(|voter| voter.id != *id);
         let brokers = self.log.brokers.iter().copied();
         brokers
@@ -442,7 +442,7 @@ impl<'a> StoppedNode<'a> {
     }
 
     /// Returns a manual step if there are such brokers.
-    pub fn step_for_brokers(&self) -> Option<String> {
+    pub(crate) fn step_for_brokers(&self) -> Option<String> {
         let alone = self.brokers_to_change();
         (!alone.is_empty()).then(|| {
             format!(

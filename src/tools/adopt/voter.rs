@@ -41,13 +41,13 @@ use crate::{
 const REPEAT: &str = "Run the command again when that is fixed. It continues where it has stopped.";
 
 /// Fails if the quorum would be at risk if the node stopped now.
-pub fn check_can_stop(node: &StoppedNode) -> Outcome {
+pub(crate) fn check_can_stop(node: &StoppedNode) -> Outcome {
     let quorum = node.quorum();
     weakness(node, &quorum.view()?, &quorum.target.connector).map_or(Ok(()), |it| Err(it.into()))
 }
 
 /// Returns whether the node is still the voter that it was under Java, with its log.
-pub fn is_unchanged(node: &StoppedNode) -> Outcome<bool> {
+pub(super) fn is_unchanged(node: &StoppedNode) -> Outcome<bool> {
     let mut is_voter = true;
     if needs_quorum(node) {
         let asked = node.quorum().change(|view| {
@@ -65,7 +65,7 @@ pub fn is_unchanged(node: &StoppedNode) -> Outcome<bool> {
 }
 
 /// Removes the voters that this node has been, before this stage gives its directory another id.
-pub fn remove(node: &StoppedNode, handover: &mut Handover, stage: Stage) -> Outcome {
+pub(super) fn remove(node: &StoppedNode, handover: &mut Handover, stage: Stage) -> Outcome {
     let next = if stage == Stage::Returning {
         node.id()
     } else {
@@ -108,7 +108,7 @@ pub fn remove(node: &StoppedNode, handover: &mut Handover, stage: Stage) -> Outc
 }
 
 /// Makes the owner of the controller's directory a voter. The controller runs for as long as that takes.
-pub fn add(node: &StoppedNode, handover: &Handover) -> Outcome {
+pub(super) fn add(node: &StoppedNode, handover: &Handover) -> Outcome {
     let Some(key) = handover
         .owner()?
         .filter(|_| node.adoption.has_voters_in_log)
@@ -148,7 +148,7 @@ pub fn add(node: &StoppedNode, handover: &Handover) -> Outcome {
 }
 
 /// Fails if the node's log says that it is no voter. The command would make it one.
-pub fn refuse_observer(node: &StoppedNode) -> Outcome {
+pub(crate) fn refuse_observer(node: &StoppedNode) -> Outcome {
     let voters = voters_in_log(&node.log);
     if node.noted.is_some()
         || voters.is_empty()
@@ -163,7 +163,7 @@ pub fn refuse_observer(node: &StoppedNode) -> Outcome {
 }
 
 /// Whether other voters must agree to a change. The only voter has appended every change of the voters itself.
-pub fn needs_quorum(node: &StoppedNode) -> bool {
+pub(crate) fn needs_quorum(node: &StoppedNode) -> bool {
     let is_only = matches!(voters_in_log(&node.log), [only] if is_own(node, only.voter_id));
     node.adoption.has_voters_in_log && !is_only
 }

@@ -18,7 +18,7 @@ use super::{
 const AT_ACTIVE_OF_TEN: u64 = 6;
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-pub struct Aim {
+pub(crate) struct Aim {
     /// Empty if the target is no node.
     pub nodes: Vec<NodeId>,
     pub description: String,
@@ -26,7 +26,7 @@ pub struct Aim {
 
 impl Aim {
     /// Fails if the nodes have the only copy of a partition.
-    pub fn check_other_copies(&self, seen: &Seen) -> Result<()> {
+    pub(crate) fn check_other_copies(&self, seen: &Seen) -> Result<()> {
         let mut partitions = seen.state.topics.by_name();
         match partitions.find(|(_, _, it)| it.isr == self.nodes) {
             None => Ok(()),
@@ -39,7 +39,7 @@ impl Aim {
 }
 
 /// The nodes in `taken` have another fault, and are not chosen.
-pub fn choose(
+pub(super) fn choose(
     cluster: &Cluster,
     fault: &Fault,
     taken: &BTreeSet<NodeId>,
@@ -201,6 +201,6 @@ fn coordinator(seen: &Seen, group: &str) -> Option<NodeId> {
         .leader
 }
 
-pub fn pick<T>(items: &[T], dice: u64) -> Option<&T> {
+pub(super) fn pick<T>(items: &[T], dice: u64) -> Option<&T> {
     items.get(dice.checked_rem(items.len() as u64)? as usize)
 }

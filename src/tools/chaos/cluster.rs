@@ -26,13 +26,13 @@ use super::{
 use crate::supervisor::child_process::{kraftd_command, run_quietly};
 
 /// Enough for a start or a recovery on a busy machine.
-pub const TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
 
 const LOG4J: &str = "log4j.rootLogger=INFO, out\nlog4j.appender.out=org.apache.log4j.ConsoleAppender\n\
     log4j.appender.out.layout=org.apache.log4j.PatternLayout\nlog4j.appender.out.layout.ConversionPattern=[%d] %p %m (%c)%n\n";
 
 /// What the threads of a run share.
-pub struct Shared {
+pub(super) struct Shared {
     pub options: Options,
     pub history: History,
     pub finder: Finder,
@@ -40,7 +40,7 @@ pub struct Shared {
     pub recoveries: Recoveries,
 }
 
-pub struct Cluster<'a> {
+pub(super) struct Cluster<'a> {
     pub shared: &'a Shared,
     pub id: String,
     /// The controllers come first.
@@ -49,7 +49,7 @@ pub struct Cluster<'a> {
 }
 
 impl Shared {
-    pub fn new(options: Options) -> Shared {
+    pub(super) fn new(options: Options) -> Shared {
         Shared {
             finder: Finder::new(options.controller_ids().map(|id| options.address(id))),
             history: History::begin(&options.dir),
@@ -62,7 +62,7 @@ impl Shared {
 
 impl<'a> Cluster<'a> {
     /// Creates the hosts, files and disks of all nodes, and starts none.
-    pub fn create(shared: &'a Shared) -> Result<Cluster<'a>> {
+    pub(super) fn create(shared: &'a Shared) -> Result<Cluster<'a>> {
         let options = &shared.options;
         write(&options.dir.join(LOG4J_FILE), LOG4J)?;
         let ids: Vec<NodeId> = options
@@ -136,7 +136,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Stops a controller, and prepares it for the other program, as docs/MIGRATION.md says.
-    pub fn switch(&mut self, id: NodeId) -> Result<()> {
+    pub(super) fn switch(&mut self, id: NodeId) -> Result<()> {
         let to_java = !self.node(id).is_java;
         let command = self.server(id, to_java)?;
         let node = self.node(id);
@@ -156,7 +156,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Gives a node an empty, formatted disk. The node must not run.
-    pub fn replace_disk(&mut self, id: NodeId) -> Result<()> {
+    pub(super) fn replace_disk(&mut self, id: NodeId) -> Result<()> {
         let options = &self.shared.options;
         let mut format = kraftd_command(&[
             "storage",
@@ -180,16 +180,16 @@ impl<'a> Cluster<'a> {
         )?)
     }
 
-    pub fn node(&mut self, id: NodeId) -> &mut NodeUnderTest {
+    pub(super) fn node(&mut self, id: NodeId) -> &mut NodeUnderTest {
         let node = self.nodes.iter_mut().find(|node| node.id == id);
         node.expect("a node of the cluster")
     }
 
-    pub fn controllers(&self) -> Vec<NodeId> {
+    pub(super) fn controllers(&self) -> Vec<NodeId> {
         self.shared.options.controller_ids().collect()
     }
 
-    pub fn brokers(&self) -> Vec<NodeId> {
+    pub(super) fn brokers(&self) -> Vec<NodeId> {
         self.nodes
             .iter()
             .filter(|it| it.is_broker)
@@ -197,7 +197,7 @@ impl<'a> Cluster<'a> {
             .collect()
     }
 
-    pub fn bootstrap_servers(&self) -> String {
+    pub(super) fn bootstrap_servers(&self) -> String {
         let brokers = self.nodes.iter().filter(|it| it.is_broker);
         brokers
             .map(|it| it.address.to_string())
@@ -206,7 +206,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Fails if a node has exited by itself.
-    pub fn check(&mut self) -> Result<()> {
+    pub(super) fn check(&mut self) -> Result<()> {
         self.nodes
             .iter_mut()
             .try_for_each(|node| match node.exited() {
@@ -216,12 +216,16 @@ impl<'a> Cluster<'a> {
     }
 
     /// Waits until `look` returns a value, unless a node exits meanwhile.
-    pub fn wait_for<T>(&mut self, what: &str, mut look: impl FnMut() -> Option<T>) -> Result<T> {
+    pub(super) fn wait_for<T>(
+        &mut self,
+        what: &str,
+        mut look: impl FnMut() -> Option<T>,
+    ) -> Result<T> {
         wait_for(what, TIMEOUT, || self.check().map(|()| look()))
     }
 
     /// Waits for an active controller, and until the observer has everything that it has committed.
-    pub fn wait_for_active(&mut self) -> Result<Active> {
+    pub(crate) fn wait_for_active(&mut self) -> Result<Active> {
         let Shared {
             finder,
             observer,
@@ -236,7 +240,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Waits until all controllers have what is committed now.
-    pub fn wait_for_controllers(&mut self) -> Result<()> {
+    pub(super) fn wait_for_controllers(&mut self) -> Result<()> {
         let (finder, end) = (
             &self.shared.finder,
             self.wait_for_active()?.quorum.high_watermark,
@@ -250,7 +254,7 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    pub fn wait_for_start(&mut self, broker: NodeId) -> Result<()> {
+    pub(crate) fn wait_for_start(&mut self, broker: NodeId) -> Result<()> {
         wait_for(&format!("broker {broker} to start"), TIMEOUT, || {
             self.check()?;
             Ok(self.node(broker).has_started().then_some(()))
@@ -258,7 +262,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Waits until the present process of each broker is in all its ISRs. A dead process may still be listed there.
-    pub fn wait_for_brokers(&mut self) -> Result<()> {
+    pub(crate) fn wait_for_brokers(&mut self) -> Result<()> {
         let brokers = self.brokers();
         brokers.iter().try_for_each(|id| self.wait_for_start(*id))?;
         self.wait_for_active()?;
@@ -270,7 +274,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Kills all nodes, and either keeps or deletes their data.
-    pub fn close(mut self, keeps_data: bool) -> Result<()> {
+    pub(super) fn close(mut self, keeps_data: bool) -> Result<()> {
         self.nodes.iter_mut().for_each(NodeUnderTest::kill);
         for node in &self.nodes {
             match (self.network.is_some() && !node.is_broker, keeps_data) {
@@ -285,7 +289,7 @@ impl<'a> Cluster<'a> {
 }
 
 /// Returns the directory id that a voter of a dynamic quorum has for the whole run.
-pub fn voter_directory_id(id: NodeId) -> Uuid {
+pub(super) fn voter_directory_id(id: NodeId) -> Uuid {
     Uuid([id.0 as u8; 16])
 }
 
@@ -293,6 +297,6 @@ fn role(is_broker: bool) -> &'static str {
     if is_broker { "broker" } else { "controller" }
 }
 
-pub fn write(path: &Path, text: &str) -> Result<()> {
+pub(super) fn write(path: &Path, text: &str) -> Result<()> {
     fs::write(path, text).map_err(cannot("write", path))
 }

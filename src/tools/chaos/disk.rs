@@ -23,7 +23,7 @@ const BYTES: u64 = 192 << 20;
 const FILLER: &str = "filler";
 
 /// Puts a small disk in memory at this folder. It vanishes with the sandbox.
-pub fn mount(disk: &Path) -> Result<()> {
+pub(super) fn mount(disk: &Path) -> Result<()> {
     let size = format!("size={BYTES}");
     tool(
         Command::new("mount")
@@ -33,19 +33,19 @@ pub fn mount(disk: &Path) -> Result<()> {
 }
 
 /// Copies a mounted disk to the folder below it, where it outlasts the sandbox.
-pub fn keep(disk: &Path) -> Result<()> {
+pub(super) fn keep(disk: &Path) -> Result<()> {
     let copy = disk.with_extension("copy");
     tool(Command::new("cp").arg("-a").arg(disk).arg(&copy))?;
     unmount(disk)?;
     fs::rename(&copy, disk).map_err(cannot("rename", &copy))
 }
 
-pub fn unmount(disk: &Path) -> Result<()> {
+pub(crate) fn unmount(disk: &Path) -> Result<()> {
     tool(Command::new("umount").arg(disk))
 }
 
 /// Fills a mounted disk.
-pub fn fill(disk: &Path) -> Result<()> {
+pub(super) fn fill(disk: &Path) -> Result<()> {
     let path = disk.join(FILLER);
     let mut file = File::create(&path).map_err(cannot("create", &path))?;
     let page = [1; 4096];
@@ -53,13 +53,13 @@ pub fn fill(disk: &Path) -> Result<()> {
     Ok(())
 }
 
-pub fn free(disk: &Path) -> Result<()> {
+pub(super) fn free(disk: &Path) -> Result<()> {
     let path = disk.join(FILLER);
     fs::remove_file(&path).map_err(cannot("delete", &path))
 }
 
 /// Deletes everything in the folder.
-pub fn wipe(disk: &Path) -> Result<()> {
+pub(super) fn wipe(disk: &Path) -> Result<()> {
     let delete = |entry: io::Result<fs::DirEntry>| {
         let entry = entry?;
         match entry.file_type()?.is_dir() {
@@ -72,7 +72,7 @@ pub fn wipe(disk: &Path) -> Result<()> {
 }
 
 /// Deletes the copies that switches between Java and kraftd have kept. The disk is small.
-pub fn delete_kept_logs(disk: &Path) -> Result<()> {
+pub(crate) fn delete_kept_logs(disk: &Path) -> Result<()> {
     let mut kept = files::list(disk)
         .into_iter()
         .filter(|it| name(it).starts_with(&format!("{}.from-", directory::NAME)));
@@ -80,10 +80,10 @@ pub fn delete_kept_logs(disk: &Path) -> Result<()> {
 }
 
 /// The length of each file.
-pub type Sizes = BTreeMap<PathBuf, u64>;
+pub(super) type Sizes = BTreeMap<PathBuf, u64>;
 
 /// Returns the last segment of each partition of the wanted topics.
-pub fn last_segments(disk: &Path, is_wanted: impl Fn(&str) -> bool) -> Sizes {
+pub(crate) fn last_segments(disk: &Path, is_wanted: impl Fn(&str) -> bool) -> Sizes {
     let is_partition = |name: &str| {
         name != directory::NAME
             && name
@@ -100,7 +100,7 @@ pub fn last_segments(disk: &Path, is_wanted: impl Fn(&str) -> bool) -> Sizes {
 }
 
 /// Cuts what was appended to these segments since they had the `synced` sizes.
-pub fn cut(segments: &Sizes, synced: &Sizes) -> Result<()> {
+pub(super) fn cut(segments: &Sizes, synced: &Sizes) -> Result<()> {
     segments.iter().try_for_each(|(path, bytes)| {
         let length = synced.get(path).map_or(0, |it| *it.min(bytes));
         File::options()
@@ -118,7 +118,7 @@ fn name(path: &Path) -> &str {
 }
 
 /// Flips a bit in one of the files of the metadata log, but not in the zeros at its end.
-pub fn flip_a_bit(disk: &Path, dice: u64) -> Result<()> {
+pub(crate) fn flip_a_bit(disk: &Path, dice: u64) -> Result<()> {
     let flip = || {
         let mut files = Vec::new();
         read_files(&disk.join("__cluster_metadata-0"), &mut files)?;

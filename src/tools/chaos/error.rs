@@ -9,7 +9,7 @@ use std::{
 
 use crate::supervisor::SupervisorError;
 
-pub type Result<T> = std::result::Result<T, ChaosError>;
+pub(super) type Result<T> = std::result::Result<T, ChaosError>;
 
 const POLL: Duration = Duration::from_millis(20);
 
@@ -35,19 +35,19 @@ pub enum ChaosError {
 
 impl ChaosError {
     /// Whether the cluster is to blame, and not this machine.
-    pub fn is_violation(&self) -> bool {
+    pub(crate) fn is_violation(&self) -> bool {
         matches!(self, Self::TimedOut { .. } | Self::Misbehaved { .. })
     }
 }
 
 /// Returns a function that explains a failed system call on a file.
-pub fn cannot(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> ChaosError + use<> {
+pub(super) fn cannot(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> ChaosError + use<> {
     let action = format!("{verb} {}", path.display());
     |source| ChaosError::Io { action, source }
 }
 
 /// Calls `look` until it returns a value.
-pub fn wait_for<T>(
+pub(super) fn wait_for<T>(
     what: &str,
     timeout: Duration,
     mut look: impl FnMut() -> Result<Option<T>>,

@@ -277,12 +277,12 @@ impl Action {
     }
 
     /// Whether it is over as soon as it has been injected.
-    pub fn is_instant(self) -> bool {
+    pub(crate) fn is_instant(self) -> bool {
         self.row().lasts_ms == [(0, 1)]
     }
 
     /// Whether it destroys data.
-    pub fn damages(self) -> bool {
+    pub(crate) fn damages(self) -> bool {
         matches!(
             self,
             Action::CorruptDisk | Action::BlankDisk | Action::Outvote | Action::CutPower
@@ -325,7 +325,7 @@ impl Kind {
         self.target.is_broker() || !self.action.damages()
     }
 
-    pub fn lasts_ms(self) -> Range<u64> {
+    pub(crate) fn lasts_ms(self) -> Range<u64> {
         let all = self.action.row().lasts_ms;
         let index = if self.target == Service {
             2
@@ -346,7 +346,7 @@ impl Kind {
 
     /// A plan for an application has the faults that it feels first, and of those the short ones. Returns `None` for
     /// the others.
-    pub fn urgency(self) -> Option<u8> {
+    pub(crate) fn urgency(self) -> Option<u8> {
         match (self.action, self.target) {
             // After any other fault, the service might be idle.
             (Action::Kill, Service) => Some(4),

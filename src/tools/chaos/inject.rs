@@ -48,7 +48,7 @@ pub fn ask(dir: &Path, request: &Request) -> io::Result<Reply> {
 pub(super) struct Inbox(UnixListener);
 
 impl Inbox {
-    pub fn open(dir: &Path) -> Result<Inbox> {
+    pub(super) fn open(dir: &Path) -> Result<Inbox> {
         let open = || {
             let folder = File::open(dir.join("run"))?;
             let listener = UnixListener::bind(socket_path(&folder))?;
@@ -59,7 +59,7 @@ impl Inbox {
     }
 
     /// Returns the next request, if there is one, and a function that replies to it.
-    pub fn next(&self) -> Option<(Request, impl FnOnce(Reply) + use<>)> {
+    pub(super) fn next(&self) -> Option<(Request, impl FnOnce(Reply) + use<>)> {
         let (stream, _) = self.0.accept().ok()?;
         stream.set_read_timeout(Some(REQUEST_TIMEOUT)).ok()?;
         let request = serde_json::from_reader((&stream).take(MAX_REQUEST_BYTES)).ok()?;

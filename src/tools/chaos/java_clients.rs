@@ -15,14 +15,14 @@ use super::{
 use crate::supervisor::child_process::killed_with_parent;
 
 /// The JVM is killed when this is dropped.
-pub struct JavaClients {
+pub(crate) struct JavaClients {
     pub child: Child,
     log: PathBuf,
 }
 
 impl JavaClients {
     /// Runs the file with this name and text. Also returns its standard output.
-    pub fn start(
+    pub(super) fn start(
         options: &Options,
         (name, text): (&str, &str),
         arguments: impl IntoIterator<Item = String>,
@@ -40,7 +40,7 @@ impl JavaClients {
     }
 
     /// Returns why the clients have exited.
-    pub fn failure(&self) -> ChaosError {
+    pub(super) fn failure(&self) -> ChaosError {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let mut lines = log.lines().rev();
         let cause = lines.find_map(|line| line.strip_prefix("failed: "));

@@ -23,7 +23,7 @@ use super::error::{ChaosError, Result};
 const SPACE: usize = cmsg_space!(ScmRights(64));
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum Order {
+pub(super) enum Order {
     /// Only asks for the status.
     Look,
     /// Starts the program and the service.
@@ -38,7 +38,7 @@ pub enum Order {
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Status {
+pub(super) struct Status {
     /// `None` until the program has ended.
     pub exit: Option<Exit>,
     /// How often the service has exited by itself.
@@ -49,17 +49,17 @@ pub struct Status {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Exit {
+pub(super) enum Exit {
     Code(i32),
     TimedOut,
 }
 
 /// The end in the sandbox.
-pub struct Link(UnixStream);
+pub(super) struct Link(UnixStream);
 
 impl Link {
     /// Opens the link on standard input. The listeners stay in the network of the host.
-    pub fn open() -> Result<(Link, Vec<TcpListener>)> {
+    pub(super) fn open() -> Result<(Link, Vec<TcpListener>)> {
         let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned().map_err(broken)?);
         let mut space = [MaybeUninit::uninit(); SPACE];
         let mut passed = RecvAncillaryBuffer::new(&mut space);
@@ -76,7 +76,7 @@ impl Link {
         Ok((Link(socket), listeners.map(TcpListener::from).collect()))
     }
 
-    pub fn ask(&self, order: Order) -> Result<Status> {
+    pub(super) fn ask(&self, order: Order) -> Result<Status> {
         let mut answer = String::new();
         (&self.0)
             .write_all(line(order).as_bytes())
@@ -89,7 +89,7 @@ impl Link {
 }
 
 /// Returns the end for the host, and the standard input for the sandbox.
-pub fn create(listeners: Vec<TcpListener>) -> io::Result<(UnixStream, UnixStream)> {
+pub(super) fn create(listeners: Vec<TcpListener>) -> io::Result<(UnixStream, UnixStream)> {
     let (host, sandbox) = UnixStream::pair()?;
     let (listeners, mut space) = (
         Vec::from_iter(listeners.iter().map(AsFd::as_fd)),
@@ -106,7 +106,7 @@ pub fn create(listeners: Vec<TcpListener>) -> io::Result<(UnixStream, UnixStream
     Ok((host, sandbox))
 }
 
-pub fn line(message: impl Serialize) -> String {
+pub(super) fn line(message: impl Serialize) -> String {
     format!("{}\n", serde_json::json!(message))
 }
 

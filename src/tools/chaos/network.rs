@@ -24,7 +24,7 @@ pub const CLIENTS: NodeId = NodeId(254);
 /// The port at which brokers serve clients.
 pub const CLIENT_PORT: u16 = 9092;
 /// Its port for the relay is this much higher.
-pub const RELAY_PORT_DISTANCE: u16 = 300;
+pub(crate) const RELAY_PORT_DISTANCE: u16 = 300;
 /// The addresses of all nodes, but not that of the clients.
 const NODES: &str = "10.0.0.0/25";
 

@@ -25,7 +25,7 @@ use crate::supervisor::child_process::killed_with_parent;
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Its process is killed when this is dropped.
-pub struct NodeUnderTest {
+pub(crate) struct NodeUnderTest {
     pub id: NodeId,
     pub is_broker: bool,
     pub is_java: bool,
@@ -42,12 +42,12 @@ pub struct NodeUnderTest {
 }
 
 impl NodeUnderTest {
-    pub fn properties(&self) -> PathBuf {
+    pub(super) fn properties(&self) -> PathBuf {
         self.folder.join("server.properties")
     }
 
     /// Returns `log.dirs`.
-    pub fn disk(&self) -> PathBuf {
+    pub(super) fn disk(&self) -> PathBuf {
         self.folder.join("data")
     }
 
@@ -56,11 +56,11 @@ impl NodeUnderTest {
     }
 
     /// Returns what the newest process has logged.
-    pub fn logged(&self) -> String {
+    pub(super) fn logged(&self) -> String {
         self.logged_from(self.log_start)
     }
 
-    pub fn logged_from(&self, position: u64) -> String {
+    pub(crate) fn logged_from(&self, position: u64) -> String {
         let mut bytes = Vec::new();
         let _nothing_yet = File::open(self.log()).and_then(|mut log| {
             log.seek(SeekFrom::Start(position))?;
@@ -69,12 +69,12 @@ impl NodeUnderTest {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    pub fn has_started(&self) -> bool {
+    pub(super) fn has_started(&self) -> bool {
         self.logged().contains("Kafka Server started")
     }
 
     /// Starts the node unless it runs. Must be called from the main thread ([`killed_with_parent`]).
-    pub fn start(&mut self) -> Result<()> {
+    pub(super) fn start(&mut self) -> Result<()> {
         if self.child.is_none() {
             self.is_stopping = false;
             self.synced = disk::last_segments(&self.disk(), |_| true);
@@ -93,13 +93,13 @@ impl NodeUnderTest {
         Ok(())
     }
 
-    pub fn signal(&self, signal: Signal) {
+    pub(super) fn signal(&self, signal: Signal) {
         if let Some(child) = &self.child {
             let _ended = kill_process(Pid::from_child(child), signal);
         }
     }
 
-    pub fn kill(&mut self) {
+    pub(super) fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ended = child.kill();
             let _ended = child.wait();
@@ -107,7 +107,7 @@ impl NodeUnderTest {
     }
 
     /// Sends SIGTERM once, and only when the process handles it.
-    pub fn ask_to_stop(&mut self) {
+    pub(super) fn ask_to_stop(&mut self) {
         let handles = |child| signals::handles(Pid::from_child(child), SignalKind::terminate());
         if !self.is_stopping && self.child.as_ref().is_some_and(handles) {
             self.signal(Signal::TERM);
@@ -116,7 +116,7 @@ impl NodeUnderTest {
     }
 
     /// Sends SIGTERM, and waits until the process has exited.
-    pub fn stop(&mut self) -> Result<()> {
+    pub(super) fn stop(&mut self) -> Result<()> {
         if self.child.is_none() {
             return Ok(());
         }
@@ -135,14 +135,14 @@ impl NodeUnderTest {
     }
 
     /// Returns the exit status if the process has exited since the last call.
-    pub fn exited(&mut self) -> Option<ExitStatus> {
+    pub(super) fn exited(&mut self) -> Option<ExitStatus> {
         let status = self.child.as_mut()?.try_wait().ok()??;
         self.child = None;
         Some(status)
     }
 
     /// Returns the error that this node has done something.
-    pub fn misbehaved(&self, what: impl fmt::Display) -> ChaosError {
+    pub(crate) fn misbehaved(&self, what: impl fmt::Display) -> ChaosError {
         ChaosError::Misbehaved {
             what: format!("The process of {self} {what}"),
             log: self.log(),

@@ -20,25 +20,25 @@ use super::{
 };
 
 /// The beginning of the names of the topics that the metadata workload creates.
-pub const PHANTOM_TOPICS: &str = "kraftd-chaos-member";
+pub(crate) const PHANTOM_TOPICS: &str = "kraftd-chaos-member";
 /// The history has the leaders of at most this many partitions.
 const MAX_WATCHED: usize = 24;
 
 /// Whether a topic is on real brokers.
-pub fn is_real(topic: &str) -> bool {
+pub(crate) fn is_real(topic: &str) -> bool {
     !topic.starts_with(PHANTOM_TOPICS)
 }
 
 /// A copy of the committed log, without a gap.
 #[derive(Default)]
-pub struct LogCopy {
+pub(crate) struct LogCopy {
     pub batches: Vec<RecordBatch>,
     end: OffsetAndEpoch,
 }
 
 /// Why a copy could not be brought up to date.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Interruption {
+pub(crate) enum Interruption {
     /// The node does not answer, or no longer leads.
     NoLeader,
     /// The leader lacks the records from this offset on. They were removed from the copy.
@@ -51,7 +51,7 @@ pub enum Interruption {
 
 impl LogCopy {
     /// Fetches everything that this leader knows to be committed. An empty copy begins after the leader's snapshot.
-    pub fn catch_up(&mut self, active: &mut Active) -> Result<(), Interruption> {
+    pub(super) fn catch_up(&mut self, active: &mut Active) -> Result<(), Interruption> {
         let epoch = active.quorum.leader_epoch;
         if epoch < self.end.epoch {
             return Err(Interruption::NoLeader);
@@ -114,7 +114,7 @@ impl LogCopy {
     }
 
     /// Returns the offset of the first batch that differs, in the part of the log that both copies have.
-    pub fn difference(&self, other: &LogCopy) -> Option<Offset> {
+    pub(super) fn difference(&self, other: &LogCopy) -> Option<Offset> {
         let from = self
             .batches
             .first()?
@@ -144,14 +144,14 @@ fn check_error(code: ErrorCode) -> Result<(), Interruption> {
 
 /// The copy that is kept up to date during the whole run.
 #[derive(Default)]
-pub struct Observer {
+pub(super) struct Observer {
     /// Locked during a Fetch.
     log: Mutex<LogCopy>,
     seen: Mutex<Seen>,
 }
 
 #[derive(Default)]
-pub struct Seen {
+pub(super) struct Seen {
     pub state: State,
     /// How leaders have contradicted the committed log.
     pub divergences: BTreeSet<String>,
@@ -163,16 +163,16 @@ pub struct Seen {
 }
 
 impl Observer {
-    pub fn log(&self) -> MutexGuard<'_, LogCopy> {
+    pub(super) fn log(&self) -> MutexGuard<'_, LogCopy> {
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn seen(&self) -> MutexGuard<'_, Seen> {
+    pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns whether the observer has everything that this leader has committed.
-    pub fn catch_up(&self, active: &mut Active, history: &History) -> bool {
+    pub(super) fn catch_up(&self, active: &mut Active, history: &History) -> bool {
         let mut log = self.log();
         let (before, fetched) = (log.end.offset, log.catch_up(active));
         let (mut seen, id) = (self.seen(), active.id());
@@ -207,7 +207,7 @@ impl Observer {
 }
 
 impl Seen {
-    pub fn is_in_sync(&self, broker: NodeId) -> bool {
+    pub(super) fn is_in_sync(&self, broker: NodeId) -> bool {
         self.state.brokers.is_active(broker)
             && self
                 .state
@@ -217,12 +217,12 @@ impl Seen {
                 .is_none()
     }
 
-    pub fn epoch(&self, broker: NodeId) -> Option<BrokerEpoch> {
+    pub(super) fn epoch(&self, broker: NodeId) -> Option<BrokerEpoch> {
         self.state.brokers.get(broker).map(|it| it.epoch)
     }
 
     /// Returns the name and the leader of each partition that is on real brokers.
-    pub fn partitions(&self) -> impl Iterator<Item = (String, Option<NodeId>)> {
+    pub(super) fn partitions(&self) -> impl Iterator<Item = (String, Option<NodeId>)> {
         let topics = &self.state.topics;
         let real = topics.iter().filter(|(name, _)| is_real(name));
         real.flat_map(|(name, id)| {

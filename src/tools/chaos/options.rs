@@ -37,7 +37,7 @@ pub enum Controllers {
 }
 
 impl Controllers {
-    pub fn has_java(self) -> bool {
+    pub(crate) fn has_java(self) -> bool {
         self != Controllers::Kraftd
     }
 }
@@ -133,7 +133,7 @@ impl Options {
         }
     }
 
-    pub fn has_application(&self) -> bool {
+    pub(crate) fn has_application(&self) -> bool {
         !self.program.is_empty() || self.service.is_some()
     }
 

@@ -16,7 +16,7 @@ use super::{error::wait_for, inject::RUN_VARIABLE, options::Options};
 use crate::supervisor::child_process::contained;
 
 /// The folder with a link to this kraftd.
-pub const BIN: &str = "run/bin";
+pub(crate) const BIN: &str = "run/bin";
 /// How long to wait for the last output. A terminal may be paused.
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a program has after each warning.
@@ -26,7 +26,7 @@ const GRACE: Duration = Duration::from_secs(5);
 const SERVICE_SCRIPT: &str = r#"trap : TERM; exit $(sh -c "$1" 9>&1 >&2; echo $?)"#;
 
 /// A command of [`contained`]. It and everything that it has started are killed when this is dropped.
-pub struct Contained {
+pub(crate) struct Contained {
     child: Child,
     copiers: Vec<JoinHandle<()>>,
     /// These signals come first, so that it can clean up.
@@ -34,7 +34,7 @@ pub struct Contained {
 }
 
 impl Contained {
-    pub fn spawn(command: &mut Command) -> io::Result<Contained> {
+    pub(super) fn spawn(command: &mut Command) -> io::Result<Contained> {
         Ok(Contained {
             child: command.spawn()?,
             copiers: Vec::new(),
@@ -43,17 +43,17 @@ impl Contained {
     }
 
     /// Returns `None` while it runs.
-    pub fn code(&mut self) -> Option<i32> {
+    pub(super) fn code(&mut self) -> Option<i32> {
         self.child.try_wait().ok()??;
         self.wait().ok()
     }
 
-    pub fn wait(&mut self) -> io::Result<i32> {
+    pub(super) fn wait(&mut self) -> io::Result<i32> {
         Ok(self.child.wait()?.code().unwrap_or(-1))
     }
 
     /// Sends a signal to all its processes.
-    pub fn signal(&mut self, signal: Signal) {
+    pub(super) fn signal(&mut self, signal: Signal) {
         if self.code().is_none() {
             for process in running_descendants(Pid::from_child(&self.child)) {
                 let _ended = kill_process(process, signal);
@@ -84,7 +84,7 @@ impl Drop for Contained {
 }
 
 /// Starts the program, if there is one. Its output goes to the terminal and to `program.log`.
-pub fn start(options: &Options) -> io::Result<Option<Contained>> {
+pub(super) fn start(options: &Options) -> io::Result<Option<Contained>> {
     let Some((name, arguments)) = options.program.split_first() else {
         return Ok(None);
     };
@@ -105,7 +105,7 @@ pub fn start(options: &Options) -> io::Result<Option<Contained>> {
 }
 
 /// Starts the service, if there is one. Its output goes to `service.log`.
-pub fn start_service(options: &Options) -> io::Result<Option<Contained>> {
+pub(crate) fn start_service(options: &Options) -> io::Result<Option<Contained>> {
     let Some(line) = &options.service else {
         return Ok(None);
     };

@@ -15,7 +15,7 @@ use super::{
 };
 
 #[derive(Default)]
-pub struct Recoveries(Mutex<BTreeMap<NodeId, Awaited>>);
+pub(crate) struct Recoveries(Mutex<BTreeMap<NodeId, Awaited>>);
 
 #[derive(Clone, Copy)]
 enum Awaited {
@@ -26,21 +26,21 @@ enum Awaited {
 }
 
 impl Recoveries {
-    pub fn await_broker(&self, id: NodeId, dead_epoch: Option<BrokerEpoch>) {
+    pub(crate) fn await_broker(&self, id: NodeId, dead_epoch: Option<BrokerEpoch>) {
         let mut awaited = self.awaited();
         if dead_epoch.is_some() || !awaited.contains_key(&id) {
             awaited.insert(id, Awaited::Broker(dead_epoch));
         }
     }
 
-    pub fn await_controller(&self, id: NodeId) {
+    pub(crate) fn await_controller(&self, id: NodeId) {
         let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
         self.awaited()
             .insert(id, Awaited::Controller(now_ms as i64));
     }
 
     /// Adds an event for each node that has recovered since the last call.
-    pub fn look(&self, finder: &Finder, observer: &Observer, history: &History) {
+    pub(super) fn look(&self, finder: &Finder, observer: &Observer, history: &History) {
         let needs_quorum = self
             .awaited()
             .values()

@@ -31,7 +31,7 @@ const POLL: Duration = Duration::from_millis(20);
 const WRITING_APIS: [i16; 4] = [0, 8, 26, 28];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hindrance {
+pub(super) enum Hindrance {
     /// A request that writes is carried out, and its connection breaks in place of the response.
     LostResponses,
     /// In each direction.
@@ -41,7 +41,7 @@ pub enum Hindrance {
 }
 
 #[derive(Clone, Default)]
-pub struct Relay(Arc<Mutex<State>>);
+pub(crate) struct Relay(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -50,7 +50,7 @@ struct State {
 }
 
 /// A port of the relay, and where it leads.
-pub struct Route {
+pub(crate) struct Route {
     pub listener: net::TcpListener,
     pub broker: NodeId,
     pub address: SocketAddr,
@@ -58,7 +58,7 @@ pub struct Route {
 
 impl Relay {
     /// Serves the routes until this process ends.
-    pub fn start(routes: Vec<Route>) -> io::Result<Relay> {
+    pub(super) fn start(routes: Vec<Route>) -> io::Result<Relay> {
         let (relay, runtime) = (
             Relay::default(),
             tokio::runtime::Builder::new_current_thread()
@@ -84,15 +84,15 @@ impl Relay {
     }
 
     /// Whether a client of the user has sent a request.
-    pub fn has_guest(&self) -> bool {
+    pub(crate) fn has_guest(&self) -> bool {
         self.state().has_guest
     }
 
-    pub fn begin(&self, broker: NodeId, hindrance: Hindrance) {
+    pub(super) fn begin(&self, broker: NodeId, hindrance: Hindrance) {
         self.state().hindrances.insert(broker, hindrance);
     }
 
-    pub fn end(&self, broker: NodeId) {
+    pub(super) fn end(&self, broker: NodeId) {
         self.state().hindrances.remove(&broker);
     }
 

@@ -32,7 +32,7 @@ const TCP: u8 = 6;
 type Queues = Mutex<BTreeMap<Ipv4Addr, mpsc::SyncSender<Packet>>>;
 
 /// Its threads run until this process ends.
-pub struct SlowRouter(Arc<Queues>);
+pub(crate) struct SlowRouter(Arc<Queues>);
 
 struct Packet {
     arrived: Instant,
@@ -41,7 +41,7 @@ struct Packet {
 
 impl SlowRouter {
     /// Takes the packets that reach this network namespace for another address than `own`.
-    pub fn start(own: Ipv4Addr) -> io::Result<SlowRouter> {
+    pub(super) fn start(own: Ipv4Addr) -> io::Result<SlowRouter> {
         let input = socket_with(
             AddressFamily::PACKET,
             SocketType::DGRAM,
@@ -56,7 +56,7 @@ impl SlowRouter {
     }
 
     /// Forwards the packets of a host with this delay from now on.
-    pub fn set_delay(&self, source: Ipv4Addr, delay: Duration) -> io::Result<()> {
+    pub(crate) fn set_delay(&self, source: Ipv4Addr, delay: Duration) -> io::Result<()> {
         let output = socket_with(
             AddressFamily::INET,
             SocketType::RAW,

@@ -8,7 +8,7 @@ use super::{CheckedNode, Findings, cluster_rules::sorted};
 
 /// Checks the ids in the files of brokers. It then replaces them by the old ids, so that other rules can compare the
 /// files.
-pub fn check(nodes: &mut [CheckedNode], findings: &mut Findings) {
+pub(super) fn check(nodes: &mut [CheckedNode], findings: &mut Findings) {
     let with_both_roles = nodes.iter().filter(|it| it.is_broker && it.is_controller);
     let Some(node) = with_both_roles.max_by_key(|it| it.id_offset) else {
         return;

@@ -23,7 +23,7 @@ struct Endpoint<'a> {
     advertised: &'a Listener,
 }
 
-pub fn check(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
+pub(super) fn check(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     let brokers = nodes.iter().filter(|it| it.is_broker);
     for node in brokers.clone() {
         findings.warnings(node.file, inter_broker_warning(&node.values).as_slice());

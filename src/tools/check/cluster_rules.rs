@@ -38,7 +38,7 @@ const RULES: &[Rule] = &[
     settings_on_brokers_only,
 ];
 
-pub fn check(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
+pub(super) fn check(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     for rule in RULES {
         rule(nodes, names, findings);
     }

@@ -23,7 +23,7 @@ use rustls::ClientConfig;
 
 use super::{CheckedNode, Findings, names::Names, one_line};
 
-pub const OTHER_CERTIFICATES: &str =
+pub(crate) const OTHER_CERTIFICATES: &str =
     "The certificates of other hosts were not checked. Run this command on each host.";
 const OTHER_USERS: &str =
     "The SCRAM users of controllers on other hosts were not checked. Run this command there.";
@@ -54,7 +54,7 @@ enum Failure {
 }
 
 /// `is_here` says whether a node runs on this machine.
-pub fn check(
+pub(super) fn check(
     nodes: &[CheckedNode],
     names: &Names,
     is_here: impl Fn(&CheckedNode) -> bool,

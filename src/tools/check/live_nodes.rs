@@ -27,7 +27,7 @@ use crate::supervisor::layout::way_in;
 const MIGRATION: &str = "zookeeper.metadata.migration.enable";
 
 /// The answers of the controllers.
-pub struct LiveNodes {
+pub(crate) struct LiveNodes {
     /// Each voter, and its APIs if it has answered.
     voters: Vec<(NodeId, Option<ApiVersionsResponse>)>,
     finalized: Vec<FinalizedFeatureKey>,
@@ -37,7 +37,7 @@ pub struct LiveNodes {
 
 impl LiveNodes {
     /// Asks the leader and the voters. `address` is that of any controller.
-    pub fn ask(address: (&str, u16), connector: &Connector) -> LiveNodes {
+    pub(super) fn ask(address: (&str, u16), connector: &Connector) -> LiveNodes {
         let Some(leader) = quorum::leader(address, connector) else {
             return LiveNodes {
                 voters: Vec::new(),
@@ -56,7 +56,7 @@ impl LiveNodes {
     }
 
     /// Returns what keeps kraftd from replacing the controllers.
-    pub fn errors(&self) -> Vec<String> {
+    pub(super) fn errors(&self) -> Vec<String> {
         let voters = self.voters.iter();
         let old = voters.filter_map(|(id, apis)| {
             Some(format!("controller {id} {}", old_release(apis.as_ref()?)?))
@@ -78,7 +78,7 @@ impl LiveNodes {
     }
 
     /// Returns a warning that names the way to kraftd, if voters are also brokers.
-    pub fn both_roles(&self, state: &State) -> Option<String> {
+    pub(crate) fn both_roles(&self, state: &State) -> Option<String> {
         let voters = self.voters.iter().map(|(id, _)| *id);
         let brokers: Vec<NodeId> = voters.filter(|id| state.brokers.contains(*id)).collect();
         let is_dynamic = self
@@ -92,7 +92,7 @@ impl LiveNodes {
     }
 
     /// Returns what could not be checked, and the reporters that would end.
-    pub fn warnings(&self) -> Vec<String> {
+    pub(super) fn warnings(&self) -> Vec<String> {
         let unknown = [
             self.voters.is_empty().then(|| {
                 "the leader did not report the voters, so their releases and roles were not checked"
@@ -124,7 +124,7 @@ impl LiveNodes {
 }
 
 /// Returns an error for each feature whose level kraftd does not support.
-pub fn unsupported_levels(finalized: &[FinalizedFeatureKey]) -> Vec<String> {
+pub(crate) fn unsupported_levels(finalized: &[FinalizedFeatureKey]) -> Vec<String> {
     let error = |feature: &FinalizedFeatureKey| {
         let (name, level) = (&feature.name, feature.max_version_level);
         let range = features::supported_range(name, false);
@@ -144,7 +144,7 @@ pub fn unsupported_levels(finalized: &[FinalizedFeatureKey]) -> Vec<String> {
 }
 
 /// Returns the rest of a sentence about this controller, if its release cannot share a quorum with kraftd.
-pub fn too_old(address: (&str, u16), connector: &Connector) -> Option<String> {
+pub(super) fn too_old(address: (&str, u16), connector: &Connector) -> Option<String> {
     old_release(&api_versions(address, connector)?)
 }
 

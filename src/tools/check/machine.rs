@@ -21,7 +21,7 @@ use rustix::{
 use super::{CheckedNode, Findings, handshakes, names::Names, sentence};
 use crate::supervisor::java_kafka::JavaKafka;
 
-pub fn check(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
+pub(super) fn check(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
     unknown_names(nodes, names, findings);
     let mut cluster = None;
     // The files of several hosts may name the same directories. Here they belong to one of these nodes.

@@ -119,7 +119,7 @@ impl Findings {
 }
 
 /// Formats a problem and its hint as sentences on one line.
-pub fn one_line(problem: &Problem) -> String {
+pub(crate) fn one_line(problem: &Problem) -> String {
     let message = sentence(&visible(&problem.message));
     match &problem.hint {
         None => message,
@@ -146,7 +146,7 @@ fn sentence(text: &str) -> String {
 
 /// The settings of a node, as far as its file can be parsed. An error in one setting does not hide errors in
 /// others.
-pub struct CheckedNode<'a> {
+pub(crate) struct CheckedNode<'a> {
     pub file: &'a Path,
     pub values: Values,
     pub is_broker: bool,
@@ -262,13 +262,13 @@ impl<'a> CheckedNode<'a> {
     }
 
     /// Returns the entry of this controller in `controller.quorum.voters`, which the other controllers use.
-    pub fn own_voter(&self) -> Option<&Voter> {
+    pub(crate) fn own_voter(&self) -> Option<&Voter> {
         let id = self.id.filter(|_| self.is_controller)?;
         self.voters.iter().find(|voter| voter.id == id)
     }
 
     /// Returns the listeners of this controller, in the order of `controller.listener.names`.
-    pub fn controller_listeners(&self) -> Vec<&Listener> {
+    pub(crate) fn controller_listeners(&self) -> Vec<&Listener> {
         let names = self.values.list("controller.listener.names");
         let names = names
             .ok()
@@ -278,12 +278,12 @@ impl<'a> CheckedNode<'a> {
     }
 
     /// Returns the listener on which other controllers reach this one.
-    pub fn controller_listener(&self) -> Option<&Listener> {
+    pub(crate) fn controller_listener(&self) -> Option<&Listener> {
         self.controller_listeners().first().copied()
     }
 
     /// Returns the name of this node's host, if the file contains it. Any other name wins over `localhost`.
-    pub fn host(&self) -> Option<&str> {
+    pub(crate) fn host(&self) -> Option<&str> {
         let told = self.advertised.iter().chain(&self.listeners);
         let told = told.map(|listener| listener.host.as_str());
         let voter = self.own_voter().map(|voter| voter.host.as_str());
@@ -301,7 +301,7 @@ impl<'a> CheckedNode<'a> {
     }
 
     /// Returns every host that the file names, with the property that names it.
-    pub fn hosts(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn hosts(&self) -> Vec<(&'static str, String)> {
         let voters = self
             .voters
             .iter()

@@ -10,12 +10,12 @@ use std::{
 use super::CheckedNode;
 
 /// The addresses of each host in the files, or why it has none.
-pub struct Names {
+pub(super) struct Names {
     found: BTreeMap<String, Result<BTreeSet<IpAddr>, String>>,
 }
 
 impl Names {
-    pub fn of(nodes: &[CheckedNode]) -> Names {
+    pub(super) fn of(nodes: &[CheckedNode]) -> Names {
         let hosts: BTreeSet<String> = nodes
             .iter()
             .flat_map(|node| node.hosts())
@@ -33,7 +33,7 @@ impl Names {
     }
 
     /// Returns why a host name did not resolve.
-    pub fn unknown(&self, host: &str) -> Option<&str> {
+    pub(super) fn unknown(&self, host: &str) -> Option<&str> {
         self.found.get(host)?.as_ref().err().map(String::as_str)
     }
 
@@ -42,25 +42,25 @@ impl Names {
     }
 
     /// Whether two names are known to mean the same host: they are equal or share an address.
-    pub fn are_one(&self, one: &str, other: &str) -> bool {
+    pub(crate) fn are_one(&self, one: &str, other: &str) -> bool {
         let addresses = (self.addresses(one), self.addresses(other));
         one.eq_ignore_ascii_case(other)
             || matches!(addresses, (Some(one), Some(other)) if !one.is_disjoint(other))
     }
 
     /// Whether two names are known to mean different hosts.
-    pub fn are_two(&self, one: &str, other: &str) -> bool {
+    pub(crate) fn are_two(&self, one: &str, other: &str) -> bool {
         let known = [one, other].map(|host| self.addresses(host).is_some());
         known == [true, true] && !self.are_one(one, other)
     }
 
-    pub fn is_loopback(&self, host: &str) -> bool {
+    pub(super) fn is_loopback(&self, host: &str) -> bool {
         self.addresses(host)
             .is_some_and(|all| all.iter().all(IpAddr::is_loopback))
     }
 
     /// Whether a host is this machine: one of its addresses can be bound.
-    pub fn is_here(&self, host: &str) -> bool {
+    pub(super) fn is_here(&self, host: &str) -> bool {
         let addresses = self.addresses(host).into_iter().flatten();
         let mut addresses = addresses.copied();
         addresses.any(|address| TcpListener::bind((address, 0)).is_ok())

@@ -108,7 +108,10 @@ impl<H: ReplayHook + Default> Replica<H> {
     }
 
     /// Like [`Replica::refresh`], and shows the content after each batch.
-    pub fn refresh_with(&mut self, look: &mut dyn FnMut(&LoadedSnapshot)) -> Result<(), ReadError> {
+    pub(crate) fn refresh_with(
+        &mut self,
+        look: &mut dyn FnMut(&LoadedSnapshot),
+    ) -> Result<(), ReadError> {
         self.catch_up(&mut |content, _| look(content))
     }
 

@@ -55,7 +55,7 @@ pub fn obstacles(command: &Command, plan: &Plan) -> Option<String> {
 }
 
 /// Names a target whose disk may get too full. That happens only to moves that were planned earlier.
-pub fn lack_of_space(proposal: &Proposal) -> Option<String> {
+pub(crate) fn lack_of_space(proposal: &Proposal) -> Option<String> {
     let (usage, moves) = (proposal.constraints.usage.as_ref()?, &proposal.plan.moves);
     let (rooms, targets) = (
         usage.rooms_after(moves),

@@ -86,7 +86,7 @@ pub fn tethered(command: &Command) -> Command {
 }
 
 /// Returns a command that the kernel kills when this process exits. Start it from the main thread ([`tethered`]).
-pub fn killed_with_parent(command: &Command) -> Command {
+pub(crate) fn killed_with_parent(command: &Command) -> Command {
     with_wrapper(command, &["--exec", "--kill"])
 }
 

@@ -4,13 +4,13 @@ use kraftd_base::properties;
 use kraftd_node::config::values::Values;
 
 /// A property that differs from the original file. If `value` is `None`, the property is left out.
-pub struct Change {
+pub(crate) struct Change {
     pub key: String,
     pub value: Option<String>,
     pub why: String,
 }
 
-pub fn set(key: &str, value: &str, why: &str) -> Change {
+pub(crate) fn set(key: &str, value: &str, why: &str) -> Change {
     Change {
         key: key.to_owned(),
         value: Some(value.to_owned()),
@@ -18,7 +18,7 @@ pub fn set(key: &str, value: &str, why: &str) -> Change {
     }
 }
 
-pub fn leave_out(key: &str, why: &str) -> Change {
+pub(crate) fn leave_out(key: &str, why: &str) -> Change {
     Change {
         key: key.to_owned(),
         value: None,
@@ -28,7 +28,7 @@ pub fn leave_out(key: &str, why: &str) -> Change {
 
 /// Rewrites the file with the changes. In Java, the last line of a key counts. So the first line of a changed
 /// key gets the new value, and its other lines are removed.
-pub fn rewrite(text: &str, header: &str, values: &Values, changes: &[Change]) -> Vec<u8> {
+pub(crate) fn rewrite(text: &str, header: &str, values: &Values, changes: &[Change]) -> Vec<u8> {
     let values = values.all_set();
     let differs = |change: &&Change| values.get(&change.key) != change.value.as_ref();
     let mut pending: Vec<&Change> = changes.iter().filter(differs).collect();

@@ -45,7 +45,7 @@ impl Layout {
 }
 
 /// Returns sentences that say how a Java node with both roles and with partitions comes to kraftd.
-pub fn way_in(file: &Path, has_static_voters: bool) -> String {
+pub(crate) fn way_in(file: &Path, has_static_voters: bool) -> String {
     let file = shell_word(file.display());
     let (when, whom) = match has_static_voters {
         true => ("Stop all nodes with both roles", "each"),

@@ -289,7 +289,7 @@ impl Nodes {
     }
 
     /// Waits for `pause`, and then fails if a process has ended.
-    pub async fn check_after(&mut self, pause: Duration) -> Result<(), SupervisorError> {
+    pub(crate) async fn check_after(&mut self, pause: Duration) -> Result<(), SupervisorError> {
         self.pause(pause).await;
         self.check()
     }

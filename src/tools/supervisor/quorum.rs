@@ -35,7 +35,7 @@ pub struct Search {
 
 impl Quorum {
     /// Returns whether the controller on this host has a leader, or `None` if it does not answer.
-    pub async fn has_leader_here(&self) -> Option<bool> {
+    pub(crate) async fn has_leader_here(&self) -> Option<bool> {
         let dir = self.metadata_log_dir.clone();
         let ask = move || status::ask(&dir?, ANSWER_TIMEOUT).ok();
         let node = tokio::task::spawn_blocking(ask).await.ok()?;

@@ -13,7 +13,7 @@ const ADVERTISED: &str = "advertised.listeners";
 const DEFAULT_PORT: u16 = 9092;
 
 /// Returns the changes of `listeners` and `advertised.listeners`. `registered` is empty if the broker does not run.
-pub fn changes(
+pub(super) fn changes(
     old: &Values,
     of_controller: Option<String>,
     registered: &[String],
@@ -44,7 +44,7 @@ pub fn changes(
 }
 
 /// Reports each registered address that a broker with these values would not advertise.
-pub fn compare(new: &Values, registered: &[String], findings: &mut Findings) {
+pub(super) fn compare(new: &Values, registered: &[String], findings: &mut Findings) {
     let list = new.text(ADVERTISED).or(new.text(LISTENERS));
     let list = list.unwrap_or_default();
     for address in registered

@@ -42,7 +42,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The client gives up on a silent server after two fifths of this.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub async fn connect(zookeeper: &ZooKeeper) -> Outcome<Client> {
+pub(super) async fn connect(zookeeper: &ZooKeeper) -> Outcome<Client> {
     let tls = zookeeper.tls.as_ref().map(tls::client_config).transpose()?;
     let mut failures = String::new();
     for (host, port) in &zookeeper.servers {
@@ -113,7 +113,7 @@ async fn connect_to(
     })
 }
 
-pub const LOGIN: &str = "Set KAFKA_OPTS as for the brokers, with -Djava.security.auth.login.config=FILE. The section Client \
+pub(crate) const LOGIN: &str = "Set KAFKA_OPTS as for the brokers, with -Djava.security.auth.login.config=FILE. The section Client \
                          of that file needs a username and a password: kraftd does not support Kerberos";
 
 fn cause(error: io::Error) -> String {

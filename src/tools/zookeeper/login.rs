@@ -14,7 +14,7 @@ const SASL_REQUEST: i32 = 102;
 const MAX_FRAME_BYTES: u32 = 1024;
 
 /// Fails with [`PermissionDenied`] if the server refuses the password, or cannot prove that it knows it.
-pub async fn log_in(
+pub(super) async fn log_in(
     server: &mut (impl AsyncRead + AsyncWrite + Unpin),
     user: &str,
     password: &str,
@@ -73,7 +73,7 @@ async fn exchange(
     Ok(String::from_utf8_lossy(response.get(HEADER_BYTES..).unwrap_or_default()).into_owned())
 }
 
-pub async fn read_frame(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+pub(crate) async fn read_frame(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let length = from.read_u32().await?;
     if length > MAX_FRAME_BYTES {
         return Err(io::Error::other(
@@ -85,7 +85,10 @@ pub async fn read_frame(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u
     Ok(frame)
 }
 
-pub async fn write_frame(to: &mut (impl AsyncWrite + Unpin), frame: &[u8]) -> io::Result<()> {
+pub(crate) async fn write_frame(
+    to: &mut (impl AsyncWrite + Unpin),
+    frame: &[u8],
+) -> io::Result<()> {
     to.write_all(&kraftd_protocol::frame::frame(frame)).await?;
     to.flush().await
 }

@@ -12,7 +12,7 @@ const OVERRIDES: &str = "# The command had --override for ";
 
 /// What has become of the file of an earlier check.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Earlier {
+pub(super) enum Earlier {
     Unedited,
     /// The operator has edited it, or it was made from the file of another broker.
     Edited,
@@ -20,7 +20,7 @@ pub enum Earlier {
     Outdated,
 }
 
-pub fn stamped(text: &[u8], broker_id: NodeId, overrides: &[String]) -> Vec<u8> {
+pub(crate) fn stamped(text: &[u8], broker_id: NodeId, overrides: &[String]) -> Vec<u8> {
     // A byte order mark is harmless only on the first line.
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     let mut stamp = format!("{CHECKSUM}{}\n{BROKER}{broker_id}\n", checksum(text));
@@ -31,7 +31,7 @@ pub fn stamped(text: &[u8], broker_id: NodeId, overrides: &[String]) -> Vec<u8> 
     [stamp.as_bytes(), text].concat()
 }
 
-pub fn compare(earlier: &[u8], new: &[u8]) -> Earlier {
+pub(super) fn compare(earlier: &[u8], new: &[u8]) -> Earlier {
     let Some(first_checksum) = noted(earlier, CHECKSUM) else {
         return Earlier::Edited;
     };
@@ -47,7 +47,7 @@ pub fn compare(earlier: &[u8], new: &[u8]) -> Earlier {
 }
 
 /// Returns the keys that have other values in two files, or stand in only one.
-pub fn differing_keys(one: &[u8], other: &[u8]) -> BTreeSet<String> {
+pub(crate) fn differing_keys(one: &[u8], other: &[u8]) -> BTreeSet<String> {
     let [one, other] = [one, other].map(|text| BTreeSet::from_iter(settings(text)));
     let differing = one.symmetric_difference(&other);
     differing.map(|(key, _)| properties::escape(key)).collect()

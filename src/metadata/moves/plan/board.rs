@@ -22,7 +22,7 @@ pub(super) struct Lists {
 
 impl Lists {
     /// Adds a partition to the last topic, or to a new one.
-    pub fn push(&mut self, begins_topic: bool, brokers: impl IntoIterator<Item = usize>) {
+    pub(super) fn push(&mut self, begins_topic: bool, brokers: impl IntoIterator<Item = usize>) {
         let (partition, start) = (self.places.len(), self.brokers.len() as u32);
         match self.topics.last_mut().filter(|_| !begins_topic) {
             Some(topic) => topic.end += 1,
@@ -34,7 +34,10 @@ impl Lists {
     }
 
     /// Returns other lists for the same partitions.
-    pub fn map<T: IntoIterator<Item = usize>>(&self, mut list: impl FnMut(usize) -> T) -> Lists {
+    pub(super) fn map<T: IntoIterator<Item = usize>>(
+        &self,
+        mut list: impl FnMut(usize) -> T,
+    ) -> Lists {
         let mut lists = Lists::default();
         for partitions in &self.topics {
             for partition in partitions.clone() {
@@ -45,16 +48,16 @@ impl Lists {
     }
 
     /// Returns the partitions of each topic.
-    pub fn topics(&self) -> impl Iterator<Item = Range<usize>> {
+    pub(super) fn topics(&self) -> impl Iterator<Item = Range<usize>> {
         self.topics.iter().cloned()
     }
 
-    pub fn of(&self, partition: usize) -> &[usize] {
+    pub(super) fn of(&self, partition: usize) -> &[usize] {
         &self.brokers[self.span(partition..partition + 1)]
     }
 
     /// Returns how often each of that many brokers is listed.
-    pub fn totals(&self, brokers: usize) -> Vec<i32> {
+    pub(super) fn totals(&self, brokers: usize) -> Vec<i32> {
         count(&self.brokers, brokers)
     }
 
@@ -84,7 +87,7 @@ pub(super) struct Summary {
 }
 
 impl Board {
-    pub fn new(before: Lists, brokers: usize, members: Set) -> Board {
+    pub(super) fn new(before: Lists, brokers: usize, members: Set) -> Board {
         Board {
             members,
             now: before.brokers.clone(),
@@ -95,33 +98,33 @@ impl Board {
         }
     }
 
-    pub fn topics(&self) -> Range<usize> {
+    pub(super) fn topics(&self) -> Range<usize> {
         0..self.before.topics.len()
     }
 
-    pub fn partitions(&self, topic: usize) -> Range<usize> {
+    pub(super) fn partitions(&self, topic: usize) -> Range<usize> {
         self.before.topics[topic].clone()
     }
 
-    pub fn topic_of(&self, partition: usize) -> usize {
+    pub(crate) fn topic_of(&self, partition: usize) -> usize {
         self.before.topic_of[partition] as usize
     }
 
-    pub fn is_touched(&self, topic: usize) -> bool {
+    pub(crate) fn is_touched(&self, topic: usize) -> bool {
         self.is_touched[topic]
     }
 
-    pub fn now(&self, partition: usize) -> &[usize] {
+    pub(super) fn now(&self, partition: usize) -> &[usize] {
         &self.now[self.before.span(partition..partition + 1)]
     }
 
-    pub fn results(&self) -> Lists {
+    pub(super) fn results(&self) -> Lists {
         self.before
             .map(|partition| in_old_places(self.before.of(partition), self.now(partition)))
     }
 
     /// Makes the moves that lead to these lists.
-    pub fn set_all(&mut self, lists: &Lists) {
+    pub(crate) fn set_all(&mut self, lists: &Lists) {
         for topic in self.topics() {
             let new = &lists.brokers[self.span(topic)];
             if new != self.lists(topic) {
@@ -130,7 +133,7 @@ impl Board {
         }
     }
 
-    pub fn shift(&mut self, partition: usize, from: usize, to: usize) {
+    pub(super) fn shift(&mut self, partition: usize, from: usize, to: usize) {
         let list = &mut self.now[self.before.span(partition..partition + 1)];
         list.iter_mut()
             .filter(|it| **it == from)
@@ -141,12 +144,12 @@ impl Board {
     }
 
     /// Returns all lists of a topic, one after the other.
-    pub fn lists(&self, topic: usize) -> &[usize] {
+    pub(super) fn lists(&self, topic: usize) -> &[usize] {
         &self.now[self.span(topic)]
     }
 
     /// Replaces the lists of a topic. `None` undoes its moves.
-    pub fn set_lists(&mut self, topic: usize, lists: Option<&[usize]>) {
+    pub(crate) fn set_lists(&mut self, topic: usize, lists: Option<&[usize]>) {
         let span = self.span(topic);
         let lists = lists.unwrap_or(&self.before.brokers[span.clone()]);
         for (old, new) in self.now[span].iter_mut().zip(lists) {
@@ -158,12 +161,12 @@ impl Board {
     }
 
     /// Returns the count of each broker in a topic.
-    pub fn counts(&self, topic: usize) -> Vec<i32> {
+    pub(super) fn counts(&self, topic: usize) -> Vec<i32> {
         count(self.lists(topic), self.totals.len())
     }
 
     /// Returns how much each of these counts has grown.
-    pub fn gains(&self, topic: usize) -> Vec<i32> {
+    pub(crate) fn gains(&self, topic: usize) -> Vec<i32> {
         let mut gains = self.counts(topic);
         let before = &self.before.brokers[self.span(topic)];
         before.iter().for_each(|broker| gains[*broker] -= 1);
@@ -171,7 +174,7 @@ impl Board {
     }
 
     /// Returns the number of moves in a topic.
-    pub fn cost(&self, topic: usize) -> usize {
+    pub(super) fn cost(&self, topic: usize) -> usize {
         let new = |partition| {
             let before = self.before.of(partition);
             self.now(partition)
@@ -183,12 +186,12 @@ impl Board {
     }
 
     /// Whether the counts of the members differ by at most one.
-    pub fn are_even(&self, counts: &[i32]) -> bool {
+    pub(crate) fn are_even(&self, counts: &[i32]) -> bool {
         let counts = || self.members.iter().map(|broker| counts[broker]);
         counts().max().unwrap_or(0) - counts().min().unwrap_or(0) <= 1
     }
 
-    pub fn summary(&self, topic: usize) -> &Summary {
+    pub(super) fn summary(&self, topic: usize) -> &Summary {
         self.summaries[topic].get_or_init(|| {
             let (counts, mut levels) = (self.counts(topic), BTreeMap::<i32, Set>::new());
             for broker in self.members.iter().filter(|broker| counts[*broker] > 0) {
@@ -226,7 +229,7 @@ impl Board {
 
 impl Summary {
     /// Returns the members that have less of the topic than this one.
-    pub fn below(&self, broker: usize) -> Set {
+    pub(super) fn below(&self, broker: usize) -> Set {
         let mut below = Set::default();
         let lower = self
             .levels

@@ -42,7 +42,11 @@ pub(super) enum Freedom {
 pub(super) type Hindered = Vec<(usize, UnmovableReason)>;
 
 impl<'a> Cluster<'a> {
-    pub fn of(state: &'a State, goal: &'a Goal, constraints: &'a Constraints) -> Cluster<'a> {
+    pub(super) fn of(
+        state: &'a State,
+        goal: &'a Goal,
+        constraints: &'a Constraints,
+    ) -> Cluster<'a> {
         let mut cluster = Cluster {
             state,
             goal,
@@ -147,12 +151,12 @@ impl<'a> Cluster<'a> {
             .collect();
     }
 
-    pub fn partitions(&self) -> std::ops::Range<usize> {
+    pub(super) fn partitions(&self) -> std::ops::Range<usize> {
         0..self.keys.len()
     }
 
     /// Returns the size of a partition, if a broker has reported it.
-    pub fn bytes(&self, partition: usize) -> Option<u64> {
+    pub(super) fn bytes(&self, partition: usize) -> Option<u64> {
         self.constraints
             .usage
             .as_ref()?
@@ -162,13 +166,13 @@ impl<'a> Cluster<'a> {
     }
 
     /// Whether a broker would have to copy a partition.
-    pub fn is_new(&self, partition: usize, broker: usize) -> bool {
+    pub(super) fn is_new(&self, partition: usize, broker: usize) -> bool {
         !self.replicas.of(partition).contains(&broker)
     }
 
     /// Returns where a rebalance may move the replica on `from`, so that the partition stays spread as well as
     /// `placed`.
-    pub fn destinations(
+    pub(crate) fn destinations(
         &self,
         partition: usize,
         placed: &[usize],
@@ -187,7 +191,7 @@ impl<'a> Cluster<'a> {
         self.racks.destinations(placed, now, from, &allowed)
     }
 
-    pub fn moves_to(&self, replicas: &Lists) -> Vec<Move> {
+    pub(crate) fn moves_to(&self, replicas: &Lists) -> Vec<Move> {
         let ids = |brokers: &[usize]| brokers.iter().map(|it| self.ids[*it]).collect::<Replicas>();
         let moved = |partition: usize| {
             let (key, placed, to) = (

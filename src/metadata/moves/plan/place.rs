@@ -11,7 +11,7 @@ use super::{
 impl Cluster<'_> {
     /// Returns the replicas that a partition needs. Where racks leave a choice, the `targets` with the lowest load get
     /// new ones.
-    pub fn place(
+    pub(super) fn place(
         &self,
         partition: usize,
         targets: &Set,

@@ -23,7 +23,7 @@ pub(super) struct Spread {
 }
 
 impl Racks {
-    pub fn new<'a>(names: impl Iterator<Item = Option<&'a str>>) -> Racks {
+    pub(super) fn new<'a>(names: impl Iterator<Item = Option<&'a str>>) -> Racks {
         let (mut racks, mut numbers) = (Racks::default(), BTreeMap::new());
         for (broker, name) in names.enumerate() {
             let next = numbers.len();
@@ -36,7 +36,7 @@ impl Racks {
         racks
     }
 
-    pub fn spread(&self, replicas: &[usize]) -> Spread {
+    pub(super) fn spread(&self, replicas: &[usize]) -> Spread {
         let counts = self.counts(replicas.iter());
         Spread {
             racks: counts.len(),
@@ -45,7 +45,7 @@ impl Racks {
     }
 
     /// Returns how many of the replicas are in the rack of a broker, or `None` if it has no rack.
-    pub fn neighbours(&self, replicas: &[usize], broker: usize) -> Option<usize> {
+    pub(super) fn neighbours(&self, replicas: &[usize], broker: usize) -> Option<usize> {
         let rack = Some(self.of_broker[broker]?);
         Some(
             replicas
@@ -56,13 +56,13 @@ impl Racks {
     }
 
     /// Ranks a broker as the place of one more replica: a new rack is best, then no rack, and then the emptiest rack.
-    pub fn crowding(&self, replicas: &[usize], broker: usize) -> usize {
+    pub(crate) fn crowding(&self, replicas: &[usize], broker: usize) -> usize {
         self.neighbours(replicas, broker)
             .map_or(1, |count| 2 * count)
     }
 
     /// Returns the `targets` whose racks have at least two of these replicas less than the fullest rack.
-    pub fn emptier(&self, replicas: &[usize], targets: &Set) -> Set {
+    pub(crate) fn emptier(&self, replicas: &[usize], targets: &Set) -> Set {
         let most = self.spread(replicas).most;
         if most < 2 {
             return Set::default();
@@ -82,7 +82,13 @@ impl Racks {
 
     /// Returns the `members` to which the replica on `from` may move, so that the partition is spread as well as
     /// `before`.
-    pub fn destinations(&self, before: &[usize], now: &[usize], from: usize, members: &Set) -> Set {
+    pub(crate) fn destinations(
+        &self,
+        before: &[usize],
+        now: &[usize],
+        from: usize,
+        members: &Set,
+    ) -> Set {
         let mut allowed = members.clone();
         now.iter().for_each(|broker| allowed.remove(*broker));
         let needed = self.spread(before);

@@ -28,7 +28,7 @@ pub(super) struct Search<'a> {
 
 impl<'a> Search<'a> {
     /// Begins a search that moves only partitions of these topics, and evens out these loads.
-    pub fn new(board: &'a mut Board, topics: Range<usize>, loads: Vec<i32>) -> Search<'a> {
+    pub(super) fn new(board: &'a mut Board, topics: Range<usize>, loads: Vec<i32>) -> Search<'a> {
         Search {
             board,
             topics,
@@ -39,12 +39,12 @@ impl<'a> Search<'a> {
         }
     }
 
-    pub fn run(&mut self, rule: &impl Rule) {
+    pub(super) fn run(&mut self, rule: &impl Rule) {
         self.run_with(&|board: &Board, _, _| board.members.clone(), rule);
     }
 
     /// Like [`Search::run`], with a second rule that holds for all partitions of a topic.
-    pub fn run_with(&mut self, of_topic: &impl Rule, rule: &impl Rule) {
+    pub(crate) fn run_with(&mut self, of_topic: &impl Rule, rule: &impl Rule) {
         // A move can allow others that were impossible before.
         while !self.board.are_even(&self.loads) && self.round((of_topic, rule)) {}
     }

@@ -24,31 +24,31 @@ impl Clone for Set {
 }
 
 impl Set {
-    pub fn contains(&self, broker: usize) -> bool {
+    pub(super) fn contains(&self, broker: usize) -> bool {
         self.word(broker / 64) >> (broker % 64) & 1 == 1
     }
 
-    pub fn insert(&mut self, broker: usize) {
+    pub(super) fn insert(&mut self, broker: usize) {
         self.grow(broker / 64 + 1);
         self.0[broker / 64] |= 1 << (broker % 64);
     }
 
-    pub fn remove(&mut self, broker: usize) {
+    pub(super) fn remove(&mut self, broker: usize) {
         if let Some(word) = self.0.get_mut(broker / 64) {
             *word &= !(1 << (broker % 64));
         }
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.0.iter().all(|word| *word == 0)
     }
 
-    pub fn includes(&self, other: &Set) -> bool {
+    pub(super) fn includes(&self, other: &Set) -> bool {
         let mut words = other.0.iter().enumerate();
         words.all(|(index, word)| word & !self.word(index) == 0)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = usize> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = usize> {
         let (words, mut next, mut rest) = (&self.0[..], 0, 0u64);
         iter::from_fn(move || {
             while rest == 0 {

@@ -133,7 +133,7 @@ impl Room {
 }
 
 impl Disk {
-    pub fn percent_with(&self, more_bytes: u128) -> f64 {
+    pub(crate) fn percent_with(&self, more_bytes: u128) -> f64 {
         100.0 * (u128::from(self.used_bytes) + more_bytes) as f64 / self.total_bytes.max(1) as f64
     }
 }

@@ -17,7 +17,7 @@ pub struct AccessRules {
 
 impl AccessRules {
     /// Returns the error response to a heartbeat if its sender is not authorized to send heartbeats.
-    pub fn refuse_heartbeat(&self, sender: &Sender) -> Option<BrokerHeartbeatResponse> {
+    pub(crate) fn refuse_heartbeat(&self, sender: &Sender) -> Option<BrokerHeartbeatResponse> {
         let rules = lock(&self.rules).clone();
         let api = apis::find(ApiKey::BROKER_HEARTBEAT).expect("heartbeats are served");
         let refusal = gate::check(&rules, api, sender).err()?;

@@ -107,13 +107,13 @@ impl Heartbeats {
     }
 
     /// Records that the controller began to process an input at `now`.
-    pub fn on_busy(&self, now: Time) {
+    pub(crate) fn on_busy(&self, now: Time) {
         lock(&self.inner).busy_since = Some(now);
     }
 
     /// Takes the contacts recorded since the last call. Brokers whose heartbeats still wait count as heard from
     /// at most [`RENEWAL_INTERVAL_MS`] before `now`.
-    pub fn take_contacts(&self, now: Time) -> BTreeMap<Session, Contact> {
+    pub(crate) fn take_contacts(&self, now: Time) -> BTreeMap<Session, Contact> {
         let mut inner = lock(&self.inner);
         let mut contacts = mem::take(&mut inner.contacts);
         if now < inner.next_renewal {

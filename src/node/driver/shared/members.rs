@@ -63,7 +63,7 @@ impl Members {
     }
 
     /// Returns the event for a connection that begins with this request of an authorized sender, if it is the broker's.
-    pub fn opening(
+    pub(crate) fn opening(
         &self,
         session: Session,
         sender: &Sender,

@@ -31,14 +31,14 @@ const NO_FILE: &str = "/dev/null";
 
 /// Whether the engine may change its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Files {
+pub(crate) enum Files {
     ReadWrite,
     /// Writes, truncations and syncs succeed and change nothing.
     ReadOnly,
 }
 
 /// An open file of the engine.
-pub struct EngineFile {
+pub(crate) struct EngineFile {
     file: File,
     access: Files,
     ahead: Mutex<ReadAhead>,
@@ -56,7 +56,7 @@ struct ReadAhead {
 const READ_AHEAD_BYTES: usize = 16 << 10;
 
 /// A position in an [`EngineFile`], at which the next byte is read or written.
-pub struct Cursor {
+pub(crate) struct Cursor {
     file: Arc<EngineFile>,
     at: u64,
     /// The end of the space that this cursor has reserved.

@@ -23,7 +23,7 @@ use crate::log::{LogError, snapshot_file};
 
 /// What a Java controller has left, as far as kraftd takes it over.
 #[derive(Debug)]
-pub struct JavaLog {
+pub(crate) struct JavaLog {
     pub quorum_state: QuorumState,
     /// Snapshot with which the log begins, or zero.
     pub start: OffsetAndEpoch,
@@ -35,12 +35,12 @@ pub struct JavaLog {
 
 impl JavaLog {
     /// Returns why records are missing, or `None` if the log is whole.
-    pub fn loss(&self) -> Option<&str> {
+    pub(crate) fn loss(&self) -> Option<&str> {
         self.quorum_state.standing.loss()
     }
 
     /// Reads the batches from `start` to `end`.
-    pub fn batches(&self) -> impl Iterator<Item = Result<RecordBatch, LogError>> {
+    pub(crate) fn batches(&self) -> impl Iterator<Item = Result<RecordBatch, LogError>> {
         let (start, end) = (self.start.offset, self.end.offset);
         let first = self.segments.first().filter(|_| start < end);
         let mut next = first.map_or(end, |segment| segment.base);
@@ -58,7 +58,7 @@ impl JavaLog {
 }
 
 /// Reads the directory. Fails if kraftd cannot take it over.
-pub fn read(dir: &Path) -> Result<JavaLog, LogError> {
+pub(crate) fn read(dir: &Path) -> Result<JavaLog, LogError> {
     let mut segments = segments::list(dir)?;
     let Snapshots { whole, damaged } = read_snapshots(dir)?;
     let mut scan = Scan::new(&segments, &whole);
@@ -163,12 +163,12 @@ fn no_start(dir: &Path, begin: Offset) -> LogError {
 }
 
 /// The snapshots in a directory, oldest first.
-pub struct Snapshots {
+pub(crate) struct Snapshots {
     pub whole: BTreeSet<OffsetAndEpoch>,
     damaged: BTreeSet<OffsetAndEpoch>,
 }
 
-pub fn read_snapshots(dir: &Path) -> Result<Snapshots, LogError> {
+pub(crate) fn read_snapshots(dir: &Path) -> Result<Snapshots, LogError> {
     let (mut whole, mut damaged) = (BTreeSet::new(), BTreeSet::new());
     // Its voters count until the log has others.
     let bootstrap = snapshot_file::path(dir, OffsetAndEpoch::default());

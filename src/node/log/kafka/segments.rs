@@ -74,7 +74,11 @@ pub(super) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     /// Begins the first segment at `start`. It stays empty if no batch follows.
-    pub fn new(dir: &'a Path, start: Offset, max_bytes: u64) -> Result<Writer<'a>, LogError> {
+    pub(super) fn new(
+        dir: &'a Path,
+        start: Offset,
+        max_bytes: u64,
+    ) -> Result<Writer<'a>, LogError> {
         let mut writer = Writer {
             dir,
             max_bytes,
@@ -98,7 +102,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    pub fn append(&mut self, batch: &RecordBatch) -> Result<(), LogError> {
+    pub(super) fn append(&mut self, batch: &RecordBatch) -> Result<(), LogError> {
         let length = batch.bytes().len() as u64;
         let is_full = self.segment.as_ref().is_none_or(|(segment, _)| {
             let distance = batch.end_offset().0.saturating_sub(segment.base.0);
@@ -117,7 +121,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Makes the last segment durable.
-    pub fn finish(&mut self) -> Result<(), LogError> {
+    pub(super) fn finish(&mut self) -> Result<(), LogError> {
         let Some((segment, file)) = self.segment.take() else {
             return Ok(());
         };

@@ -102,14 +102,14 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    pub fn of(key: &ReplicaKey) -> Replica {
+    pub(super) fn of(key: &ReplicaKey) -> Replica {
         Replica {
             id: key.id.0,
             directory_id: key.directory_id.0.to_vec(),
         }
     }
 
-    pub fn key(&self) -> ReplicaKey {
+    pub(super) fn key(&self) -> ReplicaKey {
         let directory_id = self.directory_id.as_slice().try_into();
         ReplicaKey {
             id: NodeId(self.id),

@@ -45,7 +45,7 @@ const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Accepts and serves connections to all listeners. Each has a socket for every address of its host. Does not return.
-pub async fn accept(
+pub(crate) async fn accept(
     listeners: Vec<(Vec<std::net::TcpListener>, Arc<Acceptor>)>,
     quotas: ConnectionQuotas,
 ) -> io::Result<()> {
@@ -241,7 +241,7 @@ pub struct UnresolvedHost {
 }
 
 /// The limits of open connections, in total and per address.
-pub struct ConnectionQuotas {
+pub(crate) struct ConnectionQuotas {
     slots: Arc<ConnectionSlots>,
     per_ip: usize,
     overrides: HashMap<IpAddr, usize>,
@@ -251,7 +251,7 @@ pub struct ConnectionQuotas {
 impl ConnectionQuotas {
     /// Creates the quotas. Resolves the hosts with limits of their own, and fails if one does not resolve, as
     /// Kafka does.
-    pub fn of(config: &Config) -> Result<ConnectionQuotas, UnresolvedHost> {
+    pub(crate) fn of(config: &Config) -> Result<ConnectionQuotas, UnresolvedHost> {
         let log_bytes = u64::try_from(config.snapshots.max_retention_bytes)
             .ok()
             .map(|retained| retained.saturating_add(config.snapshots.max_bytes_between_snapshots));

@@ -30,7 +30,7 @@ const SASL_TIMEOUT: Duration = Duration::from_secs(30);
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The session of a client that has authenticated.
-pub struct ClientSession {
+pub(crate) struct ClientSession {
     session: Session,
     expires: Option<Instant>,
     /// When the client last began to re-authenticate.

@@ -9,7 +9,7 @@ use super::{Acceptor, Connection, end::End};
 use crate::server::{inbox::Inbox, input::Input};
 
 /// A connection that counts for a broker until this is dropped.
-pub struct BrokerLink {
+pub(crate) struct BrokerLink {
     inbox: Arc<Inbox>,
     session: Session,
     /// What to report at the end.
@@ -40,7 +40,7 @@ impl BrokerLink {
         }
     }
 
-    pub fn ends_with(&mut self, end: &End) {
+    pub(super) fn ends_with(&mut self, end: &End) {
         let is_reset = |kind| matches!(kind, ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
         if matches!(end, End::Closed) || matches!(end, End::Io(error) if is_reset(error.kind())) {
             self.end = ConnectionEvent::ClosedByPeer;

@@ -36,7 +36,7 @@ const MAX_CLOSING: usize = 8;
 const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The slots of all listeners. A connection is served only while it has a slot.
-pub struct ConnectionSlots {
+pub(crate) struct ConnectionSlots {
     /// The number of connections for which there are file descriptors.
     all: usize,
     /// `max.connections`.
@@ -70,7 +70,7 @@ struct OpenConnection {
 }
 
 /// The registration of an open connection, which ends when this is dropped.
-pub struct Slot {
+pub(super) struct Slot {
     slots: Arc<ConnectionSlots>,
     ticket: u64,
     is_served: watch::Receiver<bool>,
@@ -78,10 +78,10 @@ pub struct Slot {
 
 /// The connection has to close, because its slot is needed for another one.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Revoked;
+pub(crate) struct Revoked;
 
 impl ConnectionSlots {
-    pub fn new(all: usize, max_clients: usize) -> ConnectionSlots {
+    pub(super) fn new(all: usize, max_clients: usize) -> ConnectionSlots {
         ConnectionSlots {
             all,
             max_clients,
@@ -93,7 +93,7 @@ impl ConnectionSlots {
     /// Registers a new connection. If there is no room, this closes the client that has waited longest for a
     /// slot. If no client is waiting, it closes the connection that has been silent for longest, if that is
     /// [`SILENCE_TIMEOUT`] at least. Returns `None` if all connections are being served.
-    pub async fn enter(self: &Arc<ConnectionSlots>) -> Option<Slot> {
+    pub(super) async fn enter(self: &Arc<ConnectionSlots>) -> Option<Slot> {
         loop {
             let changed = self.changed.notified();
             let wait = {
@@ -110,7 +110,7 @@ impl ConnectionSlots {
 
     /// Waits until there is a file descriptor for another socket. One that has lost its slot may wait for the thread of
     /// logins to close it.
-    pub async fn wait_for_descriptor(&self) {
+    pub(crate) async fn wait_for_descriptor(&self) {
         loop {
             let changed = self.changed.notified();
             if self.state().sockets < self.all + MAX_CLOSING {
@@ -143,7 +143,7 @@ impl ConnectionSlots {
     }
 
     /// The number of clients that are served, or that hold a slot for their first request.
-    pub fn clients(&self) -> usize {
+    pub(super) fn clients(&self) -> usize {
         self.state().clients.len()
     }
 
@@ -258,7 +258,7 @@ impl State {
 
 impl Slot {
     /// Identifies the connection as a member or as a client, and waits until it may be served.
-    pub async fn take(&self, member: Option<Member>) -> Result<(), Revoked> {
+    pub(super) async fn take(&self, member: Option<Member>) -> Result<(), Revoked> {
         self.slots.identify(self.ticket, member)?;
         let mut is_served = self.is_served.clone();
         let served = is_served.wait_for(|is_served| *is_served).await;
@@ -266,7 +266,7 @@ impl Slot {
     }
 
     /// Records that the connection has sent a request, or a message of its TLS handshake or authentication.
-    pub fn touch(&self) {
+    pub(super) fn touch(&self) {
         let mut state = self.slots.state();
         let State {
             clients, newcomers, ..
@@ -278,7 +278,7 @@ impl Slot {
     }
 
     /// Waits until the connection has to close.
-    pub async fn revoked(&self) -> Revoked {
+    pub(crate) async fn revoked(&self) -> Revoked {
         let mut is_served = self.is_served.clone();
         while is_served.changed().await.is_ok() {}
         Revoked

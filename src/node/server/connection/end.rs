@@ -16,7 +16,7 @@ use crate::{
 
 /// Why a connection ends.
 #[derive(Debug, Error)]
-pub enum End {
+pub(super) enum End {
     #[error("closed by the client")]
     Closed,
     #[error("nothing received for {} ms", .0.as_millis())]
@@ -60,7 +60,7 @@ pub enum End {
 
 /// Why the TLS handshake or the SASL exchange with a client has failed.
 #[derive(Debug, Error)]
-pub enum AuthenticationError {
+pub(crate) enum AuthenticationError {
     #[error("{explanation:.1000}")]
     Tls {
         explanation: String,
@@ -86,7 +86,7 @@ pub enum AuthenticationError {
 
 /// A limit for the connections of one address.
 #[derive(Clone, Copy, Debug, PartialEq, Error)]
-pub enum AddressLimit {
+pub(crate) enum AddressLimit {
     #[error("its address already has {}", counted(.0, "connection"))]
     Open(usize),
     #[error("its address opens more than {} per second (connection_creation_rate)", counted(.0, "connection"))]
@@ -128,7 +128,7 @@ impl From<Revoked> for End {
 
 impl End {
     /// Returns whether the client made a mistake, which is logged at level INFO.
-    pub fn is_mistake(&self) -> bool {
+    pub(crate) fn is_mistake(&self) -> bool {
         match self {
             End::Closed | End::Idle(_) | End::Shutdown | End::Io(_) | End::Revoked => false,
             End::Crowded(_)
@@ -145,7 +145,7 @@ impl End {
     }
 
     /// Logs why the connection has ended: at level INFO if the client made a mistake, else at level DEBUG.
-    pub fn log(&self, peer: SocketAddr) {
+    pub(super) fn log(&self, peer: SocketAddr) {
         match self {
             // This is Kafka's message.
             End::Crowded(AddressLimit::Open(limit)) => info!(
@@ -183,7 +183,7 @@ const FOREIGN: &[(&[u8], &str)] = &[
 ];
 
 /// Recognizes clients of other protocols by the first bytes that they send.
-pub fn foreign(received: &[u8]) -> Option<End> {
+pub(super) fn foreign(received: &[u8]) -> Option<End> {
     let known = FOREIGN
         .iter()
         .find(|(first, _)| received.starts_with(first));

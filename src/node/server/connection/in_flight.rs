@@ -14,7 +14,7 @@ const LEAST_BYTES: usize = 64 << 10;
 
 /// Response bytes in flight, counted for all clients.
 #[derive(Clone, Debug, Default)]
-pub struct InFlightBytes(Arc<AtomicUsize>);
+pub(crate) struct InFlightBytes(Arc<AtomicUsize>);
 
 /// The part of the budget that one response uses. Returned to the budget on drop.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct Permit {
 
 impl InFlightBytes {
     /// Reserves room for a response of up to `max_bytes`. The result may be smaller.
-    pub fn permit(&self, max_bytes: usize) -> Permit {
+    pub(crate) fn permit(&self, max_bytes: usize) -> Permit {
         let left = MOST_BYTES.saturating_sub(self.0.load(Ordering::Relaxed));
         let bytes = max_bytes.min(left.max(LEAST_BYTES));
         self.0.fetch_add(bytes, Ordering::Relaxed);
@@ -44,7 +44,7 @@ impl Permit {
 
     /// Replaces the reservation by the actual size of the response. That may exceed the reservation if a single
     /// batch is larger.
-    pub fn set_actual_size(&mut self, bytes: usize) {
+    pub(crate) fn set_actual_size(&mut self, bytes: usize) {
         self.all.0.fetch_add(bytes, Ordering::Relaxed);
         self.all.0.fetch_sub(self.bytes, Ordering::Relaxed);
         self.bytes = bytes;

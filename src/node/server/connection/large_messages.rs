@@ -7,13 +7,13 @@ use tokio::{sync::Semaphore, task::spawn_blocking};
 
 use super::end::End;
 
-pub const LARGE_REQUEST_BYTES: usize = 256 << 10;
+pub(crate) const LARGE_REQUEST_BYTES: usize = 256 << 10;
 /// The size of a response is not known before it is encoded. But the controller needs at least this long for a large
 /// one.
-pub const SLOW_RESPONSE: Duration = Duration::from_millis(20);
+pub(crate) const SLOW_RESPONSE: Duration = Duration::from_millis(20);
 
 /// Does the work for one message, and adds its time to `busy`.
-pub async fn timed<T: Send + 'static>(
+pub(super) async fn timed<T: Send + 'static>(
     is_large: bool,
     busy: &mut Duration,
     work: impl FnOnce() -> T + Send + 'static,

@@ -153,7 +153,7 @@ fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
 /// Sets the options of a connection, as Kafka's `Selector` and `SocketServer` do. `TCP_NODELAY` sends small
 /// messages at once. Keepalive detects hosts that died, and keeps firewalls and NAT from dropping idle
 /// connections.
-pub fn set_up(stream: &TcpStream) -> io::Result<()> {
+pub(crate) fn set_up(stream: &TcpStream) -> io::Result<()> {
     const IDLE: Duration = Duration::from_secs(60);
     const INTERVAL: Duration = Duration::from_secs(10);
     let keepalive = TcpKeepalive::new().with_time(IDLE).with_interval(INTERVAL);

@@ -12,13 +12,13 @@ use tokio::{
 
 use crate::server::{StartError, runtime::spawn_thread};
 
-pub struct Logins {
+pub(crate) struct Logins {
     thread: Handle,
     turns: Mutex<()>,
 }
 
 impl Logins {
-    pub fn start() -> Result<Logins, StartError> {
+    pub(crate) fn start() -> Result<Logins, StartError> {
         let runtime = Builder::new_current_thread()
             .enable_time()
             .build()
@@ -32,7 +32,7 @@ impl Logins {
     }
 
     /// Runs a login on this thread. It ends if the returned future is dropped.
-    pub async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         login: impl Future<Output = T> + Send + 'static,
     ) -> T {
@@ -43,7 +43,7 @@ impl Logins {
 
     /// Waits until a handshake may begin. Those that have begun go first. Otherwise, none would finish before all have
     /// begun.
-    pub async fn wait_for_turn(&self) {
+    pub(crate) async fn wait_for_turn(&self) {
         let _turn = self.turns.lock().await;
         yield_now().await;
     }

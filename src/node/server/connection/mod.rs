@@ -2,15 +2,15 @@
 //! [`connection_slots`] and [`open_files`]. This file serves one accepted connection. Like Kafka, it processes one
 //! request at a time, so that responses are sent in the order of the requests.
 
-pub mod accept;
+pub(super) mod accept;
 mod authentication;
 mod broker_link;
 mod connection_slots;
 mod end;
-pub mod in_flight;
+pub(super) mod in_flight;
 mod large_messages;
 pub mod listener;
-pub mod logins;
+pub(super) mod logins;
 pub(super) mod open_files;
 
 use std::{
@@ -63,14 +63,14 @@ use super::{
 use crate::driver::shared::{Member, SharedState};
 
 /// How long a frame may take to arrive in full. This guards against clients that send very slowly (slow loris).
-pub const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Limit for requests that a client sends before it has the answer to an earlier one. Further ones are read when it
 /// has.
 const MAX_EARLY_BYTES: usize = 16 << 10;
 
 /// State shared by all connections to a listener.
-pub struct Acceptor {
+pub(crate) struct Acceptor {
     pub inbox: Arc<Inbox>,
     pub shared: Arc<SharedState>,
     pub clock: Clock,

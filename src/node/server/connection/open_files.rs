@@ -22,13 +22,13 @@ const LEAST_PART: u64 = 4;
 const PART_OF_WATCHES: u64 = 8;
 
 /// Returns how many watches can be open.
-pub fn room_for_watches() -> usize {
+pub(crate) fn room_for_watches() -> usize {
     (raise_limit() / PART_OF_WATCHES) as usize
 }
 
 /// Raises the limit as far as permitted, as the JVM does. Returns how many connections can be open in addition
 /// to a log that retains up to `log_bytes` (`None` if that has no limit).
-pub fn room_for_connections(log_bytes: Option<u64>) -> usize {
+pub(crate) fn room_for_connections(log_bytes: Option<u64>) -> usize {
     let limit = raise_limit();
     let log_files = log_bytes
         .map(|bytes| bytes.div_ceil(FILE_BYTES))

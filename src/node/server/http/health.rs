@@ -74,7 +74,7 @@ pub enum Failure {
 }
 
 /// The measurements on which a check is based.
-pub struct Checkup {
+pub(crate) struct Checkup {
     /// `None` if the controller thread has not answered in time.
     pub measured: Option<Measurements>,
     /// How long the check waited for the controller thread. A stopping node refuses at once.
@@ -85,7 +85,7 @@ pub struct Checkup {
 }
 
 impl Checkup {
-    pub async fn of(source: &Source) -> Checkup {
+    pub(crate) async fn of(source: &Source) -> Checkup {
         let asked = Instant::now();
         let measured = source.measure(MEASURE_TIMEOUT).await;
         Checkup {
@@ -97,7 +97,7 @@ impl Checkup {
     }
 
     /// Fails if the controller thread or the disk is stalled.
-    pub fn health(&self) -> Result<(), Failure> {
+    pub(crate) fn health(&self) -> Result<(), Failure> {
         let disk_wait = longest_write(self.measured.as_ref(), self.disk_wait);
         if disk_wait > MAX_DISK_WAIT {
             return Err(Failure::DiskStalled(disk_wait));
@@ -109,7 +109,7 @@ impl Checkup {
     }
 
     /// Fails if the node is not healthy, not in the quorum, or not caught up.
-    pub fn readiness(&self) -> Result<(), Failure> {
+    pub(crate) fn readiness(&self) -> Result<(), Failure> {
         self.health()?;
         match &self.measured {
             Some(measured) => readiness(measured),

@@ -16,7 +16,7 @@ use tokio::{
 
 use crate::status::{Report, Reporter};
 
-pub const HTML: &str = include_str!("page.html");
+pub(crate) const HTML: &str = include_str!("page.html");
 
 /// How long a report is cached. The other controllers get one query in this time, however many pages are open.
 const MAX_AGE: Duration = Duration::from_secs(1);
@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_millis(300);
 /// While voters or their names are slow, the timeout doubles up to this. The page gives up after eight seconds.
 const MAX_TIMEOUT: Duration = Duration::from_secs(6);
 
-pub struct ReportCache {
+pub(crate) struct ReportCache {
     reporter: Arc<Reporter>,
     last: Arc<Mutex<Option<Cached>>>,
 }
@@ -37,7 +37,7 @@ struct Cached {
 }
 
 impl ReportCache {
-    pub fn new(reporter: Reporter) -> ReportCache {
+    pub(super) fn new(reporter: Reporter) -> ReportCache {
         ReportCache {
             reporter: Arc::new(reporter),
             last: Arc::default(),
@@ -45,7 +45,7 @@ impl ReportCache {
     }
 
     /// Returns the data of the page as JSON.
-    pub async fn json(&self, measured: Option<&Measurements>) -> Result<String, JoinError> {
+    pub(super) async fn json(&self, measured: Option<&Measurements>) -> Result<String, JoinError> {
         let report = self.report().await?;
         let commits = measured.map(|measured| &measured.recent_commits);
         let commits: Vec<Value> = commits.into_iter().flatten().map(point).collect();

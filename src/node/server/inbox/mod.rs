@@ -33,7 +33,7 @@ pub struct Idle {
 }
 
 /// Handles an input that arrived at the given time, on the calling thread and without blocking it.
-pub type Shortcut = Box<dyn Fn(Instant, Input) -> Idle + Send + Sync>;
+pub(crate) type Shortcut = Box<dyn Fn(Instant, Input) -> Idle + Send + Sync>;
 
 /// The queue of inputs. It has no fixed limit, because a connection has one request in flight: there are never
 /// more live inputs than connections, peers and disk jobs.
@@ -85,7 +85,7 @@ impl Default for Inbox {
 }
 
 impl<M: Monitor<Waiting>> Inbox<M> {
-    pub fn set_shortcut(&self, shortcut: Shortcut) {
+    pub(crate) fn set_shortcut(&self, shortcut: Shortcut) {
         assert!(self.shortcut.set(shortcut).is_ok(), "there is one node");
     }
 
@@ -164,7 +164,7 @@ impl<M: Monitor<Waiting>> Inbox<M> {
 
     /// Returns the next input, or `None` if none arrives within `timeout`.
     #[cfg(test)]
-    pub fn next_within(&self, timeout: Duration) -> Option<Input> {
+    pub(crate) fn next_within(&self, timeout: Duration) -> Option<Input> {
         self.next(Idle {
             deadline: Some(Instant::now() + timeout),
             allows_shortcut: false,

@@ -35,7 +35,7 @@ impl Authentications {
 }
 
 /// Returns the name, the listener and the value of each counter.
-pub fn counts(listeners: &[Arc<Authentications>]) -> Vec<(&'static str, &str, u64)> {
+pub(super) fn counts(listeners: &[Arc<Authentications>]) -> Vec<(&'static str, &str, u64)> {
     let mut counts = Vec::new();
     for (at, name) in NAMES.into_iter().enumerate() {
         for it in listeners {

@@ -13,7 +13,7 @@ use crate::{
     server::load::{Durations, QUANTILES},
 };
 
-pub fn add(text: &mut Text, dialect: Dialect, metrics: &[Metric]) {
+pub(super) fn add(text: &mut Text, dialect: Dialect, metrics: &[Metric]) {
     for metric in metrics {
         let mut writer = Writer {
             text,

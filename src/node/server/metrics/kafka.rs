@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The domain and the type of an MBean.
-pub type Kind = (&'static str, &'static str);
+pub(super) type Kind = (&'static str, &'static str);
 
 const CONTROLLER: Kind = ("kafka.controller", "KafkaController");
 const EVENTS: Kind = ("kafka.controller", "ControllerEventManager");
@@ -22,12 +22,12 @@ const LOADER: Kind = ("kafka.server", "MetadataLoader");
 const SERVER: Kind = ("kafka.server", "ControllerServer");
 const SNAPSHOTS: Kind = ("kafka.server", "SnapshotEmitter");
 const APP: Kind = ("kafka.server", "app-info");
-pub const RAFT: Kind = ("kafka.server", "raft-metrics");
+pub(crate) const RAFT: Kind = ("kafka.server", "raft-metrics");
 /// The connections to the other voters.
-pub const CHANNEL: Kind = ("kafka.server", "raft-channel-metrics");
-pub const SOCKETS: Kind = ("kafka.server", "socket-server-metrics");
+pub(crate) const CHANNEL: Kind = ("kafka.server", "raft-channel-metrics");
+pub(crate) const SOCKETS: Kind = ("kafka.server", "socket-server-metrics");
 
-pub struct Metric {
+pub(crate) struct Metric {
     pub kind: Kind,
     pub name: &'static str,
     pub tags: Vec<(&'static str, String)>,
@@ -36,7 +36,7 @@ pub struct Metric {
 
 /// Kafka has two libraries for metrics. One makes each metric an attribute of a shared MBean. The other gives it an
 /// MBean of its own.
-pub enum Reading {
+pub(super) enum Reading {
     Attribute(Datum),
     Gauge(Datum),
     Meter(u64),
@@ -45,7 +45,7 @@ pub enum Reading {
 }
 
 impl Metric {
-    pub fn is_of_quorum(&self) -> bool {
+    pub(crate) fn is_of_quorum(&self) -> bool {
         [CONTROLLER, EVENTS, ELECTIONS, RAFT, CHANNEL].contains(&self.kind)
     }
 

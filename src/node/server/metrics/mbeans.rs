@@ -26,7 +26,7 @@ const PERCENTILES: [&str; QUANTILES.len()] = [
 
 type Attributes = Vec<(&'static str, Datum)>;
 
-pub fn of(metrics: &[Metric], rates: &mut Rates, now: Instant) -> Vec<Bean> {
+pub(super) fn of(metrics: &[Metric], rates: &mut Rates, now: Instant) -> Vec<Bean> {
     let mut beans: BTreeMap<BeanName, Vec<(String, Datum)>> = BTreeMap::new();
     for metric in metrics {
         let bean = bean_name(metric);

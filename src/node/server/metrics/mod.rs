@@ -140,7 +140,7 @@ impl Source {
 
 /// Returns how long the disk has been busy with one write. `disk_wait` is how long the controller thread has been
 /// waiting for the disk. That is not enough by itself, because this thread does not wait for appends.
-pub fn longest_write(measured: Option<&Measurements>, disk_wait: Duration) -> Duration {
+pub(crate) fn longest_write(measured: Option<&Measurements>, disk_wait: Duration) -> Duration {
     let busy_ms = measured.and_then(|measured| measured.disk_busy_ms);
     disk_wait.max(Duration::from_millis(busy_ms.unwrap_or_default()))
 }

@@ -11,7 +11,7 @@ use super::{
     text::{Text, Value},
 };
 
-pub fn add(text: &mut Text, source: &Source, numbers: &Numbers) {
+pub(super) fn add(text: &mut Text, source: &Source, numbers: &Numbers) {
     if let Some(measured) = &numbers.measured {
         add_partitions(text, measured);
         add_moves(text, measured);
@@ -171,7 +171,7 @@ fn add_certificates(text: &mut Text, source: &Source) {
     }
 }
 
-pub fn add_process(text: &mut Text, started_ms: i64) {
+pub(crate) fn add_process(text: &mut Text, started_ms: i64) {
     let process = ProcessNumbers::read();
     let started = Some(started_ms as f64 / 1e3);
     for (name, help, value) in [

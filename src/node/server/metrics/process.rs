@@ -6,7 +6,7 @@ use std::fs;
 const TICKS_PER_SECOND: f64 = 100.0;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct ProcessNumbers {
+pub(crate) struct ProcessNumbers {
     pub cpu_seconds: Option<f64>,
     pub resident_bytes: Option<f64>,
     pub threads: Option<f64>,
@@ -15,7 +15,7 @@ pub struct ProcessNumbers {
 }
 
 impl ProcessNumbers {
-    pub fn read() -> ProcessNumbers {
+    pub(super) fn read() -> ProcessNumbers {
         let read = |name: &str| fs::read_to_string(format!("/proc/self/{name}")).ok();
         let status = read("status").unwrap_or_default();
         let in_status = |name: &str| {

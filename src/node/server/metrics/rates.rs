@@ -5,13 +5,13 @@ use std::{collections::BTreeMap, time::Instant};
 
 const WINDOWS_S: [f64; 3] = [60.0, 300.0, 900.0];
 
-pub struct Rates {
+pub(crate) struct Rates {
     started: Instant,
     counters: BTreeMap<String, Counter>,
 }
 
 /// Events per second.
-pub struct Rate {
+pub(crate) struct Rate {
     /// Since the start.
     pub mean: f64,
     /// Over 1, 5 and 15 minutes.
@@ -36,7 +36,7 @@ impl Default for Rates {
 }
 
 impl Rates {
-    pub fn update(&mut self, name: String, count: f64, now: Instant) -> Rate {
+    pub(crate) fn update(&mut self, name: String, count: f64, now: Instant) -> Rate {
         let now_s = (now - self.started).as_secs_f64();
         let counter = self.counters.entry(name).or_default();
         let (events, seconds) = (count - counter.count, now_s - counter.at_s);

@@ -1,7 +1,7 @@
 //! The times that the disk took to sync the log. The log engine measures them itself.
 
 #[derive(Clone)]
-pub struct Syncs {
+pub(crate) struct Syncs {
     /// Each upper bound in seconds, with the number of syncs up to it.
     pub buckets: Vec<(f64, u64)>,
     /// The time of all syncs together.
@@ -11,7 +11,7 @@ pub struct Syncs {
 
 impl Syncs {
     /// Returns `None` before the first sync.
-    pub fn read() -> Option<Syncs> {
+    pub(super) fn read() -> Option<Syncs> {
         const MEASURED: &str = "raft_engine_sync_log_duration_seconds";
         let mut all = prometheus::gather().into_iter();
         let family = all.find(|family| family.get_name() == MEASURED)?;

@@ -13,9 +13,9 @@ use crate::beans::series::Series;
 const USUAL_BYTES: usize = 32 << 10;
 
 /// The names and values of the labels of a sample.
-pub type Labels<'a> = &'a [(&'a str, &'a str)];
+pub(crate) type Labels<'a> = &'a [(&'a str, &'a str)];
 
-pub enum Value<'a> {
+pub(super) enum Value<'a> {
     Gauge(f64),
     Counter(f64),
     Histogram {
@@ -26,7 +26,7 @@ pub enum Value<'a> {
     },
 }
 
-pub struct Text {
+pub(super) struct Text {
     text: String,
     /// The name of the metric that was added last.
     last_name: String,
@@ -36,7 +36,7 @@ pub struct Text {
 
 impl Text {
     /// Begins with the series of the user's rules. Later metrics with one of their names are left out.
-    pub fn after(Series { mut text, names }: Series) -> Text {
+    pub(super) fn after(Series { mut text, names }: Series) -> Text {
         text.reserve(USUAL_BYTES);
         Text {
             text,
@@ -45,26 +45,32 @@ impl Text {
         }
     }
 
-    pub fn finish(self) -> String {
+    pub(super) fn finish(self) -> String {
         self.text
     }
 
     /// Adds a value of a metric. The format requires that all values of a metric are added in a row.
-    pub fn add(&mut self, name: &str, help: impl Display, labels: Labels, value: Value) {
+    pub(super) fn add(&mut self, name: &str, help: impl Display, labels: Labels, value: Value) {
         if !self.taken.contains(name) {
             let _infallible = self.write(name, &help, labels, value);
         }
     }
 
-    pub fn gauge(&mut self, name: &str, help: &str, labels: Labels, value: f64) {
+    pub(super) fn gauge(&mut self, name: &str, help: &str, labels: Labels, value: f64) {
         self.add(name, help, labels, Value::Gauge(value));
     }
 
-    pub fn counter(&mut self, name: &str, help: &str, labels: Labels, value: f64) {
+    pub(super) fn counter(&mut self, name: &str, help: &str, labels: Labels, value: f64) {
         self.add(name, help, labels, Value::Counter(value));
     }
 
-    pub fn histogram(&mut self, name: &str, help: &str, labels: Labels, histogram: &Histogram) {
+    pub(super) fn histogram(
+        &mut self,
+        name: &str,
+        help: &str,
+        labels: Labels,
+        histogram: &Histogram,
+    ) {
         let buckets = histogram.cumulative();
         let value = Value::Histogram {
             buckets: &mut buckets.map(|(bound, count)| (bound.as_secs_f64(), count)),

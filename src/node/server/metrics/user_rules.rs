@@ -24,10 +24,10 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
-pub struct UserRules(mpsc::Sender<(Vec<Bean>, oneshot::Sender<Series>)>);
+pub(crate) struct UserRules(mpsc::Sender<(Vec<Bean>, oneshot::Sender<Series>)>);
 
 impl UserRules {
-    pub fn start(agent: ExporterAgent) -> Result<UserRules, SpawnError> {
+    pub(crate) fn start(agent: ExporterAgent) -> Result<UserRules, SpawnError> {
         let (sender, mut scrapes) = mpsc::channel(1);
         let rules = UserRules(sender);
         spawn_thread("exporter", move || {

@@ -36,7 +36,7 @@ const API_VERSIONS_VERSION: i16 = 3;
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 
 /// An open connection, and the APIs that the peer serves.
-pub struct Connection {
+pub(super) struct Connection {
     stream: Stream,
     received: BytesMut,
     parts: Arc<Parts>,
@@ -55,7 +55,7 @@ impl Drop for Connection {
 
 impl Connection {
     /// Finds out what the peer serves, and authenticates if the controllers use SASL.
-    pub async fn open(
+    pub(super) async fn open(
         stream: Stream,
         parts: Arc<Parts>,
         context: &LinkContext,
@@ -94,7 +94,7 @@ impl Connection {
     }
 
     /// Sends a request in the newest version that both sides support, and waits for the response.
-    pub async fn ask(
+    pub(super) async fn ask(
         &mut self,
         request: &Request,
         context: &LinkContext,
@@ -120,7 +120,7 @@ impl Connection {
     }
 
     /// Waits until the peer closes the connection or sends data without a request.
-    pub async fn closed(&mut self) {
+    pub(super) async fn closed(&mut self) {
         let _read = self.stream.read_buf(&mut self.received).await;
     }
 

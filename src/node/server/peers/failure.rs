@@ -10,7 +10,7 @@ use crate::transport::{PeerError, tls_error};
 
 /// Why a request got no usable response. The peer is the subject of each message: "controller 2 at HOST:PORT is ...".
 #[derive(Debug, Error)]
-pub enum Failure {
+pub(super) enum Failure {
     #[error(
         "is unreachable: its name does not resolve ({0}). Correct controller.quorum.voters, or add the name \
          to DNS or /etc/hosts"
@@ -57,7 +57,7 @@ impl From<io::Error> for Failure {
 
 impl Failure {
     /// Returns the kind of this failure, for `kraftd status`.
-    pub fn kind(&self) -> PeerError {
+    pub(super) fn kind(&self) -> PeerError {
         match self {
             Failure::UnknownName(_) => PeerError::UnknownName,
             Failure::Io(error) | Failure::Unanswered(error) => PeerError::of(error),
@@ -70,7 +70,7 @@ impl Failure {
     }
 
     /// Returns the error that the core gets.
-    pub fn send_error(&self) -> SendError {
+    pub(crate) fn send_error(&self) -> SendError {
         match self {
             Failure::Io(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 SendError::Refused

@@ -44,7 +44,7 @@ const NEXT_BOOTSTRAP_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
 /// What a link is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Purpose {
+pub(super) enum Purpose {
     /// What a follower asks of its leader. If the peer closes this connection, the leader may have failed.
     Replication,
     /// Everything else.
@@ -52,7 +52,7 @@ pub enum Purpose {
 }
 
 /// A request to the peer.
-pub struct Outgoing {
+pub(crate) struct Outgoing {
     pub id: RequestId,
     pub request: Request,
     /// When the link got the request.
@@ -61,7 +61,7 @@ pub struct Outgoing {
 
 impl Outgoing {
     /// Whether the request asks if the leader is alive, after its connection has broken.
-    pub fn checks_leader(&self) -> bool {
+    pub(super) fn checks_leader(&self) -> bool {
         matches!(self.id, RequestId::Raft(id) if id.purpose == raft::Purpose::CheckLeader)
     }
 
@@ -76,7 +76,7 @@ impl Outgoing {
 }
 
 /// What both links to a peer have found out about it.
-pub struct KnownPeer {
+pub(crate) struct KnownPeer {
     /// Whether the peer was reachable last time. An unreachable peer is logged only once.
     is_reachable: AtomicBool,
     /// Whether the peer has accepted connections, but refused authentication or requests, since its last response.
@@ -86,7 +86,7 @@ pub struct KnownPeer {
 }
 
 impl KnownPeer {
-    pub fn new() -> KnownPeer {
+    pub(super) fn new() -> KnownPeer {
         KnownPeer {
             is_reachable: AtomicBool::new(true),
             refuses_requests: AtomicBool::new(false),
@@ -115,7 +115,7 @@ impl KnownPeer {
 }
 
 /// The connection to one peer for one purpose.
-pub struct Link {
+pub(super) struct Link {
     address: PeerAddress,
     purpose: Purpose,
     client_id: String,
@@ -167,7 +167,7 @@ fn may_come_from_another_node(peer: Peer, response: &Response) -> bool {
 }
 
 impl Link {
-    pub fn new(
+    pub(super) fn new(
         address: PeerAddress,
         purpose: Purpose,
         context: Arc<LinkContext>,
@@ -189,7 +189,7 @@ impl Link {
     }
 
     /// Sends each request as soon as the one before it has its response.
-    pub async fn run(mut self, mut outgoing: mpsc::UnboundedReceiver<Outgoing>) {
+    pub(super) async fn run(mut self, mut outgoing: mpsc::UnboundedReceiver<Outgoing>) {
         let mut connection: Option<Connection> = None;
         let mut queue = VecDeque::new();
         loop {

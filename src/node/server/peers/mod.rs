@@ -41,7 +41,7 @@ use super::{
 
 /// Where a peer listens.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PeerAddress {
+pub(crate) struct PeerAddress {
     pub id: Peer,
     pub host: String,
     pub port: u16,
@@ -57,7 +57,7 @@ impl fmt::Display for PeerAddress {
 }
 
 /// State shared by all links.
-pub struct LinkContext {
+pub(crate) struct LinkContext {
     pub own_id: NodeId,
     /// `controller.quorum.request.timeout.ms`.
     pub request_timeout: Duration,
@@ -74,7 +74,7 @@ pub struct LinkContext {
 }
 
 /// The links to all peers.
-pub struct Peers {
+pub(crate) struct Peers {
     runtime: Handle,
     context: Arc<LinkContext>,
     links: BTreeMap<Peer, Links>,
@@ -91,7 +91,11 @@ struct Links {
 
 impl Peers {
     /// Starts two tasks for each of these peers, which are the other static voters.
-    pub fn start(runtime: &Handle, addresses: Vec<PeerAddress>, context: LinkContext) -> Peers {
+    pub(super) fn start(
+        runtime: &Handle,
+        addresses: Vec<PeerAddress>,
+        context: LinkContext,
+    ) -> Peers {
         let mut peers = Peers {
             runtime: runtime.clone(),
             context: Arc::new(context),
@@ -105,7 +109,7 @@ impl Peers {
     }
 
     /// Starts two tasks for a peer. They replace those for an earlier address.
-    pub fn connect(&mut self, address: PeerAddress) {
+    pub(super) fn connect(&mut self, address: PeerAddress) {
         let known = self.links.get(&address.id);
         if known.is_some_and(|known| known.address == address) {
             return;
@@ -134,13 +138,13 @@ impl Peers {
     }
 
     /// Closes the links to all peers except these, because the voters have changed.
-    pub fn retain(&mut self, is_needed: impl Fn(Peer) -> bool) {
+    pub(super) fn retain(&mut self, is_needed: impl Fn(Peer) -> bool) {
         self.links.retain(|id, _| is_needed(*id));
         self.known.retain(|address, _| is_needed(address.id));
         self.context.peer_responses.retain(is_needed);
     }
 
-    pub fn send(&self, to: Peer, id: RequestId, request: Request) {
+    pub(super) fn send(&self, to: Peer, id: RequestId, request: Request) {
         let Some(links) = self.links.get(&to) else {
             // The node has lost the address of a peer that is no voter.
             return self.context.inbox.push(Input::Response {

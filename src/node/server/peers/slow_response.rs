@@ -17,17 +17,17 @@ const REPORT_EVERY: Duration = Duration::from_millis(50);
 
 /// How much of an incomplete response has arrived.
 #[derive(Default)]
-pub struct Parts {
+pub(super) struct Parts {
     bytes: AtomicU64,
     arrived: Notify,
 }
 
 impl Parts {
-    pub fn bytes(&self) -> u64 {
+    pub(super) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    pub fn set_bytes(&self, bytes: usize) {
+    pub(crate) fn set_bytes(&self, bytes: usize) {
         self.bytes.store(bytes as u64, Ordering::Relaxed);
         if bytes > 0 {
             self.arrived.notify_one();
@@ -37,7 +37,7 @@ impl Parts {
 
 /// Returns the response, or `None` if no part of it has arrived for `limit`. Calls `report` from time to time while
 /// parts arrive.
-pub async fn unless_silent<T>(
+pub(crate) async fn unless_silent<T>(
     response: impl Future<Output = T>,
     parts: &Parts,
     limit: Duration,

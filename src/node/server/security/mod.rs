@@ -18,7 +18,7 @@ pub use tls::Tls;
 use crate::{config::ControllerListener, driver::shared::Credentials};
 
 /// How a listener authenticates its clients with SASL.
-pub struct SaslListener {
+pub(crate) struct SaslListener {
     pub settings: Arc<Settings>,
     pub accounts: ScramAccounts,
     pub security_protocol: SecurityProtocol,
@@ -26,7 +26,7 @@ pub struct SaslListener {
 
 impl SaslListener {
     /// Returns `None` if the listener does not use SASL.
-    pub fn of(
+    pub(crate) fn of(
         listener: &ControllerListener,
         tokens: Option<TokenOptions>,
         credentials: &Arc<Credentials>,

@@ -110,7 +110,7 @@ impl SigningKeys {
     }
 
     /// Waits until a token can be judged: until its key is known, or the provider has had the time to name it.
-    pub async fn wait_for_key(&self, token: &str) -> Result<(), NoKeys> {
+    pub(crate) async fn wait_for_key(&self, token: &str) -> Result<(), NoKeys> {
         let mut known = self.known.subscribe();
         let first = timeout(FIRST_KEYS_TIMEOUT, known.wait_for(Option::is_some))
             .await

@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 type Changes = BTreeMap<String, String>;
 
 /// Seconds and nanoseconds since 1970, for each file of the stores that exists.
-pub type ChangeTimes = Vec<Option<(i64, i64)>>;
+pub(crate) type ChangeTimes = Vec<Option<(i64, i64)>>;
 
 pub struct StoreWatcher {
     node_id: NodeId,
@@ -193,7 +193,7 @@ fn log_failure(listener: &str, problem: &Problem) {
 
 /// Returns when the files of the stores were last changed. This uses ctime rather than mtime, because a change of
 /// owner or permissions may make a file readable.
-pub fn change_times(settings: &Settings) -> ChangeTimes {
+pub(crate) fn change_times(settings: &Settings) -> ChangeTimes {
     let stores = settings.keystore.iter().chain([&settings.truststore]);
     let changed = |path: &PathBuf| {
         let file = path.metadata().ok()?;

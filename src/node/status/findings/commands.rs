@@ -23,7 +23,7 @@ pub(super) struct Commands<'a> {
 }
 
 impl<'a> Commands<'a> {
-    pub fn of(report: &'a Report) -> Commands<'a> {
+    pub(super) fn of(report: &'a Report) -> Commands<'a> {
         let program = report.leading_voter().and_then(|it| it.program.as_ref());
         let brokers = report.metadata.as_ref().map(|it| &it.overview.brokers[..]);
         Commands {
@@ -36,7 +36,7 @@ impl<'a> Commands<'a> {
         }
     }
 
-    pub fn of_brokers(brokers: &'a [BrokerView]) -> Commands<'a> {
+    pub(crate) fn of_brokers(brokers: &'a [BrokerView]) -> Commands<'a> {
         // A broker chooses its own address, so that may be any text.
         let is_usable = |it: &&BrokerView| {
             it.state == BrokerState::Active
@@ -51,26 +51,26 @@ impl<'a> Commands<'a> {
         }
     }
 
-    pub fn kraftd(&self, words: &str) -> String {
+    pub(super) fn kraftd(&self, words: &str) -> String {
         format!("kraftd {words}{}", self.options)
     }
 
     /// Returns a command that makes the moves of a plan. If it can ask a broker, it checks the free space.
-    pub fn moves(&self, words: &str) -> String {
+    pub(super) fn moves(&self, words: &str) -> String {
         let broker = self.broker.filter(|it| !it.is_secured && !self.is_secured);
         let server = broker.map(bootstrap_server).unwrap_or_default();
         self.kraftd(&format!("{words} --execute{server}"))
     }
 
     /// Returns the step that unregisters these brokers, or `None` if there is none.
-    pub fn unregister(&self, ids: &[NodeId]) -> Option<Step> {
+    pub(super) fn unregister(&self, ids: &[NodeId]) -> Option<Step> {
         let step = (!ids.is_empty()).then(|| Step::new(format!("Unregister {}.", brokers(ids))))?;
         let command = |id| self.kraftd(&format!("broker unregister {id}"));
         Some(ids.iter().map(command).fold(step, Step::run))
     }
 
     /// Returns the step that asks controllers on their own hosts. Only there does kraftd know a file and a disk.
-    pub fn status_on(&self, ids: &[NodeId], reason: &str) -> Step {
+    pub(crate) fn status_on(&self, ids: &[NodeId], reason: &str) -> Step {
         let (hosts, controllers) = (plural(ids, "host", "hosts"), named("controller", ids));
         let command = match self.has_address_variable {
             true => format!("env -u {ADDRESS_VARIABLE} kraftd status"),
@@ -83,7 +83,7 @@ impl<'a> Commands<'a> {
         .run(command)
     }
 
-    pub fn wait_for_voters(&self) -> Step {
+    pub(super) fn wait_for_voters(&self) -> Step {
         Step::new("Wait until it has caught up. Keep all other voters running until then.")
             .run(self.kraftd("status --wait --timeout 5m"))
     }

@@ -10,7 +10,7 @@ use super::Code;
 /// The page that explains each code, and has the procedures.
 const PAGE: &str = "docs/TROUBLESHOOTING.md";
 /// Begins each line of a printed finding that is to be copied as it stands. Such a line must not be wrapped.
-pub const VERBATIM: &str = "        ";
+pub(crate) const VERBATIM: &str = "        ";
 
 /// The cause of a problem, and what to do about it.
 #[derive(Serialize)]

@@ -49,7 +49,7 @@ pub(super) fn is_truncated(health: &Health) -> bool {
 
 impl Offline<'_> {
     /// Returns why the partitions have no leader. Those that wait for the same brokers share a sentence.
-    pub fn reasons(&self) -> Vec<String> {
+    pub(super) fn reasons(&self) -> Vec<String> {
         let mut merged: Vec<OfflinePartitions> = Vec::new();
         for group in &self.groups {
             let awaited = &group.holders.awaited;
@@ -63,24 +63,24 @@ impl Offline<'_> {
         merged.iter().map(OfflinePartitions::reason).collect()
     }
 
-    pub fn partitions(&self) -> Partitions {
+    pub(super) fn partitions(&self) -> Partitions {
         self.with_running_copies(|_| true)
     }
 
     /// Returns the brokers that can lead some of the partitions as soon as they are back.
-    pub fn awaited(&self) -> Vec<NodeId> {
+    pub(super) fn awaited(&self) -> Vec<NodeId> {
         self.brokers(|it| it.holders.awaited.clone())
     }
 
     /// Returns the brokers that have a copy, and do not run.
-    pub fn stopped_holders(&self) -> Vec<NodeId> {
+    pub(crate) fn stopped_holders(&self) -> Vec<NodeId> {
         let mut ids = self.brokers(|it| holders(it, self.health));
         ids.retain(|id| !is_active(*id, self.health));
         ids
     }
 
     /// Returns the brokers that had a copy in a directory that is missing.
-    pub fn without_directory(&self) -> Vec<NodeId> {
+    pub(super) fn without_directory(&self) -> Vec<NodeId> {
         self.brokers(|it| {
             [
                 &it.holders.without_directory[..],
@@ -91,17 +91,17 @@ impl Offline<'_> {
     }
 
     /// Returns the partitions of which no running broker has a copy.
-    pub fn without_copy(&self) -> Partitions {
+    pub(crate) fn without_copy(&self) -> Partitions {
         self.with_running_copies(|count| count == 0)
     }
 
     /// Whether a running broker has an older copy of some partition.
-    pub fn has_copies(&self) -> bool {
+    pub(crate) fn has_copies(&self) -> bool {
         self.with_running_copies(|count| count > 0).count > 0
     }
 
     /// Adds the ways to get the messages back from missing directories.
-    pub fn add_rescues(&self, finding: Finding) -> Finding {
+    pub(crate) fn add_rescues(&self, finding: Finding) -> Finding {
         let ids = self.without_directory();
         if ids.is_empty() {
             return finding;
@@ -139,7 +139,7 @@ impl Offline<'_> {
     }
 
     /// Returns the steps that let the older copies on running brokers lead.
-    pub fn elections(&self, commands: &Commands) -> Vec<Step> {
+    pub(super) fn elections(&self, commands: &Commands) -> Vec<Step> {
         let is_needed =
             self.with_running_copies(|count| count == 1).count > 0 || is_truncated(self.health);
         self.choice()
@@ -149,7 +149,7 @@ impl Offline<'_> {
     }
 
     /// Returns the step for the partitions with several older copies, if there are any.
-    pub fn choice(&self) -> Option<Step> {
+    pub(super) fn choice(&self) -> Option<Step> {
         let several = self.with_running_copies(|count| count > 1);
         let lost = match &self.lost()[..] {
             [] => "without --lost".to_owned(),
@@ -162,7 +162,7 @@ impl Offline<'_> {
     }
 
     /// Returns the step for the partitions with one older copy.
-    pub fn election(&self, commands: &Commands) -> Step {
+    pub(super) fn election(&self, commands: &Commands) -> Step {
         let (mut older, mut added) = (Partitions::default(), Partitions::default());
         for group in &self.groups {
             let running =
@@ -192,7 +192,7 @@ impl Offline<'_> {
     }
 
     /// Returns the brokers whose disks must be given up before older copies can lead.
-    pub fn lost(&self) -> Vec<NodeId> {
+    pub(super) fn lost(&self) -> Vec<NodeId> {
         let mut lost = BTreeSet::from_iter(self.stopped_holders());
         lost.extend(
             self.brokers(|it| [&it.holders.awaited[..], &it.holders.without_directory].concat()),
@@ -201,7 +201,7 @@ impl Offline<'_> {
     }
 
     /// Returns the command that gives up those disks.
-    pub fn elect(&self, options: &str, commands: &Commands) -> String {
+    pub(super) fn elect(&self, options: &str, commands: &Commands) -> String {
         let lost = match &self.lost()[..] {
             [] => String::new(),
             ids => format!(" --lost {}", joined(ids)),

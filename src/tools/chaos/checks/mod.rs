@@ -19,12 +19,12 @@ use super::{
 };
 
 /// The batches of the metadata log, for `kraftd chaos check`.
-pub const COMMITTED_LOG: &str = "committed-metadata.bin";
+pub(crate) const COMMITTED_LOG: &str = "committed-metadata.bin";
 /// Each controller should have led long before that many elections.
 const MAX_ELECTIONS: usize = 20;
 
 /// Runs the checkers, after all clients have ended.
-pub fn check(cluster: &mut Cluster, has_read_all: bool, verdict: &mut Verdict) {
+pub(super) fn check(cluster: &mut Cluster, has_read_all: bool, verdict: &mut Verdict) {
     let Shared {
         history, observer, ..
     } = cluster.shared;
@@ -71,7 +71,7 @@ pub fn check(cluster: &mut Cluster, has_read_all: bool, verdict: &mut Verdict) {
     }
 }
 
-pub fn check_metadata(events: &[Event], log: &[RecordBatch], verdict: &mut Verdict) {
+pub(crate) fn check_metadata(events: &[Event], log: &[RecordBatch], verdict: &mut Verdict) {
     // Java's controllers answer reads from a cache that may lag behind their commits.
     let has_cache = verdict.controllers.has_java();
     let operations = events.iter().filter_map(|event| match event {
@@ -148,7 +148,7 @@ fn compare_logs(cluster: &mut Cluster, verdict: &mut Verdict) -> Result<()> {
 }
 
 /// Notes why the run has ended early.
-pub fn note(shared: &Shared, error: ChaosError, verdict: &mut Verdict) {
+pub(super) fn note(shared: &Shared, error: ChaosError, verdict: &mut Verdict) {
     match error {
         _ if !shared.observer.seen().divergences.is_empty() => {}
         error if error.is_violation() => verdict.add(Violation::NoRecovery, error.to_string()),

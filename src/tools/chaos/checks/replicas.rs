@@ -27,7 +27,7 @@ struct Batch {
 }
 
 /// `disks` are those of brokers that no longer run.
-pub fn check(state: &State, disks: &BTreeMap<NodeId, PathBuf>, verdict: &mut Verdict) {
+pub(super) fn check(state: &State, disks: &BTreeMap<NodeId, PathBuf>, verdict: &mut Verdict) {
     let watermarks: BTreeMap<NodeId, _> = disks
         .iter()
         .map(|(id, disk)| (*id, high_watermarks(disk)))

@@ -11,7 +11,7 @@ use kraftd_protocol::{Offset, record_batch::RecordBatch};
 use crate::inspect::first_difference;
 
 /// Returns whether there was a snapshot to compare, or how it differs. The controller must not run.
-pub fn compare(disk: &Path, log: &[RecordBatch]) -> Result<bool, String> {
+pub(super) fn compare(disk: &Path, log: &[RecordBatch]) -> Result<bool, String> {
     let dir = disk.join(directory::NAME);
     let end = log
         .last()

@@ -8,14 +8,14 @@ use std::{
 use super::{Felt, Topic};
 use crate::chaos::{cluster::Cluster, error::Result, java_clients::JavaClients};
 
-pub struct Clients {
+pub(super) struct Clients {
     jvm: JavaClients,
     output: BufReader<ChildStdout>,
 }
 
 impl Clients {
     /// Starts the JVM, and returns when it has created the topics.
-    pub fn create_topics(cluster: &Cluster, topics: &[Topic]) -> Result<Clients> {
+    pub(super) fn create_topics(cluster: &Cluster, topics: &[Topic]) -> Result<Clients> {
         let arguments = [
             cluster.bootstrap_servers(),
             cluster.shared.history.origin.as_nanos().to_string(),
@@ -28,12 +28,12 @@ impl Clients {
     }
 
     /// Returns when messages flow through all partitions. The measurement begins then.
-    pub fn begin(&mut self) -> Result<()> {
+    pub(super) fn begin(&mut self) -> Result<()> {
         self.next_phase("flowing").map(drop)
     }
 
     /// Gives the partitions time to serve again, and then reads all messages.
-    pub fn finish(&mut self) -> Result<Felt> {
+    pub(super) fn finish(&mut self) -> Result<Felt> {
         let felt = self.next_phase("felt")?;
         serde_json::from_str(&felt).map_err(|_| self.jvm.failure())
     }

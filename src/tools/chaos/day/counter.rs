@@ -10,7 +10,7 @@ use kraftd_protocol::{
 use super::Counts;
 use crate::chaos::observer::Observer;
 
-pub struct Counter<'a> {
+pub(super) struct Counter<'a> {
     observer: &'a Observer,
     /// The number of batches that are counted, and the epoch of the last one.
     batches: usize,
@@ -21,7 +21,7 @@ pub struct Counter<'a> {
 }
 
 impl<'a> Counter<'a> {
-    pub fn new(observer: &'a Observer) -> Counter<'a> {
+    pub(super) fn new(observer: &'a Observer) -> Counter<'a> {
         Counter {
             observer,
             batches: 0,
@@ -32,7 +32,7 @@ impl<'a> Counter<'a> {
     }
 
     /// Counts the batches that the observer has fetched since the last call.
-    pub fn read(&mut self) {
+    pub(super) fn read(&mut self) {
         for batch in self.observer.log().batches.iter().skip(self.batches) {
             self.counts.elections += u64::from(batch.epoch() != self.epoch);
             (self.batches, self.epoch) = (self.batches + 1, batch.epoch());
@@ -46,12 +46,12 @@ impl<'a> Counter<'a> {
     }
 
     /// Leaves this broker's present registration out of all further reads.
-    pub fn note_death(&mut self, broker: NodeId) {
+    pub(crate) fn note_death(&mut self, broker: NodeId) {
         self.dead.extend(self.observer.seen().epoch(broker));
     }
 
     /// Returns the counts, and begins again at zero.
-    pub fn take(&mut self) -> Counts {
+    pub(super) fn take(&mut self) -> Counts {
         self.read();
         mem::take(&mut self.counts)
     }

@@ -10,7 +10,7 @@ use crate::chaos::{
     verdict::{Verdict, Violation},
 };
 
-pub fn check(events: &[Event], verdict: &mut Verdict) {
+pub(crate) fn check(events: &[Event], verdict: &mut Verdict) {
     let (mut sent, mut read, mut kept) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
     let place = |it: &Message| (it.partition, it.offset);
     for event in events {

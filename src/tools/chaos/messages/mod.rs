@@ -1,7 +1,7 @@
 //! The workload that sends and reads messages, and its checker. It uses Kafka's own clients (`Messages.java`).
 
-pub mod checker;
-pub mod polls;
+pub(super) mod checker;
+pub(super) mod polls;
 
 use std::{
     io::{BufRead, Write},
@@ -18,10 +18,10 @@ use super::{
 };
 
 /// The name of the workload's topic, and of its consumer group.
-pub const NAME: &str = "kraftd-chaos";
-pub const PARTITIONS: usize = 6;
+pub(super) const NAME: &str = "kraftd-chaos";
+pub(super) const PARTITIONS: usize = 6;
 /// The topic of the transactions. In the history, the numbers of its partitions follow those of the first topic.
-pub const TRANSACTIONS: &str = "kraftd-chaos-transactions";
+pub(crate) const TRANSACTIONS: &str = "kraftd-chaos-transactions";
 
 /// A partition and an offset.
 type Place = (usize, i64);
@@ -39,13 +39,13 @@ fn at((partition, offset): Place) -> String {
 }
 
 /// The JVM with the producers and the consumer group. It is killed when this is dropped.
-pub struct Workload {
+pub(crate) struct Workload {
     jvm: JavaClients,
     input: Rc<ChildStdin>,
 }
 
 /// Uses the admin client in that JVM.
-pub struct Evictor {
+pub(crate) struct Evictor {
     input: Rc<ChildStdin>,
     /// The groups in which each eviction has found members.
     results: Receiver<String>,
@@ -53,7 +53,7 @@ pub struct Evictor {
 
 impl Evictor {
     /// Removes the members of a group, or of all groups. Returns the names of those that had some.
-    pub fn evict(&self, group: Option<&str>) -> Result<String> {
+    pub(crate) fn evict(&self, group: Option<&str>) -> Result<String> {
         let _exited = writeln!(
             &*self.input,
             "evict {}",
@@ -67,7 +67,7 @@ impl Evictor {
 
 impl Workload {
     /// Starts the clients, and a thread that puts their events into the history.
-    pub fn start<'s, 'a: 's>(
+    pub(super) fn start<'s, 'a: 's>(
         cluster: &Cluster<'a>,
         scope: &'s Scope<'s, '_>,
     ) -> Result<(Workload, Evictor)> {
@@ -114,7 +114,7 @@ impl Workload {
     }
 
     /// Fails if the clients have exited.
-    pub fn check(&mut self) -> Result<()> {
+    pub(super) fn check(&mut self) -> Result<()> {
         match self.jvm.child.try_wait() {
             Ok(None) => Ok(()),
             _ => Err(self.jvm.failure()),
@@ -122,7 +122,7 @@ impl Workload {
     }
 
     /// Lets the producer finish and the group catch up. Then the clients read all partitions once more.
-    pub fn finish(&mut self) -> Result<()> {
+    pub(super) fn finish(&mut self) -> Result<()> {
         let _exited = writeln!(&*self.input, "end");
         let status = wait_for("the clients to finish", 3 * TIMEOUT, || {
             Ok(self.jvm.child.try_wait().ok().flatten())

@@ -70,7 +70,7 @@ fn check_stalls(events: &[Event], verdict: &mut Verdict) {
 }
 
 /// Returns how long each message has waited for the group after its acknowledgement.
-pub fn delays(events: &[Event]) -> impl Iterator<Item = (&Sent, u64)> {
+pub(crate) fn delays(events: &[Event]) -> impl Iterator<Item = (&Sent, u64)> {
     let mut first_reads = BTreeMap::new();
     for event in events {
         if let Event::Read(it) = event {

@@ -22,7 +22,7 @@ const BLOCK: i64 = 1_000;
 
 /// The trace of a change in the log, which no other change leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Mark {
+pub(crate) enum Mark {
     Wrote(i64),
     Created(Uuid),
     Deleted(Uuid),
@@ -30,10 +30,10 @@ pub enum Mark {
 }
 
 /// Where each mark is in the log: the name of the object and the offset of the record.
-pub type Marks = BTreeMap<Mark, Vec<(String, Offset)>>;
+pub(crate) type Marks = BTreeMap<Mark, Vec<(String, Offset)>>;
 
 /// Returns the changes that the workload has made in a log, and ignores all others.
-pub fn marks(batches: &[RecordBatch]) -> Marks {
+pub(crate) fn marks(batches: &[RecordBatch]) -> Marks {
     let (mut marks, mut topics) = (Marks::new(), BTreeMap::new());
     let data = batches.iter().filter(|batch| !batch.is_control());
     for (offset, record) in data.flat_map(RecordBatch::each_metadata_record).flatten() {
@@ -61,7 +61,7 @@ pub fn marks(batches: &[RecordBatch]) -> Marks {
     marks
 }
 
-pub fn check(history: &[&Operation], marks: &Marks, verdict: &mut Verdict) {
+pub(crate) fn check(history: &[&Operation], marks: &Marks, verdict: &mut Verdict) {
     // Changes that are in the log, with their offsets.
     let mut placed: Vec<(&Operation, Offset)> = Vec::new();
     for operation in history {

@@ -1,5 +1,5 @@
 //! The workload that changes metadata, and its checker.
 
-pub mod checker;
+pub(super) mod checker;
 pub(super) mod requests;
-pub mod workload;
+pub(super) mod workload;

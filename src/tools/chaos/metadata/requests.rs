@@ -22,21 +22,21 @@ use kraftd_protocol::{
 };
 
 /// The broker that allocates ids and has the workload's topics. It does not exist, except for its heartbeats.
-pub const PHANTOM: NodeId = NodeId(200);
+pub(crate) const PHANTOM: NodeId = NodeId(200);
 /// A setting of client metrics subscriptions that accepts any list of words.
 const KEY: &str = "metrics";
 /// `DescribeConfigsResponse.ConfigSource.DEFAULT_CONFIG`
 const DEFAULT_CONFIG: i8 = 5;
 const TIMEOUT_MS: i32 = 30_000;
 
-pub type Versioned = (Request, i16);
+pub(crate) type Versioned = (Request, i16);
 
-pub fn write(register: &str, value: String) -> Versioned {
+pub(crate) fn write(register: &str, value: String) -> Versioned {
     write_all([register.to_owned()], value)
 }
 
 /// Writes half a megabyte, about as much as a new topic with 5,000 partitions. No checker reads these settings.
-pub fn large_write(number: u64) -> Versioned {
+pub(crate) fn large_write(number: u64) -> Versioned {
     let names = (0..16).map(|at| format!("large-write-of-kraftd-chaos-{at}"));
     write_all(names, format!("{number:030000}"))
 }
@@ -60,7 +60,7 @@ fn write_all(names: impl IntoIterator<Item = String>, value: String) -> Versione
     (request.into(), 1)
 }
 
-pub fn read(register: &str) -> Versioned {
+pub(crate) fn read(register: &str) -> Versioned {
     let resource = DescribeConfigsResource {
         resource_type: ResourceType::CLIENT_METRICS.0,
         resource_name: register.to_owned(),
@@ -77,7 +77,7 @@ pub fn read(register: &str) -> Versioned {
     )
 }
 
-pub fn create(name: &str) -> Versioned {
+pub(crate) fn create(name: &str) -> Versioned {
     let topic = CreatableTopic {
         name: name.to_owned(),
         num_partitions: -1,
@@ -99,7 +99,7 @@ pub fn create(name: &str) -> Versioned {
     )
 }
 
-pub fn delete(name: &str) -> Versioned {
+pub(crate) fn delete(name: &str) -> Versioned {
     let topics = vec![DeleteTopicState {
         name: Some(name.to_owned()),
         ..Default::default()
@@ -115,7 +115,7 @@ pub fn delete(name: &str) -> Versioned {
     )
 }
 
-pub fn allocate(broker_epoch: BrokerEpoch) -> Versioned {
+pub(crate) fn allocate(broker_epoch: BrokerEpoch) -> Versioned {
     (
         AllocateProducerIdsRequest {
             broker_id: PHANTOM,
@@ -128,7 +128,7 @@ pub fn allocate(broker_epoch: BrokerEpoch) -> Versioned {
 }
 
 /// Clients do not learn of the phantom, because no real broker has a listener of this name.
-pub fn register(cluster_id: &str, address: SocketAddr, state: &State) -> Versioned {
+pub(crate) fn register(cluster_id: &str, address: SocketAddr, state: &State) -> Versioned {
     let features = state.features.finalized().into_iter().map(|it| Feature {
         name: it.name,
         min_supported_version: it.max_version_level,
@@ -160,7 +160,7 @@ pub fn register(cluster_id: &str, address: SocketAddr, state: &State) -> Version
     (request.into(), 4)
 }
 
-pub fn heartbeat(broker_epoch: BrokerEpoch) -> Versioned {
+pub(crate) fn heartbeat(broker_epoch: BrokerEpoch) -> Versioned {
     let current_metadata_offset = Offset(i64::MAX);
     (
         BrokerHeartbeatRequest {
@@ -175,7 +175,7 @@ pub fn heartbeat(broker_epoch: BrokerEpoch) -> Versioned {
 }
 
 /// Returns the error, value and topic id in a response, or `None` if it makes no sense.
-pub fn meaning(response: Response) -> Option<(ErrorCode, Option<i64>, Option<Uuid>)> {
+pub(crate) fn meaning(response: Response) -> Option<(ErrorCode, Option<i64>, Option<Uuid>)> {
     Some(match response {
         Response::IncrementalAlterConfigs(it) => (it.responses.first()?.error_code, None, None),
         Response::DescribeConfigs(it) => {

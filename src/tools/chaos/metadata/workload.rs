@@ -30,8 +30,8 @@ use crate::chaos::{
     observer::PHANTOM_TOPICS,
 };
 
-pub const COUNTER: &str = "producer-ids";
-pub const REGISTERS: &str = "kraftd-chaos-register";
+pub(crate) const COUNTER: &str = "producer-ids";
+pub(crate) const REGISTERS: &str = "kraftd-chaos-register";
 
 const CLIENTS: usize = 4;
 /// Number of registers, and of topics, in use at a time.
@@ -45,7 +45,7 @@ const THINK_MS: [RangeInclusive<u64>; 2] = [0..=12, 20..=60];
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What all clients share.
-pub struct Workload<'a> {
+pub(crate) struct Workload<'a> {
     shared: &'a Shared,
     phantom: Option<BrokerEpoch>,
     /// No value is written twice.
@@ -53,7 +53,7 @@ pub struct Workload<'a> {
 }
 
 impl<'a> Workload<'a> {
-    pub fn prepare(cluster: &mut Cluster<'a>) -> Result<Workload<'a>> {
+    pub(crate) fn prepare(cluster: &mut Cluster<'a>) -> Result<Workload<'a>> {
         let (shared, mut phantom) = (cluster.shared, None);
         if !shared.options.has_application() && !shared.options.faults.is_empty() {
             let address = shared.options.address(PHANTOM);
@@ -74,7 +74,7 @@ impl<'a> Workload<'a> {
     }
 
     /// Runs the clients until `is_over`.
-    pub fn run(&self, is_over: &AtomicBool) {
+    pub(crate) fn run(&self, is_over: &AtomicBool) {
         thread::scope(|scope| match self.phantom {
             None => self.work(0, is_over),
             Some(epoch) => {
@@ -207,7 +207,7 @@ fn outcome(code: ErrorCode) -> Outcome {
 }
 
 /// Writes a large value that nothing reads, to fill what is left of a disk.
-pub fn flood(finder: &Finder, number: usize) {
+pub(crate) fn flood(finder: &Finder, number: usize) {
     /// Kafka accepts no longer values.
     const BYTES: usize = 30_000;
     if let Some(mut active) = finder.find() {

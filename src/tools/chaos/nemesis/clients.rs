@@ -17,7 +17,7 @@ use crate::chaos::{
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The means for these faults.
-pub struct Reach<'a> {
+pub(crate) struct Reach<'a> {
     pub link: &'a Link,
     pub relay: Relay,
     pub evictor: Evictor,

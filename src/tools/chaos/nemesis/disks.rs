@@ -172,7 +172,7 @@ impl Nemesis<'_> {
     }
 
     /// Waits until the controller that has lost data last has copied it again.
-    pub fn wait_until_recovered(&mut self) -> Result<()> {
+    pub(crate) fn wait_until_recovered(&mut self) -> Result<()> {
         let Some((id, damage)) = self.damaged.take() else {
             return Ok(());
         };

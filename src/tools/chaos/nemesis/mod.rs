@@ -14,7 +14,7 @@ use std::{
 
 use kraftd_protocol::NodeId;
 
-pub use self::clients::Reach;
+pub(super) use self::clients::Reach;
 use self::{disks::Damage, operations::Assignments};
 use super::{
     aim::{self, Aim},
@@ -31,7 +31,7 @@ const SERVICE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Enough for the host to restart the user's service.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub struct Nemesis<'a> {
+pub(crate) struct Nemesis<'a> {
     pub cluster: Cluster<'a>,
     /// Whether it refuses to destroy the only copy of a partition.
     pub spares_only_copies: bool,
@@ -51,7 +51,7 @@ struct ActiveFault {
 }
 
 impl<'a> Nemesis<'a> {
-    pub fn new(cluster: Cluster<'a>) -> Nemesis<'a> {
+    pub(super) fn new(cluster: Cluster<'a>) -> Nemesis<'a> {
         Nemesis {
             cluster,
             spares_only_copies: true,
@@ -62,12 +62,12 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.active.is_empty()
     }
 
     /// Begins a fault, and returns a description of it. After [`ChaosError::Impossible`], nothing has changed.
-    pub fn begin(&mut self, fault: &Fault) -> Result<String> {
+    pub(super) fn begin(&mut self, fault: &Fault) -> Result<String> {
         let (kind, shared) = (fault.kind, self.cluster.shared);
         if let Some(obstacle) = shared.options.obstacle(kind) {
             return Err(ChaosError::Impossible(format!(
@@ -225,7 +225,7 @@ impl<'a> Nemesis<'a> {
 
     /// Ends the faults whose time is over, and fails if a node has exited by itself. The newest comes first: the end of
     /// a drain may need a controller that is being switched.
-    pub fn end_due(&mut self) -> Result<()> {
+    pub(crate) fn end_due(&mut self) -> Result<()> {
         while let Some(index) = self.active.iter().rposition(|it| it.due <= Instant::now()) {
             let fault = self.active.remove(index);
             self.end(fault)?;
@@ -234,7 +234,7 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Ends all faults, even if ending one of them fails.
-    pub fn end_all(&mut self) -> Result<()> {
+    pub(crate) fn end_all(&mut self) -> Result<()> {
         let ended: Vec<Result<()>> = mem::take(&mut self.active)
             .into_iter()
             .rev()
@@ -290,14 +290,14 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Waits until all nodes have caught up.
-    pub fn settle(&mut self) -> Result<()> {
+    pub(super) fn settle(&mut self) -> Result<()> {
         self.cluster.wait_for_controllers()?;
         self.cluster.wait_for_brokers()
     }
 
     /// Waits until the active controller, and then each partition of the workload, has served a request that begins
     /// after now.
-    pub fn wait_until_served(&mut self) -> Result<()> {
+    pub(super) fn wait_until_served(&mut self) -> Result<()> {
         let shared = self.cluster.shared;
         let (since_us, first) = (shared.history.now_us(), shared.history.events().len());
         let timeout = if shared.options.controllers.has_java() {

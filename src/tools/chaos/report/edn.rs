@@ -27,12 +27,12 @@ enum Client {
     FinalReader,
 }
 
-pub fn write(events: &[Event], out: &mut impl Write) -> io::Result<()> {
+pub(super) fn write(events: &[Event], out: &mut impl Write) -> io::Result<()> {
     write_entries(&Vec::from_iter(entries(events)), out)
 }
 
 /// Writes only the operations that `jepsen.tests.kafka` knows, and the faults.
-pub fn write_messages(events: &[Event], out: &mut impl Write) -> io::Result<()> {
+pub(super) fn write_messages(events: &[Event], out: &mut impl Write) -> io::Result<()> {
     let is_known =
         |it: &Entry| it.client.is_none() || ["send", "poll", "txn"].contains(&&*it.function);
     write_entries(&Vec::from_iter(entries(events).filter(is_known)), out)

@@ -23,12 +23,12 @@ use super::{
     verdict::{self, Verdict, Violation},
 };
 
-pub const PAGE: &str = "report.html";
+pub(super) const PAGE: &str = "report.html";
 /// The terminal names at most this many faults in a line.
 const MAX_NAMES: usize = 8;
 
 /// Completes the verdict, and prints it.
-pub fn print(events: &[Event], verdict: &mut Verdict) {
+pub(super) fn print(events: &[Event], verdict: &mut Verdict) {
     verdict.conclude(events);
     let summary = summary(verdict, events, &outages::of_faults(events), MAX_NAMES);
     say!("\n{}", verdict.headline());
@@ -48,7 +48,7 @@ pub fn print(events: &[Event], verdict: &mut Verdict) {
 }
 
 /// Prints the verdict, and writes all files.
-pub fn write(dir: &Path, events: &[Event], verdict: &mut Verdict) -> Result<()> {
+pub(super) fn write(dir: &Path, events: &[Event], verdict: &mut Verdict) -> Result<()> {
     print(events, verdict);
     create(&dir.join(verdict::FILE), |file| {
         Ok(serde_json::to_writer_pretty(file, verdict)?)
@@ -86,7 +86,7 @@ fn create(path: &Path, fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>
 }
 
 /// Returns the nodes of a run in words.
-pub fn nodes(verdict: &Verdict) -> String {
+pub(super) fn nodes(verdict: &Verdict) -> String {
     let controller = match verdict.controllers {
         Controllers::Kraftd => "kraftd controller",
         Controllers::Java => "Java controller",

@@ -9,7 +9,7 @@ use crate::chaos::{
 
 /// The longest gaps from the beginning of a fault until the first one that begins after its end. Faults that overlap
 /// share their gaps.
-pub struct Outage<'a> {
+pub(super) struct Outage<'a> {
     pub fault: &'a Injected,
     /// The longest time in which one partition acknowledged no message.
     pub messages_us: u64,
@@ -20,14 +20,14 @@ pub struct Outage<'a> {
 
 impl Outage<'_> {
     /// Returns when all its nodes were in sync again.
-    pub fn over_us(&self) -> u64 {
+    pub(crate) fn over_us(&self) -> u64 {
         self.synced_us
             .iter()
             .fold(self.fault.end_us, |last, it| last.max(*it))
     }
 }
 
-pub fn of_faults<'a>(events: &'a [Event]) -> Vec<Outage<'a>> {
+pub(crate) fn of_faults<'a>(events: &'a [Event]) -> Vec<Outage<'a>> {
     let (mut faults, mut metadata, mut partitions) =
         (Vec::new(), Vec::new(), vec![Vec::new(); PARTITIONS]);
     let mut synced = BTreeSet::new();

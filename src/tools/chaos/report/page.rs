@@ -18,7 +18,7 @@ const BARS: usize = 500;
 /// The charts go from one millisecond to a hundred seconds.
 const DECADES: [&str; 5] = ["1 ms", "10 ms", "100 ms", "1 s", "10 s"];
 
-pub fn render(
+pub(super) fn render(
     events: &[Event],
     verdict: &Verdict,
     summary: &[String],

@@ -28,11 +28,11 @@ pub struct LostMajority {
 pub(super) struct Colocations(BTreeMap<NodeId, Option<NodeId>>);
 
 impl Colocations {
-    pub fn note(&mut self, voter: NodeId, response: &DescribeQuorumResponse) {
+    pub(super) fn note(&mut self, voter: NodeId, response: &DescribeQuorumResponse) {
         self.0.insert(voter, colocated::read(response));
     }
 
-    pub fn ask(&mut self, voters: impl Iterator<Item = Voter>, connector: &Connector) {
+    pub(super) fn ask(&mut self, voters: impl Iterator<Item = Voter>, connector: &Connector) {
         for voter in voters {
             if !self.0.contains_key(&voter.id)
                 && let Ok(response) = quorum::ask((&voter.host, voter.port), connector)
@@ -43,7 +43,7 @@ impl Colocations {
     }
 
     /// `voters` says of each voter whether it runs and is caught up.
-    pub fn lost_majority(
+    pub(super) fn lost_majority(
         &self,
         state: &State,
         voters: &BTreeMap<NodeId, bool>,

@@ -39,7 +39,7 @@ pub const CONTROLLER_FILE: &str = "controller.properties";
 pub const BROKER_FILE: &str = "broker.properties";
 /// The words in the first line of these files that identify them. `kraftd stop` looks for them, also in files that an
 /// earlier release wrote.
-pub const GENERATED_MARK: &str = "at each start: change that file instead";
+pub(crate) const GENERATED_MARK: &str = "at each start: change that file instead";
 
 /// The command line of the node, and the identity that its file gives it.
 pub struct Start<'a> {

@@ -33,7 +33,7 @@ use crate::supervisor::{
 const LOCK_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A node that has passed [`preflight`].
-pub struct CombinedNode<'a> {
+pub(super) struct CombinedNode<'a> {
     pub start: &'a Start<'a>,
     pub stored: StoredNode,
     /// Whether it had stored nothing before this start.
@@ -54,7 +54,7 @@ pub struct CombinedNode<'a> {
 }
 
 /// Checks whether the node can start. Writes nothing, because a running node may use the generated files.
-pub fn preflight<'a>(start: &'a Start) -> Result<CombinedNode<'a>, StartError> {
+pub(super) fn preflight<'a>(start: &'a Start) -> Result<CombinedNode<'a>, StartError> {
     let (file, identity) = (start.file, start.identity);
     let kafka = identity.is_broker.then(|| java_kafka(start)).transpose()?;
     let (environment, layout) = (Environment::of_process(), Layout::read(identity)?);
@@ -115,7 +115,7 @@ pub fn preflight<'a>(start: &'a Start) -> Result<CombinedNode<'a>, StartError> {
 }
 
 /// Returns the installation of Kafka that runs the broker.
-pub fn java_kafka(start: &Start) -> Result<JavaKafka, StartError> {
+pub(super) fn java_kafka(start: &Start) -> Result<JavaKafka, StartError> {
     let file = start.file.to_owned();
     let unusable = match JavaKafka::find(start.java_broker) {
         Ok(Some(kafka)) => return Ok(kafka),
@@ -181,7 +181,7 @@ fn run_with_file(
 
 /// Returns the cluster for which the directories were formatted. Fails if one of them was not: it may be the mount
 /// point of a disk that is not mounted.
-pub fn cluster_id(identity: &Identity) -> Result<String, LogError> {
+pub(super) fn cluster_id(identity: &Identity) -> Result<String, LogError> {
     let ensemble = Ensemble::load(&identity.metadata_log_dir, &identity.log_dirs);
     let found = ensemble.verify(identity.node_id, identity.has_voters_in_log());
     found.map(|found| found.cluster_id)
@@ -204,7 +204,7 @@ impl CombinedNode<'_> {
     }
 
     /// Brings the directories that kraftd has added up to date, and writes the generated files.
-    pub fn write(&self) -> Result<(), StartError> {
+    pub(super) fn write(&self) -> Result<(), StartError> {
         let identity = self.start.identity;
         if self.stored.adoption().is_some() {
             adopted::restore_link(&identity.metadata_log_dir)?;
@@ -227,7 +227,7 @@ impl CombinedNode<'_> {
         Ok(())
     }
 
-    pub fn format_broker(&self, options: &[&str]) -> Result<(), SupervisorError> {
+    pub(crate) fn format_broker(&self, options: &[&str]) -> Result<(), SupervisorError> {
         // The release does not matter to a broker. But that of an old installation would not go with a dynamic quorum.
         let release = MetadataVersion::DEFAULT.to_string();
         let format = [

@@ -28,7 +28,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl CombinedNode<'_> {
     /// The lock ends with this future, so as soon as the node begins to stop.
-    pub async fn run(mut self, nodes: &mut Nodes) -> Result<(), SupervisorError> {
+    pub(super) async fn run(mut self, nodes: &mut Nodes) -> Result<(), SupervisorError> {
         let _lock = self.lock.take();
         let (mut of_controller, mut of_broker) = (None, None);
         if let Some((agent, port)) = self.exporter.take() {
@@ -194,7 +194,7 @@ impl CombinedNode<'_> {
     }
 }
 
-pub fn quorum_of(node: &Identity) -> Quorum {
+pub(crate) fn quorum_of(node: &Identity) -> Quorum {
     Quorum {
         voters: node.voters.clone(),
         bootstrap_servers: node.bootstrap_servers.clone(),

@@ -47,7 +47,7 @@ const BUFFER_BYTES: usize = 8 << 10;
 const MAX_LINE_BYTES: u64 = 500;
 
 #[derive(Debug, Error)]
-pub enum ChildError {
+pub(crate) enum ChildError {
     #[error("cannot write to {}: {}. Name a writable folder in TMPDIR", .0.display(), .1)]
     Folder(PathBuf, io::Error),
     #[error(
@@ -63,14 +63,14 @@ pub enum ChildError {
     Hung,
 }
 
-pub struct JavaChild {
+pub(crate) struct JavaChild {
     process: Child,
     /// Its standard input and output.
     socket: UnixStream,
 }
 
 /// Returns the class that scripts/build-static.sh has compiled, so that packages need only a JRE.
-pub fn packaged_class() -> Option<Vec<u8>> {
+pub(crate) fn packaged_class() -> Option<Vec<u8>> {
     BASE64_STANDARD
         .decode(option_env!("JMX_CLASS_BASE64")?)
         .ok()
@@ -79,7 +79,10 @@ pub fn packaged_class() -> Option<Vec<u8>> {
 impl JavaChild {
     /// Returns when the port is open. It compiles `class` if that is missing. The kernel kills the child when the
     /// calling thread ends.
-    pub fn start(port: &JmxPort, class: &mut Option<Vec<u8>>) -> Result<JavaChild, ChildError> {
+    pub(super) fn start(
+        port: &JmxPort,
+        class: &mut Option<Vec<u8>>,
+    ) -> Result<JavaChild, ChildError> {
         let parent = port
             .properties
             .get("java.io.tmpdir")
@@ -113,16 +116,16 @@ impl JavaChild {
         }
     }
 
-    pub fn id(&self) -> u32 {
+    pub(super) fn id(&self) -> u32 {
         self.process.id()
     }
 
-    pub fn send(&mut self, update: &str) -> io::Result<()> {
+    pub(super) fn send(&mut self, update: &str) -> io::Result<()> {
         self.socket.write_all(update.as_bytes())
     }
 
     /// Ends the child after an error on its socket, and returns what has happened.
-    pub fn end(mut self, error: &io::Error) -> ChildError {
+    pub(super) fn end(mut self, error: &io::Error) -> ChildError {
         let _has_ended = self.process.kill();
         match self.process.wait() {
             _ if error.kind() == ErrorKind::WouldBlock => ChildError::Hung,

@@ -23,12 +23,12 @@ const KEYS: [&str; 7] = [
 /// Kafka's default is 4,096.
 const MAX_ITERATIONS: u32 = 2_000_000;
 
-pub fn is_encrypted(key: &str) -> bool {
+pub(crate) fn is_encrypted(key: &str) -> bool {
     KEYS.iter().any(|end| key.ends_with(end))
 }
 
 /// Tries each secret. The error says why none has worked.
-pub fn decrypt(value: &str, secrets: &[Secret]) -> Result<String, &'static str> {
+pub(super) fn decrypt(value: &str, secrets: &[Secret]) -> Result<String, &'static str> {
     let encrypted = Encrypted::parse(value)
         .ok_or("it is not encrypted with PBKDF2 and with AES in CBC or GCM mode")?;
     let plain = secrets.iter().find_map(|secret| encrypted.open(secret));

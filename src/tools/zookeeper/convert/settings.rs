@@ -17,7 +17,7 @@ use serde::Deserialize;
 use super::{Converter, Flaw, Kind, Znode, broker_id, check_version, password};
 
 /// The name of the znode with the settings of all brokers, users or clients.
-pub const DEFAULT: &str = "<default>";
+pub(super) const DEFAULT: &str = "<default>";
 /// Dynamic values would hide the listener of the controllers, or stop a broker in KRaft mode.
 const OF_LISTENERS: [&str; 3] = [
     "advertised.listeners",
@@ -26,7 +26,7 @@ const OF_LISTENERS: [&str; 3] = [
 ];
 
 /// Returns the settings in a znode below `/config`.
-pub fn parse(znode: &Znode) -> Result<BTreeMap<String, String>, Flaw> {
+pub(super) fn parse(znode: &Znode) -> Result<BTreeMap<String, String>, Flaw> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Settings {
