@@ -242,7 +242,8 @@ impl Fleet {
 fn settings(kind: Kind, shape: Shape) -> Settings {
     let mut settings = Settings::new(kind, 3, 0)
         .with("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-        .with("super.users=User:ANONYMOUS");
+        .with("super.users=User:ANONYMOUS")
+        .with("kraftd.fence.dead.brokers=true");
     settings.controller_jvm = DEFAULT_JVM;
     match shape.tls {
         true => support::over_tls(settings),

@@ -446,6 +446,7 @@ macro_rules! message {
 pub(crate) use message;
 
 #[cfg(test)]
+#[expect(unreachable_pub, reason = "the macro declares public messages")]
 mod tests {
     use super::*;
     use crate::ids::NodeId;
