@@ -3,9 +3,11 @@
 use std::path::PathBuf;
 
 use kraftd::{
+    client::remote_log::RemoteLog,
     console::{complain, say},
-    failure::Outcome,
+    failure::{Outcome, fail},
     inspect::{self, Start},
+    log::meta_properties,
     protocol::ErrorCode,
     words::counted,
 };
@@ -18,6 +20,9 @@ pub struct Arguments {
     /// The file to write. An older backup of this cluster is replaced, but no other file.
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    /// Fail unless the cluster has this id. The backup then has the id even if Java's controllers do not tell it.
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    cluster_id: Option<String>,
     /// Print one JSON object instead of text.
     #[arg(long)]
     json: bool,
@@ -28,15 +33,15 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Outcome {
     let (cluster, file) = (arguments.target.cluster("backup")?, &arguments.file);
     let mut replica = cluster.read::<()>(Start::Newest)?;
-    let (cluster_id, condition) = match replica.leader.cluster_id() {
-        Err(error) if error.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
-            (None, "to users with the permission ALTER")
-        }
-        Err(error) if error.code == ErrorCode::UNSUPPORTED_VERSION => {
-            (None, "from metadata.version 3.7 on")
-        }
-        answer => (Some(answer?), ""),
-    };
+    let cluster_id = cluster_id(arguments, &cluster, &mut replica.leader)?;
+    if cluster_id.is_none() {
+        complain!(
+            "The cluster id is unknown, because Java's controllers tell it only from \
+             metadata.version 3.7 on, and only to users with the permission ALTER. A backup \
+             without it neither replaces another one, nor can be replaced. Add --cluster-id with \
+             the id in a node's meta.properties."
+        );
+    }
     let bar = Bar::new("Writing and verifying");
     let written = inspect::backup::write(file, &replica.content, cluster_id.clone(), &|part| {
         bar.set(part)
@@ -69,10 +74,36 @@ pub fn run(arguments: &Arguments) -> Outcome {
         counted(totals.topics, "topic"),
         counted(totals.partitions, "partition"),
     );
-    if cluster_id.is_none() {
-        complain!(
-            "The backup lacks the cluster id, which controllers tell only {condition}. Keep a meta.properties with it."
-        );
-    }
     Ok(())
+}
+
+/// Returns the id that the leader tells, or one that it confirms.
+fn cluster_id(
+    arguments: &Arguments,
+    cluster: &target::Cluster,
+    leader: &mut RemoteLog,
+) -> Outcome<Option<String>> {
+    if let Some(id) = &arguments.cluster_id {
+        return match leader.is_in_cluster(id)? {
+            true => Ok(Some(id.clone())),
+            false => fail!(
+                "No backup was written, because the controllers are not of cluster {id}. Check \
+                 their addresses, and --cluster-id."
+            ),
+        };
+    }
+    let untold = [
+        ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+        ErrorCode::UNSUPPORTED_VERSION,
+    ];
+    match leader.cluster_id() {
+        Err(error) if untold.contains(&error.code) => {}
+        told => return Ok(Some(told?)),
+    }
+    let node = cluster.node.as_ref();
+    let stored = node.and_then(|(_, it)| meta_properties::read(&it.metadata_log_dir).ok()?);
+    Ok(match stored {
+        Some(it) if leader.is_in_cluster(&it.cluster_id)? => Some(it.cluster_id),
+        Some(_) | None => None,
+    })
 }

@@ -30,6 +30,10 @@ use super::{
     role::Role,
 };
 
+/// The tagged field in which a refused Fetch tells a command the cluster id. Kafka's DescribeCluster needs
+/// metadata.version 3.7, and the permission ALTER.
+pub const CLUSTER_ID_TAG: u32 = 10_006;
+
 /// The most bytes of records in one response, whatever the request allows: one batch of the largest size.
 const MAX_FETCH_BYTES: usize = 8 << 20;
 /// First version with the field `CurrentLeader`.
@@ -129,7 +133,11 @@ impl Raft {
 
         // Only the leader of the replica's epoch may answer. The error response names the current leader.
         if let Err(error) = self.check_leader_epoch(fetch.epoch) {
-            let response = self.fetch_response(inbound, error, None);
+            let mut response = self.fetch_response(inbound, error, None);
+            if inbound.has_claim && request.cluster_id.is_none() {
+                let id = self.options.cluster_id.clone().into();
+                response.unknown_tagged_fields.push(CLUSTER_ID_TAG, id);
+            }
             return self.reply(token, response);
         }
 

@@ -273,6 +273,31 @@ fn the_commands_read_the_log_of_java_controllers() {
 }
 
 #[test]
+fn a_backup_is_repeated_although_java_does_not_tell_the_cluster_id() {
+    let _turn = shared_turn();
+    let cluster = Cluster::start(&Settings::new(Kind::Java(RELEASE), 1, 0).at_version("3.6"));
+    let with_id = format!("backup nightly --cluster-id {}", cluster.cluster_id);
+    for (words, code, expected) in [
+        ("backup nameless", 0, "Add --cluster-id"),
+        ("backup nameless", 1, "without a cluster id"),
+        (&with_id, 0, "Wrote and verified"),
+        (&with_id, 0, "Wrote and verified"),
+        ("backup nightly", 1, "which may be another one"),
+        ("backup nightly --cluster-id other", 1, "are not of cluster"),
+    ] {
+        let (found, said) = run(&cluster, words);
+        assert!(
+            found == Some(code) && said.contains(expected),
+            "{words}: {said}"
+        );
+    }
+    let mut with_file = testing::cluster::kraftd("backup");
+    with_file.arg(cluster.folder().join("nightly")).arg("-c");
+    with_file.arg(cluster.controllers[0].properties());
+    testing::process::run_to_end("a backup with the file of a node", with_file);
+}
+
+#[test]
 fn a_backup_and_the_logs_of_brokers_restore_a_quorum_without_disks() {
     let _turn = shared_turn();
     let mut cluster = Cluster::start(&Settings::new(Kind::Kraftd, 3, 3));

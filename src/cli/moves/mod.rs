@@ -72,7 +72,7 @@ fn run(
     mut constraints: Constraints,
 ) -> Outcome {
     let cluster_id = match session.replica.leader.cluster_id() {
-        // Controllers tell it only from metadata.version 3.7 on, and only to users with the permission ALTER.
+        // Java's controllers tell it only from metadata.version 3.7 on, and only to users with the permission ALTER.
         Err(error)
             if matches!(
                 error.code,

@@ -18,6 +18,7 @@ use kraftd_protocol::{
     },
     record_batch::RecordBatch,
 };
+use kraftd_raft::{CLUSTER_ID_TAG, Claim};
 
 use super::{
     connection::{Client, Connector, RequestError},
@@ -231,12 +232,24 @@ impl RemoteLog {
         elections::check(self.call(request, 0)?.error_code)
     }
 
+    /// Asks for the cluster id. Java's controllers tell it only from metadata.version 3.7 on, and only to users with
+    /// the permission ALTER.
     pub fn cluster_id(&mut self) -> Result<String, RequestError> {
-        Ok(probe::describe_cluster(&mut self.client)?.cluster_id)
+        let mut request = quorum::fetch_request(Epoch(0), OffsetAndEpoch::default(), None);
+        let empty = Claim {
+            node: NodeId::NONE,
+            ..Default::default()
+        };
+        request.unknown_tagged_fields = empty.write();
+        let response = self.client.call_up_to(request, FETCH_VERSION)?;
+        match response.unknown_tagged_fields.get(CLUSTER_ID_TAG) {
+            Some(id) => Ok(String::from_utf8_lossy(id).into_owned()),
+            None => Ok(probe::describe_cluster(&mut self.client)?.cluster_id),
+        }
     }
 
-    /// Returns whether the leader has this cluster id. Unlike [`RemoteLog::cluster_id`], this works at any
-    /// metadata.version.
+    /// Returns whether the leader has this cluster id. Unlike [`RemoteLog::cluster_id`], this works with any
+    /// controller.
     pub fn is_in_cluster(&mut self, id: &str) -> Result<bool, RequestError> {
         let request =
             quorum::fetch_request(Epoch(0), OffsetAndEpoch::default(), Some(id.to_owned()));

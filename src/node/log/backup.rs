@@ -86,7 +86,7 @@ impl Header {
     }
 }
 
-/// Refuses a path that holds anything but an empty file, or a backup of the same cluster that is not newer.
+/// Refuses a path that holds anything but an empty file, or a backup with the same cluster id that is not newer.
 fn check_destination(path: &Path, new: &Label) -> Result<(), LogError> {
     let found = match fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -97,10 +97,13 @@ fn check_destination(path: &Path, new: &Label) -> Result<(), LogError> {
         None if found.is_file() && found.len() == 0 => return Ok(()),
         None => "exists and is not a backup".to_owned(),
         Some(old) => match (old.cluster_id, &new.cluster_id) {
+            (None, _) => {
+                "is a backup without a cluster id, and may be of another cluster".to_owned()
+            }
+            (Some(old), None) => format!("is a backup of cluster {old}, which may be another one"),
             (Some(old), Some(new)) if old != *new => {
                 format!("is a backup of another cluster, {old}")
             }
-            (Some(old), None) => format!("is a backup of cluster {old}, which may be another one"),
             _ if old.id.offset > new.id.offset => format!(
                 "is a backup up to offset {}, but the log of this quorum ends at {}",
                 old.id.offset, new.id.offset

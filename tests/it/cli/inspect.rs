@@ -2,9 +2,13 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, process::Output, time::Duration};
 
-use kraftd::protocol::{
-    BrokerEpoch,
-    api::{Request, Response},
+use kraftd::{
+    controller::LoadedSnapshot,
+    inspect::backup,
+    protocol::{
+        BrokerEpoch,
+        api::{Request, Response},
+    },
 };
 use serde_json::{Value, json};
 use testing::{
@@ -396,6 +400,42 @@ fn a_large_request_is_summed_up_and_text_is_escaped() {
         log.contains("the same request made 30 more changes"),
         "{log}"
     );
+}
+
+#[test]
+fn a_backup_replaces_only_one_with_the_same_cluster_id() {
+    // At this version, DescribeCluster is refused.
+    let settings = || Settings::new(Kind::Kraftd, 1, 0).at_version("3.6");
+    let [cluster, other] = [(); 2].map(|()| Cluster::start(&settings()));
+    let file = cluster.folder().join("nightly");
+    let backup = format!("backup {}", file.display());
+    for _ in ["new", "replaced"] {
+        let written = remote(&cluster, &backup);
+        assert!(written.status.success(), "{written:?}");
+    }
+    let assert_kept = |cluster: &Cluster, words: &str, cause: &str| {
+        let (before, refused) = (fs::read(&file).expect("reads"), remote(cluster, words));
+        assert!(
+            !refused.status.success() && text(&refused.stderr).contains(cause),
+            "{refused:?}"
+        );
+        assert_eq!(fs::read(&file).expect("reads"), before);
+    };
+    other.write("padding", "x");
+    assert_kept(&other, &backup, "is a backup of another cluster");
+    let with_id = format!("{backup} --cluster-id {}", cluster.cluster_id);
+    assert_kept(&other, &with_id, "are not of cluster");
+    assert!(remote(&cluster, &with_id).status.success());
+
+    fs::remove_file(&file).expect("it is there");
+    let content = LoadedSnapshot {
+        state: cluster.metadata(),
+        ..Default::default()
+    };
+    let write_without_id = || backup::write(&file, &content, None, &|_| {});
+    write_without_id().expect("writes");
+    assert_kept(&cluster, &backup, "without a cluster id");
+    write_without_id().expect_err("neither id is known");
 }
 
 #[test]
