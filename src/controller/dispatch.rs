@@ -1,7 +1,7 @@
 //! Passes each request to its handler in [`apis`], unless the request is not permitted, too large or expired.
 
 use kraftd_base::time::Now;
-use kraftd_metadata::{ApiError, brokers::detection};
+use kraftd_metadata::{ApiError, State, brokers::detection};
 use kraftd_protocol::{
     ErrorCode,
     api::{ApiKey, Request},
@@ -59,9 +59,15 @@ impl Controller {
                 if let Request::Fetch(fetch) = &request {
                     self.note_fetch(now, fetch.replica());
                     self.warn_if_unregistered(now, fetch.replica());
-                    let topics = &self.replayed.state().topics;
+                    let State {
+                        topics, brokers, ..
+                    } = self.replayed.state();
+                    // A Java broker acts on the metadata even if its registration is refused.
+                    let broker = brokers.get(fetch.replica());
+                    let is_unchecked = broker.is_some_and(|it| it.prepared_directory().is_some());
+                    self.raft.withhold_log(fetch.replica(), is_unchecked);
                     self.raft
-                        .before_fetch(fetch, |id| topics.has_replica_on(id));
+                        .before_fetch(fetch, |id| !is_unchecked && topics.has_replica_on(id));
                 }
 
                 // `kraftd status` asks for more than raft knows.

@@ -21,7 +21,7 @@ pub struct NodeRemarks {
     /// The address that this voter advertises, if its log has another one.
     pub unrecorded_address: Option<String>,
     pub download: Option<SnapshotDownload>,
-    /// The brokers that it has recently refused for their version, each with the reason and the remedy.
+    /// The brokers that it has recently refused, each with the reason and the remedy.
     pub refused_brokers: BTreeMap<NodeId, String>,
     /// For how long it has seen no commit, although records wait for one.
     pub commit_wait_ms: Option<u64>,

@@ -38,6 +38,18 @@ impl Raft {
         }
     }
 
+    /// Sets whether the fetches of a broker get nothing but the leader's id, which it needs to register. A voter always
+    /// gets the log.
+    pub fn withhold_log(&mut self, broker: NodeId, is_withheld: bool) {
+        let is_withheld = is_withheld && !self.voters().contains(broker);
+        if let Role::Leader(leader) = &mut self.role {
+            match is_withheld {
+                true => leader.withheld_from.insert(broker),
+                false => leader.withheld_from.remove(&broker),
+            };
+        }
+    }
+
     /// Returns the offset that a new snapshot must reach to release a waiting broker.
     pub fn wanted_snapshot_end(&self) -> Option<Offset> {
         let Role::Leader(leader) = &self.role else {
@@ -51,14 +63,14 @@ impl Raft {
             .min()
     }
 
-    pub(super) fn waits_for_snapshot(&self, broker: NodeId) -> bool {
+    /// Whether the fetches of a broker get empty responses.
+    pub(super) fn must_wait(&self, broker: NodeId) -> bool {
         let Role::Leader(leader) = &self.role else {
             return false;
         };
-        leader
-            .snapshot_floors
-            .get(&broker)
-            .is_some_and(|floor| self.lacks_snapshot_from(*floor))
+        let floor = leader.snapshot_floors.get(&broker);
+        leader.withheld_from.contains(&broker)
+            || floor.is_some_and(|floor| self.lacks_snapshot_from(*floor))
     }
 
     fn lacks_snapshot_from(&self, floor: Offset) -> bool {

@@ -192,7 +192,7 @@ impl Raft {
         let position = self.fetch_position(&fetch);
         let is_urgent = position != FetchPosition::Valid
             || fetch.offset < self.served_end() && self.voters().has(fetch.replica);
-        if is_urgent && !self.waits_for_snapshot(fetch.replica.id) {
+        if is_urgent && !self.must_wait(fetch.replica.id) {
             return self.answer_fetch(token, fetch, position);
         }
         self.parked.insert(token, fetch);
@@ -204,7 +204,7 @@ impl Raft {
     fn hasten_for_news(&mut self, now: Now, token: Token, fetch: &ReplicaFetch) {
         let has_records = fetch.offset < self.served_end();
         let has_news = has_records || self.has_risen_above(fetch.high_watermark);
-        if !has_news || self.waits_for_snapshot(fetch.replica.id) {
+        if !has_news || self.must_wait(fetch.replica.id) {
             return;
         }
         match (self.voters().has(fetch.replica), has_records) {
@@ -240,7 +240,7 @@ impl Raft {
     }
 
     fn answer_fetch(&mut self, token: Token, fetch: ReplicaFetch, position: FetchPosition) {
-        if self.waits_for_snapshot(fetch.replica.id) {
+        if self.must_wait(fetch.replica.id) {
             // Without a high watermark, the broker does not take its empty log for the metadata.
             let response = self.fetch_response(fetch.inbound, ErrorCode::NONE, None);
             return self.reply(token, response);

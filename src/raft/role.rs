@@ -154,6 +154,8 @@ pub struct Leader {
     pub(super) new_addresses: BTreeMap<NodeId, NewAddress>,
     /// For each broker with partitions and an empty log: the offset that its first snapshot must reach.
     pub(super) snapshot_floors: BTreeMap<NodeId, Offset>,
+    /// The brokers that must not read the log yet.
+    pub(super) withheld_from: BTreeSet<NodeId>,
 }
 
 /// Was the leader of this epoch, and has no leader until the next epoch.

@@ -269,6 +269,7 @@ impl Raft {
             change: None,
             new_addresses: Default::default(),
             snapshot_floors: Default::default(),
+            withheld_from: Default::default(),
             fetchers: Default::default(),
         }));
         self.transition(state, role, "a majority voted for it");

@@ -57,6 +57,13 @@ impl Broker {
         !self.fenced && !self.in_controlled_shutdown
     }
 
+    /// Returns the directory that the broker must have at its first start after an import from ZooKeeper. Only
+    /// `import-zookeeper --prepare` gives a directory that id.
+    pub fn prepared_directory(&self) -> Option<Uuid> {
+        let is_imported = self.incarnation_id == Uuid::ZERO && self.endpoints.is_empty();
+        self.directories.first().copied().filter(|_| is_imported)
+    }
+
     /// Whether a replica in `directory` is available (`DirectoryId.isOnline`).
     pub fn has_online(&self, directory: Uuid) -> bool {
         match directory {

@@ -1,5 +1,5 @@
-//! The brokers that the active controller has refused for their version. The response to a registration has no message,
-//! so `kraftd status` shows the reason.
+//! The brokers that the active controller has refused for their version, or as unprepared. The response to a
+//! registration has no message, so `kraftd status` shows the reason.
 
 use std::collections::BTreeMap;
 

@@ -35,7 +35,7 @@ pub fn register_broker(
     // The response has no field for the message.
     if let Err(error) = check(state, cx, request) {
         tracing::info!("registration of broker {id} refused: {error}");
-        if error.code == ErrorCode::UNSUPPORTED_VERSION {
+        if error.code == ErrorCode::UNSUPPORTED_VERSION || error.message == UNPREPARED {
             cx.leader.refusals.note(id, cx.now.time, &error.message);
         }
         return Err(error);
@@ -165,6 +165,11 @@ fn check(state: &State, cx: &Cx<'_>, request: &BrokerRegistrationRequest) -> Res
     if version.is_directory_assignment_supported() {
         check_directories(state, request)?;
     }
+    // Otherwise the broker could lead with empty logs, and the other replicas would drop their messages.
+    let prepared = state.brokers.get(id).and_then(|it| it.prepared_directory());
+    if prepared.is_some_and(|it| !request.log_dirs.contains(&it)) {
+        return Err(ApiError::new(ErrorCode::INVALID_REGISTRATION, UNPREPARED));
+    }
     request.listeners.iter().try_for_each(|listener| {
         let Listener { name, host, .. } = listener;
         if name.is_empty() {
@@ -242,6 +247,11 @@ fn check_directories(state: &State, request: &BrokerRegistrationRequest) -> Resu
         )),
     }
 }
+
+/// Why a broker that comes from ZooKeeper is refused.
+pub const UNPREPARED: &str = "It was not prepared with the import from ZooKeeper that the \
+                              controllers have. Stop it, and run `kraftd import-zookeeper \
+                              NEW_FILE --prepare BACKUP` with that import.";
 
 /// What to do about a broker of a release in which KRaft was a preview.
 pub const PREVIEW: &str = "it runs Kafka 3.0 to 3.2, in which KRaft was a preview that does not work with kraftd. Use Kafka 3.3 or later";

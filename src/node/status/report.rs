@@ -110,7 +110,7 @@ pub struct Leader {
     pub crash_detection: Detections,
     /// The nodes that it refuses for their logs.
     pub refused_logs: RefusedLogs,
-    /// The brokers that it has recently refused for their version, each with the reason.
+    /// The brokers that it has recently refused, each with the reason.
     pub refused_brokers: BTreeMap<NodeId, String>,
     /// The topics that it keeps refusing, because they need more brokers than there are.
     pub(super) refused_topics: Vec<RefusedTopic>,

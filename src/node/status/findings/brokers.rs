@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, mem};
 
 use kraftd_base::words::{brokers, counted, escaped, joined, listed};
 use kraftd_metadata::{
+    brokers::registration::UNPREPARED,
     health::Health,
     moves::progress::Hindrance,
     overview::{BrokerView, Condition, PartitionView, Totals},
@@ -86,6 +87,9 @@ pub(super) fn add_findings(
 }
 
 pub(super) fn refused(id: NodeId, reason: &str) -> Finding {
+    if reason == UNPREPARED {
+        return unprepared(id);
+    }
     // The reason comes from the network.
     let reason = match reason.contains(char::is_control) {
         true => escaped(reason),
@@ -98,6 +102,19 @@ pub(super) fn refused(id: NodeId, reason: &str) -> Finding {
         "Restart broker {id} with a release of Kafka that supports the features of this cluster."
     );
     Finding::new(Code::BrokerRefused, what).first([Step::new(restart).on(&[id])])
+}
+
+fn unprepared(id: NodeId) -> Finding {
+    let what = format!(
+        "The active controller has refused broker {id} within the last five minutes, because it \
+         was not prepared with the controllers' import from ZooKeeper. Its partitions are \
+         untouched."
+    );
+    let prepare = format!(
+        "Stop broker {id}, run `kraftd import-zookeeper NEW_FILE --prepare BACKUP` with that \
+         import, and start the broker again."
+    );
+    Finding::new(Code::BrokerRefused, what).first([Step::new(prepare).on(&[id])])
 }
 
 fn with_address(broker: &BrokerView) -> String {
