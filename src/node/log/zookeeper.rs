@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! kraftd-zookeeper.json         the note: the old meta.properties and checkpoints, and the folders with a new topic id
-//! meta.properties               version 1 instead of version 0
+//! meta.properties               version 1 instead of version 0; in one directory, with the id from the import
 //! orders-0/partition.metadata   the topic id, if the folder had none
 //! __cluster_metadata-0/         the import, as the broker's first snapshot
 //! ```
@@ -163,6 +163,8 @@ impl Note {
 pub struct Preparation<'a> {
     pub cluster_id: &'a str,
     pub node_id: NodeId,
+    /// A log directory, and the id by which the controllers know that the broker is prepared.
+    pub directory_id: Option<(&'a PathBuf, Uuid)>,
     /// The folders that lack a topic id, each with its id.
     pub topic_ids: &'a [(PathBuf, Uuid)],
     /// The file of the import. A node with both roles gets it as the log of its controller instead.
@@ -207,9 +209,10 @@ impl Directories {
             };
             let json = serde_json::to_vec(&note).expect("a note has only texts");
             replace(&dir.join(NOTE), &json)?;
-            directory_ids.push(match Format::of(dir)? {
-                Format::ZooKeeper { directory_id, .. } => directory_id,
-                Format::None | Format::Unfinished | Format::Kraft(_) => None,
+            directory_ids.push(match (preparation.directory_id, Format::of(dir)?) {
+                (Some((chosen, id)), _) if chosen == dir => Some(id),
+                (_, Format::ZooKeeper { directory_id, .. }) => directory_id,
+                (_, Format::None | Format::Unfinished | Format::Kraft(_)) => None,
             });
         }
         self.dirs.iter().try_for_each(|dir| mark_unfinished(dir))?;

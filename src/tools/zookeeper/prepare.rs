@@ -236,9 +236,12 @@ impl<'a> StoppedNode<'a> {
             if findings.obstacles() > 0 {
                 return Ok(None);
             }
+            let registered = state.brokers.get(node_id);
+            let directory_id = registered.and_then(|it| it.prepared_directory());
             Directories::lock(dirs)?.prepare(&Preparation {
                 cluster_id: &cluster_id,
                 node_id,
+                directory_id: self.identity.log_dirs.first().zip(directory_id),
                 topic_ids: &folders.without_id,
                 snapshot: (!is_controller).then_some((backup, import.end)),
             })?;

@@ -1,5 +1,6 @@
 //! Clusters move from ZooKeeper to kraftd, with the steps of docs/ZOOKEEPER.md. All programs are real.
 
+mod first_start;
 mod obstacles;
 mod old_cluster;
 mod reading;

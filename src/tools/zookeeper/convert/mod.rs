@@ -141,8 +141,9 @@ impl Converter<'_> {
     }
 
     /// Registers the brokers as fenced. The controller would take the disks of a broker that it does not know for new
-    /// ones.
+    /// ones. Each has a directory id that only a preparation with this import writes, and is refused without it.
     fn register(&mut self, brokers: BTreeSet<NodeId>) {
+        let number = self.import.content.id.offset;
         for broker_id in brokers {
             let record = RegisterBrokerRecord {
                 broker_id,
@@ -154,6 +155,7 @@ impl Converter<'_> {
                     ..Default::default()
                 }],
                 rack: None,
+                log_dirs: vec![self.derived_id(&format!("broker {broker_id} of import {number}"))],
                 ..Default::default()
             };
             self.write(record).expect("each broker is new");

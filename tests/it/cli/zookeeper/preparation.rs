@@ -10,15 +10,17 @@ use std::{
 use kraftd::{
     inspect::backup::write_import,
     log::{lost_majority::Survivor, zookeeper::Format},
+    protocol::{Epoch, ErrorCode, NodeId, Offset, Uuid},
     zookeeper::{Options, convert},
 };
 use tempfile::TempDir;
 use testing::{
+    client::Client,
     kafka::RELEASE,
     limit::RunInTime,
     needs,
     process::{Process, free_port, new_command},
-    repository,
+    repository, requests,
     zookeeper::{CLUSTER_ID, ORDERS_ID, small_cluster, state},
 };
 
@@ -163,6 +165,14 @@ impl Host {
 
     fn formats(&self) -> [Format; 2] {
         ["a", "b"].map(|it| Format::of(&self.path(it)).expect("readable"))
+    }
+
+    fn directory_ids(&self) -> Vec<Uuid> {
+        let id = |format| match format {
+            Format::Kraft(it) => it.directory_id,
+            Format::None | Format::ZooKeeper { .. } | Format::Unfinished => None,
+        };
+        self.formats().into_iter().filter_map(id).collect()
     }
 
     fn has_topic_id(&self) -> bool {
@@ -434,6 +444,60 @@ fn controllers_serve_an_exact_copy_and_a_late_one_copies_it() {
     wait_until("its copy", || {
         Survivor::read(&host.path("c13")).is_ok_and(|it| it.topics == 2)
     });
+}
+
+#[test]
+fn only_a_broker_that_was_prepared_with_the_import_registers_and_reads_the_metadata() {
+    for has_both_roles in [false, true] {
+        let (host, port) = (Host::new(has_both_roles), free_port());
+        host.succeeds(PREPARE);
+        let of_other_import = host.directory_ids();
+        host.import(950);
+        host.write(
+            "11",
+            &format!(
+                "process.roles=controller\nnode.id=11\nlog.dirs=c11\n\
+                 controller.quorum.voters=11@127.0.0.1:{port}\n\
+                 controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://127.0.0.1:{port}\n"
+            ),
+        );
+        host.succeeds("import-zookeeper 11 --prepare backup");
+        let _running = host.start("11");
+        wait_until("a leader", || {
+            host.run(&[], "partition list -c 11").status.success()
+        });
+        let register = |directories: Vec<Uuid>| {
+            let mut request = requests::registration(CLUSTER_ID, 1, 1);
+            request.log_dirs = directories;
+            let answer = Client::connect(port).and_then(|mut it| it.call(4, request));
+            answer.expect("a response").error_code
+        };
+        let fetch = |epoch| {
+            let mut request = requests::fetch_request(CLUSTER_ID, epoch, Offset(0), Epoch(0));
+            request.replica_state.replica_id = NodeId(1);
+            let answer = Client::connect(port).and_then(|mut it| it.call(17, request));
+            answer.expect("a response").responses[0].partitions[0].clone()
+        };
+
+        for directories in [vec![Uuid([7; 16])], of_other_import] {
+            assert_eq!(register(directories), ErrorCode::INVALID_REGISTRATION);
+        }
+        let epoch = fetch(Epoch(0)).current_leader.leader_epoch;
+        let withheld = fetch(epoch);
+        assert_eq!(
+            (withheld.snapshot_id.end_offset, withheld.high_watermark),
+            (Offset::NONE, Offset::NONE)
+        );
+        assert_eq!(withheld.current_leader.leader_id, NodeId(11));
+        let status = text(&host.run(&[], "status 11").stdout);
+        assert!(status.contains("--prepare"), "{status}");
+
+        host.succeeds(PREPARE);
+        assert_eq!(register(host.directory_ids()), ErrorCode::NONE);
+        wait_until("a snapshot", || {
+            fetch(epoch).snapshot_id.end_offset != Offset::NONE
+        });
+    }
 }
 
 #[test]
