@@ -33,6 +33,7 @@ The steps, which docs/ZOOKEEPER.md explains:
   3. Stop ZooKeeper, or else disable the old brokers. On each broker and each controller:
        kraftd import-zookeeper NEW_FILE --prepare BACKUP
   4. Start the controllers, and then the brokers, with Kafka 3.9 or later.
+  5. Run each kafka-delete-records.sh command that step 3 has printed.
 Until a broker starts, --undo brings the old cluster back.";
 
 const KAFKA_4: &str = "\
@@ -461,5 +462,14 @@ fn change_node(arguments: &Arguments, file: &Path) -> Outcome {
         say!("Prepared controller {id} with import {number}. Use kraftd to start it.");
     }
     say!("{POINT_OF_NO_RETURN}");
+    if let Some(path) = prepared.deleted_records {
+        say!(
+            "\nWarning: If a start of broker {id} fails, Kafka forgets which messages were \
+             deleted, and serves them again.\n  \
+             When all brokers run, and before the clients return, repeat those deletions:\n    \
+             kafka-delete-records.sh --bootstrap-server HOST:PORT --offset-json-file {}",
+            shell_word(path.display())
+        );
+    }
     Ok(())
 }

@@ -43,10 +43,8 @@ const NOTE: &str = "kraftd-zookeeper.json";
 /// Enough for half a million partitions in one directory.
 const MAX_NOTE_BYTES: u64 = 256 << 20;
 /// Kafka empties these files if it stops before it has loaded its logs. Deleted messages would then reappear.
-const CHECKPOINTS: [&str; 2] = [
-    "log-start-offset-checkpoint",
-    "recovery-point-offset-checkpoint",
-];
+const CHECKPOINTS: [&str; 2] = [LOG_STARTS, "recovery-point-offset-checkpoint"];
+const LOG_STARTS: &str = "log-start-offset-checkpoint";
 const EMPTY_CHECKPOINT: &[u8] = b"0\n0\n";
 const UNFINISHED: &str = "# kraftd import-zookeeper has not finished. Run it again, with --prepare or --undo.\nversion=unfinished\n";
 
@@ -304,6 +302,21 @@ impl Directories {
         }
         durable::sync_directory(dir)
     }
+}
+
+/// Returns the log start offsets that only the checkpoint of a directory holds, by the folder of the partition.
+pub fn read_log_starts(dir: &Path) -> Result<BTreeMap<PathBuf, i64>, LogError> {
+    let text = read_checkpoints(dir)?
+        .remove(LOG_STARTS)
+        .unwrap_or_default();
+    let entry = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
+        [topic, partition, offset] => Some((
+            dir.join(format!("{topic}-{partition}")),
+            offset.parse().ok()?,
+        )),
+        _ => None,
+    };
+    Ok(text.lines().filter_map(entry).collect())
 }
 
 fn read_meta_properties(dir: &Path) -> Result<Option<String>, LogError> {

@@ -7,6 +7,7 @@
 mod addresses;
 mod connection;
 mod convert;
+mod deleted_records;
 mod findings;
 pub mod folders;
 mod login;

@@ -46,6 +46,7 @@ const NEW_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAutho
 const METADATA_DIR: &str = "metadata.log.dir";
 /// In a log directory, a broker ignores only the folders of this topic.
 const GUARD_DIR: &str = "__cluster_metadata-1";
+const REGISTRATION_TIMEOUT: &str = "initial.broker.registration.timeout.ms";
 const VOTERS: &str = "controller.quorum.voters";
 const PROTOCOLS: &str = "listener.security.protocol.map";
 
@@ -347,6 +348,11 @@ impl NewFiles<'_> {
                 .join(GUARD_DIR);
             let why = "--prepare creates it, so an unprepared broker cannot start and set its partitions aside";
             changes.push(set(METADATA_DIR, &dir.display().to_string(), why));
+        }
+        if !old.is_set(REGISTRATION_TIMEOUT) {
+            let why = "a broker that gives up waiting for the controllers forgets which messages \
+                       were deleted";
+            changes.push(set(REGISTRATION_TIMEOUT, &i32::MAX.to_string(), why));
         }
         changes.extend(self.security(old, name, &protocols)?);
         Ok((name.to_owned(), changes))

@@ -27,7 +27,7 @@ use kraftd_node::{
 use kraftd_protocol::{NodeId, Uuid};
 
 use super::{
-    Findings, Kind, folders,
+    Findings, Kind, deleted_records, folders,
     new_files::{self, Roles},
 };
 use crate::{
@@ -53,6 +53,8 @@ pub struct Prepared {
     pub number: i64,
     pub kept_folders: usize,
     pub added_topic_ids: usize,
+    /// The file for `kafka-delete-records.sh`, if a failed start would bring deleted messages back.
+    pub deleted_records: Option<PathBuf>,
     /// The id of the node's controller, if it has one.
     pub controller_id: Option<NodeId>,
 }
@@ -247,6 +249,9 @@ impl<'a> StoppedNode<'a> {
             })?;
             (prepared.kept_folders, prepared.added_topic_ids) =
                 (folders.kept.len(), folders.without_id.len());
+            // By now, a checkpoint that a failed start has emptied is restored.
+            prepared.deleted_records =
+                deleted_records::write(backup, self.identity, &state, &folders)?;
         } else {
             self.format(&cluster_id)?;
             // A voter that has run must remember its votes.

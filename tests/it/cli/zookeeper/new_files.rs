@@ -110,6 +110,7 @@ fn old_keys_give_way_to_their_successors() {
         &made.files[0],
         &[
             "node.id=1",
+            "initial.broker.registration.timeout.ms=2147483647",
             "listeners=PLAINTEXT://:9000",
             "advertised.listeners=PLAINTEXT://k1:9000",
         ],

@@ -346,6 +346,43 @@ fn either_command_repairs_the_checkpoint_that_a_failed_start_has_emptied() {
 }
 
 #[test]
+fn the_deletions_that_a_failed_start_would_forget_can_be_repeated() {
+    let (host, mut znodes) = (Host::new(false), small_cluster());
+    host.write("deleted-records-1.json", "of an earlier attempt");
+    assert!(!host.succeeds(PREPARE).contains("kafka-delete-records.sh"));
+    assert!(!host.path("deleted-records-1.json").exists());
+    host.succeeds(UNDO);
+    znodes.insert(
+        "/brokers/topics/old/partitions/0/state".to_owned(),
+        state(7, "3"),
+    );
+    let import = convert(tree(znodes, 900), &Options::default());
+    write_import(&host.path("backup"), &import.content, CLUSTER_ID, &|_| {}).expect("writes");
+    host.write(LOG_STARTS, "0\n2\norders 0 90\norders 1 5\n");
+    // The broker is not in sync for old-0, and has orders-0 on the other disk.
+    host.write(
+        "b/log-start-offset-checkpoint",
+        "0\n2\nold 0 7\norders 0 95\n",
+    );
+    for _ in ["first", "after a failed start"] {
+        let said = host.succeeds(PREPARE);
+        assert!(
+            said.ends_with("--offset-json-file deleted-records-1.json\n"),
+            "{said}"
+        );
+        let file = fs::read(host.path("deleted-records-1.json")).expect("the file");
+        assert_eq!(
+            serde_json::from_slice::<serde_json::Value>(&file).expect("JSON"),
+            serde_json::json!({
+                "version": 1,
+                "partitions": [{"topic": "orders", "partition": 0, "offset": 90}],
+            })
+        );
+        host.write(LOG_STARTS, "0\n0\n");
+    }
+}
+
+#[test]
 fn a_replica_outside_of_the_isr_may_be_missing_only_with_consent() {
     let (host, mut znodes) = (Host::new(false), small_cluster());
     znodes.insert(
