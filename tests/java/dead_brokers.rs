@@ -12,14 +12,16 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
 use testing::{
-    busy_cluster::{BusyCluster, is_fenced},
+    busy_cluster::{self, BusyCluster, is_fenced},
     certificates::stores,
     proxy::{Cut, Cuts, Proxy},
 };
 
 use super::{
     cluster::{Cluster, ELECTION_TIMEOUT, Kind, Node, START_TIMEOUT, Settings, turn},
+    inspection_commands::run,
     process::{free_port, wait_for},
+    requests,
 };
 
 const TURNED_ON: &str = "kraftd.fence.dead.brokers=true";
@@ -58,6 +60,22 @@ fn add_secured_listeners(broker: &Node) {
     broker.add_property(&[&lines[..], &stores("node.jks")].concat().join("\n"));
 }
 
+/// Creates a topic that prevents early fencing, and follows the advice of the commands.
+fn cure_a_lone_replica(busy: &mut BusyCluster) {
+    const CURE: &str = "rebalance --topic pair --replication-factor 3";
+    let pair = requests::assigned("pair", &[&[101, 102]]);
+    busy_cluster::create(&busy.cluster, vec![pair]);
+    for command in ["broker list", "status"] {
+        let (_, said) = run(&busy.cluster, command);
+        assert!(said.contains(CURE), "{said}");
+    }
+    let (code, said) = run(&busy.cluster, &format!("{CURE} --execute"));
+    assert_eq!(code, Some(0), "{said}");
+    busy.heal();
+    let (_, said) = run(&busy.cluster, "broker list");
+    assert_eq!(said.matches("immediate").count(), 3, "{said}");
+}
+
 /// One broker has the newest release of Kafka 3.
 #[test]
 fn a_killed_broker_is_fenced_at_once_and_probes_leave_no_trace() {
@@ -79,6 +97,8 @@ fn a_killed_broker_is_fenced_at_once_and_probes_leave_no_trace() {
         let is_trace = |line: &&str| is_warning(line) || line.contains("Failed authentication");
         assert_eq!(log.lines().find(is_trace), None);
     }
+
+    cure_a_lone_replica(&mut busy);
 
     // The first dies alone, and the second with the active controller. Each starts again at once.
     for (victim, with_controller) in [(0, false), (1, true)] {

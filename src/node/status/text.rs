@@ -189,15 +189,18 @@ pub fn late_detections(detections: &Detections, topics: &BTreeMap<NodeId, String
             brokers(ids)
         )
     };
-    let lone = detections
+    let mut lone = detections
         .iter()
-        .filter(|(_, it)| **it == Detection::LoneReplica);
-    let cure = lone.filter_map(|(id, _)| topics.get(id)).min().map(|topic| {
-        format!(
+        .filter(|(_, it)| **it == Detection::LoneReplica)
+        .peekable();
+    let cure = lone.peek().is_some().then(|| match lone.filter_map(|(id, _)| topics.get(id)).min() {
+        Some(topic) => format!(
             "Topic {topic} has a partition with only two replicas in sync, and no min.insync.replicas above 1 in the \
-             metadata. Keep three in sync, or set that minimum to 2 with kafka-configs.sh. Writes with acks=all then \
-             fail while only one is in sync.\n"
-        )
+             metadata. If the topic has two replicas, add a third with `kraftd rebalance --topic {topic} \
+             --replication-factor 3`. If it has more, set its minimum to 2 with kafka-configs.sh. Then check again: \
+             other topics may need the same.\n"
+        ),
+        None => "`kraftd broker list` names such a topic, and the cure.\n".to_owned(),
     });
     by_reason.into_iter().map(line).chain(cure).collect()
 }

@@ -114,7 +114,7 @@ impl BusyCluster {
     }
 }
 
-fn create(cluster: &Cluster, topics: Vec<CreatableTopic>) {
+pub fn create(cluster: &Cluster, topics: Vec<CreatableTopic>) {
     cluster.ask_leader(7, &requests::create(topics, false), |answer| {
         matches!(answer, Response::CreateTopics(it) if it.topics.iter().all(|it| it.error_code.is_ok()))
     });
