@@ -20,7 +20,10 @@ use super::{
     deaths::{Death, Doubt},
     lone_replicas,
 };
-use crate::{ApiError, Cx, Outcome, State, partitions::transition::Transition};
+use crate::{
+    ApiError, Cx, Outcome, State,
+    partitions::{broker_events::Stop, transition::Transition},
+};
 
 pub fn register_broker(
     state: &State,
@@ -91,11 +94,17 @@ fn replace_process(
 ) -> Transition {
     let id = request.broker_id;
     let existing = state.brokers.get(id).map(|known| &**known);
-    // The broker names its previous epoch only after an orderly stop, but so does an old copy of its disk. If the broker
-    // was unregistered, nothing tells the two apart, so it counts as crashed.
-    let was_orderly = cx.api_version >= 3
-        && existing.is_some_and(|known| known.epoch == request.previous_broker_epoch);
+    let previous = request.previous_broker_epoch;
+    let stop = match existing {
+        _ if cx.api_version < 3 || previous == BrokerEpoch::NONE => Stop::Crash,
+        Some(known) if known.epoch == previous => Stop::Orderly,
+        Some(_) | None => Stop::Unchecked,
+    };
     cx.leader.forget_reports(id);
+    if stop != Stop::Orderly {
+        cx.leader.notes.accept_refused(id, &request.log_dirs);
+    }
+    cx.leader.notes.forget_refused(id);
     let timeout_ms = cx.options.session_timeout_ms;
     if let Some(session) = existing.filter(|it| !it.fenced).map(|it| (id, it.epoch))
         && cx.leader.deaths.is_dead(session)
@@ -121,7 +130,7 @@ fn replace_process(
     };
     let registered = state.after(slice::from_ref(registration));
     let mut transition = Transition::new(registered, cx.leader, id);
-    transition.restart(existing, was_orderly, message);
+    transition.restart(existing, stop, message);
     transition
 }
 

@@ -12,6 +12,7 @@ use kraftd_protocol::{
 use super::{
     edits::{Edit, log_changed},
     election::Election,
+    notes::Notes,
     partition_change::Changes,
 };
 use crate::{
@@ -31,6 +32,7 @@ pub fn assign_replicas_to_dirs(
     let id = request.broker_id;
     let broker = heartbeats::check_epoch(state, id, request.broker_epoch)?;
     if broker_quirks::may_be_of_other_process(state, cx.leader, broker, request) {
+        note_refused(state, &mut cx.leader.notes, request);
         let message = format!("Broker {id} must first send a heartbeat, or register again.");
         return Err(ApiError::new(ErrorCode::STALE_BROKER_EPOCH, message));
     }
@@ -78,6 +80,28 @@ pub fn assign_replicas_to_dirs(
         ..Default::default()
     };
     Ok(Outcome::split(records, response))
+}
+
+/// Keeps the reported directories of existing replicas, in case their sender registers.
+fn note_refused(state: &State, notes: &mut Notes, request: &AssignReplicasToDirsRequest) {
+    let id = request.broker_id;
+    for directory in &request.directories {
+        for topic in &directory.topics {
+            for partition in &topic.partitions {
+                let key = TopicIdPartition {
+                    topic_id: topic.topic_id,
+                    partition_id: partition.partition_index,
+                };
+                if state
+                    .topics
+                    .partition(key)
+                    .is_some_and(|it| it.replicas.contains(&id))
+                {
+                    notes.refused.insert((id, key), directory.id);
+                }
+            }
+        }
+    }
 }
 
 fn answer(

@@ -24,6 +24,16 @@ use crate::{
 const IN_CONTROLLED_SHUTDOWN: i8 = 1;
 const FEW_LEADERLESS: u64 = 1_000;
 
+/// How the previous process of a broker has ended, as far as the controller can tell.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stop {
+    Orderly,
+    /// The broker reports an orderly stop that no registration confirms. So none of its disks is blank, but they may be
+    /// old copies. Its replicas count as after a crash.
+    Unchecked,
+    Crash,
+}
+
 impl Transition {
     /// The broker leaves all ISRs, and is fenced. Both belong together: Java's leaders also wait for an unfenced
     /// follower outside the ISR if it was caught up lately (`Partition.maybeIncrementLeaderHW`).
@@ -78,16 +88,17 @@ impl Transition {
     pub(crate) fn restart(
         &mut self,
         previous: Option<&Broker>,
-        was_orderly: bool,
+        stop: Stop,
         message: (String, String),
     ) {
-        let id = self.id;
+        let (id, was_orderly) = (self.id, stop == Stop::Orderly);
         let old = previous.map_or(&[][..], |it| &it.directories);
         let new = &self.broker().directories;
         let gone: Vec<Uuid> = old.iter().copied().filter(|it| !new.contains(it)).collect();
         let is_renamed = was_orderly && broker_quirks::are_renamed(old, new);
         // Nothing is known of the directories of a broker that was unregistered.
-        let has_lost = !is_renamed && (previous.is_none() || !gone.is_empty());
+        let is_unknown = previous.is_none();
+        let has_lost = !is_renamed && (is_unknown && stop == Stop::Crash || !gone.is_empty());
         if is_renamed {
             tracing::warn!(
                 "Broker {id} has stopped in order with the directories {}, and now has {}. Its replicas count as intact.",
@@ -102,7 +113,7 @@ impl Transition {
         });
         match () {
             () if is_renamed => self.edit([Mark::InIsr(id), Mark::OutOfSync(id)], edit),
-            () if has_lost => self.edit_dependent(edit),
+            () if has_lost || is_unknown => self.edit_dependent(edit),
             () if was_orderly => self.edit([Mark::InIsr(id)], edit),
             () => self.edit([Mark::InIsr(id), Mark::InElr(id)], edit),
         }

@@ -18,6 +18,8 @@ pub(crate) struct Notes {
     /// The directories of the replacements that brokers have reported. Until the partition has a leader, the missing
     /// directory stays on record: it marks the replacement as one, and it may come back.
     pub(super) replacements: OrdMap<Replica, Uuid>,
+    /// The directories in reports that were refused, because they may come from the next process of a broker.
+    pub(super) refused: OrdMap<Replica, Uuid>,
     /// The replicas that were added while the partition had no leader, with its leader epoch. An election outdates
     /// that.
     added_in_outage: OrdMap<Replica, Epoch>,
@@ -68,6 +70,22 @@ impl Notes {
         retain(&mut self.replacements, |(id, _)| id != broker);
     }
 
+    /// Accepts what a process has reported before it registered these directories. It would repeat that only after a
+    /// backoff, and an unclean election could meanwhile choose an older copy, which Kafka would not do.
+    pub(crate) fn accept_refused(&mut self, broker: NodeId, directories: &[Uuid]) {
+        let own = self
+            .refused
+            .iter()
+            .filter(|((id, _), it)| *id == broker && directories.contains(it));
+        self.replacements
+            .extend(own.map(|(replica, it)| (*replica, *it)));
+    }
+
+    /// Forgets the refused reports of a broker, because its process has changed.
+    pub(crate) fn forget_refused(&mut self, broker: NodeId) {
+        retain(&mut self.refused, |(id, _)| id != broker);
+    }
+
     /// Forgets the notes on partitions that have a leader, or are deleted.
     pub(crate) fn forget_outdated(&mut self, state: &State) {
         let is_offline = |(_, key)| {
@@ -78,6 +96,9 @@ impl Notes {
         };
         retain(&mut self.replacements, is_offline);
         retain(&mut self.added_in_outage, is_offline);
+        retain(&mut self.refused, |(_, key)| {
+            state.topics.partition(key).is_some()
+        });
     }
 }
 

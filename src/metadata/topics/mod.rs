@@ -248,7 +248,6 @@ impl Topics {
         self.topics.get(&topic_id)?.min_isr()
     }
 
-    /// Tells a topic its own `min.insync.replicas`, which it needs to count the partitions below it.
     /// Returns the partitions whose `min.insync.replicas` is 1, each with the name of its topic.
     pub(super) fn with_minimum_of_one(
         &self,
@@ -259,6 +258,7 @@ impl Topics {
         topics.flat_map(|topic| topic.partitions().map(|(_, it)| (&*topic.name, it)))
     }
 
+    /// Tells a topic its own `min.insync.replicas`, which it needs to count the partitions below it.
     pub(super) fn set_min_isr(&mut self, name: &str, value: Option<&str>) {
         let min_isr = value.map(|text| text.trim().parse().unwrap_or(1).max(1));
         if let Some(id) = self.id(name)
