@@ -36,7 +36,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let cluster_id = cluster_id(arguments, &cluster, &mut replica.leader)?;
     if cluster_id.is_none() {
         complain!(
-            "The cluster id is unknown, because Java's controllers tell it only from \
+            "The cluster id is unknown, because these controllers tell it only from \
              metadata.version 3.7 on, and only to users with the permission ALTER. A backup \
              without it neither replaces another one, nor can be replaced. Add --cluster-id with \
              the id in a node's meta.properties."
