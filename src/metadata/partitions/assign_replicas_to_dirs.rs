@@ -153,6 +153,7 @@ fn assigned(
     if !partition.replicas.contains(&broker) {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
+    cx.leader.notes.refused.remove(&(broker, key));
     if state
         .missing_directory(partition, broker)
         .is_some_and(|it| it != directory)
