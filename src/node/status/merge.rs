@@ -550,6 +550,7 @@ No leader can be elected"
             "logStartOffset": 0, "logEndOffset": 9, "logEndEpoch": 7, "durableEndOffset": 9,
             "standing": {"state": "sound"}, "granted": [], "refused": [], "foreignNodes": [],
             "voters": [{"id": 2, "lastFetchMs": fetched_ms}, {"id": 3}], "observers": [],
+            "isStopping": false, "isReplaced": false,
         });
         let node = serde_json::from_value(node).expect("a status");
         let probes = vec![Ok(Probe::default()); 3];
