@@ -3,8 +3,8 @@
 //! with early fencing. The cluster's default `min.insync.replicas` is 2.
 //!
 //! `scripts/bench.sh brokers` needs a JDK and Maven (see scripts/setup.sh). Further words choose scenarios (`forward`,
-//! `kill`, `both`, `restart`, `roll`), contenders (`java`, `kraftd`, `early`), the number of rounds, and settings of the
-//! brokers (`key=value`).
+//! `kill`, `both`, `restart`, `roll`), contenders (`java`, `kraftd`, `early`), the number of rounds, and settings of
+//! the brokers (`key=value`).
 
 use std::{
     collections::BTreeMap,

@@ -36,7 +36,8 @@ use self::{
 use crate::sandbox;
 
 /// Arguments of `scripts/twins.sh`. The first two seeds have a release each, a crash beside a topic with one replica, a
-/// crash loop, and a late listener. The third has a crash and a power cut on the two replicas of a topic with minimum 1.
+/// crash loop, and a late listener. The third has a crash and a power cut on the two replicas of a topic whose minimum
+/// is 1.
 const USUAL_SEEDS: &str = "--brokers 32 33 --power 3 --early-fencing 3";
 
 /// How the day of a seed has ended.

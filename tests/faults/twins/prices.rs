@@ -1,4 +1,5 @@
-//! The deficits that kraftd accepts. With its defaults, none is a loss. Each has a row with its name in docs/DIFFERENCES.md.
+//! The deficits that kraftd accepts. With its defaults, none is a loss. Each has a row with its name in
+//! docs/DIFFERENCES.md.
 
 use std::fs;
 
