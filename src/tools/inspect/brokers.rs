@@ -43,8 +43,11 @@ pub fn list(
     quorum: Option<&ResponsePartitionData>,
 ) -> Vec<BrokerRow> {
     let detections = quorum.map(detection::read).unwrap_or_default();
-    let mut lone_topics = lone_replicas::topics(state);
-    lone_topics.retain(|id, _| detections.get(id) == Some(&Detection::LoneReplica));
+    let is_lone = |id: &NodeId| detections.get(id) == Some(&Detection::LoneReplica);
+    let lone_topics = match detections.keys().any(is_lone) {
+        true => lone_replicas::topics(state),
+        false => BTreeMap::new(),
+    };
     let row = |(id, broker): (NodeId, &std::sync::Arc<_>)| BrokerRow {
         view: BrokerView::of(state, id, broker),
         since_ms: since.broker(id),
@@ -55,7 +58,9 @@ pub fn list(
         failed_directories: BTreeSet::new(),
         replicas_in_failed_directories: 0,
         crash_detection: detections.get(&id).copied(),
-        lone_replica_topic: lone_topics.get(&id).cloned(),
+        lone_replica_topic: is_lone(&id)
+            .then(|| lone_topics.get(&id).cloned())
+            .flatten(),
     };
     let rows = state.brokers.iter().map(|it| (it.0, (row(it), it.1)));
     let mut rows: BTreeMap<NodeId, _> = rows.collect();
