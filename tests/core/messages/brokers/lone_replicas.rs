@@ -35,7 +35,7 @@ impl Cluster {
                 }
             }
         }
-        // An operator who lowers the minimum afterwards asks for such messages.
+        // A minimum above 1 allows the fencing. If it is lowered later, a lone replica is no fault of the controller.
         if Cluster::minimum(self.world.state()) > 1 {
             self.lone_replicas.partitions.clear();
         }
