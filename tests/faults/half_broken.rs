@@ -114,10 +114,14 @@ fn forgotten_connections_cost_one_timeout() {
         let mut list = network.enter(followers[0]);
         let other = sandbox::place(followers[1].0).address.to_string();
         list.args(["ss", "-Htn", "state", "established", "dst", &other]);
+        // Without the address, a rule would also hit a client of this test that happens to get the same port.
         let rule = |line: &str| {
             let ports = line.split_whitespace().filter_map(|it| it.rsplit_once(':'));
             let ports = Vec::from_iter(ports.map(|(_, port)| port));
-            format!("tcp dport {} tcp sport {} drop;", ports[0], ports[1])
+            format!(
+                "ip saddr {other} tcp dport {} tcp sport {} drop;",
+                ports[0], ports[1]
+            )
         };
         let rules = Vec::from_iter(run_to_end("ss", list).lines().map(rule));
         assert_eq!(
