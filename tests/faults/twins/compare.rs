@@ -81,6 +81,19 @@ impl Measure {
     }
 }
 
+impl Deficit {
+    /// Returns how often it must show in a row. Under either controller, chance can add 10 s or more to a gap: a
+    /// client's request goes to a host that has just vanished, or the client misses the moment between two crashes.
+    pub fn attempts(&self) -> u32 {
+        match self {
+            Deficit::Topic(_, Measure::WriteGap | Measure::Stalled | Measure::ReadGap) => 4,
+            Deficit::Topic(_, Measure::Lost | Measure::Offline)
+            | Deficit::Elections(_)
+            | Deficit::Fencings(_) => 2,
+        }
+    }
+}
+
 impl Twins {
     pub fn deficits(&self) -> Vec<Deficit> {
         let of_row = |(topic, java, kraftd): (String, TopicFelt, TopicFelt)| {

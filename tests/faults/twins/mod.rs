@@ -118,14 +118,14 @@ fn row(name: &str, scenario: &Scenario, outcome: &Outcome) -> [String; 7] {
     ]
 }
 
-/// A seed fails if the same deficit shows twice in a row, and no price explains it.
+/// A seed fails if a deficit that no price explains shows in each of its [attempts](compare::Deficit::attempts).
 fn judge(name: &str, scenario: &Scenario) -> Outcome {
     let mut outcome = Outcome::default();
     let folder = kafka::target_dir().join(format!("twins/{name}"));
     let _nothing_there = fs::remove_dir_all(&folder);
     println!("Seed {name}. {scenario}");
     let mut suspected = Vec::new();
-    for attempt in 1..=2 {
+    for attempt in 1.. {
         let Some(twins) = play_twins(scenario, &folder.join(attempt.to_string())) else {
             break;
         };
@@ -147,6 +147,9 @@ fn judge(name: &str, scenario: &Scenario) -> Outcome {
             println!("  passed\n");
             outcome.has_passed = true;
             return outcome;
+        }
+        if suspected.iter().any(|it| it.attempts() <= attempt) {
+            break;
         }
     }
     println!("  FAILED. The logs are in {}.\n", folder.display());
