@@ -383,6 +383,12 @@ impl Controller {
         })
     }
 
+    /// Returns whether the node has had all committed metadata at some time since its start. Until then, its state may
+    /// have users, ACLs and tokens that are revoked.
+    pub fn has_caught_up(&self) -> bool {
+        self.rules.is_loaded()
+    }
+
     /// Returns the rules by which [`gate::check`] decides what the senders of requests may do.
     pub fn rules(&self) -> &Rules {
         &self.rules
@@ -419,6 +425,9 @@ impl Controller {
     fn settle(&mut self, now: Now) {
         self.drain_raft(now);
         self.replay_committed(now);
+        if !self.has_caught_up() {
+            self.load_rules();
+        }
         self.follow_voters();
         let is_empty = self.is_active() && self.replayed.state().topics.count() == 0;
         self.raft.set_may_have_topics(!is_empty);
@@ -521,10 +530,12 @@ impl Controller {
         self.recorder.committed(now, high_watermark, elections);
     }
 
-    /// Applies the committed ACLs from now on. A new cluster has none before its first metadata.
+    /// Applies the committed ACLs, once the node has replayed all that its leader has committed. Before that, it could
+    /// apply an ACL that was removed long ago. A new cluster has none before its first metadata.
     fn load_rules(&mut self) {
         let state = self.replayed.state().stable();
-        if state.metadata_version().is_some() {
+        let has_all = || self.raft.is_caught_up() && self.postponed.deadline().is_none();
+        if state.metadata_version().is_some() && (self.has_caught_up() || has_all()) {
             self.rules.load(&state.acls);
         }
     }

@@ -106,7 +106,9 @@ fn a_quorum_works_with_scram_and_tokens() {
     let module = "scram.ScramLoginModule";
     let mechanism = "SCRAM-SHA-256";
     let bearer = ("OAUTHBEARER", "oauthbearer.OAuthBearerLoginModule");
-    let settings = secured(Settings::new(Kind::Kraftd, 3, 1), mechanism, module, "");
+    let mut settings = secured(Settings::new(Kind::Kraftd, 3, 1), mechanism, module, "");
+    let admin = "--add-scram=SCRAM-SHA-256=[name=admin,password=admin-secret]";
+    settings.format_arguments.push(admin.to_owned());
     let settings = settings
         .with("sasl.enabled.mechanisms=SCRAM-SHA-256,OAUTHBEARER")
         .with(&format!(

@@ -36,6 +36,10 @@ impl Rules {
         self.is_loaded = true;
     }
 
+    pub fn is_loaded(&self) -> bool {
+        self.is_loaded
+    }
+
     pub fn has_authorizer(&self) -> bool {
         self.authorizer.is_some()
     }

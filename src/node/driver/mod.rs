@@ -45,8 +45,8 @@ pub struct Driver {
     heartbeats: BTreeMap<Token, Session>,
     /// Whether the controller has had an input since its state was last published.
     has_new_input: bool,
-    /// The end of the committed metadata at that time.
-    published_end: Option<Offset>,
+    /// The end of the committed metadata at that time, and whether the node had caught up.
+    published: Option<(Offset, bool)>,
     /// When the disk began to save the quorum state, or to truncate. The next effect is taken when it is done.
     saves_since: Option<Time>,
     /// Set once the node has been told to stop.
@@ -63,7 +63,7 @@ impl Driver {
             shared,
             heartbeats: BTreeMap::new(),
             has_new_input: true,
-            published_end: None,
+            published: None,
             saves_since: None,
             stop: None,
             next_stop_check: None,
@@ -108,8 +108,12 @@ impl Driver {
         loop {
             if mem::take(&mut self.has_new_input) {
                 self.controller.on_work_done(now.time);
-                let published_end = self.published_end.replace(self.controller.stable_end());
-                self.shared.publish(&self.controller, published_end);
+                let newest = Some((
+                    self.controller.stable_end(),
+                    self.controller.has_caught_up(),
+                ));
+                let has_new_metadata = mem::replace(&mut self.published, newest) != newest;
+                self.shared.publish(&self.controller, has_new_metadata);
             }
             if let Some(effect) = self.controller.next_effect() {
                 let answered = effects::answered(&effect);

@@ -1,65 +1,56 @@
-//! The SCRAM credentials that a controller finds on its disk at a start. Until it knows which records are committed, it
-//! lets other controllers authenticate with these: they could not elect a leader otherwise.
+//! The SCRAM credentials that a controller finds on its disk at a start. Until it has caught up, it lets other
+//! controllers authenticate with these: they could not elect a leader otherwise.
 
 use kraftd_controller::Restored;
 use kraftd_metadata::access::scram::Scram;
 use kraftd_protocol::{
-    Offset,
     record_batch::RecordBatch,
-    records::{MetadataRecord, UserScramCredentialRecord},
+    records::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord},
 };
 
-#[derive(Debug)]
-pub struct RestoredAccounts {
-    scram: Scram,
-    /// The end of the log at the start, or of the records with which a new cluster begins.
-    end: Offset,
-}
+/// The credentials in a whole log, committed or not.
+#[derive(Clone, Debug, Default)]
+pub struct RestoredAccounts(pub(super) Scram);
 
 impl RestoredAccounts {
-    /// Replays the credentials of the whole log, committed or not. `bootstrap` has the first records of a new cluster.
+    /// `bootstrap` has the first records of a new cluster.
     pub fn of(restored: &Restored, bootstrap: &[MetadataRecord]) -> RestoredAccounts {
-        let mut scram = match &restored.snapshot {
-            Some(snapshot) => snapshot.state.scram.clone(),
-            None => RestoredAccounts::of_new_cluster(bootstrap).scram,
+        let mut accounts = match &restored.snapshot {
+            Some(snapshot) => RestoredAccounts(snapshot.state.scram.clone()),
+            None => RestoredAccounts::of_new_cluster(bootstrap),
         };
-        let batches = restored.batches.iter().filter(|batch| !batch.is_control());
-        // The controller reports records that it cannot read when it replays the log.
-        let records = batches
-            .flat_map(RecordBatch::each_metadata_record)
-            .flatten();
-        records.for_each(|(_, record)| replay(&mut scram, &record));
-        RestoredAccounts {
-            scram,
-            end: restored.recovered.end.max(Offset(bootstrap.len() as i64)),
-        }
+        restored
+            .batches
+            .iter()
+            .for_each(|it| accounts.replay_batch(it));
+        accounts
     }
 
     /// Returns the credentials in the first records of a cluster.
     pub fn of_new_cluster(bootstrap: &[MetadataRecord]) -> RestoredAccounts {
-        let mut scram = Scram::default();
-        bootstrap
-            .iter()
-            .for_each(|record| replay(&mut scram, record));
-        let end = Offset(bootstrap.len() as i64);
-        RestoredAccounts { scram, end }
+        let mut accounts = RestoredAccounts::default();
+        bootstrap.iter().for_each(|it| accounts.replay(it));
+        accounts
     }
 
-    pub fn credential(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
-        self.scram.get(mechanism, user)
+    pub fn replay_batch(&mut self, batch: &RecordBatch) {
+        let keys = [
+            UserScramCredentialRecord::KEY,
+            RemoveUserScramCredentialRecord::KEY,
+        ];
+        if !batch.is_control() && batch.record_keys().any(|key| keys.contains(&key)) {
+            // The controller reports records that it cannot read when it replays the log.
+            let records = batch.each_metadata_record().flatten();
+            records.for_each(|(_, record)| self.replay(&record));
+        }
     }
 
-    /// Returns whether the state of the controller, which has all records below `stable_end`, has newer credentials.
-    pub(crate) fn are_outdated(&self, stable_end: Offset) -> bool {
-        stable_end > self.end
+    fn replay(&mut self, record: &MetadataRecord) {
+        // Removing a credential fails if it is not there.
+        let _removed = match record {
+            MetadataRecord::UserScramCredential(record) => self.0.replay(record),
+            MetadataRecord::RemoveUserScramCredential(record) => self.0.replay_remove(record),
+            _ => Ok(()),
+        };
     }
-}
-
-fn replay(scram: &mut Scram, record: &MetadataRecord) {
-    // Removing a credential fails if it is not there.
-    let _removed = match record {
-        MetadataRecord::UserScramCredential(record) => scram.replay(record),
-        MetadataRecord::RemoveUserScramCredential(record) => scram.replay_remove(record),
-        _ => Ok(()),
-    };
 }

@@ -34,7 +34,7 @@ use super::{
     prober::Prober,
     report,
     runtime::{self, SpawnError, spawn_thread},
-    security::{SaslListener, StoreWatcher},
+    security::{SaslListener, StoreWatcher, watch_own_login},
     signals::{self, Startup, StopSignals},
     status::{self, DiskWait, Socket, Source},
 };
@@ -149,6 +149,12 @@ pub(crate) fn start_network(setup: NetworkSetup) -> Result<Network, StartError> 
     let stores = StoreWatcher::new(config, listeners.iter().map(|it| it.tls.clone()).collect());
     for keys in listeners.iter().filter_map(|it| it.signing_keys.clone()) {
         runtime.spawn(keys.refresh());
+    }
+    if let Some(sasl) = &config.listener.sasl {
+        runtime.spawn(watch_own_login(
+            sasl.login.clone(),
+            shared.credentials.clone(),
+        ));
     }
     let served = config.listeners().zip(listeners).map(|(settings, bound)| {
         let acceptor = Acceptor {

@@ -129,8 +129,9 @@ impl Server {
         Ok((server, challenge.into_bytes()))
     }
 
-    /// Checks the last message of the client. Returns the proof that this server knows its credential.
-    pub fn finish(self, message: &[u8]) -> Result<Vec<u8>, Refusal> {
+    /// Checks the last message of the client. Returns the proof that this server knows its credential, and the keys of
+    /// the client's password.
+    pub fn finish(self, message: &[u8]) -> Result<(Vec<u8>, Keys), Refusal> {
         let malformed = || Refusal::untold("Invalid SCRAM client final message format");
         let message = std::str::from_utf8(message).map_err(|_| malformed())?;
         let (signed, proof) = message.rsplit_once(",p=").ok_or_else(malformed)?;
@@ -149,7 +150,10 @@ impl Server {
         let keys = self.keys.iter().find(is_proof_of);
         let keys = keys.ok_or_else(|| Refusal::untold("Invalid client credentials"))?;
         let signature = self.mechanism.hmac(&keys.server, exchanged.as_bytes());
-        Ok(format!("v={}", BASE64.encode(signature)).into_bytes())
+        Ok((
+            format!("v={}", BASE64.encode(signature)).into_bytes(),
+            keys.clone(),
+        ))
     }
 }
 
@@ -290,7 +294,7 @@ mod tests {
             "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
              p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
         );
-        let last = server.finish(&proof).expect("the right password");
+        let (last, _) = server.finish(&proof).expect("the right password");
         assert_eq!(last, b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
         expected.check(&last).expect("the right server");
         assert!(expected.check(b"v=6rri").is_err());
@@ -312,7 +316,7 @@ mod tests {
             let (proof, expected) = client.respond(&challenge, &password).expect("a response");
             let last = server.finish(&proof);
             assert_eq!(last.is_ok(), is_right, "{password:?}");
-            if let Ok(last) = last {
+            if let Ok((last, _)) = last {
                 expected.check(&last).expect("the right server");
             }
         }

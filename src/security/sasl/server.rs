@@ -17,7 +17,7 @@ use super::{
     jwt::{InvalidToken, Validator},
     key_set::KeySet,
     plain, quoted,
-    scram::{self, ClientFirst, Credential},
+    scram::{self, ClientFirst, Credential, Keys},
 };
 use crate::{Secret, scram::Mechanism as Scram};
 
@@ -87,6 +87,8 @@ pub struct Session {
     pub mechanism: Mechanism,
     /// How long the client may continue without re-authentication. `None` if there is no limit.
     pub lifetime_ms: Option<u64>,
+    /// With SCRAM: the keys of the password that the client has proven to know.
+    pub scram_keys: Option<Keys>,
 }
 
 /// An authentication in progress.
@@ -219,6 +221,7 @@ impl<'a> Authentication<'a> {
 
     /// Answers a message of the mechanism.
     pub fn on_message(&mut self, message: &[u8], context: &Context) -> Result<Answer, Refusal> {
+        let mut scram_keys = None;
         let (enabled, identity, answer) = match std::mem::replace(&mut self.state, State::Begun) {
             State::Begun => {
                 return Err(Refusal::told(
@@ -260,14 +263,15 @@ impl<'a> Authentication<'a> {
             State::Scram(enabled, identity, server) => {
                 let name = identity.principal.name.clone();
                 let finished = server.finish(message);
-                let answer =
+                let (answer, keys) =
                     finished.map_err(|refusal| self.explained(refusal.of_user(&name), enabled))?;
+                scram_keys = Some(keys);
                 (enabled, identity, answer)
             }
         };
         Ok(Answer {
             message: answer,
-            session: Some(self.session(enabled, identity, context.now_ms)?),
+            session: Some(self.session(enabled, identity, scram_keys, context.now_ms)?),
         })
     }
 
@@ -293,6 +297,7 @@ impl<'a> Authentication<'a> {
         &self,
         enabled: &Enabled,
         identity: Identity,
+        scram_keys: Option<Keys>,
         now_ms: i64,
     ) -> Result<Session, Refusal> {
         let mechanism = enabled.mechanism();
@@ -318,6 +323,7 @@ impl<'a> Authentication<'a> {
             lifetime_ms: limits.min().map(|ms| ms.max(0) as u64),
             mechanism,
             identity,
+            scram_keys,
         })
     }
 }

@@ -1,13 +1,12 @@
 //! Tries what the nodes will do when they connect to a controller: the TLS handshake under the controller's name, and
 //! the SASL exchange. It happens in memory, so no node needs to run.
 
-use std::{fmt, path::PathBuf, sync::Arc};
+use std::{cell::OnceCell, fmt, path::PathBuf, sync::Arc};
 
 use kraftd_base::words::shell_word;
 use kraftd_node::{
     config::{Config, ControllerListener, Identity, login_of, tls::Tls as Settings, voters},
     driver::{RestoredAccounts, shared::Credentials},
-    log::bootstrap,
     server::security::{ScramAccounts, SigningKeys, Tls},
     transport::{
         tls::client_config,
@@ -21,7 +20,7 @@ use kraftd_security::{
 };
 use rustls::ClientConfig;
 
-use super::{CheckedNode, Findings, names::Names, one_line};
+use super::{CheckedNode, Findings, names::Names, one_line, scram_users};
 
 pub(crate) const OTHER_CERTIFICATES: &str =
     "The certificates of other hosts were not checked. Run this command on each host.";
@@ -44,6 +43,8 @@ struct Server<'a> {
     is_here: bool,
     config: Config,
     tls: Option<Tls>,
+    /// The SCRAM users on its disk. They are read only if a client needs them.
+    users: OnceCell<RestoredAccounts>,
 }
 
 /// Why a node cannot connect.
@@ -259,6 +260,7 @@ impl<'a> Server<'a> {
                     is_here,
                     config,
                     tls,
+                    users: OnceCell::new(),
                 });
             }
             Err(problem) if is_here => findings.problems(node.file, &[problem]),
@@ -318,11 +320,14 @@ impl<'a> Server<'a> {
             }
         }
         if let Some((login, sasl)) = client.login.as_ref().zip(listener.sasl.as_ref()) {
-            let first_records = bootstrap::read(&self.config.identity.metadata_log_dir)
-                .ok()
-                .flatten();
-            let users = RestoredAccounts::of_new_cluster(&first_records.unwrap_or_default());
-            let credentials = Arc::new(Credentials::new(Some(users)));
+            let users = match login.mechanism {
+                Mechanism::Scram(_) => self
+                    .users
+                    .get_or_init(|| scram_users::read(&self.config.identity.metadata_log_dir))
+                    .clone(),
+                Mechanism::Plain | Mechanism::OAuthBearer => RestoredAccounts::default(),
+            };
+            let credentials = Arc::new(Credentials::committed(users));
             let accounts = ScramAccounts::new(credentials, None, sasl.login.clone(), None);
             principal = Some(match trial::log_in(login, &sasl.server, &accounts) {
                 Err(Refused::ByServer(why)) if login.mechanism != Mechanism::Plain => {
@@ -363,8 +368,9 @@ impl fmt::Display for Failure {
             Failure::Certain(why) => f.write_str(why),
             Failure::Likely(why) => write!(
                 f,
-                "the controller would log \"{why}\", unless that user was created after the format. For a new cluster, format \
-                 every controller with --add-scram for this user"
+                "the controller would log \"{why}\", unless the quorum has newer users than this command can read on its \
+                 disk. A password in a file is not enough: create the user with kafka-configs.sh. For a new cluster, \
+                 format every controller with --add-scram for this user"
             ),
         }
     }

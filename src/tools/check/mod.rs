@@ -9,6 +9,7 @@ mod live_nodes;
 pub mod live_quorum;
 mod machine;
 mod names;
+mod scram_users;
 
 use std::{
     collections::BTreeSet,
@@ -21,7 +22,7 @@ use kraftd_node::{
         listeners::{self, Listener, Protocols, in_order, is_any},
         monitor_warnings,
         values::Values,
-        visible, voters,
+        voters,
     },
     log::LogError,
 };
@@ -120,7 +121,7 @@ impl Findings {
 
 /// Formats a problem and its hint as sentences on one line.
 pub(crate) fn one_line(problem: &Problem) -> String {
-    let message = sentence(&visible(&problem.message));
+    let message = sentence(&problem.message);
     match &problem.hint {
         None => message,
         Some(hint) => {

@@ -429,6 +429,31 @@ fn a_quota_class_replaces_the_mutation_quota() {
     }
 }
 
+/// Its disk stalls, so it replays its own log, but not what the leader has committed since.
+#[test]
+fn a_restarted_controller_applies_no_acl_until_it_has_caught_up() {
+    let mut quorum = quorum_with_authorizer(3);
+    let active = quorum.active();
+    let standby = quorum
+        .ids()
+        .into_iter()
+        .find(|id| *id != active)
+        .expect("a standby");
+    quorum.call(3, creation(&["ALLOW User:alice * CREATE TOPIC ord.."]));
+    quorum.run_for(1_000);
+    let old_end = quorum.node(standby).stable_end();
+    quorum.kill(standby);
+    quorum.call(3, creation(&["DENY User:alice * CREATE TOPIC ord.."]));
+    quorum.start(standby);
+    quorum.node_mut(standby).disk_stalls = true;
+    quorum.run_for(1_000);
+    assert_eq!(quorum.node(standby).stable_end(), old_end);
+    assert!(!quorum.node(standby).rules().is_loaded());
+    quorum.node_mut(standby).disk_stalls = false;
+    quorum.run_for(1_000);
+    assert!(quorum.node(standby).rules().is_loaded());
+}
+
 /// Without this right, the controllers refuse each other's votes.
 #[test]
 fn controllers_that_reject_each_others_votes_elect_no_leader() {

@@ -223,13 +223,14 @@ fn the_nodes_must_know_each_others_passwords() {
         false,
         "not enabled in the server",
     );
-    assert_said(
-        check(&issuer, &[scram("a"), scram("b")]),
-        true,
-        "format every controller with --add-scram",
-    );
-    let (passes, said) = check(&issuer, &[scram("a"), scram("a")]);
-    assert!(passes && !said.contains("cannot connect"), "{said}");
+    // A user that is only in the files does not count, even if all have the same.
+    for other in ["a", "b"] {
+        assert_said(
+            check(&issuer, &[scram("a"), scram(other)]),
+            true,
+            "format every controller with --add-scram",
+        );
+    }
 }
 
 /// Returns what `check` says about the files of brokers, whose controllers are on other machines.

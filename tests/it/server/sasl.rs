@@ -10,14 +10,14 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use kraftd::{
-    client::connection::Connector,
+    client::{connection::Connector, quorum},
     config::{Config, Environment, Voter, values::Values},
     protocol::{
         api::{ApiKey, Response},
         messages::create_delegation_token::CreateDelegationTokenRequest,
     },
 };
-use testing::{cluster::ELECTION_TIMEOUT, limit::RunInTime};
+use testing::{cluster::ELECTION_TIMEOUT, limit::RunInTime, requests};
 
 use super::controllers::Controllers;
 use crate::cli::home::{kraftd, text, wait_until};
@@ -33,6 +33,40 @@ const SCRAM: &str = "sasl.enabled.mechanisms=SCRAM-SHA-512\nsasl.mechanism.contr
 /// Starts three controllers with these settings. `NODE` in them becomes the id of each.
 fn start(lines: &str, format: &[&str]) -> Controllers {
     start_with(lines, format, "")
+}
+
+/// Starts three controllers that log in as `admin`. The metadata also has `alice` and `bob`.
+fn start_with_scram(lines: &str) -> Controllers {
+    let users = ["admin", "alice", "bob"]
+        .map(|it| format!("--add-scram=SCRAM-SHA-512=[name={it},password={it}-secret]"));
+    start(
+        &format!("{SCRAM}{lines}"),
+        &users.each_ref().map(String::as_str),
+    )
+}
+
+fn scram_user(controllers: &Controllers, user: &str) -> Connector {
+    let options = format!("username={user} password=\"{user}-secret\"");
+    connector_with(
+        controllers,
+        "scram-sha-512",
+        "scram.ScramLoginModule",
+        &options,
+    )
+}
+
+/// `alice` deletes a user.
+fn delete_user(controllers: &Controllers, user: &str) {
+    let (alice, voters) = (
+        scram_user(controllers, "alice"),
+        controllers.identity(0, &[]).voters,
+    );
+    let deletes = |voter: &Voter| {
+        let client = alice.connect((&voter.host, voter.port));
+        let answer = client.and_then(|mut it| it.exchange(&requests::delete_scram(user, 2), 0));
+        matches!(answer, Ok(Response::AlterUserScramCredentials(it)) if it.results[0].error_code.is_ok())
+    };
+    wait_until("the deletion", || voters.iter().any(deletes));
 }
 
 /// Does the same with options for Java, some of which concern kraftd, too.
@@ -127,12 +161,10 @@ fn controllers_and_tools_log_in_with_plain() {
     }
 }
 
-/// The credential in the JAAS configuration is enough for an election: the others are in the metadata, which no
-/// controller serves before.
+/// Java's controllers refuse each other then, because none serves the metadata before an election.
 #[test]
 fn controllers_log_in_with_scram_after_a_full_restart() {
-    let alice = "SCRAM-SHA-512=[name=alice,password=alice-secret]";
-    let mut controllers = start(SCRAM, &["--add-scram", alice]);
+    let mut controllers = start_with_scram("");
     controllers.stop();
     controllers.run();
     let connector = |options: &str| {
@@ -162,6 +194,84 @@ fn controllers_log_in_with_scram_after_a_full_restart() {
     }
 }
 
+#[test]
+fn the_password_in_the_files_is_refused_once_its_user_is_deleted() {
+    let controllers = start_with_scram("");
+    let check = || {
+        text(
+            &kraftd(&["check"])
+                .args(&controllers.files)
+                .output_in_time()
+                .expect("runs")
+                .stdout,
+        )
+    };
+    let missing = "the cluster has no SCRAM-SHA-512 credential: user \"admin\"";
+    assert!(!check().contains(missing), "{}", check());
+    delete_user(&controllers, "admin");
+    let (admin, voters) = (
+        controllers.connector(0),
+        controllers.identity(0, &[]).voters,
+    );
+    wait_until("a refusal by each controller", || {
+        voters.iter().all(|it| {
+            admin
+                .connect((&it.host, it.port))
+                .is_err_and(|it| it.reason.contains("invalid credentials"))
+        })
+    });
+    controllers.wait_for_log(
+        "This node logs in as admin, but the metadata has no SCRAM-SHA-512 credential",
+    );
+    assert!(check().contains(missing), "{}", check());
+}
+
+/// The first controller was down when the user was deleted, and cannot learn of that while it runs alone.
+#[test]
+fn a_login_before_the_node_has_caught_up_lasts_only_if_the_metadata_confirms_it() {
+    let mut controllers = start_with_scram("");
+    let (alice, bob) = (
+        scram_user(&controllers, "alice"),
+        scram_user(&controllers, "bob"),
+    );
+    controllers.cluster.controllers[0].stop(ELECTION_TIMEOUT);
+    delete_user(&controllers, "bob");
+    controllers.cluster.controllers[1..]
+        .iter_mut()
+        .for_each(|it| _ = it.stop(ELECTION_TIMEOUT));
+
+    controllers.cluster.controllers[0].start();
+    wait_until("a login", || controllers.answers(&bob));
+    let voter = &controllers.identity(0, &[]).voters[0];
+    let [mut alice, mut bob] =
+        [alice, bob].map(|it| it.connect((&voter.host, voter.port)).expect("logs in"));
+    controllers.cluster.controllers[1..]
+        .iter_mut()
+        .for_each(|it| it.start());
+    let request = quorum::describe_request().into();
+    wait_until("the end of the session", || {
+        bob.exchange(&request, quorum::VERSION).is_err()
+    });
+    controllers.wait_for_log("user bob logged in before this node had caught up");
+    alice
+        .exchange(&request, quorum::VERSION)
+        .expect("an answer");
+}
+
+/// A joining controller may have been formatted without the user.
+#[test]
+fn the_password_in_the_file_counts_until_the_node_has_caught_up() {
+    let mut controllers = start_with_scram("");
+    controllers.stop();
+    let jaas = "listener.name.controller.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.\
+                ScramLoginModule required username=carol password=\"carol-secret\";";
+    controllers.cluster.controllers[0].add_property(jaas);
+    controllers.cluster.controllers[0].start();
+    wait_until("a login", || {
+        controllers.answers(&scram_user(&controllers, "carol"))
+    });
+}
+
 /// At both starts, each controller knows the users of the others only from records that may not be committed.
 #[test]
 fn each_controller_can_have_its_own_user() {
@@ -181,8 +291,7 @@ fn each_controller_can_have_its_own_user() {
 
 #[test]
 fn clients_log_in_with_a_delegation_token() {
-    let lines = format!("{SCRAM}delegation.token.secret.key=secret-of-all-nodes\n");
-    let controllers = start(&lines, &[]);
+    let controllers = start_with_scram("delegation.token.secret.key=secret-of-all-nodes\n");
     let voters = controllers.identity(0, &[]).voters;
     let create = |voter: &Voter| {
         let mut client = controllers

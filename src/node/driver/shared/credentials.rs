@@ -6,10 +6,7 @@ use kraftd_metadata::{
     State,
     access::{scram::Scram, tokens::Tokens},
 };
-use kraftd_protocol::{
-    Offset,
-    records::{DelegationTokenRecord, UserScramCredentialRecord},
-};
+use kraftd_protocol::records::{DelegationTokenRecord, UserScramCredentialRecord};
 
 use super::lock;
 use crate::driver::RestoredAccounts;
@@ -23,8 +20,8 @@ pub struct Credentials {
 #[derive(Debug, Default)]
 struct Inner {
     scram: Scram,
-    /// Takes the place of `scram` until the controller knows which records are committed. Both change under one lock:
-    /// otherwise a client could find neither.
+    /// Takes the place of `scram` until the node has caught up. Both change under one lock: otherwise a client could
+    /// find neither.
     restored: Option<RestoredAccounts>,
     tokens: Tokens,
 }
@@ -41,21 +38,32 @@ impl Credentials {
 
     pub fn scram(&self, mechanism: i8, user: &str) -> Option<UserScramCredentialRecord> {
         let inner = lock(&self.inner);
-        let credential = match &inner.restored {
-            Some(restored) => restored.credential(mechanism, user),
-            None => inner.scram.get(mechanism, user),
-        };
-        credential.cloned()
+        let users = inner.restored.as_ref().map_or(&inner.scram, |it| &it.0);
+        users.get(mechanism, user).cloned()
     }
 
     pub fn delegation_token(&self, id: &str) -> Option<DelegationTokenRecord> {
         lock(&self.inner).tokens.get(id).cloned()
     }
 
-    /// Replaces the credentials with those of `state`, which has all records below `end`.
-    pub(super) fn publish(&self, state: &State, end: Offset) {
+    /// Returns whether these are the committed credentials, and no longer those that the start has found.
+    pub fn are_committed(&self) -> bool {
+        lock(&self.inner).restored.is_none()
+    }
+
+    /// Returns credentials that count as committed.
+    pub fn committed(users: RestoredAccounts) -> Credentials {
+        let inner = Mutex::new(Inner {
+            scram: users.0,
+            ..Inner::default()
+        });
+        Credentials { inner }
+    }
+
+    /// Replaces the credentials with the committed ones.
+    pub(super) fn publish(&self, state: &State) {
         let mut inner = lock(&self.inner);
-        inner.restored.take_if(|it| it.are_outdated(end));
+        inner.restored = None;
         inner.scram = state.scram.clone();
         inner.tokens = state.tokens.clone();
     }

@@ -17,7 +17,6 @@ pub use configs::DynamicConfigs;
 pub use credentials::Credentials;
 pub use heartbeats::{Contact, Heartbeats, session_of};
 use kraftd_controller::Controller;
-use kraftd_protocol::Offset;
 pub use members::{Member, Members};
 
 use super::RestoredAccounts;
@@ -43,21 +42,23 @@ impl SharedState {
         }
     }
 
-    /// Publishes the controller's current state to the connections. `published_end` is the end of the committed
-    /// metadata at the previous call.
+    /// Publishes the controller's current state to the connections.
     ///
     /// The order matters. The rules come before the brokers, so a new leader answers no heartbeat under older rules.
     /// The credentials come last, so a client that authenticates with a new one is subject to its quotas at once.
-    pub(super) fn publish(&self, controller: &Controller, published_end: Option<Offset>) {
+    pub(super) fn publish(&self, controller: &Controller, has_new_metadata: bool) {
         let state = controller.stable_state();
         self.rules.publish(controller.rules());
         self.heartbeats.publish(controller.known_brokers());
         self.members.publish_voters(controller.raft().voters());
-        if published_end != Some(controller.stable_end()) {
+        if has_new_metadata {
             self.members.publish(state);
             self.quotas.publish(&state.quotas);
+        }
+        // On its way through the log, a node passes truststores and credentials that were replaced since.
+        if has_new_metadata && controller.has_caught_up() {
             self.configs.publish(&state.configs);
-            self.credentials.publish(state, controller.stable_end());
+            self.credentials.publish(state);
         }
     }
 }

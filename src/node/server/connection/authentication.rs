@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use kraftd_base::words::escaped;
 use kraftd_protocol::{
     api::{ApiKey, Request, Response},
     frame,
@@ -35,6 +36,8 @@ pub(crate) struct ClientSession {
     expires: Option<Instant>,
     /// When the client last began to re-authenticate.
     renewed: Option<Instant>,
+    /// Whether it began before the node had caught up, and the committed metadata has not confirmed it yet.
+    is_provisional: bool,
 }
 
 impl Connection {
@@ -54,6 +57,23 @@ impl Connection {
         let outcome = ended.unwrap_or(Err(AuthenticationError::SaslTimedOut(SASL_TIMEOUT).into()));
         acceptor.count(is_renewal, &outcome);
         outcome
+    }
+
+    /// Fails if the client has logged in with a password from the time before the node caught up, and the committed
+    /// metadata lacks that password.
+    pub(super) fn confirm_session(&mut self) -> Result<(), End> {
+        if let (Some(client), Some(sasl)) = (&mut self.session, &self.acceptor.sasl)
+            && client.is_provisional
+            && sasl.accounts.are_committed()
+        {
+            if !sasl.accounts.confirm(&client.session) {
+                return Err(End::Unconfirmed(escaped(
+                    &client.session.identity.principal.name,
+                )));
+            }
+            client.is_provisional = false;
+        }
+        Ok(())
     }
 
     /// Returns whether this request begins a re-authentication. Fails if the session has expired.
@@ -80,6 +100,7 @@ impl Connection {
         slot: &Slot,
     ) -> Result<(), End> {
         let renewed = first.is_some().then(Instant::now);
+        let is_provisional = !sasl.accounts.are_committed();
         let previous = self.session.take();
         let previous = previous.as_ref().map(|previous| &previous.session);
         let mut authentication = Authentication::new(&sasl.settings, previous);
@@ -112,6 +133,7 @@ impl Connection {
         self.session = Some(ClientSession {
             expires: lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime)),
             renewed,
+            is_provisional,
             session,
         });
         Ok(())

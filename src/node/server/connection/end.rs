@@ -48,6 +48,10 @@ pub(super) enum End {
         "the session expired: the client did not re-authenticate in time (connections.max.reauth.ms)"
     )]
     Expired,
+    #[error(
+        "user {0} logged in before this node had caught up, and the metadata has another SCRAM credential, or none"
+    )]
+    Unconfirmed(String),
     #[error(transparent)]
     NoKeys(#[from] NoKeys),
     #[error("this node is shutting down")]
@@ -135,6 +139,7 @@ impl End {
             | End::Stalled(_)
             | End::Unread(_)
             | End::Expired
+            | End::Unconfirmed(_)
             | End::NoKeys(_)
             | End::Unauthenticated(_)
             | End::Malformed(_)

@@ -247,6 +247,7 @@ impl Connection {
             Some(first) => first,
             None => self.next_frame(self.acceptor.max_frame_bytes).await?,
         };
+        self.confirm_session()?;
         if self.must_reauthenticate(&frame)? {
             Box::pin(self.authenticate(Some(frame), slot)).await
         } else {

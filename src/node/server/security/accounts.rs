@@ -1,6 +1,7 @@
-//! The accounts with which clients authenticate through SCRAM: credentials and delegation tokens in the metadata, and
-//! the credential with which this node itself authenticates. The other controllers usually have the same one, so they
-//! can elect a leader before any of them serves the metadata.
+//! The accounts with which clients authenticate through SCRAM: the credentials and delegation tokens in the metadata.
+//!
+//! Until a node has caught up, the password in its own file counts, too. The other controllers usually have the same
+//! one, so they can elect a leader even if their disks lack that user.
 
 use std::{
     collections::BTreeMap,
@@ -12,7 +13,7 @@ use bytes::Bytes;
 use kraftd_security::{
     Secret, TokenOptions,
     sasl::{
-        Accounts, Identity, Login, Mechanism,
+        Accounts, Identity, Login, Mechanism, Session,
         key_set::KeySet,
         scram::{Credential, Keys},
     },
@@ -55,6 +56,24 @@ impl ScramAccounts {
         }
     }
 
+    /// Returns whether the node has caught up. From then on, only the committed metadata counts.
+    pub(crate) fn are_committed(&self) -> bool {
+        self.credentials.are_committed()
+    }
+
+    /// Returns whether the metadata has the SCRAM credential with which a session began, if it needed one.
+    pub(crate) fn confirm(&self, session: &Session) -> bool {
+        let (Mechanism::Scram(mechanism), Some(keys)) = (session.mechanism, &session.scram_keys)
+        else {
+            return true;
+        };
+        let stored = self
+            .credentials
+            .scram(mechanism.id(), &session.identity.principal.name);
+        session.identity.token_authenticated
+            || stored.is_some_and(|it| it.stored_key == keys.stored)
+    }
+
     fn token_keys(&self, mechanism: Scram, id: &str, hmac: &Secret, salt: &Bytes) -> Keys {
         let keys = self.token_keys.lock();
         let mut keys = keys.unwrap_or_else(PoisonError::into_inner);
@@ -68,9 +87,8 @@ impl ScramAccounts {
 }
 
 impl Accounts for ScramAccounts {
-    /// If the metadata has another password for the user of this node, both are valid here. So this node serves the
-    /// controllers whose files have either of them, but those that know only one password may refuse this node.
     fn credential(&self, mechanism: Scram, user: &str) -> Option<Credential> {
+        let are_committed = self.are_committed();
         let known = self.credentials.scram(mechanism.id(), user);
         let known = known.map(|record| Credential {
             salt: record.salt,
@@ -82,7 +100,7 @@ impl Accounts for ScramAccounts {
         });
         let Login { name, password, .. } = &*self.own;
         let is_own = self.own.mechanism == Mechanism::Scram(mechanism) && !self.own.is_token;
-        if !is_own || name != user {
+        if are_committed || !is_own || name != user {
             return known;
         }
         let mut credential = known.unwrap_or_else(|| Credential {

@@ -1,6 +1,7 @@
 //! What lies between a socket and the requests: encryption and authentication.
 
 mod accounts;
+mod own_login;
 mod signing_keys;
 mod stores;
 mod stream;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 
 pub use accounts::ScramAccounts;
 use kraftd_security::{SecurityProtocol, TokenOptions, sasl::server::Settings};
+pub(crate) use own_login::watch_own_login;
 pub use signing_keys::{NoKeys, SigningKeys};
 pub use stores::StoreWatcher;
 pub use stream::Stream;

@@ -21,8 +21,8 @@ pub(super) fn refusal(what: String, ids: &[NodeId], report: &Report) -> Finding 
         "Correct the security settings of {controllers}, or those of this command. Both sides need \
          the same protocol in listener.security.protocol.map. For TLS, each \
          truststore must trust the certificate of the other side. For SASL, \
-         sasl.mechanism.controller.protocol and the passwords in sasl.jaas.config must agree. With \
-         an authorizer, super.users must have the user of the nodes. Restart each node whose file \
+         sasl.mechanism.controller.protocol and the passwords in sasl.jaas.config must agree. A SCRAM \
+         user must also be in the metadata, with that password. With an authorizer, super.users must have the user of the nodes. Restart each node whose file \
          you have changed."
     );
     let check = report.file_node_id.map(|_| {
