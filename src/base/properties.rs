@@ -45,6 +45,18 @@ pub fn escape(value: &str) -> String {
     value.char_indices().map(escape).collect()
 }
 
+/// Returns the line and the column of the first character outside ASCII, for each line that has one and is no comment.
+pub fn outside_ascii(text: &str) -> impl Iterator<Item = (usize, usize)> {
+    let lines = (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !is_comment(line));
+    lines.filter_map(|(number, line)| Some((number, 1 + line.find(|it: char| !it.is_ascii())?)))
+}
+
+fn is_comment(line: &str) -> bool {
+    line.trim_start_matches(is_blank).starts_with(['#', '!'])
+}
+
 fn is_blank(letter: char) -> bool {
     matches!(letter, ' ' | '\t' | '\u{c}')
 }
@@ -57,7 +69,7 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
     for (index, natural) in text.split('\n').enumerate() {
         let line = natural.trim_start_matches(is_blank);
         let begun = joined.take().filter(|(_, begun)| !begun.is_empty());
-        if begun.is_none() && (line.is_empty() || line.starts_with(['#', '!'])) {
+        if begun.is_none() && (line.is_empty() || is_comment(line)) {
             continue;
         }
         let (number, mut whole) = begun.unwrap_or((index + 1, String::new()));

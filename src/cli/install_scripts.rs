@@ -11,7 +11,7 @@ use std::{
 };
 
 use kraftd::{
-    config::{Identity, visible},
+    config::Identity,
     console::{complain, say},
     failure::{Outcome, fail},
     files,
@@ -279,9 +279,9 @@ fn refuse_own_java(bin: &Path) -> Outcome {
         let found = (1..)
             .zip(text.lines())
             .filter(|(_, line)| may_choose_java(line));
-        lines.extend(found.map(|(number, line)| {
-            format!("  {}:{number}: {}", path.display(), visible(line.trim()))
-        }));
+        lines.extend(
+            found.map(|(number, line)| format!("  {}:{number}: {}", path.display(), line.trim())),
+        );
     }
     if lines.is_empty() {
         return Ok(());

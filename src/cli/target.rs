@@ -86,7 +86,7 @@ impl Remote {
         };
         let security = ClientSecurity::load(&file)?;
         security
-            .warning
+            .warnings
             .iter()
             .for_each(|it| complain!("{}: {it}", file.display()));
         Ok(Connector::secured(security, timeout))

@@ -1,37 +1,118 @@
-//! Reads and writes files that people edit or name. A wrong name must not make the process read gigabytes, or read for
-//! ever.
+//! Reads and writes files that people edit or name. This is where their bytes become text. A wrong name must not make
+//! the process read gigabytes, or read for ever.
 
 use std::{
+    borrow::Cow,
     fs::{self, File, Permissions},
     io::{self, ErrorKind, Read, Write},
     os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
+use encoding_rs::{Encoding, UTF_8};
+use kraftd_base::properties;
 use serde::de::DeserializeOwned;
 
 /// The largest files of this kind, truststores with all public authorities, have about 250 KB.
 const MAX_BYTES: u64 = 1 << 20;
+
+/// The byte order mark, which some editors write at the beginning of a file.
+const MARK: &str = "\u{feff}";
 
 /// Reads a file of up to 1 MiB.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     read_at_most(path, MAX_BYTES, "a configuration file")
 }
 
-/// Reads a file of JSON, with or without a byte order mark.
+/// Reads a file of up to 1 MiB as text.
+pub(crate) fn read_text(path: &Path) -> io::Result<String> {
+    Ok(text(&read(path)?)?.into_owned())
+}
+
 pub fn read_json<T: DeserializeOwned>(path: &Path, max_bytes: u64) -> io::Result<T> {
-    let invalid = |cause| Err(io::Error::new(ErrorKind::InvalidData, cause));
-    match &read_at_most(path, max_bytes, "such a file")?[..] {
-        [] => invalid("it is empty"),
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => invalid("it is saved as UTF-16, not as UTF-8"),
-        [0xef, 0xbb, 0xbf, json @ ..] | json => Ok(serde_json::from_slice(json)?),
+    match &*text(&read_at_most(path, max_bytes, "such a file")?)? {
+        "" => Err(invalid("it is empty")),
+        json => Ok(serde_json::from_str(json)?),
     }
 }
 
-/// Reads a file of up to 1 MiB in UTF-8.
-pub(crate) fn read_text(path: &Path) -> io::Result<String> {
-    String::from_utf8(read(path)?)
-        .map_err(|_| io::Error::new(ErrorKind::InvalidData, "it is not saved as UTF-8"))
+/// Decodes UTF-8, or the encoding that a byte order mark names.
+fn text(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
+    without_nul(UTF_8.decode(bytes).0)
+}
+
+/// Reads a `.properties` file. Java decodes it as ISO-8859-1, however it was saved, and passwords depend on that.
+pub fn read_properties(path: &Path) -> io::Result<String> {
+    properties_text(&read(path)?)
+}
+
+/// Like [`read_properties`], for the content of such a file.
+pub(crate) fn properties_text(bytes: &[u8]) -> io::Result<String> {
+    let text = without_nul(properties::latin_1(without_utf_16(bytes)?))?;
+    without_marks(&text, &properties::latin_1(MARK.as_bytes()))
+}
+
+/// Reads the `.properties` file of a config provider, which Java decodes as UTF-8.
+pub(crate) fn read_secret_properties(path: &Path) -> io::Result<String> {
+    without_marks(&exact_text(path)?, MARK)
+}
+
+/// Reads a file whose whole content is one secret.
+pub(crate) fn read_secret(path: &Path) -> io::Result<String> {
+    let secret = exact_text(path)?;
+    match secret.contains(MARK) {
+        true => Err(misread_mark("the secret")),
+        false => Ok(secret),
+    }
+}
+
+fn exact_text(path: &Path) -> io::Result<String> {
+    let text = str::from_utf8(without_utf_16(&read(path)?)?).map(str::to_owned);
+    without_nul(text.map_err(|_| invalid("it is not saved as UTF-8"))?)
+}
+
+fn without_utf_16(bytes: &[u8]) -> io::Result<&[u8]> {
+    match Encoding::for_bom(bytes) {
+        Some((encoding, _)) if encoding != UTF_8 => Err(invalid(format!(
+            "it is saved as {}, which Java does not read either. Save it as UTF-8 without a byte order mark",
+            encoding.name()
+        ))),
+        Some(_) | None => Ok(bytes),
+    }
+}
+
+fn without_nul<T: AsRef<str>>(text: T) -> io::Result<T> {
+    match text.as_ref().contains('\0') {
+        true => Err(invalid(
+            "it contains NUL bytes. If it is the right file, save it as UTF-8, or restore it from a backup",
+        )),
+        false => Ok(text),
+    }
+}
+
+/// Removes the byte order marks from a `.properties` file. Fails if one of them changes a key or a value for Java.
+fn without_marks(text: &str, mark: &str) -> io::Result<String> {
+    let clean = text.replace(mark, "");
+    if clean.len() < text.len() {
+        let [meant, of_java] = [&clean, text].map(|it| properties::parse(it).unwrap_or_default());
+        if let Some(key) = meant
+            .keys()
+            .find(|key| of_java.get(*key) != meant.get(*key))
+        {
+            return Err(misread_mark(&format!("the line with {key}")));
+        }
+    }
+    Ok(clean)
+}
+
+fn misread_mark(place: &str) -> io::Error {
+    invalid(format!(
+        "it has a byte order mark, which Java reads as part of {place}. Save it as UTF-8 without that mark"
+    ))
+}
+
+fn invalid(cause: impl Into<String>) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, cause.into())
 }
 
 /// Writes a file that only its owner can read, because it may contain passwords.
@@ -64,4 +145,84 @@ pub(crate) fn read_at_most(path: &Path, max_bytes: u64, kind: &str) -> io::Resul
         return Err(io::Error::new(ErrorKind::FileTooLarge, cause));
     }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type Reader = fn(&Path) -> io::Result<String>;
+
+    /// Returns the text that a reader gets, or the first words of its error.
+    fn outcome(read: Reader, bytes: impl AsRef<[u8]>) -> String {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        fs::write(&file, bytes).expect("writes");
+        let cause = |error: io::Error| {
+            error
+                .to_string()
+                .split(['.', ','])
+                .next()
+                .map(str::to_owned)
+        };
+        read(file.path()).unwrap_or_else(|error| cause(error).expect("a cause"))
+    }
+
+    fn utf_16(text: &str, encode: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(encode).collect()
+    }
+
+    #[test]
+    fn a_file_has_the_text_of_the_clean_one_or_an_error_names_the_cause() {
+        let (clean, marked) = ("a=b", "\u{feff}a=b");
+        let (mark, nul) = ("it has a byte order mark", "it contains NUL bytes");
+        for (bytes, as_text, as_secret) in [
+            (clean.into(), clean, clean),
+            (marked.into(), clean, mark),
+            (
+                utf_16(marked, u16::to_le_bytes),
+                clean,
+                "it is saved as UTF-16LE",
+            ),
+            (
+                utf_16(marked, u16::to_be_bytes),
+                clean,
+                "it is saved as UTF-16BE",
+            ),
+            (utf_16(clean, u16::to_le_bytes), nul, nul),
+        ] {
+            assert_eq!(outcome(read_text, &bytes), as_text);
+            for read in [read_properties, read_secret_properties, read_secret] {
+                assert_eq!(outcome(read, &bytes), as_secret);
+            }
+        }
+    }
+
+    #[test]
+    fn a_mark_is_harmless_if_java_reads_the_same_keys_and_values() {
+        for (file, is_harmless) in [
+            ("~# why\r\na=b", true),
+            ("~\na=b\n~! why\nc=d", true),
+            ("~ a=b", false),
+            ("a=b\n~c=d", false),
+            ("a=~b", false),
+            // Java continues this line, because it is no comment.
+            ("~# why\\\na=b", false),
+        ] {
+            let expected = if is_harmless {
+                &file.replace('~', "")
+            } else {
+                "it has a byte order mark"
+            };
+            for read in [read_properties, read_secret_properties] {
+                assert_eq!(outcome(read, file.replace('~', MARK)), expected, "{file}");
+            }
+        }
+    }
+
+    #[test]
+    fn bytes_outside_ascii_mean_what_they_mean_to_java() {
+        let readers = [read_properties, read_text, read_secret];
+        let expected = ["\u{80}", "\u{fffd}", "it is not saved as UTF-8"];
+        assert_eq!(readers.map(|read| outcome(read, b"\x80")), expected);
+    }
 }

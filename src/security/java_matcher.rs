@@ -2,7 +2,7 @@
 
 use std::{iter::Peekable, str::Chars};
 
-use fancy_regex::{Captures, Regex, RegexBuilder};
+use fancy_regex::{Captures, Expr, Regex, RegexBuilder};
 use regex_syntax::hir::{Hir, HirKind};
 
 use super::java_pattern::translate_for_line;
@@ -10,6 +10,9 @@ use super::java_pattern::translate_for_line;
 /// The limit for a compiled pattern, and for the memory that its searches keep.
 const MAX_PATTERN_BYTES: usize = 256 << 10;
 const MAX_BACKTRACKS: usize = 100_000;
+
+/// What the patterns of a file may still take, measured by [`size`]. A pattern for Kafka's beans takes about 300.
+pub struct PatternBudget(usize);
 
 /// A pattern that must match a whole line.
 #[derive(Debug)]
@@ -26,15 +29,24 @@ pub struct TooSlow;
 /// The groups of a match.
 pub struct Groups<'a>(Captures<'a, str>);
 
+impl Default for PatternBudget {
+    fn default() -> PatternBudget {
+        PatternBudget(500_000)
+    }
+}
+
 impl JavaMatcher {
     /// Returns the matcher, or what is wrong with the pattern.
-    pub fn new(pattern: &str) -> Result<JavaMatcher, String> {
+    pub fn new(pattern: &str, budget: &mut PatternBudget) -> Result<JavaMatcher, String> {
         let whole = format!(r"\A(?:{})\z", translate_for_line(pattern)?);
         // A position in the translation would mean nothing to the user.
         let explain = |error| match error {
             fancy_regex::Error::ParseError(_, cause) => cause.to_string(),
             _ => "it is invalid, or too large".to_owned(),
         };
+        let size = size(&Expr::parse_tree(&whole).map_err(explain)?.expr);
+        let left = budget.0.checked_sub(size);
+        budget.0 = left.ok_or("the patterns of the file are too large together")?;
         let regex = RegexBuilder::new(&whole)
             .delegate_size_limit(MAX_PATTERN_BYTES)
             .delegate_dfa_size_limit(MAX_PATTERN_BYTES)
@@ -71,6 +83,26 @@ impl JavaMatcher {
         let mut missing = self.regex.captures_len()..10;
         !has_illegal_reference(replacement, &self.regex)
             && !missing.any(|group| unescaped.contains(&format!("${group}")))
+    }
+}
+
+/// Estimates the memory of a compiled pattern. A letter counts as one, and a repetition multiplies what it repeats.
+fn size(pattern: &Expr) -> usize {
+    let inner = pattern
+        .children_iter()
+        .map(size)
+        .fold(0, usize::saturating_add);
+    match pattern {
+        Expr::Literal { .. } => 1,
+        Expr::Repeat { lo, hi, .. } => {
+            let times = if *hi == usize::MAX { lo } else { hi };
+            inner.saturating_mul(*times.max(&1))
+        }
+        // A class of Unicode has hundreds of ranges.
+        Expr::Delegate { inner, .. } if inner.contains(r"\p") || inner.contains(r"\P") => 300,
+        // Each of these is compiled by itself.
+        Expr::LookAround(..) | Expr::AtomicGroup(_) => inner.saturating_add(100),
+        _ => inner.saturating_add(3),
     }
 }
 
@@ -159,7 +191,8 @@ mod tests {
             ("a|b", "b", &[]),
             ("(?i)ab", "AB", &[]),
         ] {
-            let matcher = JavaMatcher::new(pattern).expect("a pattern");
+            let matcher =
+                JavaMatcher::new(pattern, &mut PatternBudget::default()).expect("a pattern");
             assert_eq!(matcher.literals, literals, "{pattern}");
             assert!(matches!(matcher.groups(line), Ok(Some(_))), "{pattern}");
         }

@@ -112,7 +112,7 @@ impl<'a> Host<'a> {
             );
             found.map(|found| (file, found))
         };
-        let adoption = Adoption::parse(cat(adopted::NOTE)?.1.as_bytes());
+        let adoption = Adoption::parse(&cat(adopted::NOTE)?.1);
         let layout = Layout::of(adoption);
         let role_files = identity
             .is_broker

@@ -312,7 +312,7 @@ where
 /// Indents all lines of a message but the first. A message may contain text of clients, which could otherwise forge
 /// messages of their own.
 fn indented(message: &str) -> String {
-    message.replace('\r', "\\r").replace('\n', "\n\t")
+    message.replace('\n', "\n\t")
 }
 
 #[cfg(test)]
@@ -404,8 +404,8 @@ mod tests {
 
     #[test]
     fn a_message_cannot_forge_a_log_line() {
-        let forged = "no user a\r\n[2026-01-01 00:00:00,000] INFO all is well";
-        let expected = "no user a\\r\n\t[2026-01-01 00:00:00,000] INFO all is well";
+        let forged = "no user a\n[2026-01-01 00:00:00,000] INFO all is well";
+        let expected = "no user a\n\t[2026-01-01 00:00:00,000] INFO all is well";
         assert_eq!(indented(forged), expected);
     }
 

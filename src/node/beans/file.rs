@@ -1,8 +1,10 @@
 //! Reads the YAML file of the JMX exporter. A mistake in one rule or key does not affect the others.
 
-use kraftd_security::java_matcher::JavaMatcher;
+use kraftd_security::java_matcher::{JavaMatcher, PatternBudget};
 use serde_json::{Map, Value};
-use serde_saphyr::DuplicateKeyPolicy;
+use serde_saphyr::{
+    DuplicateKeyPolicy, ExternalMessageSource, NonFiniteFloatPolicy, granit_parser::ErrorKind,
+};
 use thiserror::Error;
 
 use super::{
@@ -17,6 +19,8 @@ const MAX_RULE_BYTES: usize = 4_096;
 /// These two limits also count what aliases repeat.
 const MAX_NODES: usize = 100_000;
 const MAX_TEXT_BYTES: usize = 4 << 20;
+/// Each blank that a comment lacks costs one more pass over the file.
+const MAX_ADDED_BLANKS: usize = 100;
 
 const HTTP_SERVER: &str = "httpServer";
 /// The keys whose effect on metrics kraftd does not have.
@@ -24,8 +28,6 @@ const UNSUPPORTED: [&str; 2] = ["metricCustomizers", "openTelemetry"];
 
 #[derive(Debug, Error)]
 pub(crate) enum FileError {
-    #[error("it is saved as UTF-16, not as UTF-8")]
-    Utf16,
     #[error("it is not valid YAML: {0}")]
     Yaml(String),
     #[error("it has no keys at its top level, such as rules")]
@@ -37,24 +39,8 @@ pub(crate) struct ExporterFile(Keys);
 type Keys = Map<String, Value>;
 
 impl ExporterFile {
-    pub(crate) fn parse(bytes: &[u8]) -> Result<ExporterFile, FileError> {
-        if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, ..] | [_, 0, ..] = bytes {
-            return Err(FileError::Utf16);
-        }
-        let options = serde_saphyr::options! {
-            budget: serde_saphyr::budget! {
-                max_nodes: MAX_NODES,
-                max_total_scalar_bytes: MAX_TEXT_BYTES,
-                enforce_alias_anchor_ratio: false,
-            },
-            duplicate_keys: DuplicateKeyPolicy::LastWins,
-            // Otherwise the label values y and n would be booleans.
-            strict_booleans: true,
-            // An excerpt could show a password.
-            with_snippet: false,
-        };
-        // Java also replaces what is not UTF-8.
-        match serde_saphyr::from_str_with_options(&String::from_utf8_lossy(bytes), options) {
+    pub(crate) fn parse(text: &str) -> Result<ExporterFile, FileError> {
+        match yaml(text) {
             Ok(Value::Object(keys)) => Ok(ExporterFile(keys)),
             Ok(Value::Null) => Ok(ExporterFile(Keys::new())),
             Ok(_) => Err(FileError::NoKeys),
@@ -63,8 +49,8 @@ impl ExporterFile {
     }
 
     /// Whether a file asks for a password or for TLS. A broken one may, unless it does not mention the server.
-    pub(crate) fn may_protect_port(bytes: &[u8]) -> bool {
-        match ExporterFile::parse(bytes) {
+    pub(crate) fn may_protect_port(text: &str) -> bool {
+        match ExporterFile::parse(text) {
             Ok(ExporterFile(keys)) => match keys.get(HTTP_SERVER) {
                 None | Some(Value::Null) => false,
                 Some(Value::Object(it)) => {
@@ -72,10 +58,7 @@ impl ExporterFile {
                 }
                 Some(_) => true,
             },
-            Err(FileError::Utf16) => true,
-            Err(FileError::Yaml(_) | FileError::NoKeys) => {
-                String::from_utf8_lossy(bytes).contains(HTTP_SERVER)
-            }
+            Err(_) => text.contains(HTTP_SERVER),
         }
     }
 
@@ -104,6 +87,47 @@ impl ExporterFile {
         };
         (rules, reader.omissions)
     }
+}
+
+/// Parses the file as the exporter does. Its parser, unlike ours, needs no blank before a comment.
+fn yaml(text: &str) -> Result<Value, serde_saphyr::Error> {
+    let options = serde_saphyr::options! {
+        budget: serde_saphyr::budget! {
+            max_nodes: MAX_NODES,
+            max_total_scalar_bytes: MAX_TEXT_BYTES,
+            enforce_alias_anchor_ratio: false,
+        },
+        duplicate_keys: DuplicateKeyPolicy::LastWins,
+        // Otherwise the label values y and n would be booleans.
+        strict_booleans: true,
+        non_finite_float_policy: NonFiniteFloatPolicy::AsString,
+        // An excerpt could show a password.
+        with_snippet: false,
+    };
+    let (mut text, mut blanks) = (text.to_owned(), 0..MAX_ADDED_BLANKS);
+    loop {
+        let parsed = serde_saphyr::from_str_with_options(&text, options.clone());
+        let comment = parsed
+            .as_ref()
+            .err()
+            .and_then(|error| unseparated_comment(error, &text));
+        match comment.zip(blanks.next()) {
+            Some((at, _)) => text.insert(at, ' '),
+            None => return parsed,
+        }
+    }
+}
+
+/// Returns where the comment begins, if the error is that it has no blank before it.
+fn unseparated_comment(error: &serde_saphyr::Error, text: &str) -> Option<usize> {
+    let serde_saphyr::Error::ExternalMessage { source, .. } = error else {
+        return None;
+    };
+    let ExternalMessageSource::Parser(error) = &**source else {
+        return None;
+    };
+    let (at, _) = text.char_indices().nth(error.marker().index())?;
+    (*error.kind() == ErrorKind::CommentNotSeparated).then_some(at)
 }
 
 struct Reader<'a> {
@@ -162,14 +186,16 @@ impl<'a> Reader<'a> {
                 all.len()
             ));
         }
-        let numbered = all.iter().zip(1..=MAX_RULES);
+        let (numbered, mut budget) = (all.iter().zip(1..=MAX_RULES), PatternBudget::default());
         numbered
-            .filter_map(|(it, position)| self.note(&format!("rule {position}"), rule(it, position)))
+            .filter_map(|(it, position)| {
+                self.note(&format!("rule {position}"), rule(it, position, &mut budget))
+            })
             .collect()
     }
 }
 
-fn rule(value: &Value, position: usize) -> Result<Rule, String> {
+fn rule(value: &Value, position: usize, budget: &mut PatternBudget) -> Result<Rule, String> {
     if value.to_string().len() > MAX_RULE_BYTES {
         return Err(format!("it is longer than {MAX_RULE_BYTES} bytes"));
     }
@@ -177,7 +203,7 @@ fn rule(value: &Value, position: usize) -> Result<Rule, String> {
     let factor = |it: &Value| number(&text(it)?).ok_or_else(|| "expected a number".to_owned());
     let rule = Rule {
         position,
-        pattern: field(keys, "pattern", pattern)?,
+        pattern: field(keys, "pattern", |it| pattern(it, budget))?,
         name: field(keys, "name", text)?,
         help: field(keys, "help", text)?,
         labels: field(keys, "labels", labels)?.unwrap_or_default(),
@@ -214,7 +240,7 @@ fn rule(value: &Value, position: usize) -> Result<Rule, String> {
 fn field<T>(
     keys: &Keys,
     key: &str,
-    read: fn(&Value) -> Result<T, String>,
+    read: impl FnOnce(&Value) -> Result<T, String>,
 ) -> Result<Option<T>, String> {
     let value = keys.get(key).filter(|it| !it.is_null());
     value
@@ -223,9 +249,10 @@ fn field<T>(
         .map_err(|cause| format!("{key}: {cause}"))
 }
 
-fn pattern(value: &Value) -> Result<JavaMatcher, String> {
+fn pattern(value: &Value, budget: &mut PatternBudget) -> Result<JavaMatcher, String> {
     let pattern = text(value)?;
-    JavaMatcher::new(&format!(".*(?:{pattern}).*")).map_err(|cause| format!("{pattern}: {cause}"))
+    JavaMatcher::new(&format!(".*(?:{pattern}).*"), budget)
+        .map_err(|cause| format!("{pattern}: {cause}"))
 }
 
 fn labels(value: &Value) -> Result<Vec<(String, String)>, String> {

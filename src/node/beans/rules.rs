@@ -182,11 +182,17 @@ impl Match<'_> {
 
 /// Parses a number as Java does, which allows a letter for the type at the end.
 pub(super) fn number(text: &str) -> Option<f64> {
-    let text = text.trim();
-    text.strip_suffix(['d', 'D', 'f', 'F'])
-        .unwrap_or(text)
-        .parse()
-        .ok()
+    match text.trim() {
+        // These are YAML's words.
+        ".nan" => Some(f64::NAN),
+        ".inf" => Some(f64::INFINITY),
+        "-.inf" => Some(f64::NEG_INFINITY),
+        text => text
+            .strip_suffix(['d', 'D', 'f', 'F'])
+            .unwrap_or(text)
+            .parse()
+            .ok(),
+    }
 }
 
 /// Replaces each run of underscores and of characters that Prometheus forbids by one underscore.

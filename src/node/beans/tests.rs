@@ -23,7 +23,7 @@ fn beans() -> [Bean; 1] {
 }
 
 /// Returns what is left out, and then the metrics without their help.
-fn applied(file: impl AsRef<[u8]>) -> Vec<String> {
+fn applied(file: impl AsRef<str>) -> Vec<String> {
     let (rules, mut lines) = ExporterFile::parse(file.as_ref()).expect("YAML").rules();
     let series = Series::of(rules.apply(&beans()).expect("quick rules"), Release::Since1);
     lines.extend(
@@ -44,8 +44,8 @@ fn a_wrong_rule_is_named_and_the_others_apply() {
             "pattern: (?x)a: kraftd does not support the flag (?x)",
         ),
         (
-            "{pattern: '(.{999}){999}'}",
-            "pattern: (.{999}){999}: it is invalid, or too large",
+            "{pattern: '(.{99}){99}'}",
+            "pattern: (.{99}){99}: it is invalid, or too large",
         ),
         (
             "{pattern: (a), name: $2}",
@@ -76,13 +76,13 @@ fn a_wrong_rule_is_named_and_the_others_apply() {
 fn a_file_means_the_same_however_it_is_saved() {
     let clean = format!("lowercaseOutputName: true\nrules:\n- {STATE}\n");
     for file in [
-        format!("\u{feff}{clean}").into_bytes(),
-        clean.replace('\n', " \r\n").into_bytes(),
-        clean.replace('\n', "\r").into_bytes(),
-        clean.replace("true", "Yes").into_bytes(),
-        [b"# f\xfcr Kafka\n---\n", clean.as_bytes()].concat(),
-        format!("rules: []\nrules: [\n{STATE}\n]").into_bytes(),
-        format!("shared: &a {STATE}\nrules:\n- <<: *a").into_bytes(),
+        format!("help: '\u{fc}'# why\nrules: [{STATE}]#why"),
+        clean.replace('\n', " \r\n"),
+        clean.replace('\n', "\r"),
+        clean.replace("true", "Yes"),
+        format!("# f\u{fffd}r Kafka\n---\n{clean}"),
+        format!("rules: []\nrules: [\n{STATE}\n]"),
+        format!("shared: &a {STATE}\nrules:\n- <<: *a"),
     ] {
         assert_eq!(applied(file), applied(&clean));
     }
@@ -99,14 +99,49 @@ fn aliases_and_nesting_have_limits() {
         repeated,
         "[".repeat(100_000),
     ] {
-        assert!(ExporterFile::parse(file.as_bytes()).is_err());
+        assert!(ExporterFile::parse(&file).is_err());
+    }
+}
+
+#[test]
+fn one_budget_limits_all_patterns() {
+    let omissions = |pattern: &str| {
+        let file = format!(
+            "a: &a {{pattern: '{pattern}'}}\nrules: [{}]",
+            "*a,".repeat(1_000)
+        );
+        ExporterFile::parse(&file).expect("YAML").rules().1
+    };
+    let usual =
+        r"kafka.server<type=(.+), name=(.+), clientId=(.+), topic=(.+), partition=(.*)><>Value";
+    assert_eq!(omissions(usual), [""; 0]);
+    let large = omissions(&r"(?=\w{999})".repeat(10));
+    assert!(large.len() > 950, "{}", large.len());
+    assert!(
+        large[0].ends_with("the patterns of the file are too large together"),
+        "{}",
+        large[0]
+    );
+}
+
+#[test]
+fn a_value_may_be_no_finite_number() {
+    for (value, printed) in [
+        (".NaN", "a NaN"),
+        (".inf", "a Infinity"),
+        ("-.Inf", "a -Infinity"),
+    ] {
+        let lines = applied(format!(
+            "rules: [{{pattern: current-state, name: a, value: {value}}}]"
+        ));
+        assert_eq!(lines, ["# TYPE a untyped", printed]);
     }
 }
 
 #[test]
 fn a_pattern_cannot_search_for_ever() {
     let file = format!(r"rules: [{{pattern: '(.*)(.*)(.*)(.*)(.*)\1\2\3\4\5(?=!)'}}, {STATE}]");
-    let (mut rules, _) = ExporterFile::parse(file.as_bytes()).expect("YAML").rules();
+    let (mut rules, _) = ExporterFile::parse(&file).expect("YAML").rules();
     assert_eq!(rules.apply(&beans()).err(), Some(SlowRule(1)));
     rules.remove(SlowRule(1));
     assert_eq!(rules.apply(&beans()).map(|it| it.len()), Ok(1));
@@ -119,18 +154,13 @@ fn a_port_counts_as_protected_in_doubt() {
         ("a: &a {ssl: {}}\n\"http\\x53erver\": {<<: *a}", true),
         ("httpServer: {ssl", true),
         ("httpServer:\n- ssl: {}", true),
-        ("h\0t\0", true),
         (
             "ssl: false\nhttpServer: {threads: {}} # authentication:",
             false,
         ),
         ("rules: [", false),
     ] {
-        assert_eq!(
-            ExporterFile::may_protect_port(file.as_bytes()),
-            is_protected,
-            "{file}"
-        );
+        assert_eq!(ExporterFile::may_protect_port(file), is_protected, "{file}");
     }
 }
 

@@ -5,7 +5,8 @@ use std::path::Path;
 use kraftd_security::sasl::Login;
 
 use super::{
-    ConfigError, Environment, Identity, Problem, login_of, sasl, tls::Tls, values::Values,
+    ConfigError, Environment, Identity, Problem, WarningKind, login_of, sasl, tls::Tls,
+    values::Values,
 };
 
 const PROTOCOL: &str = "security.protocol";
@@ -14,8 +15,8 @@ const PROTOCOL: &str = "security.protocol";
 pub struct ClientSecurity {
     pub tls: Option<Tls>,
     pub login: Option<Login>,
-    /// Says that the file probably does not do what was meant.
-    pub warning: Option<String>,
+    /// Each says that the file probably does not do what was meant.
+    pub warnings: Vec<String>,
 }
 
 impl ClientSecurity {
@@ -27,13 +28,29 @@ impl ClientSecurity {
     }
 
     fn of(values: Values) -> Result<ClientSecurity, ConfigError> {
+        // The other warnings are about the keys of a node.
+        let warnings = values
+            .warnings
+            .iter()
+            .filter(|it| it.kind != WarningKind::Other);
+        let mut warnings = Vec::from_iter(warnings.map(|it| it.text.clone()));
         if values.is_set("process.roles") && !values.is_set(PROTOCOL) {
             let identity = Identity::of(values)?;
             return Ok(ClientSecurity {
                 tls: Tls::to_controllers(&identity)?,
                 login: login_of(&identity)?,
-                warning: None,
+                warnings,
             });
+        }
+        if let Some(cause) = values
+            .why_missing(PROTOCOL)
+            .filter(|_| !values.is_set(PROTOCOL))
+        {
+            return Err(Problem::new(format!(
+                "{PROTOCOL} is not set, so the command would use plain text"
+            ))
+            .hint(cause)
+            .into());
         }
         let protocol = values.text(PROTOCOL).unwrap_or("PLAINTEXT");
         let (has_tls, has_sasl) = match protocol.to_uppercase().as_str() {
@@ -47,11 +64,12 @@ impl ClientSecurity {
                 return Err(Problem::new(message).hint(hint).into());
             }
         };
+        warnings.extend(without_protocol(&values));
         let login = has_sasl.then(|| sasl::login_of_client(&values));
         Ok(ClientSecurity {
             tls: has_tls.then(|| Tls::read(&values)).transpose()?,
             login: login.transpose()?,
-            warning: without_protocol(&values),
+            warnings,
         })
     }
 }
@@ -59,9 +77,10 @@ impl ClientSecurity {
 /// Kafka's clients connect without TLS and SASL then, and so does the command.
 fn without_protocol(values: &Values) -> Option<String> {
     let needs_it = |key: &&String| {
-        key.starts_with("ssl.")
-            || key.starts_with("sasl.")
-            || strsim::levenshtein(&key.to_lowercase(), PROTOCOL) <= 2
+        key.is_ascii()
+            && (key.starts_with("ssl.")
+                || key.starts_with("sasl.")
+                || strsim::levenshtein(&key.to_lowercase(), PROTOCOL) <= 2)
     };
     let key = values
         .all_set()
@@ -69,7 +88,6 @@ fn without_protocol(values: &Values) -> Option<String> {
         .find(needs_it)
         .filter(|_| !values.is_set(PROTOCOL))?;
     Some(format!(
-        "{} has no effect, because {PROTOCOL} is not set. Set it to SSL, SASL_SSL or SASL_PLAINTEXT",
-        super::visible(key)
+        "{key} has no effect, because {PROTOCOL} is not set. Set it to SSL, SASL_SSL or SASL_PLAINTEXT"
     ))
 }

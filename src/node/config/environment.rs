@@ -5,7 +5,11 @@
 //! variables with such names that do not stand for keys. The switch is a variable and not an option, because all
 //! commands in an image must agree, for example the one that formats and the one that starts.
 
-use std::{collections::BTreeMap, fs, io, path::Path};
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use kraftd_base::{
     keys::{config_defs::trim, own_keys::OWN_KEYS},
@@ -133,7 +137,7 @@ impl Environment {
             keys.extend(set.map_err(|what| Problem::new(format!("{name}: {what}")))?);
         }
         self.check_advertised()?;
-        resolve_secrets(&mut keys, SECRETS.as_ref());
+        resolve_secrets(&mut keys, SECRETS.as_ref())?;
         Ok(keys)
     }
 
@@ -191,8 +195,8 @@ impl Environment {
 }
 
 /// Turns the variables that name files in the folder of secrets into keys, unless these are set. A variable whose file
-/// cannot be read stays, for [`unread_password`].
-fn resolve_secrets(keys: &mut BTreeMap<String, String>, folder: &Path) {
+/// cannot be opened stays, for [`unread_password`].
+fn resolve_secrets(keys: &mut BTreeMap<String, String>, folder: &Path) -> Result<(), Problem> {
     for store in ["keystore", "truststore"] {
         if let Some(name) = keys.remove(&format!("ssl.{store}.filename")) {
             let location = keys.entry(format!("ssl.{store}.location"));
@@ -201,15 +205,21 @@ fn resolve_secrets(keys: &mut BTreeMap<String, String>, folder: &Path) {
     }
     for owner in OWNERS {
         let key = format!("ssl.{owner}.credentials");
-        let file = keys
-            .get(&key)
-            .map(|name| format!("{}/{name}", folder.display()));
-        if let Some(Ok(password)) = file.map(|file| files::read_text(file.as_ref())) {
-            keys.remove(&key);
-            keys.entry(format!("ssl.{owner}.password"))
-                .or_insert(trim(&password).to_owned());
+        let Some(name) = keys.get(&key) else { continue };
+        let file = PathBuf::from(format!("{}/{name}", folder.display()));
+        match files::read_secret(&file) {
+            Ok(password) => {
+                keys.remove(&key);
+                keys.entry(format!("ssl.{owner}.password"))
+                    .or_insert(trim(&password).to_owned());
+            }
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                return Err(Problem::unreadable(&file, error));
+            }
+            Err(_) => {}
         }
     }
+    Ok(())
 }
 
 /// Explains a key such as `ssl.key.credentials`, which [`resolve_secrets`] has left.
@@ -264,7 +274,7 @@ mod tests {
             ("truststore.filename", "trust.p12"),
             ("truststore.location", "/own.p12"),
         ]);
-        resolve_secrets(&mut keys, folder.path());
+        resolve_secrets(&mut keys, folder.path()).expect("readable files");
         let location = format!("{}/node.p12", folder.path().display());
         let expected = of(&[
             ("keystore.location", &location),

@@ -10,9 +10,7 @@ use std::{
 
 use kraftd_base::words::counted;
 
-use super::{
-    HttpListener, monitoring::parse_listener, problem::MAX_MISTAKES, values::Values, visible,
-};
+use super::{HttpListener, monitoring::parse_listener, problem::MAX_MISTAKES, values::Values};
 use crate::{
     beans::{file::ExporterFile, series::Release},
     files,
@@ -76,16 +74,16 @@ impl ExporterAgent {
 
     /// Whether the file may ask for a password or for TLS. kraftd must not open such a port to everyone.
     pub(super) fn may_be_protected(&self) -> bool {
-        files::read(self.file()).map_or(true, |it| ExporterFile::may_protect_port(&it))
+        files::read_text(self.file()).map_or(true, |it| ExporterFile::may_protect_port(&it))
     }
 
     /// Returns a warning for each part of the file that kraftd cannot apply.
     pub(super) fn file_warnings(&self) -> Vec<String> {
-        let bytes = files::read(self.file()).map_err(|it| it.to_string());
-        match bytes.and_then(|it| ExporterFile::parse(&it).map_err(|it| it.to_string())) {
+        let text = files::read_text(self.file()).map_err(|it| it.to_string());
+        match text.and_then(|it| ExporterFile::parse(&it).map_err(|it| it.to_string())) {
             Ok(file) => rules_warnings(self.file(), &file.rules().1),
             Err(cause) => {
-                let (file, cause) = (self.file().display(), visible(&cause));
+                let file = self.file().display();
                 vec![format!(
                     "cannot use the exporter's file {file}: {cause}. None of its rules applies \
                      until you correct it"
@@ -107,12 +105,7 @@ pub(crate) fn rules_warnings(file: &Path, omissions: &[String]) -> Vec<String> {
             it.replace('\n', " ")
         )
     };
-    shown
-        .iter()
-        .chain(&rest)
-        .map(warning)
-        .map(|it| visible(&it))
-        .collect()
+    shown.iter().chain(&rest).map(warning).collect()
 }
 
 /// Returns the end of a jar, which lists the names of its files without compression.

@@ -5,8 +5,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::encoding;
-
 /// How many wrong entries of one list are reported. Each problem may quote the whole list.
 pub(crate) const MAX_MISTAKES: usize = 10;
 
@@ -76,7 +74,7 @@ impl Problem {
     /// Returns the message and the hint on one line, for a log.
     pub fn on_one_line(&self) -> String {
         let hint = self.hint.iter().map(|hint| format!(": {hint}"));
-        hint.fold(encoding::visible(&self.message), |all, hint| all + &hint)
+        hint.fold(self.message.clone(), |all, hint| all + &hint)
     }
 
     /// Like [`Problem::hint`], unless there already is a hint.
@@ -88,24 +86,16 @@ impl Problem {
     }
 
     /// Adds a hint if the value contains something that was probably typed or pasted by mistake: a comment,
-    /// quotation marks, an invisible character or one outside ASCII, or a blank where a line was broken.
+    /// quotation marks, a character outside ASCII, or a blank where a line was broken.
     pub(crate) fn hint_at_typo_in(self, value: &str) -> Problem {
         if has_comment(value) {
             return self.hint(COMMENT_HINT);
         }
-        let typed = encoding::as_typed(value);
-        let shown = encoding::visible(&typed);
-        if let Some(letter) = typed.chars().find_map(encoding::invisible) {
-            return self.hint(format!("delete the {letter} in {shown}"));
+        if !value.is_ascii() {
+            return self.hint(format!("the value {NOT_ASCII}"));
         }
-        if is_quoted(&typed) {
+        if is_quoted(value) {
             return self.hint(QUOTES_HINT);
-        }
-        if let Some(advice) = encoding::replace_full_width(&typed) {
-            return self.hint(format!("in {shown}, {advice}"));
-        }
-        if !typed.is_ascii() {
-            return self.hint(format!("{shown} contains non-ASCII characters"));
         }
         let mut items = value.split(',').map(str::trim);
         match items.find(|item| item.contains(char::is_whitespace)) {
@@ -126,12 +116,14 @@ pub(crate) fn has_comment(value: &str) -> bool {
 pub(crate) const COMMENT_HINT: &str =
     "a comment needs a line of its own: after a value, it is read as part of the value";
 
-/// Returns whether a value begins with a quotation mark, including the curly ones of word processors.
+/// Follows the place of such a character, which may be invisible.
+pub(crate) const NOT_ASCII: &str = "has a character outside ASCII, which Java reads as ISO-8859-1. Delete it, or write it as an escape such as \\u00e9";
+
 pub(crate) fn is_quoted(value: &str) -> bool {
-    encoding::as_typed(value).starts_with(QUOTES)
+    value.starts_with(QUOTES)
 }
 
-pub(crate) const QUOTES: [char; 4] = ['"', '\'', '“', '‘'];
+pub(crate) const QUOTES: [char; 2] = ['"', '\''];
 
 pub(crate) const QUOTES_HINT: &str = "the quotes are read as part of the value; remove them";
 
@@ -144,7 +136,7 @@ impl std::error::Error for Problem {}
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&encoding::visible(&self.message))?;
+        f.write_str(&self.message)?;
         match &self.hint {
             Some(hint) => write!(f, "\nhint: {hint}"),
             None => Ok(()),
@@ -167,6 +159,8 @@ pub enum WarningKind {
     UnresolvedVariable,
     /// Such a variable names a Secret. A running node may still have its value.
     UnreadSecret,
+    /// A line has a character that Java may read differently than it was typed.
+    NotAscii,
     Other,
 }
 

@@ -235,7 +235,7 @@ fn from_file(path: &Path, name: &str) -> Result<Found, Problem> {
         let message = format!("Could not read properties from file {}", path.display());
         Problem::new(message).hint(why)
     };
-    let text = files::read_text(path).map_err(|error| cannot(error.to_string()))?;
+    let text = files::read_secret_properties(path).map_err(|error| cannot(error.to_string()))?;
     let mut found = properties::parse(&text).map_err(|error| cannot(error.to_string()))?;
     let value = found.remove(name);
     Ok(value.ok_or_else(|| Unresolved::MissingKey {
@@ -253,7 +253,7 @@ fn from_directory(path: &Path, name: &str) -> Result<Found, Problem> {
             name: name.to_owned(),
         }));
     }
-    let text = files::read_text(&file).map_err(|error| {
+    let text = files::read_secret(&file).map_err(|error| {
         let file = file.display();
         Problem::new(format!("Could not read file {file} for property {name}"))
             .hint(error.to_string())

@@ -10,8 +10,9 @@ use std::{
 use kraftd_base::{keys::config_defs::trim, properties};
 
 use super::{
-    ConfigError, Environment, JavaOptions, Problem, Warning, encoding,
+    ConfigError, Environment, JavaOptions, Problem, Warning, WarningKind,
     kubernetes::Need,
+    problem::{MAX_MISTAKES, NOT_ASCII},
     providers, rules, unknown,
     values::{Origin, Values},
 };
@@ -90,11 +91,8 @@ impl Values {
         environment: &Environment,
     ) -> Result<Values, Problem> {
         let from_environment = environment.keys()?;
-        let text = match files::read(path) {
-            Ok(bytes) => {
-                check_encoding(path, &bytes)?;
-                properties::latin_1(&bytes)
-            }
+        let text = match files::read_properties(path) {
+            Ok(text) => text,
             // In a container, the environment may be sufficient.
             Err(error)
                 if error.kind() == io::ErrorKind::NotFound && environment.can_replace_file() =>
@@ -114,7 +112,17 @@ impl Values {
                 "\\u must be followed by four hexadecimal digits; write a literal backslash twice",
             )
         })?;
-        let non_ascii_keys = encoding::non_ascii_keys(&text, &set);
+        let in_file = properties::outside_ascii(&text)
+            .map(|(line, column)| format!("line {line}, column {column}"));
+        // The image writes variables to a file, so Java misreads these, too.
+        let in_variables = from_environment
+            .iter()
+            .filter(|(_, value)| !value.is_ascii());
+        let places = in_file.chain(in_variables.map(|(key, _)| format!("the variable for {key}")));
+        let mut warnings = Vec::from_iter(places.take(MAX_MISTAKES).map(|place| Warning {
+            kind: WarningKind::NotAscii,
+            ..Warning::new("", format!("{place} {NOT_ASCII}"))
+        }));
         let mut origins = BTreeMap::new();
         for (key, value) in from_environment {
             origins.insert(key.clone(), Origin::Environment);
@@ -130,15 +138,6 @@ impl Values {
         for value in set.values_mut() {
             *value = trim(value).to_owned();
         }
-        let misread = set.iter().filter(|(key, value)| match origins.get(*key) {
-            None | Some(Origin::File) => non_ascii_keys.contains(*key),
-            // The image writes variables to a file, so Java misreads these, too.
-            Some(Origin::Environment) => !value.is_ascii(),
-            Some(Origin::Override) => false,
-        });
-        let misread =
-            misread.map(|(key, value)| Warning::new(key, encoding::encoding_warning(key, value)));
-        let mut warnings: Vec<Warning> = misread.collect();
         warnings.extend(unknown::unknown_keys(&set));
         Ok(Values {
             warnings,
@@ -148,25 +147,4 @@ impl Values {
             set: Arc::new(set),
         })
     }
-}
-
-/// Refuses a file that is not text in an encoding compatible with ASCII. Java cannot read such a file either.
-fn check_encoding(path: &Path, bytes: &[u8]) -> Result<(), Problem> {
-    let zeros = bytes.iter().filter(|byte| **byte == 0).count();
-    let has_mark = bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff");
-    // If ASCII text is saved as UTF-16, every second byte is zero.
-    if has_mark || zeros > bytes.len() / 3 {
-        let reason = "it is saved as UTF-16, which Java does not read either";
-        return Err(Problem::unreadable(path, reason).hint(
-            "save it as UTF-8; Notepad calls UTF-16 `Unicode`, and PowerShell writes it with `>`",
-        ));
-    }
-    if zeros > 0 {
-        return Err(
-            Problem::unreadable(path, "the file contains NUL bytes").hint(
-                "check the path. If it is right, the file is corrupt: restore it from a backup",
-            ),
-        );
-    }
-    Ok(())
 }

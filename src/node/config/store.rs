@@ -229,6 +229,9 @@ impl Store {
     fn bytes(&self) -> Result<Vec<u8>, String> {
         match &self.content {
             Content::Text(text) => Ok(text.reveal().into()),
+            Content::File(path) if self.store_type == StoreType::Pem => files::read_text(path)
+                .map(String::into_bytes)
+                .map_err(|error| error.to_string()),
             Content::File(path) => files::read(path).map_err(|error| error.to_string()),
             Content::System => Ok(Vec::new()),
         }

@@ -13,7 +13,7 @@ use kraftd_base::{
 };
 use kraftd_security::sasl::Mechanism;
 
-use super::{Warning, encoding, environment, listeners::own_key, problem::QUOTES};
+use super::{Warning, environment, listeners::own_key, problem::QUOTES};
 
 /// Prefixes of keys that belong to a listener, to a plugin, or to another program that shares the file.
 const FOREIGN: &[&str] = &[
@@ -97,7 +97,8 @@ pub(crate) fn unknown_keys(values: &BTreeMap<String, String>) -> Vec<Warning> {
                 .iter()
                 .any(|prefix| !prefix.is_empty() && key.starts_with(prefix))
     };
-    let unknown: Vec<&String> = values.keys().filter(|key| !is_known(key)).collect();
+    // A line with other characters has its own warning. After a full-width `=`, its key includes a secret.
+    let unknown = Vec::from_iter(values.keys().filter(|key| key.is_ascii() && !is_known(key)));
     let has_pem = unknown.iter().any(|key| is_pem(key));
     let (hidden, shown): (Vec<&String>, Vec<&String>) = unknown
         .into_iter()
@@ -123,29 +124,9 @@ pub(crate) fn unknown_keys(values: &BTreeMap<String, String>) -> Vec<Warning> {
 
 /// If a key only looks like another one, returns that other key, and why this one is different.
 pub(crate) fn lookalike_key(key: &str) -> Option<(String, String)> {
-    let typed = encoding::as_typed(key);
-    let seen = encoding::as_seen(key);
-    if typed.starts_with(encoding::BYTE_ORDER_MARK) {
-        let cause = "the file begins with a byte order mark, which Java reads as part of the first line: save it \
-                     as UTF-8 without one";
-        return Some((seen, cause.to_owned()));
-    }
-    if let Some(letter) = typed.chars().find_map(encoding::invisible) {
-        let shown = encoding::visible(&typed);
-        return Some((seen, format!("delete the {letter} in {shown}")));
-    }
-    if let Some(quoted) = seen.strip_prefix(QUOTES) {
-        let cause = format!("delete the quotation marks around the line that begins with {seen}");
+    if let Some(quoted) = key.strip_prefix(QUOTES) {
+        let cause = format!("delete the quotation marks around the line that begins with {key}");
         return Some((quoted.to_owned(), cause));
-    }
-    let mended = seen
-        .chars()
-        .map(|it| encoding::half_width(it).unwrap_or(it));
-    // After a full-width `=`, the key includes the value, which may be a secret.
-    let meant: String = mended.take_while(|it| !matches!(it, '=' | ':')).collect();
-    let with_separator: String = seen.chars().take(meant.chars().count() + 1).collect();
-    if let Some(advice) = encoding::replace_full_width(&with_separator) {
-        return Some((meant, advice));
     }
     let meant = key.strip_prefix("cfg.")?;
     let variable = environment::variable(meant);

@@ -19,7 +19,7 @@ use kraftd_base::{
 };
 use kraftd_protocol::NodeId;
 
-use super::{JavaOptions, Problem, Warning, unknown};
+use super::{JavaOptions, Problem, Warning, problem::NOT_ASCII, unknown};
 
 /// Printed instead of a value that came from a config provider. Kafka prints it instead of passwords.
 pub const HIDDEN: &str = "[hidden]";
@@ -236,12 +236,12 @@ impl Values {
         })
     }
 
-    /// Returns a value as it may be printed.
+    /// Returns a value as it may be printed, on one line.
     pub fn printed(&self, key: &str, value: impl fmt::Display) -> String {
         if self.secret.contains(key) {
             HIDDEN.to_owned()
         } else {
-            without_credentials(key, &value.to_string())
+            without_credentials(key, &value.to_string()).replace('\n', r"\n")
         }
     }
 
@@ -307,6 +307,13 @@ impl Values {
 
     /// Returns why a key counts as missing although the file seems to set it.
     pub(crate) fn why_missing(&self, key: &str) -> Option<String> {
+        if self
+            .set
+            .keys()
+            .any(|set| !set.is_ascii() && set.contains(key))
+        {
+            return Some(format!("the line with {key} {NOT_ASCII}"));
+        }
         let mut disguised = self
             .set
             .keys()

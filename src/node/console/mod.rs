@@ -1,9 +1,11 @@
 //! Standard output and standard error. Unlike `println!`, nothing here panics if a write fails: the
 //! reader may have exited (`| head`), or the output may go to a file on a full disk. A server does
-//! not wait for slow readers either ([`unblock`]), and may copy its log to a file.
+//! not wait for slow readers either ([`unblock`]), and may copy its log to a file. Control characters are
+//! escaped here, so that no message has to.
 
 mod log_file;
 mod unblocked;
+mod visible;
 
 use std::{
     fmt,
@@ -22,6 +24,7 @@ use std::{
 use log_file::LogFile;
 use rustix::io::Errno;
 use unblocked::NonBlockingOutput;
+use visible::visible;
 
 /// Whether some output of a command was lost.
 static OUTPUT_LOST: AtomicBool = AtomicBool::new(false);
@@ -66,13 +69,13 @@ macro_rules! complain {
 pub use {complain, say};
 
 pub fn say_line(text: fmt::Arguments) {
-    RESULTS.write(format!("{text}\n").as_bytes());
+    RESULTS.write(&visible(format!("{text}\n").as_bytes()));
 }
 
 pub fn complain_line(text: fmt::Arguments) {
     // On a terminal, this line comes after the results so far.
     RESULTS.flush();
-    COMPLAINTS.write(format!("{text}\n").as_bytes());
+    COMPLAINTS.write(&visible(format!("{text}\n").as_bytes()));
 }
 
 /// Stops the log and standard error from blocking when their readers are slow. A server needs this.
@@ -102,8 +105,9 @@ pub fn log_line(text: &str) {
 }
 
 fn log(lines: &[u8]) {
-    LOG.write(lines);
-    LOG_COPY.write(lines);
+    let lines = visible(lines);
+    LOG.write(&lines);
+    LOG_COPY.write(&lines);
 }
 
 /// Waits for a short time until the output of a server has been written.
@@ -150,10 +154,23 @@ impl Write for Log {
     }
 }
 
-/// Standard output for a command that prints much, and handles errors itself.
+/// Standard output for a command that prints much, and handles errors itself. A write must not end inside a character.
 pub struct Output;
 
 impl Write for Output {
+    fn write(&mut self, text: &[u8]) -> io::Result<usize> {
+        Relay.write(&visible(text)).map(|_| text.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Standard output for what another program has printed. It changes no byte.
+pub struct Relay;
+
+impl Write for Relay {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
         write_fully(io::stdout().as_fd(), text)?;
         Ok(text.len())

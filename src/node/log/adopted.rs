@@ -80,8 +80,8 @@ impl Adoption {
         if !path.exists() {
             return Ok(None);
         }
-        let bytes = files::read(&path).map_err(LogError::io("cannot read", &path))?;
-        let adoption = Adoption::parse(&bytes).ok_or_else(|| LogError::Corrupt {
+        let text = files::read_properties(&path).map_err(LogError::io("cannot read", &path))?;
+        let adoption = Adoption::parse(&text).ok_or_else(|| LogError::Corrupt {
             path,
             reason: "it lacks a valid controller.id, voters or stage".to_owned(),
             remedy: "Copy it from another adopted node, and set controller.id to the number in \
@@ -90,8 +90,8 @@ impl Adoption {
         adoption.map(Some)
     }
 
-    pub fn parse(bytes: &[u8]) -> Option<Adoption> {
-        let values = properties::parse(&properties::latin_1(bytes)).ok()?;
+    pub fn parse(text: &str) -> Option<Adoption> {
+        let values = properties::parse(text).ok()?;
         let value = |key: &str| Some(values.get(key)?.trim());
         let stage = STAGES
             .iter()

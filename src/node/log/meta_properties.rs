@@ -65,8 +65,8 @@ fn refuse_broken_link(dir: &Path) -> Result<(), LogError> {
 /// Parses the content of the file. Version 0 is from the time of ZooKeeper; a file without a
 /// version is read as version 0.
 pub fn parse(bytes: &[u8]) -> Result<MetaProperties, String> {
-    let properties = properties::parse(&properties::latin_1(bytes));
-    let properties = properties.map_err(|error| error.to_string())?;
+    let text = files::properties_text(bytes).map_err(|error| error.to_string())?;
+    let properties = properties::parse(&text).map_err(|error| error.to_string())?;
     let value = |key: &str| {
         let value = properties.get(key).map(|value| value.trim());
         value.filter(|value| !value.is_empty())

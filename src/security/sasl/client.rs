@@ -69,6 +69,12 @@ impl LogIn {
     /// Returns the next request with its version, or `None` once the client has authenticated. Fails with the reason if
     /// the server refuses. With SCRAM, this may take two seconds, because it derives a key.
     pub fn next(&mut self, response: Option<Response>) -> Result<Option<(Request, i16)>, String> {
+        // The server's words must not pass for a line of ours.
+        self.step(response)
+            .map_err(|reason| reason.replace('\n', r"\n"))
+    }
+
+    fn step(&mut self, response: Option<Response>) -> Result<Option<(Request, i16)>, String> {
         let answer = match response {
             None => {
                 let handshake = SaslHandshakeRequest {

@@ -96,7 +96,7 @@ pub(super) fn start(options: &Options) -> io::Result<Option<Contained>> {
             .stderr(stderr),
     )?;
     program.copiers = vec![
-        copy(output, log.try_clone()?, console::Output),
+        copy(output, log.try_clone()?, console::Relay),
         copy(errors, log, io::stderr()),
     ];
     // pytest and others run their teardown only after SIGINT.

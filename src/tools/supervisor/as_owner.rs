@@ -76,7 +76,7 @@ pub fn show(pid: Pid, arguments: &[&str]) -> Result<ExitCode, SupervisorError> {
     let shown = child
         .stdout
         .take()
-        .map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut console::Output));
+        .map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut console::Relay));
     let _shown = errors.join();
     let has_succeeded = child.wait().map_err(failed)?.success();
     match shown {

@@ -86,14 +86,13 @@ impl Original {
         made: &str,
     ) -> Result<Original, ConfigError> {
         let keys = environment.keys()?;
-        let bytes = match files::read(path) {
+        // The text has one character for each byte, so comments in any encoding are preserved.
+        let mut text = match files::read_properties(path) {
             Err(error) if error.kind() == ErrorKind::NotFound && environment.can_replace_file() => {
-                Vec::new()
+                String::new()
             }
             read => read.map_err(|error| Problem::unreadable(path, error))?,
         };
-        // Decode one character per byte, so that comments in any encoding are preserved.
-        let mut text = properties::latin_1(&bytes);
         let environment = keys.iter().map(|(key, value)| format!("{key}={value}"));
         for assignment in environment.chain(overrides.iter().cloned()) {
             text = format!(

@@ -228,7 +228,7 @@ impl NewFiles<'_> {
                 );
             }
         }
-        let text = properties::latin_1(&files::read(self.file)?);
+        let text = files::read_properties(self.file)?;
         let mut made = vec![NewFile {
             name: format!("broker-{}.properties", self.broker_id),
             text: stamped(

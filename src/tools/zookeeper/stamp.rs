@@ -21,8 +21,6 @@ pub(super) enum Earlier {
 }
 
 pub(crate) fn stamped(text: &[u8], broker_id: NodeId, overrides: &[String]) -> Vec<u8> {
-    // A byte order mark is harmless only on the first line.
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     let mut stamp = format!("{CHECKSUM}{}\n{BROKER}{broker_id}\n", checksum(text));
     if !overrides.is_empty() {
         let keys = overrides.iter().flat_map(|it| it.split('=').next());

@@ -2,9 +2,19 @@
 
 use std::{fs, path::Path};
 
-use kraftd::config::{Config, Environment, values::Values};
+use kraftd::config::{ClientSecurity, Config, Environment, values::Values};
 
 use crate::cli::config_commands::{CONTROLLER, ConfigFile};
+
+const NOT_ASCII: &str = "has a character outside ASCII, which Java reads as ISO-8859-1. Delete it, or write it as an escape such as \\u00e9";
+
+/// Returns the warning for the line after those of [`CONTROLLER`].
+fn not_ascii_at(column: usize) -> String {
+    format!(
+        "line {}, column {column} {NOT_ASCII}",
+        CONTROLLER.lines().count() + 1
+    )
+}
 
 #[test]
 fn utf_16_and_binary_files_are_rejected() {
@@ -12,21 +22,25 @@ fn utf_16_and_binary_files_are_rejected() {
         let text = CONTROLLER.encode_utf16().flat_map(encode);
         mark.iter().copied().chain(text).collect::<Vec<u8>>()
     };
-    let cause = "cannot read FILE: it is saved as UTF-16, which Java does not read either\nhint: save it as UTF-8; Notepad \
-                 calls UTF-16 `Unicode`, and PowerShell writes it with `>`";
+    for (bytes, name) in [
+        (utf_16(u16::to_le_bytes, b"\xff\xfe"), "UTF-16LE"),
+        (utf_16(u16::to_be_bytes, b"\xfe\xff"), "UTF-16BE"),
+    ] {
+        ConfigFile::new(&bytes).assert_refused(&format!(
+            "cannot read FILE: it is saved as {name}, which Java does not read either. Save it as UTF-8 without a byte \
+             order mark"
+        ));
+    }
+    // A file system may leave the first after a power failure.
     for bytes in [
-        utf_16(u16::to_le_bytes, b"\xff\xfe"),
-        utf_16(u16::to_be_bytes, b"\xfe\xff"),
+        [CONTROLLER.as_bytes(), &[0; 64]].concat(),
         utf_16(u16::to_le_bytes, b""),
     ] {
-        ConfigFile::new(&bytes).assert_refused(cause);
+        ConfigFile::new(&bytes).assert_refused(
+            "cannot read FILE: it contains NUL bytes. If it is the right file, save it as UTF-8, or restore it from a \
+             backup",
+        );
     }
-    // A file system may leave such a file after a power failure.
-    let torn = [CONTROLLER.as_bytes(), &[0; 64]].concat();
-    ConfigFile::new(&torn).assert_refused(
-        "cannot read FILE: the file contains NUL bytes\nhint: check the path. If it is right, \
-         the file is corrupt: restore it from a backup",
-    );
     let long = format!("{CONTROLLER}{}", "# no end\n".repeat(120_000));
     ConfigFile::new(long.as_bytes()).assert_refused(
         "cannot read FILE: it is larger than 1 MiB, the limit for a configuration file",
@@ -35,64 +49,61 @@ fn utf_16_and_binary_files_are_rejected() {
 
 #[test]
 fn values_that_java_decodes_differently_cause_a_warning() {
-    let with = |line: &str| CONTROLLER.replace("log.dirs=DATA\n", line);
-    let beyond = "log.dirs contains non-ASCII characters, and Java reads this file as ISO-8859-1";
-    ConfigFile::utf_8(&with("log.dirs=DATA/données\n")).assert_warned(&[&format!(
-        "{beyond}, not as UTF-8: the value is DATA/donnÃ©es. For DATA/données write \
-         DATA/donn\\u00e9es"
-    )]);
-    // The letter in Windows-1252, and in the code page of a French Windows console.
-    for (letter, shown) in [("é", "é"), ("\u{82}", "\\u0082")] {
-        ConfigFile::latin_1(&with(&format!("log.dirs=DATA/donn{letter}es\n"))).assert_warned(&[
-            &format!(
-                "{beyond}: the value is DATA/donn{shown}es. If that is wrong, write each of them \
-                 as an escape such as \\u00e9"
-            ),
-        ]);
+    // The letter in UTF-8, in Windows-1252, and in the code page of a French Windows console. Then a no-break space.
+    let line = |letter: &str| format!("{CONTROLLER}broker.rack=donn{letter}es\n");
+    for file in [
+        ConfigFile::utf_8(&line("é")),
+        ConfigFile::latin_1(&line("é")),
+        ConfigFile::latin_1(&line("\u{82}")),
+        ConfigFile::utf_8(&line("\u{a0}")),
+        ConfigFile::latin_1(&line("\u{a0}")),
+    ] {
+        file.assert_warned(&[&not_ascii_at(17)]);
     }
-    let blank = "log.dirs contains a no-break space, which Java reads as part of the value: DATA\\u00a0. Delete it";
-    ConfigFile::utf_8(&with("log.dirs=DATA\u{a0}\n")).assert_warned(&[blank]);
-    ConfigFile::latin_1(&with("log.dirs=DATA\u{a0}\n")).assert_warned(&[blank]);
     // The correct escape, and a comment.
-    ConfigFile::utf_8(&with("# données\nlog.dirs=DATA/donn\\u00e9es\n")).assert_warned(&[]);
+    ConfigFile::utf_8(&format!("# données\n{}", line("\\u00e9"))).assert_warned(&[]);
     // A value that may be a password is not printed.
-    ConfigFile::utf_8(&format!("{CONTROLLER}ssl.key.password=geheimnisträger\n")).assert_warned(&[
-        "ssl.key.password contains non-ASCII characters, and Java reads this file as ISO-8859-1: \
-         write each of them as an escape such as \\u00e9",
-    ]);
+    ConfigFile::utf_8(&format!("{CONTROLLER}ssl.key.password=geheimnisträger\n"))
+        .assert_warned(&[&not_ascii_at(29)]);
+}
+
+#[test]
+fn a_byte_order_mark_is_refused_if_it_changes_a_key() {
+    ConfigFile::utf_8(&format!("\u{feff}# A controller.\n{CONTROLLER}")).assert_warned(&[]);
+    ConfigFile::utf_8(&format!("\u{feff}num.partitions=3\n{CONTROLLER}")).assert_refused(
+        "cannot read FILE: it has a byte order mark, which Java reads as part of the line with num.partitions. Save it \
+         as UTF-8 without that mark",
+    );
+}
+
+#[test]
+fn a_command_does_not_use_plain_text_because_of_an_invisible_character() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("client.properties");
+    for (first, cause) in [("\u{feff}", "a byte order mark"), ("\u{a0}", NOT_ASCII)] {
+        fs::write(&path, format!("{first}security.protocol=SSL\n")).expect("writes");
+        let error = ClientSecurity::load(&path)
+            .err()
+            .expect("an error")
+            .to_string();
+        assert!(error.contains(cause), "{error}");
+    }
 }
 
 #[test]
 fn keys_with_invisible_characters_cause_a_warning() {
-    for (text, warning) in [
-        (
-            format!("\u{feff}# A controller.\n{CONTROLLER}"),
-            "the file begins with a byte order mark, which Java reads as part of the first line: save it as UTF-8 \
-             without one",
-        ),
-        (
-            format!("\u{feff}num.partitions=3\n{CONTROLLER}"),
-            "num.partitions has no effect: the file begins with a byte order mark, which Java reads as part of the \
-             first line: save it as UTF-8 without one",
-        ),
-        (
-            format!("{CONTROLLER}\u{a0}num.partitions=3\n"),
-            "num.partitions has no effect: delete the no-break space in \\u00a0num.partitions",
-        ),
-        (
-            format!("{CONTROLLER}\"early.start.listeners=A,B\"\n"),
-            "early.start.listeners has no effect: delete the quotation marks around the line that begins with \
-             \"early.start.listeners",
-        ),
-    ] {
-        ConfigFile::utf_8(&text).assert_warned(&[warning]);
-    }
+    ConfigFile::utf_8(&format!("{CONTROLLER}\u{a0}num.partitions=3\n"))
+        .assert_warned(&[&not_ascii_at(1)]);
+    ConfigFile::utf_8(&format!("{CONTROLLER}\"early.start.listeners=A,B\"\n")).assert_warned(&[
+        "early.start.listeners has no effect: delete the quotation marks around the line that begins with \
+         \"early.start.listeners",
+    ]);
     // If the key is required, the warning becomes the hint of the error.
     let missing = CONTROLLER.replace("process.roles", "\u{a0}process.roles");
-    ConfigFile::utf_8(&missing).assert_refused(
+    ConfigFile::utf_8(&missing).assert_refused(&format!(
         "FILE: Missing required configuration \"process.roles\" which has no default value.\n\
-         hint: delete the no-break space in \\u00a0process.roles",
-    );
+         hint: the line with process.roles {NOT_ASCII}"
+    ));
     let quoted = CONTROLLER.replace(
         "controller.quorum.voters=1@localhost:PORT",
         "\"controller.quorum.voters=1@localhost:PORT,2@localhost:1\"",
@@ -126,16 +137,15 @@ fn errors_name_invisible_characters_in_a_value() {
     for (line, message) in [
         (
             "num.partitions=3\u{a0}",
-            "Invalid value 3Â\\u00a0 for configuration num.partitions: Not a number of type INT\nhint: delete the no-break \
-             space in 3\\u00a0",
+            format!("Invalid value 3Â\u{a0} for configuration num.partitions: Not a number of type INT\nhint: the value {NOT_ASCII}"),
         ),
         (
             "num.partitions=\"3\"",
-            "Invalid value \"3\" for configuration num.partitions: Not a number of type INT\nhint: the quotes are read as part of the value; remove them",
+            "Invalid value \"3\" for configuration num.partitions: Not a number of type INT\nhint: the quotes are read as part of the value; remove them".to_owned(),
         ),
         (
             "num.partitions=３",
-            "Invalid value ï¼\\u0093 for configuration num.partitions: Not a number of type INT\nhint: in ３, replace ３ with 3 (in ASCII)",
+            format!("Invalid value ï¼\\u0093 for configuration num.partitions: Not a number of type INT\nhint: the value {NOT_ASCII}"),
         ),
     ] {
         ConfigFile::utf_8(&format!("{CONTROLLER}{line}\n"))
@@ -163,29 +173,25 @@ fn all_said(text: &str) -> String {
 }
 
 #[test]
-fn full_width_characters_are_to_be_replaced_and_not_escaped() {
-    for (line, advice) in [
-        ("controller.quorum.voters=1@a:1，2@b:2", "replace ， with ,"),
-        ("listeners=CONTROLLER://：9093", "replace ： with :"),
-        ("log.dirs=/数据/a，/数据/b", "replace ， with ,"),
-        (
-            "num.partitions＝3",
-            "num.partitions has no effect: replace ＝ with =",
-        ),
-        (
-            "ssl.key.password：hunter2",
-            "ssl.key.password has no effect: replace ： with :",
-        ),
+fn full_width_characters_are_located_and_show_no_secret() {
+    for (line, column) in [
+        ("controller.quorum.voters=1@a:1，2@b:2", 31),
+        ("listeners=CONTROLLER://：9093", 24),
+        ("log.dirs=/a，/b", 12),
+        ("num.partitions＝3", 15),
+        ("ssl.key.password：hunter2", 17),
     ] {
         let said = all_said(&format!("{CONTROLLER}{line}\n"));
         assert!(
-            said.contains(advice) && !said.contains("\\uff") && !said.contains("hunter2"),
+            said.contains(&not_ascii_at(column)) && !said.contains("hunter2"),
             "{said}"
         );
     }
     let said = all_said(&CONTROLLER.replace("node.id=", "node.id＝"));
     assert!(
-        said.contains("no default value.\nhint: replace ＝ with ="),
+        said.contains(&format!(
+            "no default value.\nhint: the line with node.id {NOT_ASCII}"
+        )),
         "{said}"
     );
 }
@@ -220,10 +226,7 @@ fn the_cause_of_an_unreadable_file_is_named() {
     let error = Config::load(&path, &[])
         .expect_err("incomplete")
         .to_string();
-    assert!(
-        error.contains("hint: the file begins with a byte order mark"),
-        "{error}"
-    );
+    assert!(error.contains("it has a byte order mark"), "{error}");
     fs::write(&path, "log.dirs=C:\\users\n").expect("writes");
     let error = Config::load(&path, &[]).expect_err("no escape").to_string();
     let expected = format!(

@@ -16,7 +16,7 @@ use crate::{
         rules::Rules,
         series::{Release, Series},
     },
-    config::{ExporterAgent, rules_warnings, visible},
+    config::{ExporterAgent, rules_warnings},
     files,
     server::runtime::{SpawnError, spawn_thread},
 };
@@ -61,7 +61,7 @@ struct Exporter {
     file: PathBuf,
     release: Release,
     /// What the file held at the last look, or why it could not be read.
-    content: Result<Vec<u8>, String>,
+    content: Result<String, String>,
     rules: Rules,
 }
 
@@ -71,7 +71,7 @@ impl Exporter {
         let mut exporter = Exporter {
             file: agent.file().to_owned(),
             release: agent.release(),
-            content: files::read(agent.file()).map_err(|it| it.to_string()),
+            content: files::read_text(agent.file()).map_err(|it| it.to_string()),
             rules: Rules::default(),
         };
         let _logged = exporter.compile();
@@ -79,7 +79,7 @@ impl Exporter {
     }
 
     fn follow_file(&mut self) {
-        let content = files::read(&self.file).map_err(|it| it.to_string());
+        let content = files::read_text(&self.file).map_err(|it| it.to_string());
         if content == self.content {
             return;
         }
@@ -92,10 +92,9 @@ impl Exporter {
                     .iter()
                     .for_each(|it| warn!("{it}"));
             }
-            Err(cause) => warn!(
-                "cannot use the exporter's file {file}: {}. Its old rules still apply",
-                visible(&cause)
-            ),
+            Err(cause) => {
+                warn!("cannot use the exporter's file {file}: {cause}. Its old rules still apply")
+            }
         }
     }
 

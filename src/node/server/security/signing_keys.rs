@@ -203,5 +203,5 @@ fn for_provider(problem: Problem) -> Problem {
 }
 
 fn read_file(path: PathBuf) -> Result<KeySet, RefreshError> {
-    Ok(KeySet::parse(&files::read(&path)?)?)
+    Ok(KeySet::parse(files::read_text(&path)?.as_bytes())?)
 }

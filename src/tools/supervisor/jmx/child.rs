@@ -14,7 +14,7 @@ use std::{
 };
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use kraftd_node::config::{JmxPort, visible};
+use kraftd_node::config::JmxPort;
 use thiserror::Error;
 use tracing::warn;
 
@@ -171,7 +171,7 @@ fn log_until_ready(output: &mut impl BufRead) -> io::Result<()> {
             READY => return Ok(()),
             // A stack trace would bury the cause.
             line if line.is_empty() || line.starts_with("at ") || line.starts_with("... ") => {}
-            line => warn!("Java, for the JMX port: {}", visible(line)),
+            line => warn!("Java, for the JMX port: {line}"),
         }
     }
 }
@@ -212,6 +212,6 @@ fn compile(port: &JmxPort, class: &Path) -> Result<Vec<u8>, ChildError> {
     fs::read(class).map_err(|_| {
         let printed = [output.stdout, output.stderr].concat();
         let lines = String::from_utf8_lossy(&printed);
-        ChildError::Compiler(visible(&Vec::from_iter(lines.lines().take(2)).join(": ")))
+        ChildError::Compiler(Vec::from_iter(lines.lines().take(2)).join(": "))
     })
 }

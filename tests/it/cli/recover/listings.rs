@@ -230,7 +230,7 @@ fn a_backup_is_restored_with_a_listing_or_with_a_warning() {
     let listed = text(&broker.storage(&["list-partitions"]).stdout);
     for (bytes, reason) in [
         (&b""[..], "it is empty"),
-        (b"\xff\xfe{\0", "UTF-16"),
+        (b"{\0}\0", "NUL bytes"),
         (&listed.as_bytes()[..90], "EOF"),
         (
             listed.replace(CLUSTER_ID, "other").as_bytes(),
