@@ -7,7 +7,7 @@ use std::{
 
 use kraftd::{
     adopt::{at_start, lone_broker},
-    config::{Config, Environment, Identity, JavaCommand, RealJava, values::Values},
+    config::{Config, Environment, Identity, JavaCommand, JavaOptions, RealJava, values::Values},
     console,
     failure::{Outcome, fail},
     log::{LogError, directory, kafka, lost_majority::Survivor, meta_properties},
@@ -193,16 +193,8 @@ impl LaunchedNode {
                         Give the controllers a node pool of their own"
             );
         }
-        if let Some(option) = self
-            .java
-            .options
-            .iter()
-            .find(|it| it.starts_with('@') || it.starts_with("-XX:VMOptionsFile="))
-        {
-            return fail!(
-                "kraftd does not read {option}, which may have security settings. Put those options into KAFKA_OPTS"
-            );
-        }
+        let options = JavaOptions::of(&Environment::of_process());
+        options.check_complete().map_err(|it| it.on_one_line())?;
         let kafka = JavaKafka::of_command(self.java.clone())?;
         if kafka.is_confluent_server() {
             return fail!("{kafka}. That is Confluent Server, whose metadata kraftd does not know");

@@ -30,6 +30,9 @@ pub(crate) const JMX_FILE: &str = "com.sun.management.config.file";
 /// A supervisor sets this variable for its controller if its broker runs with the same options.
 pub const SHARED_OPTIONS: &str = "KRAFTD_SHARED_OPTIONS";
 
+/// The beginnings of the options that name a file with more options.
+const OPTION_FILES: [&str; 2] = ["@", "-XX:VMOptionsFile="];
+
 /// Names a file with more properties, which change those of Java's installation.
 const SECURITY_FILE: &str = "java.security.properties";
 
@@ -138,6 +141,8 @@ pub struct JavaOptions {
     pub agents: Vec<String>,
     /// Each `-agentlib:` and `-agentpath:`, without its options.
     pub(super) native_agents: Vec<String>,
+    /// The first option that names a file with more options, and its variable.
+    option_file: Option<(String, &'static str)>,
     /// Whether the launcher has got these options.
     pub is_launched: bool,
     /// See [`SHARED_OPTIONS`].
@@ -201,6 +206,9 @@ impl JavaOptions {
                 self.properties.insert(name.to_owned(), value.to_owned());
                 self.variables.insert(name.to_owned(), place);
             }
+            if OPTION_FILES.iter().any(|it| option.starts_with(it)) {
+                self.option_file.get_or_insert((option.clone(), place));
+            }
             self.agents
                 .extend(option.strip_prefix("-javaagent:").map(str::to_owned));
             if option.starts_with("-agentlib:") || option.starts_with("-agentpath:") {
@@ -227,8 +235,19 @@ impl JavaOptions {
         )
     }
 
-    /// Fails if one of these guards is turned on.
+    /// Fails if some options are in a file. Any of them could guard a port.
+    pub fn check_complete(&self) -> Result<(), Problem> {
+        let Some((option, place)) = &self.option_file else {
+            return Ok(());
+        };
+        let message =
+            format!("kraftd does not read {option} in {place}, which may have security settings");
+        Err(Problem::new(message).hint("put the options of that file into KAFKA_OPTS instead"))
+    }
+
+    /// Fails if one of these guards is turned on, or may be.
     pub fn refuse(&self, guards: &Guards) -> Result<(), Problem> {
+        self.check_complete()?;
         let is_on = |name| {
             self.get(name)
                 .is_some_and(|it| !it.is_empty() && !it.eq_ignore_ascii_case("false"))
@@ -238,13 +257,15 @@ impl JavaOptions {
             return Err(problem.hint(format!("{advice}. Then remove the option. {BOTH_ROLES}")));
         }
         let file = self.get(SECURITY_FILE).map(path).unwrap_or_default();
-        let bytes = match files::read(file.as_ref()) {
+        let text = match files::read_properties(file.as_ref()) {
             // Java ignores a missing file, too. It would find one whose URL has escapes.
-            Err(error) if error.kind() == ErrorKind::NotFound && !file.contains('%') => Vec::new(),
+            Err(error) if error.kind() == ErrorKind::NotFound && !file.contains('%') => {
+                String::new()
+            }
             read => read.map_err(|error| Problem::unreadable(file.as_ref(), error))?,
         };
-        let text = properties::latin_1(&bytes);
-        let set = properties::parse(&text).unwrap_or_default();
+        let set =
+            properties::parse(&text).map_err(|error| Problem::unreadable(file.as_ref(), error))?;
         let is_met = |item: &str| {
             MET.iter().any(|met| {
                 met.strip_suffix('*')

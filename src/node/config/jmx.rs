@@ -6,7 +6,7 @@ use kraftd_base::keys::own_keys::JMX_ENABLE;
 use thiserror::Error;
 
 use super::{
-    RealJava,
+    Problem, RealJava,
     exporter::has_broker,
     java_options::{JMX_FILE, JMX_PORT},
     values::Values,
@@ -28,6 +28,8 @@ pub enum NoJmx {
     OfBroker(String),
     #[error("{0} stays closed, because neither JAVA_HOME nor PATH has a Java")]
     NoJava(String),
+    #[error("{0} stays closed, because {cause}", cause = .1.on_one_line())]
+    UnreadOptions(String, Problem),
 }
 
 impl JmxPort {
@@ -41,6 +43,9 @@ impl JmxPort {
         };
         if has_broker(values) {
             return Err(NoJmx::OfBroker(name));
+        }
+        if let Err(problem) = values.java.check_complete() {
+            return Err(NoJmx::UnreadOptions(name, problem));
         }
         let Some(java) = RealJava::of_scripts() else {
             return Err(NoJmx::NoJava(name));

@@ -45,6 +45,7 @@ pub fn monitor_warnings(values: &Values) -> Vec<Warning> {
     texts.extend(JmxPort::of(values).err().map(|cause| match cause {
         NoJmx::OfBroker(_) => format!("{cause}. {advice}"),
         NoJmx::NoJava(_) => format!("{cause}. Install Java 11 or later, or set {JMX_ENABLE}=false"),
+        NoJmx::UnreadOptions(..) => cause.to_string(),
     }));
     texts
         .into_iter()

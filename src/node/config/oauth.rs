@@ -84,30 +84,27 @@ pub(super) fn unsigned(
     }))
 }
 
+/// Kafka 4.4 does not start unless the file names or waives the issuer and the audience. Older files have neither, and
+/// the quorum needs no token. So the node starts, and accepts no token.
 pub(super) fn signed(values: &Values, warnings: &mut Vec<Warning>) -> Result<Validator, Problem> {
-    let audience = values.list(AUDIENCE)?;
+    let audience = Some(values.list(AUDIENCE)?).filter(|it| !it.is_empty());
     let issuer = values.text(ISSUER).map(str::to_owned);
-    let has_any_audience = audience.is_empty() && values.boolean(ANY_AUDIENCE)?;
-    if issuer.is_none() && !values.boolean(ANY_ISSUER)? {
-        let advice =
-            format!("set {ISSUER} to the URL of the identity provider, or set {ANY_ISSUER}=true");
-        // Files for releases before Kafka 4.4 have neither key.
-        if values.is_set(ISSUER) || values.is_set(ANY_ISSUER) {
-            return Err(Problem::new(format!(
-                "{ISSUER} has no value, so the issuer of a token cannot be verified"
-            ))
-            .hint(advice));
+    let mut lacking = None;
+    for (key, is_named, waiver) in [
+        (ISSUER, issuer.is_some(), ANY_ISSUER),
+        (AUDIENCE, audience.is_some(), ANY_AUDIENCE),
+    ] {
+        if !is_named && !values.boolean(waiver)? {
+            let text = format!(
+                "no token is accepted, because {key} has no value. Kafka 4.4 would not start. Set that key, or accept \
+                 any value with {waiver}=true"
+            );
+            warnings.push(Warning::new(key, text));
+            lacking.get_or_insert(key);
         }
-        let text = format!(
-            "tokens of every issuer that uses the provider's keys are accepted. Kafka 4.4 would not start: {advice}"
-        );
-        warnings.push(Warning::new(ISSUER, text));
     }
-    if audience.is_empty() && !has_any_audience {
-        let text = format!(
-            "only tokens without an audience are accepted. Kafka 4.4 would not start: set {AUDIENCE}, or set {ANY_AUDIENCE}=true"
-        );
-        warnings.push(Warning::new(AUDIENCE, text));
+    if let Some(key) = lacking {
+        return Ok(Validator::Lacks(key));
     }
     let claim = |key: &str| {
         let name = values.text(key).map(str::to_owned);
@@ -119,7 +116,7 @@ pub(super) fn signed(values: &Values, warnings: &mut Vec<Warning>) -> Result<Val
     };
     let skew_seconds: i64 = values.number("sasl.oauthbearer.clock.skew.seconds", 0)?;
     Ok(Validator::Signed(Signed {
-        expected_audience: (!has_any_audience).then_some(audience),
+        expected_audience: audience,
         expected_issuer: issuer,
         clock_skew_ms: skew_seconds * 1000,
         scope_claim_name: claim("sasl.oauthbearer.scope.claim.name")?,

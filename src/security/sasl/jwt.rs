@@ -33,12 +33,14 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 pub enum Validator {
     Signed(Signed),
     Unsigned(Unsigned),
+    /// No token is accepted, because this key has no value.
+    Lacks(&'static str),
 }
 
 /// Names are those of the keys `sasl.oauthbearer.*`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signed {
-    /// `None` if any audience is accepted. Empty if tokens must have none.
+    /// `None` if any audience is accepted.
     pub expected_audience: Option<Vec<String>>,
     /// `None` if any issuer is accepted.
     pub expected_issuer: Option<String>,
@@ -82,6 +84,7 @@ impl Validator {
         match self {
             Validator::Signed(signed) => Ok(signed.check(token, keys, now_ms)?),
             Validator::Unsigned(unsigned) => unsigned.check(token, now_ms),
+            Validator::Lacks(key) => Err(format!("no token is accepted until {key} is set").into()),
         }
     }
 }
@@ -125,11 +128,7 @@ impl Signed {
     fn check_parties(&self, claims: &Claims) -> Result<(), String> {
         if let Some(expected) = &self.expected_audience {
             let audience = texts(claims, "aud")?;
-            let is_expected = match expected.is_empty() {
-                true => !claims.contains_key("aud"),
-                false => expected.iter().any(|it| audience.contains(&it.as_str())),
-            };
-            if !is_expected {
+            if !expected.iter().any(|it| audience.contains(&it.as_str())) {
                 return Err(format!(
                     "the token is for {}, but sasl.oauthbearer.expected.audience has {}",
                     listed(audience.into_iter().map(quoted)),
@@ -417,13 +416,10 @@ mod tests {
                 "{token}"
             );
         }
-        let without = Signed {
-            expected_audience: Some(Vec::new()),
-            ..provider()
-        };
         let token = signed(&claims("x", json!(1)), "one");
-        let refused = Validator::Signed(without).check(&token, &keys(), 150_000);
-        assert!(refused.is_err(), "an audience that is not expected");
+        assert!(validator.check(&token, &keys(), 150_000).is_ok());
+        let refused = Validator::Lacks("a.key").check(&token, &keys(), 150_000);
+        assert!(refused.is_err_and(|it| it.reason.contains("a.key")));
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::fs::File;
 
 use kraftd::{
-    config::{Config, Environment, values::Values},
+    config::{Config, Environment, JmxPort, values::Values},
     keys::broker_keys::{BROKER_KEYS, Usage},
     server::security::{SigningKeys, Tls},
 };
@@ -21,7 +21,7 @@ const EFFECTIVE: &[(&str, &str)] = &[
     ("super.users", "User:other"),
     ("sasl.enabled.mechanisms", "PLAIN"),
     ("sasl.mechanism.controller.protocol", "GSSAPI"),
-    ("sasl.oauthbearer.allow.unverified.audience", "true"),
+    ("sasl.oauthbearer.allow.unverified.audience", "false"),
     ("sasl.oauthbearer.allow.unverified.issuer", "false"),
     ("sasl.oauthbearer.clock.skew.seconds", "1"),
     ("sasl.oauthbearer.expected.audience", "kafka"),
@@ -82,6 +82,7 @@ fn start(folder: &Issuer, lines: &str, variables: &[(&str, &str)]) -> Result<Str
          listener.security.protocol.map=CONTROLLER:SASL_SSL,TLS:SSL\n{stores}\n{PLAIN}\
          authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\nsuper.users=User:admin\n\
          sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url={URL}\n\
+         sasl.oauthbearer.allow.unverified.issuer=true\nsasl.oauthbearer.allow.unverified.audience=true\n\
          listener.name.controller.oauthbearer.sasl.server.callback.handler.class=\
          org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler\n{lines}\n"
     );
@@ -218,10 +219,6 @@ fn an_empty_or_misplaced_value_turns_no_guard_off() {
             "listener.name.controller.plain.sasl.jaas.config=",
             "Login module not specified",
         ),
-        (
-            "listener.name.controller.oauthbearer.sasl.oauthbearer.expected.issuer=",
-            "has no value",
-        ),
         ("sasl.oauthbearer.sub.claim.name=", "value is required"),
         (
             &format!("{handler}="),
@@ -260,7 +257,15 @@ fn an_empty_or_misplaced_value_turns_no_guard_off() {
             "listener.name.controller.plian.connections.max.reauth.ms=1",
             "only the name of a mechanism",
         ),
-        ("", "tokens of every issuer"),
+        (
+            "sasl.oauthbearer.allow.unverified.issuer=false\nsasl.oauthbearer.expected.issuer=idp\n\
+             listener.name.controller.oauthbearer.sasl.oauthbearer.expected.issuer=",
+            "no token is accepted, because sasl.oauthbearer.expected.issuer has no value",
+        ),
+        (
+            "sasl.oauthbearer.allow.unverified.audience=false",
+            "no token is accepted, because sasl.oauthbearer.expected.audience has no value",
+        ),
     ] {
         let said = start(&folder, line, &[]).expect(line);
         assert!(said.contains(expected), "{line}: {said}");
@@ -288,6 +293,13 @@ fn the_options_for_java_count_in_every_variable() {
             refusal.contains(&format!("checkRevocation in {variable}")),
             "{refusal}"
         );
+        for option in ["@options", "-XX:VMOptionsFile=options"] {
+            let refusal = start(&folder, "", &[(variable, option)]).expect_err(option);
+            assert!(
+                refusal.contains(&format!("does not read {option} in {variable}")),
+                "{refusal}"
+            );
+        }
     }
     let in_file = |name: &str, line: &str| {
         format!(
@@ -380,4 +392,22 @@ fn every_file_has_a_limit() {
             "{lines}{option}: {refusal}"
         );
     }
+}
+
+#[test]
+fn the_jmx_port_stays_closed_if_options_are_in_a_file() {
+    let folder = Issuer::with_authority();
+    let file = folder.write("node.properties", "process.roles=controller");
+    let variables = [("JMX_PORT", "9999"), ("KAFKA_OPTS", "@jmx.args")];
+    let environment = Environment(
+        variables
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .into(),
+    );
+    let values = Values::load(&file, &[], &environment).expect("values");
+    let cause = JmxPort::of(&values).err().expect("no port").to_string();
+    assert!(
+        cause.contains("9999 stays closed, because kraftd does not read @jmx.args"),
+        "{cause}"
+    );
 }

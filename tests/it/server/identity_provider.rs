@@ -32,6 +32,7 @@ use crate::cli::home::{free_ports, wait_until};
 fn start(url: &str, lines: &str, options: &str) -> Controllers {
     let lines = format!(
         "{PLAIN}sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url={url}\n\
+         sasl.oauthbearer.expected.issuer=idp\nsasl.oauthbearer.expected.audience=kafka\n\
          listener.name.controller.oauthbearer.sasl.server.callback.handler.class=\
          org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler\n{lines}"
     );
@@ -52,7 +53,7 @@ fn accepts(controllers: &Controllers, signer: &Signer) -> bool {
     };
     let token = signer.token(
         "ES256",
-        &json!({"sub": "alice", "iat": 1, "exp": 4_000_000_000_u64}),
+        &json!({"sub": "alice", "iss": "idp", "aud": "kafka", "iat": 1, "exp": 4_000_000_000_u64}),
     );
     let authenticate = SaslAuthenticateRequest {
         auth_bytes: format!("n,,\x01auth=Bearer {token}\x01\x01").into(),
@@ -281,4 +282,16 @@ fn keys_do_not_come_from_an_unprotected_or_unknown_server() {
     let controllers = start(&url, "", "");
     controllers
         .wait_for_log("encountered an error: the peer's certificate is not signed by an authority");
+}
+
+#[test]
+fn no_token_is_accepted_until_the_file_names_an_issuer() {
+    let (folder, key) = (Issuer::with_authority(), signer("one"));
+    let url = format!(
+        "file:{}",
+        folder.write("keys.json", &key_set(&key)).display()
+    );
+    let controllers = start(&url, "sasl.oauthbearer.expected.issuer=\n", "");
+    assert!(!accepts(&controllers, &key));
+    controllers.wait_for_log("no token is accepted until sasl.oauthbearer.expected.issuer is set");
 }
