@@ -4,8 +4,10 @@
 use std::{path::Path, process::Command, time::Duration};
 
 use kraftd::{
+    config::Identity,
     console::{complain, say},
     failure::{Outcome, fail},
+    log::directory,
     protocol::program::KAFKA_RELEASE,
     supervisor::nodes::{Nodes, Role},
 };
@@ -25,6 +27,8 @@ pub(super) async fn run(site: &Site, nodes: &mut Nodes) -> Outcome {
     site.format(&properties)?;
     // The download may have taken minutes.
     check_is_free(site.broker_port, "--broker-port")?;
+    let identity = Identity::load(&properties, &[])?;
+    directory::restrict_broker(&identity.metadata_log_dir, &identity.log_dirs);
     let mut broker = java(&jars);
     broker.arg("kafka.Kafka").arg(&properties);
     nodes.start_logging(Role::Broker, "broker-4", broker, &site.dir)?;

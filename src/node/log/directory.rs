@@ -10,7 +10,7 @@ use std::{
 };
 
 use kraftd_base::words::shell_word;
-use kraftd_protocol::{NodeId, ReplicaKey, Uuid};
+use kraftd_protocol::{METADATA_TOPIC, NodeId, ReplicaKey, Uuid};
 use rustix::{
     fs::{Access, FlockOperation, access, fcntl_lock},
     io::Errno,
@@ -20,6 +20,7 @@ use tracing::warn;
 
 pub use super::voter_state::{Summary, summary};
 use super::{LogError, REPLACE_DIRECTORY, bootstrap, durable, kafka, snapshot_file, voter_state};
+use crate::files;
 
 /// Name of the directory below `metadata.log.dir`, the same as in Kafka.
 pub const NAME: &str = "__cluster_metadata-0";
@@ -61,30 +62,46 @@ impl MetadataDirectory {
         self.path.join(ENGINE_NAME)
     }
 
-    /// Makes all files with records accessible to their owner only, because records can contain SCRAM credentials.
-    /// Earlier releases left them readable by all users.
+    /// Makes all files with records accessible to their owner only, because records can contain credentials.
     pub(super) fn restrict_to_owner(&self) -> Result<(), LogError> {
-        let engine = self.engine_path();
-        let bootstrap = self.path.parent().map(bootstrap::path);
-        let mut paths: Vec<_> = bootstrap.into_iter().chain([self.path.clone()]).collect();
-        for dir in [&self.path, &engine] {
+        self.path.parent().into_iter().for_each(restrict_copies);
+        for dir in [&self.path, &self.engine_path()] {
             for entry in fs::read_dir(dir).map_err(LogError::io("cannot list", dir))? {
-                paths.push(entry.map_err(LogError::io("cannot list", dir))?.path());
+                let path = entry.map_err(LogError::io("cannot list", dir))?.path();
+                let _is_private = path.exists() && durable::restrict_to_owner(&path)?;
             }
-        }
-        let mut are_private = true;
-        for path in paths.iter().filter(|path| path.exists()) {
-            are_private &= durable::restrict_to_owner(path)?;
-        }
-        if !are_private {
-            warn!(
-                "other users can read {}, which may hold credentials. Its owner can change that: chmod -R go= {}",
-                self.path.display(),
-                shell_word(self.path.display())
-            );
         }
         Ok(())
     }
+}
+
+/// Lets only the owner read the copies of the metadata in a log directory: the log, the kept logs and the first
+/// records. A failure gets a warning, because a broker can run with a broken disk.
+pub fn restrict_copies(dir: &Path) {
+    let is_copy = |path: &PathBuf| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        (name.starts_with(METADATA_TOPIC) || *path == bootstrap::path(dir)) && path.exists()
+    };
+    for path in files::list(dir).into_iter().filter(is_copy) {
+        if !durable::restrict_to_owner(&path).unwrap_or(false) {
+            warn!(
+                "other users can read {}, which may hold credentials. Its owner can change that: chmod -R go= {}",
+                path.display(),
+                shell_word(path.display())
+            );
+        }
+    }
+}
+
+/// Does the same in all directories of a Java broker that is about to start. It also creates the folder of the
+/// broker's copy, which Java would leave open to all users.
+pub fn restrict_broker(metadata_log_dir: &Path, log_dirs: &[impl AsRef<Path>]) {
+    // The folder may exist. If it cannot be created, the broker says why.
+    let _created = durable::create_directory(&metadata_log_dir.join(NAME));
+    let dirs = log_dirs.iter().map(AsRef::as_ref).chain([metadata_log_dir]);
+    BTreeSet::from_iter(dirs)
+        .into_iter()
+        .for_each(restrict_copies);
 }
 
 const READ_AND_WRITE: Access = Access::READ_OK.union(Access::WRITE_OK);

@@ -206,6 +206,11 @@ fn start_disk(
     let directory = MetadataDirectory::open(&identity.metadata_log_dir)?;
     // The next start waits for the lock. The ports and the history stay in use after the log is closed.
     directory.keep_lock_until_exit();
+    let others = identity
+        .log_dirs
+        .iter()
+        .filter(|it| **it != identity.metadata_log_dir);
+    others.for_each(|it| directory::restrict_copies(it));
     let directory_id = ensemble.name_directories(meta_properties::random_uuid)?;
     let (path, node_id) = (directory.path().to_owned(), identity.node_id);
     let open = match identity.voters.len() {

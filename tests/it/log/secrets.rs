@@ -7,7 +7,7 @@ use std::{
 };
 
 use kraftd::{
-    log::{Log, bootstrap, snapshot_file},
+    log::{Log, bootstrap, directory, snapshot_file},
     protocol::{NodeId, Offset, Uuid},
 };
 
@@ -66,4 +66,27 @@ fn only_the_owner_can_read_files_with_records() {
     );
     let (_, recovered) = open_log(dir.path(), NodeId(1), Uuid([5; 16])).expect("opens");
     assert_eq!(recovered.end, Offset(2));
+}
+
+#[test]
+fn only_the_owner_can_read_the_copies_of_a_broker_and_the_kept_logs() {
+    let [first, second] = [0, 1].map(|_| tempfile::tempdir().expect("a folder"));
+    let open = |dir: &Path, name: &str| {
+        fs::create_dir(dir.join(name)).expect("creates");
+        fs::set_permissions(dir.join(name), Permissions::from_mode(0o755)).expect("sets");
+        dir.join(name)
+    };
+    let kept = open(first.path(), "__cluster_metadata-0.from-java.1");
+    let (old, partition) = (
+        open(second.path(), "__cluster_metadata-0"),
+        open(second.path(), "orders-0"),
+    );
+    directory::restrict_broker(first.path(), &[second.path()]);
+    let paths = [
+        first.path().join("__cluster_metadata-0"),
+        kept,
+        old,
+        partition,
+    ];
+    assert_eq!(paths.map(|it| mode(&it)), [0o700, 0o700, 0o700, 0o755]);
 }

@@ -67,6 +67,7 @@ pub fn run(start: &Start, startup: Startup) -> Result<ExitCode, StartError> {
     if let Some(broker) = plain_broker(start)? {
         return live(startup, async |nodes| {
             nodes.quorum = quorum_of(start.identity);
+            directory::restrict_broker(&start.identity.metadata_log_dir, &start.identity.log_dirs);
             nodes.start(
                 Role::Broker,
                 &format!("broker {}", start.identity.node_id),

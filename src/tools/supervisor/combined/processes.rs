@@ -59,6 +59,8 @@ impl CombinedNode<'_> {
             self.format_broker(&[])?;
             bootstrap::write_for_any_broker(&self.role_files.broker.metadata_log_dir)
                 .map_err(|error| SupervisorError::CommandFailed(error.to_string()))?;
+            let broker = &self.role_files.broker;
+            directory::restrict_broker(&broker.metadata_log_dir, &broker.log_dirs);
             let mut command = kafka.broker(&self.broker)?;
             if let Some((new, old)) = &of_broker {
                 command = with_option(&command, old, new);
